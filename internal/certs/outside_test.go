@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +27,7 @@ import (
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/certmanager"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 var corporate = IssuerRef{Group: "cert-manager.io", Kind: "ClusterIssuer", Name: "corporate"}
@@ -489,7 +489,7 @@ func (s *switching) check(ca *x509.Certificate, roots int) {
 // From the operator's own authority to an issuer outside, to that issuer with another authority, to another issuer, and back, with kubelets
 // that are late and leaders that change: at every step everybody verifies everybody. In the end nothing of the former is trusted.
 func TestSwitchingTheIssuer(t *testing.T) {
-	s := newSwitching(t, rand.Uint64(), 3*time.Minute)
+	s := newSwitching(t, seeds.New(t), 3*time.Minute)
 	own := s.current()
 	s.pass(5*time.Minute, true)
 	s.check(own, 1)

@@ -22,6 +22,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // kubeletLag is how late a change of a Secret or ConfigMap comes into a pod at worst.
@@ -257,7 +258,7 @@ func phases(list []Phase) string { return fmt.Sprint(list) }
 // former one is trusted by nobody.
 func TestRotationOnDemand(t *testing.T) {
 	for range 2 {
-		seed := rand.Uint64()
+		seed := seeds.New(t)
 		f := newFabric(t, seed, 3*time.Minute)
 		first := f.current()
 		old := f.pods[0].leaf
@@ -309,7 +310,7 @@ func authorityOf(t *testing.T, c client.Client) *corev1.Secret {
 
 // Without the pause pods do refuse each other: the test above can fail.
 func TestRotationWithoutAPauseIsNoticed(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seeds.New(t)
 	f := newFabric(t, seed, 0)
 	f.ask(f.clock.Now().UTC().Format(time.RFC3339))
 	f.pass(10*time.Minute, false)
@@ -320,7 +321,7 @@ func TestRotationWithoutAPauseIsNoticed(t *testing.T) {
 
 // By itself an authority rotates at half of its life, and its successor is announced for a day, whoever leads.
 func TestRotationInTime(t *testing.T) {
-	seed := rand.Uint64()
+	seed := seeds.New(t)
 	f := newFabric(t, seed, 3*time.Minute)
 	first := f.current()
 	f.clock.Step(first.NotAfter.Sub(first.NotBefore)/2 + time.Hour)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 var separateKey = types.NamespacedName{Namespace: "workpulling-system", Name: "workpulling-scaler-tls"}
@@ -157,7 +157,7 @@ type apart struct {
 // At no moment of a rotation is the server refused, or does it refuse the operator; and what it serves with holds up the end.
 func TestRotationOfASeparateCertificate(t *testing.T) {
 	for range 2 {
-		seed := rand.Uint64()
+		seed := seeds.New(t)
 		f := newFabric(t, seed, 3*time.Minute)
 		a := &apart{every: f.upTo(kubeletLag)}
 		f.separate = func(authority *Authority) *Separate {

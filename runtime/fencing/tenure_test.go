@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // shelf is one Lease at an API server that compares versions, and counts what is written.
@@ -263,8 +264,7 @@ func TestTenure(t *testing.T) {
 // Two processes of one pod that acquire the Lease at the same time, their steps in any order: one holds it in the end, and the other knows
 // that it is over (B-087).
 func TestOneOfTwoProcessesHoldsTheLease(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a test
 	for round := range 5000 {
 		s := &shelf{}
@@ -308,8 +308,7 @@ func TestAPoolWritesAtMostTenTimesASecond(t *testing.T) {
 	const budget, window = 10, 10 * time.Second
 	for _, workers := range []int{1, 50, 128, 200, 256, 1000} {
 		t.Run(fmt.Sprint(workers), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := seeds.New(t)
 			random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // a test
 			every := runtimeconfig.LeaseInterval(workers)
 			pool := make([]*tenant, workers)

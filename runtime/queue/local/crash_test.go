@@ -21,6 +21,7 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 func init() { children["busy"] = busyChild }
@@ -141,8 +142,7 @@ func testKill(t *testing.T, rows int) {
 			t.Fatalf("WORKPULLING_KILLS: %v", err)
 		}
 	}
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 1))
 	all := history{stored: map[string]int64{}, status: map[string]string{}}
 	for round := range rounds {

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 const seedVariable = "WORKPULLING_LOCAL_QUEUE_SEED"
@@ -44,7 +45,7 @@ func historianChild() {
 
 // What the clients of a queue see is linearizable, over processes that are killed at any moment and start again (G-120, B-022…B-026).
 func TestLinearizableOverKills(t *testing.T) {
-	seed := queuetest.Seed(t)
+	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for round := range 4 {
 		dir, history := t.TempDir(), []queuetest.Event(nil)

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // unreliable is a disk in memory. It fails at random, half-way through a write or in a sync, and what was not synced when the power goes
@@ -92,7 +92,7 @@ func replayed(t *testing.T, j *journal, mark journalMark) (bodies [][]byte) {
 // Whatever fails and whenever the power goes: what was synced is there, once and in order, and nothing else, but perhaps the one group that
 // was under way; and that is gone for good when another is written.
 func TestJournalOnAnUnreliableDisk(t *testing.T) {
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 1))
+	random := rand.New(rand.NewPCG(seeds.New(t), 1))
 	losses, failed, turns, kept := 0, 0, 0, 0
 	for range 60 {
 		j, disk := memoryJournal(random, 10)
@@ -161,7 +161,7 @@ func fillJournal(t *testing.T, j *journal, groups int) {
 
 // A group that is not whole ends the journal if it is the last, wherever it was cut off; any other is damage.
 func TestJournalThatIsNotWhole(t *testing.T) {
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 2))
+	random := rand.New(rand.NewPCG(seeds.New(t), 2))
 	j, disk := memoryJournal(random, 0)
 	fillJournal(t, j, 4)
 	body := bytes.Repeat([]byte("x"), 3*journalBlock)
@@ -191,7 +191,7 @@ func TestJournalThatIsNotWhole(t *testing.T) {
 
 // What an earlier generation left, and what a submitter wrote to look like a group, is none.
 func TestJournalTakesNothingElseForAGroup(t *testing.T) {
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 3))
+	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	j, disk := memoryJournal(random, 0)
 	fillJournal(t, j, 9)
 	j.turn()

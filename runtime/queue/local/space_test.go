@@ -16,12 +16,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // A new file on a volume that is full before the first job is settled has no free page but those of its reserve: everything that
 // stores no job passes all the same, whatever the size of the jobs and the order in which they end (B-022).
 func TestFullVolumeIsWorkedOff(t *testing.T) {
-	seed := queuetest.Seed(t)
+	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 2))
 	orders := []struct {
 		name  string
@@ -199,7 +200,7 @@ func (v *volume) storeAgain(size int) {
 
 // A queue opens on a volume that is full already, and is worked off there.
 func TestOpenOnAFullVolume(t *testing.T) {
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 3))
+	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	dir := smallVolume(t, 24)
 	v := openVolume(t, filepath.Join(dir, "queue"), random)
 	v.storeUntilFull(1000)
@@ -241,7 +242,7 @@ func TestNewQueueOnAFullVolume(t *testing.T) {
 // A repeat of a store adds nothing, so it is answered on a full volume too.
 func TestFullVolumeKnowsWhatItHolds(t *testing.T) {
 	dir := smallVolume(t, 24)
-	v := openVolume(t, filepath.Join(dir, "queue"), rand.New(rand.NewPCG(queuetest.Seed(t), 4)))
+	v := openVolume(t, filepath.Join(dir, "queue"), rand.New(rand.NewPCG(seeds.New(t), 4)))
 	v.storeUntilFull(1000)
 	defer queuetest.Fill(t, dir)()
 	held := queue.Batch{Cursor: v.cursor, Stores: []queue.StoreRequest{request(v.ref(1).MessageID, bytes.Repeat([]byte{'x'}, 1000))}}
@@ -254,7 +255,7 @@ func TestFullVolumeKnowsWhatItHolds(t *testing.T) {
 // Only a store that finds no room is told that the queue is full, and whoever asks for room hears the same.
 func TestFullVolumeIsNamed(t *testing.T) {
 	dir := smallVolume(t, 24)
-	v := openVolume(t, filepath.Join(dir, "queue"), rand.New(rand.NewPCG(queuetest.Seed(t), 6)))
+	v := openVolume(t, filepath.Join(dir, "queue"), rand.New(rand.NewPCG(seeds.New(t), 6)))
 	if err := v.q.HasRoom(t.Context(), v.epoch); err != nil {
 		t.Errorf("an empty queue has no room: %v", err)
 	}
@@ -284,7 +285,7 @@ func TestFullVolumeIsNamed(t *testing.T) {
 func TestReserveOfAnOlderFile(t *testing.T) {
 	dir := smallVolume(t, 24)
 	path := filepath.Join(dir, "queue", local.FileName)
-	v := openVolume(t, filepath.Dir(path), rand.New(rand.NewPCG(queuetest.Seed(t), 5)))
+	v := openVolume(t, filepath.Dir(path), rand.New(rand.NewPCG(seeds.New(t), 5)))
 	for range 4 {
 		if err := v.storeBatch(256, 1000); err != nil {
 			t.Fatal(err)
@@ -306,7 +307,7 @@ func TestReserveOfAnOlderFile(t *testing.T) {
 
 // A volume that stays full for long, and whose file falls to pieces as jobs of all sizes come and go, takes confirms all the time.
 func TestFullVolumeInPieces(t *testing.T) {
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 6))
+	random := rand.New(rand.NewPCG(seeds.New(t), 6))
 	dir := smallVolume(t, 12)
 	v := openVolume(t, filepath.Join(dir, "queue"), random)
 	v.storeUntilFull(1 + random.IntN(6000))

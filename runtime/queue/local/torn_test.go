@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // A page that the disk lost, tore or filled with something else leads to the right jobs or to a clear error: never to wrong or
@@ -42,8 +43,8 @@ func TestDamagedPages(t *testing.T) {
 	image := files[local.FileName]
 	used := usedPages(t, filepath.Join(source, local.FileName))
 	pages := len(image) / pageBytes
-	seed := rand.Uint64()
-	t.Logf("seed %d, %d pages, %d used", seed, pages, len(used))
+	seed := seeds.New(t)
+	t.Logf("%d pages, %d used", pages, len(used))
 	random := rand.New(rand.NewPCG(seed, 1))
 	refused := 0
 	for round := range rounds {
@@ -142,8 +143,7 @@ func TestDamagedJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	journal := image[local.JournalName]
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 1))
 	start, end := bytes.IndexFunc(journal, notZero), bytes.LastIndexFunc(journal, notZero)
 	last := end / blockBytes * blockBytes // where the last group starts: what spoils it and the one before looks like the crash that cut off both

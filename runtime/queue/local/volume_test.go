@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // smallVolume mounts a volume of a few megabytes, which only root may.
@@ -40,7 +41,7 @@ func smallVolume(t *testing.T, megabytes int) (dir string) {
 // nothing is half there, confirms pass, and stores do again as soon as there is space (B-022).
 func TestVolumeFillsUp(t *testing.T) {
 	dir := smallVolume(t, 24)
-	random := rand.New(rand.NewPCG(queuetest.Seed(t), 1))
+	random := rand.New(rand.NewPCG(seeds.New(t), 1))
 	q := open(t, filepath.Join(dir, "queue"))
 	_, _, epoch := load(t, q)
 	v := &volume{t: t, q: q, epoch: epoch, random: random, jobs: map[int64][]byte{}}

@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 const testWindow = time.Hour
@@ -67,8 +68,7 @@ type twins struct {
 func TestTableIsAPlainTable(t *testing.T) {
 	for name, bits := range map[string]uint32{"whole hashes": math.MaxUint32, "few hashes": 0xc0000003, "one hash": 0} {
 		t.Run(name, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
+			seed := seeds.New(t)
 			for round := range uint64(4) {
 				tw := &twins{
 					T: t, random: rand.New(rand.NewPCG(seed, round)), table: newTable(), now: time.Unix(1_700_000_000, 5).UTC(),

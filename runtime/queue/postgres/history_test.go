@@ -12,11 +12,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 // What the clients of two processes see is linearizable, whatever happens to their connections (G-120, B-059).
 func TestLinearizableOverCuts(t *testing.T) {
-	seed := queuetest.Seed(t)
+	seed := seeds.New(t)
 	server := postgrestest.Shared(t)
 	proxy := proxied(t, server)
 	database := server.Database(t)
@@ -45,7 +46,7 @@ func TestLinearizableOverCuts(t *testing.T) {
 
 // The same over servers that crash.
 func TestLinearizableOverCrashes(t *testing.T) {
-	seed := queuetest.Seed(t)
+	seed := seeds.New(t)
 	server := postgrestest.Start(t)
 	handles := twoHandles(t, server.Address(), server.Database(t), "flow")
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -51,21 +48,6 @@ type Workload struct {
 	Steps   int // of each client
 	// Impatient is how many of a hundred calls get a deadline of some milliseconds, which makes many of them end unknown.
 	Impatient int
-}
-
-// Seed is a random seed, or that of the environment variable QUEUETEST_SEED, to replay what the clients of a history did. Their
-// timing is the machine's.
-func Seed(t testing.TB) uint64 {
-	t.Helper()
-	seed := rand.Uint64()
-	if text := os.Getenv("QUEUETEST_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("QUEUETEST_SEED: %v", err)
-		}
-	}
-	t.Logf("QUEUETEST_SEED=%d", seed)
-	return seed
 }
 
 // Run lets the clients loose on the handles of one queue, in turns, and records what they see, until all steps are done or the

@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+	"github.com/workpulling/workpulling/test/seeds"
 )
 
 func fixedClock() time.Time { return time.Unix(1_700_000_000, 0) }
@@ -32,7 +33,7 @@ func history(t *testing.T, seed uint64, spoil func(queue.WorkQueue) queue.WorkQu
 
 // Histories of the queue in memory are linearizable (G-120).
 func TestMemoryIsLinearizable(t *testing.T) {
-	seed := queuetest.Seed(t)
+	seed := seeds.New(t)
 	for i := range uint64(20) {
 		if err := queuetest.CheckHistory(history(t, seed+i, func(q queue.WorkQueue) queue.WorkQueue { return q })); err != nil {
 			t.Fatalf("seed %d: %v", seed+i, err)
@@ -122,7 +123,7 @@ func TestCheckerFindsPlantedFaults(t *testing.T) {
 		"a write is acknowledged before it is":    {late: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			seed := queuetest.Seed(t)
+			seed := seeds.New(t)
 			for i := range uint64(100) {
 				err := queuetest.CheckHistory(history(t, seed+i, func(q queue.WorkQueue) queue.WorkQueue {
 					return &faulty{
