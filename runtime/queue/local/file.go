@@ -1,7 +1,6 @@
 package local
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -80,70 +79,21 @@ func inspect(path, flow string) (format uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return format, errors.Join(guarded(func() error {
-		return db.View(func(tx *bolt.Tx) error {
-			info, err := os.Stat(path)
-			if err != nil {
+	err = guarded(func() error {
+		return db.View(func(tx *bolt.Tx) (err error) {
+			if err := surveyFile(tx, path); err != nil {
 				return err
 			}
-			if info.Size() < tx.Size() {
-				return fmt.Errorf("%w: the file has %d bytes, but accounts for %d: it was cut off", queue.ErrConflict, info.Size(), tx.Size())
-			}
-			if format, err = identify(tx, flow); err != nil {
-				return err
-			}
-			if err := walkBranches(tx, path); err != nil {
-				return err
-			}
-			return walk(tx)
-		})
-	}), db.Close())
-}
-
-// walk visits every page of the tree. The engine does so as well while it opens a file for writing, but in a goroutine of its
-// own, where a damaged page would end the process; here it is an error. The second visit finds the pages in memory.
-func walk(tx *bolt.Tx) error {
-	var names order
-	if err := tx.ForEach(func(name []byte, _ *bolt.Bucket) error { return names.next("of buckets", name) }); err != nil {
-		return err
-	}
-	for _, name := range append([][]byte{bucketWorkers}, buckets...) {
-		bucket := tx.Bucket(name)
-		if bucket == nil {
-			continue // the bucket that came later; identify has found all others
-		}
-		var keys order
-		if err := bucket.ForEach(func(key, value []byte) error {
-			if value == nil {
-				return fmt.Errorf("%w: damaged file: bucket %s holds a bucket", queue.ErrConflict, name)
-			}
-			return keys.next(string(name), key)
-		}); err != nil {
+			format, err = identify(tx, flow)
 			return err
-		}
-	}
-	return nil
-}
-
-// order is the last key of a walk.
-type order struct{ last []byte }
-
-// next takes the key that follows. It reads all of it: a damaged length leads out of the file, where the engine must not be the first to look.
-func (o *order) next(bucket string, key []byte) error {
-	if len(key) > bolt.MaxKeySize {
-		return fmt.Errorf("%w: damaged file: the bucket %s has a key of %d bytes", queue.ErrConflict, bucket, len(key))
-	}
-	if bytes.Compare(o.last, key) >= 0 {
-		return fmt.Errorf("%w: damaged file: the bucket %s is out of order at %x", queue.ErrConflict, bucket, key)
-	}
-	o.last = append(o.last[:0], key...)
-	return nil
+		})
+	})
+	return format, errors.Join(err, db.Close())
 }
 
 // openBolt opens the file with this package's settings. The list of free pages is rebuilt at each opening instead of being
-// written with each commit: after a large backlog was drained that list makes every commit slow. If that scan finds damage that
-// walk could not see (a wrong key between two pages), the engine panics here and leaves its scanning goroutine behind, once for
-// a file that is refused.
+// written with each commit: after a large backlog was drained that list makes every commit slow. That scan does not survive
+// damage, so a file is inspected before it is opened for writing.
 func openBolt(path string, options bolt.Options) (db *bolt.DB, err error) {
 	options.Timeout = time.Second // the directory's lock is held, so nobody else should have the file
 	options.NoFreelistSync = true

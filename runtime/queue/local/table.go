@@ -104,9 +104,13 @@ func identify(tx *bolt.Tx, flow string) (uint64, error) {
 		return 0, fmt.Errorf("%w: it holds the jobs of %q, not of %q", ErrOtherFlow, owner, flow)
 	}
 	t, err := openTable(tx)
-	if err == nil && format == Format {
-		_, _, err = t.journal()
+	if err != nil || format < Format {
+		return format, err
 	}
+	if t.workers == nil {
+		return 0, fmt.Errorf("%w: bucket %s is missing", queue.ErrConflict, bucketWorkers)
+	}
+	_, _, err = t.journal()
 	return format, err
 }
 

@@ -1,0 +1,123 @@
+package local
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+
+	bolt "go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// surveyFile checks every page in use before the engine reads any. The engine trusts its pages: a damaged length leads it to memory that is
+// not the file's, and its own check, which it makes when it opens a file for writing, runs in a goroutine where damage ends the process.
+// So all that the engine would object to is found here. The caller is guarded.
+func surveyFile(tx *bolt.Tx, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() < tx.Size() {
+		return fmt.Errorf("%w: the file has %d bytes, but accounts for %d: it was cut off", queue.ErrConflict, info.Size(), tx.Size())
+	}
+	data, err := unix.Mmap(int(file.Fd()), 0, int(tx.Size()), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return fmt.Errorf("mapping the file: %w", err)
+	}
+	defer func() { _ = unix.Munmap(data) }()
+	pageBytes := tx.DB().Info().PageSize
+	s := survey{data: data, pageBytes: uint64(pageBytes), taken: make([]bool, len(data)/pageBytes)}
+	if _, err := s.tree(uint64(tx.Cursor().Bucket().Root()), nil); err != nil {
+		return fmt.Errorf("%w: damaged file: %w", queue.ErrConflict, err)
+	}
+	return nil
+}
+
+// survey is a walk over the pages of a file.
+type survey struct {
+	data      []byte
+	pageBytes uint64
+	taken     []bool // by number; no page belongs to two, so the walk ends
+}
+
+// tree checks a page and all below it, and returns the last key there. The first is the one by which its branch knows it; nil for a root.
+func (s *survey) tree(number uint64, first []byte) (last []byte, err error) {
+	p, err := s.take(number)
+	if err == nil {
+		last, err = s.elements(p, first)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("page %d: %w", number, err)
+	}
+	return last, nil
+}
+
+// take returns a page that is whole in itself and was not met before.
+func (s *survey) take(number uint64) (page, error) {
+	pages := uint64(len(s.taken))
+	if number >= pages {
+		return nil, errors.New("it lies beyond the file")
+	}
+	p := page(s.data[number*s.pageBytes:])
+	if p.number() != number {
+		return nil, fmt.Errorf("it calls itself page %d", p.number())
+	}
+	for n := number; n < number+p.extent(); n++ {
+		if n >= pages || s.taken[n] {
+			return nil, fmt.Errorf("it takes page %d, which is not to be had", n)
+		}
+		s.taken[n] = true
+	}
+	p = p[:p.extent()*s.pageBytes]
+	_, err := p.check()
+	return p, err
+}
+
+func (s *survey) elements(p page, first []byte) (last []byte, err error) {
+	if first != nil && (p.count() == 0 || !bytes.Equal(first, p.key(p.element(0)))) {
+		return nil, errors.New("it does not begin with the key that leads to it")
+	}
+	for i := range p.count() {
+		e := p.element(i)
+		if bytes.Compare(last, p.key(e)) >= 0 {
+			return nil, fmt.Errorf("element %d is out of order", i)
+		}
+		last = p.key(e)
+		switch {
+		case p.kind() == branchPage:
+			last, err = s.tree(e.child, last)
+		case e.bucket:
+			err = s.bucket(p.value(e))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return last, nil
+}
+
+// bucket checks the tree that a value names, or the leaf that it holds.
+func (s *survey) bucket(value []byte) error {
+	if len(value) < bucketHeadBytes {
+		return errors.New("a bucket is cut off")
+	}
+	root, leaf := binary.NativeEndian.Uint64(value), page(value[bucketHeadBytes:])
+	if len(leaf) == 0 {
+		_, err := s.tree(root, nil)
+		return err
+	}
+	if used, err := leaf.check(); err != nil || root != 0 || leaf.kind() != leafPage || used != uint64(len(leaf)) {
+		return errors.New("a bucket does not hold exactly one leaf")
+	}
+	_, err := s.elements(leaf, nil)
+	return err
+}
