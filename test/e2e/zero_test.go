@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,23 @@ func (b *bed) sleeps(ctx context.Context) {
 	b.shows(ctx, "workerpool/documents", "ScalingActive", "True Asleep")
 }
 
+// waited is the time from the start of the only worker's app to its first job, by the app's own clock.
+func (b *bed) waited(ctx context.Context) time.Duration {
+	GinkgoHelper()
+	var found []string
+	Eventually(func(g Gomega) {
+		log, err := b.get(ctx, "logs", "-l", "workpulling.dev/pool=documents", "-c", "app")
+		g.Expect(err).NotTo(HaveOccurred())
+		found = firstJob.FindStringSubmatch(log)
+		g.Expect(found).NotTo(BeEmpty(), log)
+	}).WithContext(ctx).WithPolling(200 * time.Millisecond).Should(Succeed())
+	waited, err := time.ParseDuration(found[1])
+	Expect(err).NotTo(HaveOccurred())
+	return waited
+}
+
+var firstJob = regexp.MustCompile(`"first job" waited=(\S+)`)
+
 func figures(times []time.Duration) string {
 	sorted := slices.Sorted(slices.Values(times))
 	return fmt.Sprintf("median %s, most %s", sorted[len(sorted)/2].Round(time.Millisecond), sorted[len(sorted)-1].Round(time.Millisecond))
@@ -94,7 +112,7 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 		documents, err := harness.Documents(ctx, 10, 1<<10)
 		Expect(err).NotTo(HaveOccurred())
 		// The job is stored after the submitting command has begun and before that says so.
-		var sinceBegun, sinceAccepted, toHandler []time.Duration
+		var sinceBegun, sinceAccepted, toHandler, waited, beyond []time.Duration
 		for i := range documents {
 			b.sleeps(ctx)
 			r := b.submitThese(ctx, "documents", documents[i:i+1])
@@ -105,12 +123,16 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 			Eventually(pods.after).WithContext(ctx).WithArguments(r.began).ShouldNot(BeZero())
 			sinceBegun = append(sinceBegun, pods.after(r.began).Sub(r.began))
 			sinceAccepted = append(sinceAccepted, max(0, pods.after(r.began).Sub(accepted)))
+			waited = append(waited, b.waited(ctx))
+			beyond = append(beyond, sinceBegun[i]+waited[i])
 			Expect(r.finished(ctx).Redelivered).To(BeZero())
 		}
 		b.sleeps(ctx)
 		AddReportEntry("from the start of kubectl exec, which submits, to the pod: " + figures(sinceBegun))
 		AddReportEntry("from its answer to the pod: " + figures(sinceAccepted))
 		AddReportEntry("from its start to the first handler: " + figures(toHandler))
+		AddReportEntry("from the start of the app to the first handler: " + figures(waited))
+		AddReportEntry("all but the start of the pod: " + figures(beyond))
 		Expect(slices.Max(sinceAccepted)).To(BeNumerically("<", 2*time.Second), "%s", sinceAccepted)
 		Expect(slices.Max(toHandler)).To(BeNumerically("<", 20*time.Second), "%s", toHandler)
 	}, SpecTimeout(15*time.Minute))

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -37,6 +38,9 @@ type worker struct {
 	failPercent int
 	store       *storeClient
 	running     atomic.Int64
+	// started and first tell how long the worker waited for its first job.
+	started time.Time
+	first   sync.Once
 }
 
 func work(ctx context.Context, args []string) error {
@@ -53,7 +57,7 @@ func work(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("reading the name of this worker: %w", err)
 	}
-	w := &worker{name: name, atLeast: *atLeast, failPercent: *failPercent, store: newStoreClient(*store)}
+	w := &worker{name: name, atLeast: *atLeast, failPercent: *failPercent, store: newStoreClient(*store), started: time.Now()}
 	if *stream {
 		socket := os.Getenv(socketVariable)
 		if socket == "" {
@@ -118,6 +122,7 @@ func (w *worker) handle(answer http.ResponseWriter, request *http.Request) {
 }
 
 func (w *worker) execute(ctx context.Context, run Execution, document []byte) error {
+	w.first.Do(func() { slog.Info("first job", "waited", time.Since(w.started)) })
 	w.running.Add(1)
 	defer w.running.Add(-1)
 	enough := time.After(w.atLeast)
