@@ -145,7 +145,6 @@ func (q *Queue) transact(deed func(*table) error) (bytes int64, err error) {
 			return 0, err
 		}
 	}
-	stats := tx.Stats()
 	if err := tx.Commit(); err != nil {
 		return 0, err
 	}
@@ -154,5 +153,6 @@ func (q *Queue) transact(deed func(*table) error) (bytes int64, err error) {
 			return 0, err
 		}
 	}
-	return stats.PageAlloc, q.space.measure(q.db)
+	stats := tx.Stats() // pages are taken by the commit
+	return stats.GetPageAlloc(), q.space.measure(q.db)
 }

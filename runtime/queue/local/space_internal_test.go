@@ -60,3 +60,17 @@ func TestRoom(t *testing.T) {
 		})
 	}
 }
+
+// The size of the next piece of a layer follows from this number.
+func TestATransactionTellsWhatItTook(t *testing.T) {
+	const payload = 1 << 20
+	q, err := Open(t.Context(), Options{Dir: t.TempDir(), FlowUID: "uid-1", half: smallestHalf})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	took, err := q.transact(func(tree *table) error { return tree.jobs.Put(partKey(1, 0), make([]byte, payload)) })
+	if err != nil || took < payload || took > 2*payload {
+		t.Errorf("%d bytes took %d, error %v", payload, took, err)
+	}
+}
