@@ -25,9 +25,7 @@ func TestMain(m *testing.M) {
 	if runChild() {
 		return
 	}
-	// The engine's scan of a damaged file that only it found out stays behind when the file is refused; see openBolt.
-	goleak.VerifyTestMain(m,
-		goleak.IgnoreTopFunction("go.etcd.io/bbolt.verifyKeyOrder"), goleak.IgnoreTopFunction("go.etcd.io/bbolt.verifyPageReachable"))
+	goleak.VerifyTestMain(m)
 }
 
 // backend keeps what it writes in the journal for as long as it can. The journal is a small one, for the suites open a thousand of them.
