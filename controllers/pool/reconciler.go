@@ -56,8 +56,8 @@ const (
 
 	// pollEvery is how often draining workers are asked.
 	pollEvery = 2 * time.Second
-	// mirrorEvery is how often a pool at rest looks at its autoscaler, whose changes bring no reconcile.
-	mirrorEvery = 2 * time.Minute
+	// restEvery is how often a pool at rest is looked at.
+	restEvery = 2 * time.Minute
 )
 
 // Control asks and commands the workers.
@@ -316,7 +316,7 @@ func (o *observation) healthy() bool {
 
 // nextLook is when the pool has to be looked at without an event of the API.
 func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duration) time.Duration {
-	next := mirrorEvery
+	next := restEvery
 	if renewIn > 0 {
 		next = min(next, renewIn)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -44,6 +45,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		Watches(&v1alpha1.WorkPullingFlow{}, handler.EnqueueRequestsFromMapFunc(r.poolsOfFlow), builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Watches(&corev1.Secret{}, certs.Watch(runtimeconfig.WorkerName(""), r.poolsOfNamespace)).
 		Watches(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.poolsOfNamespace), bundle).
+		Watches(&autoscalingv2.HorizontalPodAutoscaler{}, handler.EnqueueRequestsFromMapFunc(poolOfAutoscaler), builder.WithPredicates(stanceChanged)).
 		WatchesRawSource(source.Channel(reports, handler.EnqueueRequestsFromMapFunc(r.poolsOfFlow))).
 		WatchesRawSource(source.Channel(waiting, handler.EnqueueRequestsFromMapFunc(r.sleepersOfFlow))).
 		WatchesRawSource(source.Channel(turned, &handler.EnqueueRequestForObject{})).

@@ -263,6 +263,9 @@ func (o *observation) scalingActive() conditions.Condition {
 				own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
 				return own
 			}
+			if c.Reason == scalingDisabled && (o.snapshot.desired() > 0 || madeByKEDA(&autoscaler)) {
+				break // it has not looked since the pool was woken, or the step from none is KEDA's
+			}
 			return conditions.False(kind, v1alpha1.ReasonAutoscalerFailing, fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, c.Reason, c.Message))
 		}
 	}

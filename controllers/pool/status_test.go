@@ -57,6 +57,11 @@ func TestConditions(t *testing.T) {
 			Conditions: []autoscalingv2.HorizontalPodAutoscalerCondition{{Type: autoscalingv2.ScalingActive, Status: active, Reason: "FailedGetResourceMetric"}},
 		}}
 	}
+	disabled := func(owners ...metav1.OwnerReference) func(*observation) {
+		h := autoscaler("x", corev1.ConditionFalse)
+		h.OwnerReferences, h.Status.Conditions[0].Reason = owners, "ScalingDisabled"
+		return func(o *observation) { o.autoscalers = []autoscalingv2.HorizontalPodAutoscaler{h} }
+	}
 	cases := map[string]struct {
 		snapshot Snapshot
 		change   func(*observation)
@@ -160,6 +165,16 @@ func TestConditions(t *testing.T) {
 			snapshot: snapshotOf(1, make1("a")), change: func(o *observation) {
 				o.autoscalers = []autoscalingv2.HorizontalPodAutoscaler{autoscaler("x", corev1.ConditionFalse)}
 			}, want: map[string]string{"ScalingActive": "False/AutoscalerFailing"},
+		},
+		"an autoscaler that stops at zero": {
+			snapshot: snapshotOf(0), change: disabled(), want: map[string]string{"ScalingActive": "False/AutoscalerFailing"},
+		},
+		"an autoscaler that has not seen the first worker yet": {
+			snapshot: snapshotOf(1, make1("a")), change: disabled(), want: map[string]string{"ScalingActive": "True/AutoscalerActive"},
+		},
+		"KEDA's autoscaler at zero": {
+			snapshot: snapshotOf(0), change: disabled(metav1.OwnerReference{Kind: "ScaledObject", Controller: new(true)}),
+			want: map[string]string{"ScalingActive": "True/AutoscalerActive"},
 		},
 		"two autoscalers": {
 			snapshot: snapshotOf(1, make1("a")), change: func(o *observation) {
@@ -304,7 +319,7 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 		want      string
 	}{
 		{ran: time.Second, look: startingApp - time.Second, want: "True/RollingOut"},
-		{ran: startingApp, look: mirrorEvery, want: "False/HandlerNotListening"},
+		{ran: startingApp, look: restEvery, want: "False/HandlerNotListening"},
 	} {
 		ran(tc.ran)
 		status, _ := makeStatus(o, podhealth.Problem{})

@@ -141,10 +141,7 @@ var _ = Describe("An operator", func() {
 		}})).To(Succeed())
 		Eventually(func() []corev1.Pod { return workers(ctx, namespace, poolName) }).Should(HaveLen(3))
 		// There are no metrics in this cluster, and the autoscaler says so.
-		Eventually(func() string {
-			edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) { p.Spec.FlowControlWindow++ })
-			return poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)()
-		}).WithPolling(second).Should(Equal("False/AutoscalerFailing"))
+		Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)).Should(Equal("False/AutoscalerFailing"))
 		Expect(getPool(ctx, namespace, poolName).Spec.Replicas).To(HaveValue(Equal(int32(3))), "the operator never writes replicas")
 	})
 

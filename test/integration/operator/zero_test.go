@@ -199,10 +199,7 @@ var _ = Describe("A pool with scaleToZero", func() {
 				Name: corev1.ResourceCPU, Target: autoscalingv2.MetricTarget{Type: autoscalingv2.UtilizationMetricType, AverageUtilization: ptr.To[int32](70)},
 			}}},
 		}})).To(Succeed())
-		Eventually(func() string { // only a reconcile looks at the autoscaler
-			edit(ctx, namespace, poolName, func(pool *v1alpha1.WorkerPool) { pool.Spec.FlowControlWindow++ })
-			return poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)()
-		}).WithPolling(second).Should(Equal("False/AutoscalerFailing"))
+		Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)).Should(Equal("False/AutoscalerFailing"))
 		edit(ctx, namespace, poolName, func(pool *v1alpha1.WorkerPool) { pool.Spec.ScaleToZero.IdleSeconds = 1 })
 		Consistently(replicas(ctx, namespace)).WithTimeout(6 * second).Should(Equal(int32(1)))
 		Expect(scalings(namespace)).To(BeEmpty())

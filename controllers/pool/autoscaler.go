@@ -1,0 +1,54 @@
+package pool
+
+import (
+	"context"
+
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+)
+
+// scalingDisabled is the reason of a HorizontalPodAutoscaler that has found no replica.
+const scalingDisabled = "ScalingDisabled"
+
+// stance is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
+type stance struct {
+	target                  autoscalingv2.CrossVersionObjectReference
+	status, reason, message string
+}
+
+func stanceOf(o client.Object) (v stance) {
+	autoscaler, ok := o.(*autoscalingv2.HorizontalPodAutoscaler)
+	if !ok {
+		return v
+	}
+	v.target = autoscaler.Spec.ScaleTargetRef
+	for _, c := range autoscaler.Status.Conditions {
+		if c.Type == autoscalingv2.ScalingActive {
+			v.status, v.reason, v.message = string(c.Status), c.Reason, c.Message
+		}
+	}
+	return v
+}
+
+// stanceChanged keeps ScalingActive current. A status that is overdue would be written when the first job comes, and so in the moment in which
+// KEDA writes the scale, which does not try again after a conflict.
+var stanceChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool { return stanceOf(e.ObjectOld) != stanceOf(e.ObjectNew) }}
+
+func poolOfAutoscaler(_ context.Context, o client.Object) []reconcile.Request {
+	target := stanceOf(o).target
+	if target.Kind != v1alpha1.KindWorkerPool {
+		return nil
+	}
+	return []reconcile.Request{{NamespacedName: client.ObjectKey{Namespace: o.GetNamespace(), Name: target.Name}}}
+}
+
+func madeByKEDA(autoscaler *autoscalingv2.HorizontalPodAutoscaler) bool {
+	owner := metav1.GetControllerOf(autoscaler)
+	return owner != nil && owner.Kind == "ScaledObject"
+}
