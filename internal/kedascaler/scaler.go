@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	pb "github.com/workpulling/workpulling/internal/kedascaler/externalscaler"
@@ -15,7 +17,7 @@ import (
 
 // Register adds the external scaler to a server. Who calls is for the server to decide.
 func Register(registrar grpc.ServiceRegistrar, source scalemetrics.Source) {
-	pb.RegisterExternalScalerServer(registrar, &scaler{source: source})
+	pb.RegisterExternalScalerServer(registrar, &scaler{source: source, clock: clock.RealClock{}})
 }
 
 // scaler is the external scaler. Its errors are InvalidArgument for what a person has to correct, and Unavailable for what is not known now.
@@ -23,7 +25,12 @@ type scaler struct {
 	pb.UnimplementedExternalScalerServer
 
 	source scalemetrics.Source
+	clock  clock.Clock
 }
+
+// repeatAfter is when the news of work is told a second time. KEDA writes the scale once for each telling, and where that collides with another
+// write of the pool, it would wait for its next poll.
+const repeatAfter = time.Second
 
 // IsActive says whether there is work.
 func (s *scaler) IsActive(_ context.Context, ref *pb.ScaledObjectRef) (*pb.IsActiveResponse, error) {
@@ -46,18 +53,26 @@ func (s *scaler) StreamIsActive(ref *pb.ScaledObjectRef, stream grpc.ServerStrea
 		return err
 	}
 	var told *bool
+	var repeat <-chan time.Time
+	due := false
 	for {
 		changed := s.source.Changed() // before the look, so that nothing falls between the two
-		if active, err := s.active(t); err == nil && (told == nil || *told != active) {
+		if active, err := s.active(t); err == nil && (told == nil || *told != active || due) {
+			repeat = nil
+			if active && !due {
+				repeat = s.clock.After(repeatAfter)
+			}
 			if err := stream.Send(&pb.IsActiveResponse{Result: active}); err != nil {
 				return fmt.Errorf("telling whether there is work: %w", err)
 			}
-			told = &active
+			told, due = &active, false
 		}
 		select {
 		case <-stream.Context().Done():
 			return status.FromContextError(stream.Context().Err()).Err()
 		case <-changed:
+		case <-repeat:
+			due = true
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	pb "github.com/workpulling/workpulling/internal/kedascaler/externalscaler"
@@ -22,6 +23,7 @@ import (
 type source struct {
 	scalemetrics.Signal
 
+	clock *clocktesting.FakeClock
 	mu    sync.Mutex
 	sees  scalemetrics.Snapshot
 	asked int // how often since it sees this
@@ -55,9 +57,9 @@ func (s *source) see(n scalemetrics.Numbers) {
 // serve serves numbers, and connects to them.
 func serve(t *testing.T, n scalemetrics.Numbers) (*source, *grpc.ClientConn) {
 	t.Helper()
-	s, server := new(source), grpc.NewServer()
+	s, server := &source{clock: clocktesting.NewFakeClock(time.Now())}, grpc.NewServer()
 	s.see(n)
-	Register(server, s)
+	pb.RegisterExternalScalerServer(server, &scaler{source: s, clock: s.clock})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -214,6 +216,15 @@ func TestStreamIsActive(t *testing.T) {
 		if step.want != "" {
 			next(step.want == "true")
 		}
+	}
+	// News of work is repeated once, and nothing else is.
+	s.clock.Step(repeatAfter)
+	s.see(scalemetrics.Numbers{Backlog: 1})
+	next(true)
+	s.clock.Step(repeatAfter)
+	next(true)
+	if s.clock.HasWaiters() {
+		t.Error("it is going to say it a third time")
 	}
 	cancel()
 	if err := <-ended; status.Code(err) != codes.Canceled {
