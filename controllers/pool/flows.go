@@ -61,6 +61,9 @@ func later(a, b time.Time) time.Time {
 
 // mayCreate says whether a new worker could bind to any flow: one that is missing does not stop the others.
 func (o *observation) mayCreate() bool {
+	if o.pausedAt != nil {
+		return true // what is wrong with the spec is held back
+	}
 	account := o.pool.ServiceAccount()
 	return slices.ContainsFunc(o.sources, func(s pullSource) bool { return s.flow != nil && s.flow.AllowsWorkersOf(account) })
 }

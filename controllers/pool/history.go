@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -146,7 +147,7 @@ func (o *observation) collides(want *appsv1.ControllerRevision) {
 			"to get another one", want.Name)}
 }
 
-// sweepRevisions deletes the oldest revisions beyond the limit. That of the spec, and those of workers that are there, do not count.
+// sweepRevisions deletes the oldest revisions beyond the limit. That of the spec, that of a pause, and those of workers that are there, do not count.
 func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 	if o.pool.DeletionTimestamp != nil {
 		return nil
@@ -166,7 +167,7 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 
 // surplus are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
 func (s Snapshot) surplus(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
-	used := map[string]bool{s.Revision: true}
+	used := map[string]bool{s.Revision: true, cmp.Or(s.PausedAt, s.Revision): true}
 	for _, w := range s.Workers {
 		used[w.Revision] = true
 	}

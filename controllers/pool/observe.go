@@ -41,6 +41,8 @@ type observation struct {
 	namespaceGoes bool
 	autoscalers   []autoscalingv2.HorizontalPodAutoscaler
 	snapshot      Snapshot
+	// pausedAt is the pool with the template and the flows of snapshot.PausedAt; nil without one.
+	pausedAt *v1alpha1.WorkerPool
 	// zero is what was decided about the step between no worker and one.
 	zero zeroPlan
 	// unable is why nothing can be done for the pool now, its running workers aside.
@@ -73,6 +75,9 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	if err := r.observeLeases(ctx, o, known); err != nil {
+		return nil, err
+	}
+	if err := r.observePause(ctx, o); err != nil {
 		return nil, err
 	}
 	o.snapshot.Failing = o.failing()

@@ -153,7 +153,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if certificate.Missing != "" {
 		plan.Create = 0
 	}
-	out, applyErr := r.apply(ctx, &pool, plan, known)
+	out, applyErr := r.apply(ctx, o.model(), plan, known)
 	if applyErr == nil && pool.DeletionTimestamp != nil && len(o.snapshot.Workers) == 0 {
 		return r.release(ctx, o)
 	}
@@ -202,7 +202,7 @@ func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (ce
 		return certs.Issued{}, err
 	}
 	o.certificateTrouble = issued.Trouble
-	config, err := configOf(pool, o.snapshot.most())
+	config, err := configOf(o.model(), o.snapshot.most())
 	if err != nil {
 		return certs.Issued{}, err
 	}

@@ -36,7 +36,7 @@ func rightsMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
 
 // accounts are those of the workers that are there, and of new ones.
 func (o *observation) accounts() []string {
-	accounts := []string{o.pool.ServiceAccount()}
+	accounts := []string{o.model().ServiceAccount()}
 	for _, w := range o.snapshot.Workers {
 		if w.pod != nil && w.pod.Spec.ServiceAccountName != "" {
 			accounts = append(accounts, w.pod.Spec.ServiceAccountName)

@@ -11,12 +11,14 @@ type Snapshot struct {
 	Desired        int
 	MaxSurge       int
 	MaxUnavailable int
-	// Revision and RuntimeRevision are those a new worker gets.
+	// Revision and RuntimeRevision are the newest.
 	Revision        string
 	RuntimeRevision string
 	// RollRuntime says that a worker with another runtime is out of date.
 	RollRuntime bool
 	Paused      bool
+	// PausedAt is the older revision that new workers get while a pause holds the newest back; empty where they get the newest.
+	PausedAt string
 	// Failing says how every job fails with the newest revision; empty where it does not. A rollout is held then.
 	Failing string
 	// Queued says what a rollout waits for before it has its turn; empty where it need not wait.
@@ -90,6 +92,11 @@ func (w Worker) surelyIdle() bool { return !w.Started || w.Work != nil && w.Work
 // outdated says whether a rollout has to replace the worker.
 func (s Snapshot) outdated(w Worker) bool {
 	return w.Revision != s.Revision || s.RollRuntime && w.RuntimeRevision != s.RuntimeRevision
+}
+
+// asGoodAsNew says whether the worker may take the place of one that would be made now.
+func (s Snapshot) asGoodAsNew(w Worker) bool {
+	return !s.outdated(w) || s.PausedAt != "" && w.Revision == s.PausedAt
 }
 
 // rolling says whether a rollout goes on.

@@ -70,7 +70,7 @@ func makeStatus(o *observation, refusal podhealth.Problem) (v1alpha1.WorkerPoolS
 	status.Updated = ptr.To(int32(t.updated))
 	status.Draining = ptr.To(int32(t.leaving))
 	status.UpdateRevision = s.Revision
-	if t.outdated == 0 && t.live >= s.desired() && !s.Deleting {
+	if t.outdated == 0 && t.live >= s.desired() && !s.Deleting && s.PausedAt == "" {
 		status.CurrentRevision = s.Revision
 	}
 	status.Registered, status.Busy = o.bound()
@@ -185,9 +185,9 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 		return conditions.False(kind, refusal.Reason, refusal.Message)
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
-	case o.flowless() && t.live < s.desired():
+	case o.flowless() && !o.mayCreate() && t.live < s.desired():
 		return conditions.False(kind, v1alpha1.ReasonFlowNotFound, "no workers are made before the flow exists")
-	case s.Paused && t.outdated > 0:
+	case s.Paused && t.outdated > 0, s.PausedAt != "":
 		return conditions.False(kind, v1alpha1.ReasonPaused, fmt.Sprintf("spec.paused holds the rollout; %d workers are of an old revision", t.outdated))
 	case s.rolling() && s.Queued != "":
 		return conditions.False(kind, v1alpha1.ReasonRolloutQueued, fmt.Sprintf("%d workers are of an old revision; %s", t.outdated, s.Queued))

@@ -82,6 +82,8 @@ func progress(pool *v1alpha1.WorkerPool) (text string, unfinished bool) {
 		return fmt.Sprintf("%s%d workers of older revisions have to leave%s...", waiting, live-updated, leaving), true
 	case ready < min(updated, desired):
 		return fmt.Sprintf("%s%d of %d workers of the newest revision are ready%s...", waiting, ready, desired, leaving), true
+	case rolling && pool.IsPaused():
+		return fmt.Sprintf("%snew workers are of revision %s%s...", waiting, status.CurrentRevision, leaving), true
 	case rolling || replacing(pool):
 		return fmt.Sprintf("%sworkers with an older runtime have to leave%s...", waiting, leaving), true
 	}

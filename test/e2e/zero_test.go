@@ -155,6 +155,16 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 		b.sleeps(ctx)
 	}, SpecTimeout(8*time.Minute))
 
+	It("wakes with the template of before while it is paused", func(ctx context.Context) {
+		b := newBed(ctx)
+		b.samples(ctx, asleep)
+		b.sleeps(ctx)
+		b.change(ctx, "workerpool/documents", `{"spec":{"paused":"Enabled","template":{"spec":{"nodeSelector":{"example.com/nowhere":"true"}}}}}`)
+		b.shows(ctx, "workerpool/documents", "Progressing", "False Paused")
+		b.submit(ctx, "documents", 5).finished(ctx)
+		b.sleeps(ctx)
+	}, SpecTimeout(6*time.Minute))
+
 	It("stays at zero where it has none, whatever waits", func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, "")

@@ -217,7 +217,8 @@ spec:
                 default: Disabled
                 description: |-
                   paused holds every rollout of the pool while it is Enabled. Scaling and the
-                  replacement of lost workers go on.
+                  replacement of lost workers go on, with the template and the flows of
+                  status.currentRevision.
                 enum:
                 - Enabled
                 - Disabled

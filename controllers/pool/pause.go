@@ -1,0 +1,44 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
+)
+
+// observePause finds the revision that a paused pool stays at: the one that its last rollout ended on. Without it, scaling and waking would
+// roll out what the pause holds back. Where that revision is not recorded, there is only the spec to go by.
+func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
+	current := o.pool.Status.CurrentRevision
+	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
+		return nil
+	}
+	for _, reader := range []client.Reader{r.Client, r.Live} {
+		history, err := historyOf(ctx, reader, o.pool)
+		if err != nil {
+			return err
+		}
+		for i := range history {
+			if history[i].Labels[v1alpha1.LabelRevision] != current {
+				continue
+			}
+			var revision podbuilder.Revision
+			if err := json.Unmarshal(history[i].Data.Raw, &revision); err != nil {
+				return fmt.Errorf("decoding revision %s: %w", history[i].Name, err)
+			}
+			o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
+			o.pausedAt.Spec.Template, o.pausedAt.Spec.Flows = revision.Template, revision.Flows
+			return nil
+		}
+	}
+	return nil
+}
+
+// model is the pool that new workers are made from.
+func (o *observation) model() *v1alpha1.WorkerPool { return cmp.Or(o.pausedAt, o.pool) }
