@@ -40,14 +40,15 @@ func (j *job) watch(ctx context.Context) (took time.Duration, err error) {
 	if err := j.counters.Read(ctx, j.kubectl, namespace, flow); err != nil {
 		return 0, err
 	}
-	progress := make(chan harness.Progress)
+	progress := make(chan harness.Progress, 1) // the newest: a slow look must not hold the submitter up
 	ended := make(chan error, 1)
 	go func() {
 		_, err := j.submitter.Submit(ctx, func(p harness.Progress) {
 			select {
-			case progress <- p:
-			case <-ctx.Done():
+			case <-progress:
+			default:
 			}
+			progress <- p
 		})
 		ended <- err
 	}()
@@ -64,6 +65,9 @@ func (j *job) watch(ctx context.Context) (took time.Duration, err error) {
 				return 0, err
 			}
 			ended = nil
+			if len(progress) > 0 {
+				j.submitted = <-progress
+			}
 		case <-ticker.C:
 			if err := j.look(ctx, time.Since(start)); err != nil {
 				return 0, err
