@@ -1,7 +1,7 @@
 # A pool that has no workers while there is nothing to do: the first document wakes it, and its worker goes after five minutes without one.
-# It needs no autoscaler. Apply it beside flow.yaml, in the place of pool.yaml:
+# It needs no autoscaler. Apply it beside flow.yaml, in the place of pool.yaml, with the IMAGE_TAG of dist/images.env:
 #
-#   kubectl apply -n workpulling-samples -f config/samples/pool-scale-to-zero.yaml
+#   sed "s|sample-app:dev|sample-app:$IMAGE_TAG|" config/samples/pool-scale-to-zero.yaml | kubectl -n workpulling-samples apply -f -
 apiVersion: v1
 kind: ServiceAccount
 metadata:
