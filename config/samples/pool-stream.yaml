@@ -1,7 +1,7 @@
 # Three workers whose app takes its jobs from a stream to the sidecar instead of listening (spec.handler.stream): several jobs a frame, for high
 # rates. Apply it instead of pool.yaml, beside flow.yaml:
 #
-#   kubectl apply -n workpulling-samples -f config/samples/pool-stream.yaml
+#   sed "s|sample-app:dev|sample-app:$IMAGE_TAG|" config/samples/pool-stream.yaml | kubectl -n workpulling-samples apply -f -
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,7 +1,7 @@
 # One pool for two streams of jobs: documents (flow.yaml) and receipts. Each worker runs at most four jobs at a time, of both flows
 # together and in turn; a flow that is missing or suspended does not stop the other. Apply it beside flow.yaml:
 #
-#   kubectl apply -n workpulling-samples -f config/samples/pool-two-flows.yaml
+#   sed "s|sample-app:dev|sample-app:$IMAGE_TAG|" config/samples/pool-two-flows.yaml | kubectl -n workpulling-samples apply -f -
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkPullingFlow
 metadata:
