@@ -167,8 +167,8 @@ type WorkerPoolSpec struct {
 	ScaleToZero *ScaleToZeroSpec `json:"scaleToZero,omitempty"`
 
 	// paused holds every rollout of the pool while it is Enabled. Scaling and the
-	// replacement of lost workers go on, with the template and the flows of
-	// status.currentRevision.
+	// replacement of lost workers go on, with the template of status.currentRevision
+	// unless flows has changed since.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled

@@ -33,7 +33,7 @@ func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error)
 
 // sweepConfigs deletes the documents that no worker reads any more.
 func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
-	used := map[string]bool{runtimeconfig.WorkerConfigName(o.pool.Name, o.model().Spec.Flows...): true}
+	used := map[string]bool{runtimeconfig.WorkerConfigName(o.pool.Name, o.pool.Spec.Flows...): true}
 	for _, w := range o.snapshot.Workers {
 		used[podbuilder.ConfigOf(w.pod)] = true
 	}

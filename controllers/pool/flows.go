@@ -61,10 +61,7 @@ func later(a, b time.Time) time.Time {
 
 // mayCreate says whether a new worker could bind to any flow: one that is missing does not stop the others.
 func (o *observation) mayCreate() bool {
-	if o.pausedAt != nil {
-		return true // what is wrong with the spec is held back
-	}
-	account := o.pool.ServiceAccount()
+	account := o.model().ServiceAccount()
 	return slices.ContainsFunc(o.sources, func(s pullSource) bool { return s.flow != nil && s.flow.AllowsWorkersOf(account) })
 }
 
@@ -100,7 +97,7 @@ func (o *observation) flowAccepted() conditions.Condition {
 // verdict judges one flow.
 func (o *observation) verdict(s pullSource) conditions.Condition {
 	const kind = v1alpha1.ConditionFlowAccepted
-	account := o.pool.ServiceAccount()
+	account := o.model().ServiceAccount()
 	switch {
 	case s.flow == nil:
 		return conditions.False(kind, v1alpha1.ReasonFlowNotFound,

@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -167,7 +166,7 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 
 // surplus are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
 func (s Snapshot) surplus(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
-	used := map[string]bool{s.Revision: true, cmp.Or(s.PausedAt, s.Revision): true}
+	used := map[string]bool{s.Revision: true, s.making(): true}
 	for _, w := range s.Workers {
 		used[w.Revision] = true
 	}

@@ -8,14 +8,14 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// failing says that every job of a flow fails with the newest revision of the pool, as the flow's producer reports. Empty where none does.
+// failing says that every job of a flow fails with the revision that new workers get, as the flow's producer reports. Empty where none does.
 func (o *observation) failing() string {
 	for _, s := range o.sources {
 		if !s.stats.Connected {
 			continue
 		}
 		for _, p := range s.stats.Stats.GetPausedRevisions() {
-			if p.Pool == o.pool.Name && p.Revision == o.snapshot.Revision {
+			if p.Pool == o.pool.Name && p.Revision == o.snapshot.making() {
 				return fmt.Sprintf("every job of flow %q fails with revision %s, so it gets one at a time, to try: %s", s.name, p.Revision, p.Reason)
 			}
 		}

@@ -41,7 +41,7 @@ type observation struct {
 	namespaceGoes bool
 	autoscalers   []autoscalingv2.HorizontalPodAutoscaler
 	snapshot      Snapshot
-	// pausedAt is the pool with the template and the flows of snapshot.PausedAt; nil without one.
+	// pausedAt is the pool with the template of snapshot.PausedAt; nil without one.
 	pausedAt *v1alpha1.WorkerPool
 	// zero is what was decided about the step between no worker and one.
 	zero zeroPlan

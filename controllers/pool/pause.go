@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -13,7 +14,8 @@ import (
 )
 
 // observePause finds the revision that a paused pool stays at: the one that its last rollout ended on. Without it, scaling and waking would
-// roll out what the pause holds back. Where that revision is not recorded, there is only the spec to go by.
+// roll out what the pause holds back. Where that revision is not recorded, there is only the spec to go by; so too where it has other
+// flows, for producers admit workers by the flows of the spec.
 func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 	current := o.pool.Status.CurrentRevision
 	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
@@ -32,8 +34,10 @@ func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 			if err := json.Unmarshal(history[i].Data.Raw, &revision); err != nil {
 				return fmt.Errorf("decoding revision %s: %w", history[i].Name, err)
 			}
-			o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
-			o.pausedAt.Spec.Template, o.pausedAt.Spec.Flows = revision.Template, revision.Flows
+			if slices.Equal(revision.Flows, podbuilder.RevisionOf(o.pool).Flows) {
+				o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
+				o.pausedAt.Spec.Template = revision.Template
+			}
 			return nil
 		}
 	}

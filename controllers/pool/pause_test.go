@@ -11,15 +11,14 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/test/builders"
 )
 
 func TestAPausedPoolMakesWorkersAsBefore(t *testing.T) {
 	edits := map[string]func(*v1alpha1.WorkerPool){
-		"another image":         func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.Containers[0].Image = "app:2" },
-		"another account":       func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.ServiceAccountName = "other" },
-		"a flow that is absent": func(p *v1alpha1.WorkerPool) { p.Spec.Flows = []string{"refunds"} },
+		"another image":   func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.Containers[0].Image = "app:2" },
+		"another account": func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.ServiceAccountName = "other" },
 	}
 	for name, edit := range edits {
 		t.Run(name, func(t *testing.T) {
@@ -33,9 +32,6 @@ func TestAPausedPoolMakesWorkersAsBefore(t *testing.T) {
 				if reason := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionProgressing).Reason; reason != v1alpha1.ReasonPaused {
 					t.Errorf("with %d workers Progressing says %s", replicas, reason)
 				}
-			}
-			if err := s.c.Get(t.Context(), client.ObjectKey{Namespace: "shop", Name: podbuilder.ConfigOf(&s.pods()[0])}, &corev1.ConfigMap{}); err != nil {
-				t.Errorf("the worker's configuration: %v", err)
 			}
 			var binding rbacv1.RoleBinding
 			if err := s.c.Get(t.Context(), client.ObjectKey{Namespace: "shop", Name: runtimeconfig.WorkerName("packers")}, &binding); err != nil {
@@ -52,13 +48,47 @@ func TestAPausedPoolMakesWorkersAsBefore(t *testing.T) {
 func TestAPausedPoolWithoutAHistoryGoesByItsSpec(t *testing.T) {
 	s, _ := pausedSite(t)
 	s.image("packers", "app:2")
-	for _, kind := range []client.Object{&appsv1.ControllerRevision{}, &corev1.Pod{}} {
-		if err := s.c.DeleteAllOf(t.Context(), kind, client.InNamespace("shop")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.settle("packers")
+	s.lose(&appsv1.ControllerRevision{}, &corev1.Pod{})
 	s.wantWorkers(int(packers().DesiredReplicas()), s.get("packers").Status.UpdateRevision)
+}
+
+// A worker of the flows of before would be refused by their producers.
+func TestAPausedPoolWithOtherFlowsGoesByItsSpec(t *testing.T) {
+	s, _ := pausedSite(t)
+	if err := s.c.Create(t.Context(), builders.MakeFlow("refunds", "shop").Obj()); err != nil {
+		t.Fatal(err)
+	}
+	s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Flows = []string{"refunds"} })
+	s.lose(&corev1.Pod{})
+	s.wantWorkers(int(packers().DesiredReplicas()), s.get("packers").Status.UpdateRevision)
+}
+
+func TestAPausedPoolIsJudgedByTheAccountOfItsWorkers(t *testing.T) {
+	for allowed, workers := range map[string]int32{packers().ServiceAccount(): packers().DesiredReplicas(), "other": 0} {
+		t.Run(allowed, func(t *testing.T) {
+			s, before := pausedSite(t)
+			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.ServiceAccountName = "other" })
+			flow := builders.MakeFlow("orders", "shop").Obj()
+			patch := client.MergeFrom(flow.DeepCopy())
+			flow.Spec.AllowedServiceAccounts = []string{allowed}
+			if err := s.c.Patch(t.Context(), flow, patch); err != nil {
+				t.Fatal(err)
+			}
+			s.lose(&corev1.Pod{})
+			s.wantWorkers(int(workers), before)
+			if accepted := meta.IsStatusConditionTrue(s.get("packers").Status.Conditions, v1alpha1.ConditionFlowAccepted); accepted != (workers > 0) {
+				t.Errorf("FlowAccepted is %v", accepted)
+			}
+		})
+	}
+}
+
+func TestScalingDownDoesNotFinishAPausedRollout(t *testing.T) {
+	s := snapshotOf(1, make1("a").old(), make1("b"))
+	s.Paused, s.PausedAt = true, oldest
+	if plan := MakePlan(s); len(plan.Steps) != 1 || plan.Steps[0].Worker.Name != "b" {
+		t.Errorf("plan %+v, want the worker of the newest revision to leave", plan)
+	}
 }
 
 func TestAPausedPoolTakesItsWorkersBack(t *testing.T) {
@@ -91,4 +121,15 @@ func (s *site) wantWorkers(count int, revision string) {
 			s.t.Errorf("worker %s is of revision %s, want %s", pods[i].Name, got, revision)
 		}
 	}
+}
+
+// lose deletes all objects of some kinds, and lets the pool settle.
+func (s *site) lose(kinds ...client.Object) {
+	s.t.Helper()
+	for _, kind := range kinds {
+		if err := s.c.DeleteAllOf(s.t.Context(), kind, client.InNamespace("shop")); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.settle("packers")
 }

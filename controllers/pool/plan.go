@@ -96,7 +96,7 @@ func planReturn(s Snapshot, p *Plan, live int) []Worker {
 	}
 	var back []Worker
 	for _, w := range s.Workers {
-		if len(back) < missing && w.leaving() && w.Work != nil && s.asGoodAsNew(w) && !w.AskedFor {
+		if len(back) < missing && w.leaving() && w.Work != nil && !s.unwanted(w) && !w.AskedFor {
 			back = append(back, w)
 			p.add(Undrain, w, "more workers are wanted again")
 		}

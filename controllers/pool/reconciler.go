@@ -202,7 +202,7 @@ func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (ce
 		return certs.Issued{}, err
 	}
 	o.certificateTrouble = issued.Trouble
-	config, err := configOf(o.model(), o.snapshot.most())
+	config, err := configOf(pool, o.snapshot.most())
 	if err != nil {
 		return certs.Issued{}, err
 	}

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -94,9 +95,15 @@ func (s Snapshot) outdated(w Worker) bool {
 	return w.Revision != s.Revision || s.RollRuntime && w.RuntimeRevision != s.RuntimeRevision
 }
 
-// asGoodAsNew says whether the worker may take the place of one that would be made now.
-func (s Snapshot) asGoodAsNew(w Worker) bool {
-	return !s.outdated(w) || s.PausedAt != "" && w.Revision == s.PausedAt
+// making is the revision that new workers get.
+func (s Snapshot) making() string { return cmp.Or(s.PausedAt, s.Revision) }
+
+// unwanted says whether the worker is not as one that would be made now: it goes before others, and is not taken back.
+func (s Snapshot) unwanted(w Worker) bool {
+	if s.PausedAt != "" {
+		return w.Revision != s.PausedAt
+	}
+	return s.outdated(w)
 }
 
 // rolling says whether a rollout goes on.

@@ -185,7 +185,7 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 		return conditions.False(kind, refusal.Reason, refusal.Message)
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
-	case o.flowless() && !o.mayCreate() && t.live < s.desired():
+	case o.flowless() && t.live < s.desired():
 		return conditions.False(kind, v1alpha1.ReasonFlowNotFound, "no workers are made before the flow exists")
 	case s.Paused && t.outdated > 0, s.PausedAt != "":
 		return conditions.False(kind, v1alpha1.ReasonPaused, fmt.Sprintf("spec.paused holds the rollout; %d workers are of an old revision", t.outdated))

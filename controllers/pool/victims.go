@@ -7,13 +7,14 @@ import (
 
 // victims orders workers by who leaves first: not ready with nothing in flight, old revision, asked for, idle longest, fewest
 // in flight, newest. A worker that did not answer counts as the busiest. Terminating and failed ones are gone already and not in here.
+// During a pause, the revision that it holds back takes the place of the old one.
 func (s Snapshot) victims(workers []Worker) []Worker {
 	sorted := slices.Clone(workers)
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
 			first(!a.Ready && a.surelyIdle(), !b.Ready && b.surelyIdle()),
 			first(!a.Started, !b.Started),
-			first(s.outdated(a), s.outdated(b)),
+			first(s.unwanted(a), s.unwanted(b)),
 			first(a.AskedFor, b.AskedFor),
 			first(a.surelyIdle(), b.surelyIdle()),
 			-cmp.Compare(a.idle(), b.idle()),

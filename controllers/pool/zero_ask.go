@@ -62,7 +62,7 @@ func (r *Reconciler) trap(ctx context.Context, o *observation, known *remembered
 	if r.Confined {
 		return "", "" // a confined operator may not ask
 	}
-	account := o.pool.ServiceAccount()
+	account := o.model().ServiceAccount()
 	for _, s := range o.sources {
 		answer := r.maySubmit(ctx, o.pool.Namespace, s.name, account, known)
 		if answer.unknown != "" {

@@ -51,7 +51,7 @@ func (r *Reconciler) zeroView(o *observation, known *remembered) zeroView {
 	}
 	for _, s := range o.sources {
 		// What a worker may not bind to is no reason to make one.
-		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.pool.ServiceAccount()) {
+		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.model().ServiceAccount()) {
 			live, _ := r.Stats.Live(s.key(o.pool.Namespace))
 			v.Flows = append(v.Flows, s.zero(live, now))
 		}

@@ -127,7 +127,7 @@ func (c Cluster) patch(ctx context.Context, name string, kind types.PatchType, b
 // notes are what a person should know after going back.
 func notes(pool *v1alpha1.WorkerPool) (list []string) {
 	if pool.IsPaused() {
-		list = append(list, fmt.Sprintf("the pool is paused; `workpulling rollout resume %s` lets the workers be replaced", pool.Name))
+		list = append(list, fmt.Sprintf("the pool is paused; `workpulling rollout resume %s` lets the workers be replaced, and new ones be of this revision", pool.Name))
 	}
 	if _, applied := pool.Annotations[corev1.LastAppliedConfigAnnotation]; applied {
 		list = append(list, "the pool was made with kubectl apply: change your manifest too, or the next apply brings the undone template back")

@@ -217,8 +217,8 @@ spec:
                 default: Disabled
                 description: |-
                   paused holds every rollout of the pool while it is Enabled. Scaling and the
-                  replacement of lost workers go on, with the template and the flows of
-                  status.currentRevision.
+                  replacement of lost workers go on, with the template of status.currentRevision
+                  unless flows has changed since.
                 enum:
                 - Enabled
                 - Disabled
