@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/utils/lru"
+
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -31,13 +33,22 @@ type grants struct {
 
 	mu sync.Mutex
 	at map[[sha256.Size]byte]time.Time
+	// void are the permissions of revoked tokens. An access review is about a user and knows nothing of the token, so one that was
+	// under way at the revocation still says yes.
+	void *lru.Cache
 }
 
-// given notes a yes of the API server.
+// newGrants returns none; changed is told how soon a change is to be written.
+func newGrants(changed func(within time.Duration)) *grants {
+	return &grants{changed: changed, at: map[[sha256.Size]byte]time.Time{}, void: lru.New(cacheEntries)}
+}
+
+// given notes a yes of the API server, unless the token is revoked.
 func (g *grants) given(key [sha256.Size]byte, at time.Time) {
 	g.mu.Lock()
 	before, known := g.at[key]
-	news := !known || at.Sub(before) >= grantNews
+	_, void := g.void.Get(key)
+	news := !void && (!known || at.Sub(before) >= grantNews)
 	if news {
 		g.at[key] = at
 	}
@@ -63,7 +74,9 @@ func permissionOf(verb, token string) [sha256.Size]byte { return key("access "+v
 // revoked notes that the pod or account of a token is gone: the next process must not take it for good while nobody answers.
 func (g *grants) revoked(token string) {
 	for _, verb := range transport.Verbs() {
-		g.withdrawn(permissionOf(verb, token))
+		permission := permissionOf(verb, token)
+		g.void.Add(permission, nil) // first, so that no yes gets in between
+		g.withdrawn(permission)
 	}
 }
 

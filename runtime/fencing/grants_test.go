@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 func hashOf(n int) [sha256.Size]byte { return sha256.Sum256([]byte(strconv.Itoa(n))) }
 
 func TestGrantsAreWrittenSeldomAndDroppedInTime(t *testing.T) {
 	var told []time.Duration
-	g := grants{changed: func(within time.Duration) { told = append(told, within) }, at: map[[sha256.Size]byte]time.Time{}}
+	g := newGrants(func(within time.Duration) { told = append(told, within) })
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for i := range 20 { // a submitter at work is confirmed every half a minute
 		g.given(hashOf(1), start.Add(time.Duration(i)*30*time.Second))
@@ -36,7 +38,7 @@ func TestGrantsAreWrittenSeldomAndDroppedInTime(t *testing.T) {
 }
 
 func TestTheNewestGrantsAreKept(t *testing.T) {
-	g := grants{changed: func(time.Duration) {}, at: map[[sha256.Size]byte]time.Time{}}
+	g := newGrants(func(time.Duration) {})
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for i := range mostGrants + 10 {
 		g.given(hashOf(i), start.Add(time.Duration(i)*time.Second))
@@ -53,6 +55,32 @@ func TestTheNewestGrantsAreKept(t *testing.T) {
 	}
 	if !cmp.Equal(kept, g.kept(start.Add(mostGrants*time.Second))) {
 		t.Error("the same grants are not kept in the same order")
+	}
+}
+
+// The answers to an access review and to a token review come in either order.
+func TestARevokedTokenKeepsNoGrant(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	for _, verb := range transport.Verbs() {
+		g := newGrants(func(time.Duration) {})
+		g.given(permissionOf(verb, "yes first"), now)
+		g.revoked("yes first")
+		g.revoked("yes last")
+		g.given(permissionOf(verb, "yes last"), now)
+		if kept := g.kept(now); len(kept) != 0 {
+			t.Errorf("%s: kept %v", verb, kept)
+		}
+	}
+}
+
+func TestAWithdrawnGrantCanBeGivenAgain(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	g := newGrants(func(time.Duration) {})
+	g.given(hashOf(1), now)
+	g.withdrawn(hashOf(1))
+	g.given(hashOf(1), now)
+	if kept := g.kept(now); len(kept) != 1 {
+		t.Errorf("kept %v, want the one", kept)
 	}
 }
 

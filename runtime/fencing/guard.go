@@ -225,11 +225,11 @@ func (g *Guard) remember(ctx context.Context) {
 	g.recall.changed(0)
 	every(ctx, func() {
 		if g.recall.isDue() {
-			g.recall.keep(g.snapshot())
+			g.recall.keep(g.snapshot)
 		}
 	})
 	if g.recall.isPending() {
-		g.recall.keep(g.snapshot())
+		g.recall.keep(g.snapshot)
 	}
 }
 

@@ -129,10 +129,13 @@ func (r *recall) isDue() bool {
 	return !r.due.IsZero() && !r.clock.Now().Before(r.due)
 }
 
-// keep writes the snapshot, if it is news.
-func (r *recall) keep(now snapshot) {
+// keep takes a snapshot and writes it, if it is news. What changes while it is taken may be missing in it, and so stays pending.
+func (r *recall) keep(take func() snapshot) {
 	r.mu.Lock()
 	r.due = time.Time{}
+	r.mu.Unlock()
+	now := take()
+	r.mu.Lock()
 	same := reflect.DeepEqual(now, r.kept)
 	r.mu.Unlock()
 	if same {

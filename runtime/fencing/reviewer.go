@@ -44,7 +44,7 @@ type reviewer struct {
 	clock     clock.PassiveClock
 	cache     *lru.Cache
 	flights   singleflight.Group
-	granted   grants
+	granted   *grants
 
 	mu     sync.Mutex
 	away   time.Time // when a question was last not answered; zero after an answer
@@ -65,7 +65,7 @@ func newReviewer(o Options, tokens TokenReviewer, access AccessReviewer, changed
 	return &reviewer{
 		audience: o.Audience, namespace: o.Namespace, flow: o.Flow,
 		tokens: tokens, access: access, clock: o.Clock, cache: lru.New(cacheEntries),
-		granted: grants{changed: changed, at: map[[sha256.Size]byte]time.Time{}},
+		granted: newGrants(changed),
 	}
 }
 
