@@ -4,6 +4,7 @@ import (
 	"context"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
@@ -18,8 +19,9 @@ const scalingDisabled = "ScalingDisabled"
 
 // stance is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
 type stance struct {
-	target                  autoscalingv2.CrossVersionObjectReference
-	status, reason, message string
+	target          autoscalingv2.CrossVersionObjectReference
+	inactive        bool
+	reason, message string
 }
 
 func stanceOf(o client.Object) (v stance) {
@@ -30,7 +32,7 @@ func stanceOf(o client.Object) (v stance) {
 	v.target = autoscaler.Spec.ScaleTargetRef
 	for _, c := range autoscaler.Status.Conditions {
 		if c.Type == autoscalingv2.ScalingActive {
-			v.status, v.reason, v.message = string(c.Status), c.Reason, c.Message
+			v.inactive, v.reason, v.message = c.Status != corev1.ConditionTrue, c.Reason, c.Message
 		}
 	}
 	return v

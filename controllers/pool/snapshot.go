@@ -20,7 +20,7 @@ type Snapshot struct {
 	Paused      bool
 	// PausedAt is the older revision that new workers get while a pause holds the newest back; empty where they get the newest.
 	PausedAt string
-	// Failing says how every job fails with the newest revision; empty where it does not. A rollout is held then.
+	// Failing says how every job fails with the revision that new workers get; empty where it does not. A rollout is held then.
 	Failing string
 	// Queued says what a rollout waits for before it has its turn; empty where it need not wait.
 	Queued string

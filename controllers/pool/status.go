@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	autoscalingv2 "k8s.io/api/autoscaling/v2"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -257,17 +255,15 @@ func (o *observation) scalingActive() conditions.Condition {
 		return conditions.False(kind, v1alpha1.ReasonAutoscalerAmbiguous, "several HorizontalPodAutoscalers target the pool: "+strings.Join(names, ", "))
 	}
 	autoscaler := o.autoscalers[0]
-	for _, c := range autoscaler.Status.Conditions {
-		if c.Type == autoscalingv2.ScalingActive && c.Status != corev1.ConditionTrue {
-			if own.Type != "" {
-				own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
-				return own
-			}
-			if c.Reason == scalingDisabled && (o.snapshot.desired() > 0 || madeByKEDA(&autoscaler)) {
-				break // it has not looked since the pool was woken, or the step from none is KEDA's
-			}
-			return conditions.False(kind, v1alpha1.ReasonAutoscalerFailing, fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, c.Reason, c.Message))
-		}
+	switch its := stanceOf(&autoscaler); {
+	case !its.inactive:
+	case own.Type != "":
+		own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
+		return own
+	case its.reason == scalingDisabled && (o.snapshot.desired() > 0 || madeByKEDA(&autoscaler)):
+		// It has not looked since the pool was woken, or the step from none is KEDA's.
+	default:
+		return conditions.False(kind, v1alpha1.ReasonAutoscalerFailing, fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, its.reason, its.message))
 	}
 	if own.Reason == v1alpha1.ReasonCannotWake {
 		return own // an autoscaler that took the pool to zero sees nothing either
