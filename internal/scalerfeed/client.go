@@ -23,7 +23,7 @@ const (
 	// silence is how long a leader may say nothing before another is looked for.
 	silence = 4 * heartbeat
 	// Pauses between tries. Half of them meet a replica that does not lead where there are two.
-	retryFirst, retryLast = 200 * time.Millisecond, 5 * time.Second
+	retryFirst, retryLast = 200 * time.Millisecond, time.Second
 )
 
 var errSilent = fmt.Errorf("the operator's leader has said nothing for %s", silence)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/go-logr/logr"
@@ -28,6 +29,11 @@ const (
 	reportRetryFirst = time.Second
 	reportRetryLast  = 10 * time.Second
 )
+
+// leaderSearch is how long one session dials for the operator's leader, about once a second. The Service leads to any replica, also to one on
+// a lost node, and only the leader listens: with one dial a session, a flow would be unheard for a minute by bad luck. It is shorter than
+// reportRetryLast, after which a session counts as one that worked.
+const leaderSearch = 8 * time.Second
 
 // reporter pushes the flow's figures to the operator. Nothing waits for it.
 type reporter struct {
@@ -79,7 +85,9 @@ func (r *reporter) session(ctx context.Context) error {
 	defer conn.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := protocolv1.NewFlowStatsCollectorClient(conn).Report(ctx)
+	search := time.AfterFunc(leaderSearch, cancel)
+	stream, err := protocolv1.NewFlowStatsCollectorClient(conn).Report(ctx, grpc.WaitForReady(true))
+	search.Stop()
 	if err != nil {
 		return err
 	}

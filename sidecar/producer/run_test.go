@@ -211,6 +211,7 @@ func (p *pod) workAs(uid string) {
 type operator struct {
 	protocolv1.UnimplementedFlowStatsCollectorServer
 	address string
+	service *service
 
 	mu   sync.Mutex
 	last *protocolv1.FlowStats
@@ -226,11 +227,11 @@ func newOperator(t testing.TB, authority *transporttest.Authority) *operator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := &operator{address: listener.Addr().String()}
+	o := &operator{address: listener.Addr().String(), service: &service{Listener: listener}}
 	server := transport.NewServer(transport.ServerTLS(certificate))
 	protocolv1.RegisterFlowStatsCollectorServer(server, o)
 	var running sync.WaitGroup
-	running.Go(func() { _ = server.Serve(listener) })
+	running.Go(func() { _ = server.Serve(o.service) })
 	t.Cleanup(func() {
 		server.Stop()
 		running.Wait()

@@ -62,17 +62,20 @@ func (b *bed) leaderless(ctx context.Context, within time.Duration, find func(co
 	l.progresses(ctx, 20, time.Minute)
 	before := b.lives(ctx)
 	longest := b.stalls(ctx, l)
-	var took []time.Duration
-	for range 5 {
+	var took, heard []time.Duration
+	for round := range 5 {
 		leader := find(ctx)
 		ended := time.Now()
 		undo := end(leader)
 		b.ordered(ctx)
 		took = append(took, time.Since(ended).Round(100*time.Millisecond))
+		b.bound(ctx, 4+round) // which the new leader knows from the producer alone
+		heard = append(heard, time.Since(ended).Round(100*time.Millisecond))
 		undo()
 	}
 	stall := longest()
 	AddReportEntry("until an order was carried out", fmt.Sprint(took))
+	AddReportEntry("until the status told of the new worker", fmt.Sprint(heard))
 	AddReportEntry("longest time in which no job ended", stall.Round(10*time.Millisecond).String())
 	Expect(slices.Max(took)).To(BeNumerically("<", within))
 	Expect(stall).To(BeNumerically("<", 2*time.Second), "the jobs do not need the operator")
