@@ -46,6 +46,7 @@ type Controller struct {
 	quarantine  map[string]*pod // of pods, those that are kept away
 	revisions   map[revisionKey]*revision
 	unbound     deque[*pod]
+	departed    departed
 	roster      roster
 	bindings    uint64 // bindings ever made
 	inFlight    int
@@ -94,6 +95,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 		pods:        map[string]*pod{},
 		quarantine:  map[string]*pod{},
 		revisions:   map[revisionKey]*revision{},
+		departed:    departed{at: map[protocol.Incarnation]Now{}},
 		roster:      newRoster(),
 		timers:      newTimers(),
 		dropped:     map[string]uint64{},
@@ -207,7 +209,7 @@ func (c *Controller) handle(now Now, ev Event) {
 	case ProducerDetached:
 		c.detach(ev.Conn)
 	case WorkerConnected:
-		c.connect(ev)
+		c.connect(now, ev)
 	case WorkerDisconnected:
 		c.disconnect(now, ev.Conn)
 	case WorkerGone:

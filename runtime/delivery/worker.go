@@ -15,6 +15,8 @@ type workerConn struct {
 	binding *binding
 	// waiting is a registration that came while the queue was loading.
 	waiting *protocol.RegisterConsumer
+	// gone says that the pod was deleted after the stream was verified.
+	gone bool
 
 	malformed   int
 	malformedAt Now
@@ -55,13 +57,14 @@ const (
 	malformedLimit = 64
 )
 
-func (c *Controller) connect(ev WorkerConnected) {
+func (c *Controller) connect(now Now, ev WorkerConnected) {
 	if _, ok := c.conns[ev.Conn]; ok {
 		c.drop("worker-connected-twice")
 		return
 	}
 	c.connections++
 	w := &workerConn{conn: ev.Conn, serial: c.connections, worker: ev.Worker}
+	w.gone = c.departed.has(now, protocol.Incarnation{PodUID: ev.Worker.PodUID})
 	c.conns[ev.Conn] = w
 	c.connsL = append(c.connsL, w)
 }
@@ -81,6 +84,7 @@ func (c *Controller) disconnect(now Now, conn ConnID) {
 }
 
 func (c *Controller) workerGone(now Now, ev WorkerGone) {
+	c.bar(now, protocol.Incarnation{PodUID: ev.PodUID, BootNonce: ev.BootNonce})
 	if ev.BootNonce == "" {
 		c.arrived(ev.PodUID)
 	}

@@ -1,0 +1,63 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+const (
+	// departedFor outlasts a check of a worker's identity. Later ones know better: a restored backup brings a pod back with its UID.
+	departedFor = 30 * time.Second
+	// mostDeparted bounds the memory (I-12).
+	mostDeparted = 4096
+)
+
+// departed are the incarnations that have just ended, and, without a boot nonce, the pods. The news of an end can overtake a stream or a
+// registration that was verified before it, and is not told again.
+type departed struct {
+	at    map[protocol.Incarnation]Now
+	order deque[protocol.Incarnation]
+}
+
+func (d *departed) add(now Now, who protocol.Incarnation) {
+	if _, known := d.at[who]; !known {
+		d.order.push(who)
+	}
+	d.at[who] = now
+	for d.order.len() > mostDeparted || !d.has(now, d.order.at(d.order.first)) {
+		delete(d.at, d.order.pop())
+	}
+}
+
+func (d *departed) has(now Now, who protocol.Incarnation) bool {
+	at, known := d.at[who]
+	return known && now-at < departedFor
+}
+
+// bar keeps what has ended from binding, on the streams that are open and on those that are being verified.
+func (c *Controller) bar(now Now, who protocol.Incarnation) {
+	c.departed.add(now, who)
+	for _, w := range c.connsL {
+		if who.BootNonce == "" && w.worker.PodUID == who.PodUID {
+			w.gone = true
+		}
+		if w.waiting != nil && w.waiting.Incarnation == who {
+			w.waiting = nil // a load may take longer than it is remembered
+		}
+	}
+}
+
+// barred refuses the registration of what has ended, and says whether it has.
+func (c *Controller) barred(now Now, w *workerConn, m protocol.RegisterConsumer) bool {
+	switch {
+	case w.gone:
+		c.refuseRegistration(w, m, protocol.RefusedSuperseded, "the pod was deleted", maxBackoff)
+		c.emit(CloseWorker{w.conn, protocol.RefusedSuperseded})
+	case c.departed.has(now, m.Incarnation):
+		c.refuseRegistration(w, m, protocol.RefusedSuperseded, "this process does not hold the Lease of its pod any more", maxBackoff)
+	default:
+		return false
+	}
+	return true
+}
