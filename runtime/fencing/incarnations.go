@@ -3,7 +3,6 @@ package fencing
 import (
 	"context"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -40,14 +39,16 @@ type incarnations struct {
 	limit     flowcontrol.PassiveRateLimiter
 	now       func() time.Time
 	over      func(podUID, bootNonce, reason string)
-	// recalled are the pods of whose Leases an earlier process knew, changed is told of news for the next one.
-	recalled []string
+	// recalled is what an earlier process knew, by pod UID; changed is told of news for the next one.
+	recalled map[string]sight
 	changed  func(within time.Duration)
 
 	mu          sync.Mutex
 	sights      map[string]sight // by pod UID
 	required    map[string]bool  // UIDs of the pods that were seen to need one
 	silentUntil time.Time
+	// ahead are the UIDs of Leases that a look has found and the watch has not told of, by pod UID. What it tells until then is older.
+	ahead map[string]string
 }
 
 // newIncarnations begins with what an earlier process saw.
@@ -55,10 +56,9 @@ func newIncarnations(o *Options, client dynamic.Interface, seen map[string]sight
 	i := &incarnations{
 		namespace: o.Namespace, resource: client.Resource(leases).Namespace(o.Namespace), now: o.Clock.Now, over: o.OnIncarnationOver,
 		limit: flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(lookRate, lookBurst, o.Clock), sights: map[string]sight{}, required: map[string]bool{},
-		changed: changed,
+		ahead: map[string]string{}, recalled: seen, changed: changed,
 	}
 	maps.Copy(i.sights, seen)
-	i.recalled = slices.Collect(maps.Keys(seen))
 	i.informer = newLeaseCache(client, o.Namespace)
 	return i
 }
@@ -83,9 +83,9 @@ func (i *incarnations) compare(ctx context.Context) {
 		return
 	case <-i.informer.HasSyncedChecker().Done():
 	}
-	for _, podUID := range i.recalled {
+	for podUID, was := range i.recalled {
 		if _, there, err := i.informer.GetStore().GetByKey(i.namespace + "/" + runtimeconfig.WorkerLeaseName(podUID)); err == nil && !there {
-			i.deleted(podUID, i.seen(podUID).UID)
+			i.deleted(podUID, was.UID) // a look may have found a newer one since
 		}
 	}
 }
@@ -109,7 +109,7 @@ func (i *incarnations) of(pods []seenPod) (known map[string]sight) {
 
 func (i *incarnations) saw(object any) {
 	if lease, ok := object.(*unstructured.Unstructured); ok {
-		i.take(podOfLease(lease.GetName()), recordOfObject(lease))
+		i.take(podOfLease(lease.GetName()), recordOfObject(lease), notLooked)
 	}
 }
 
@@ -129,20 +129,31 @@ func (i *incarnations) deleted(podUID, uid string) {
 	next, ended := i.sights[podUID].deleted(uid)
 	if ended != "" {
 		i.sights[podUID] = next
+		delete(i.ahead, podUID)
 	}
 	i.mu.Unlock()
 	i.changed(recordDeletions)
 	i.tell(podUID, ended, "its Lease was deleted")
 }
 
-// take takes in what a Lease says.
-func (i *incarnations) take(podUID string, lease LeaseRecord) {
+// take takes in what a Lease says, which a look has found or else the watch.
+func (i *incarnations) take(podUID string, lease LeaseRecord, how look) {
 	if podUID == "" {
 		return
 	}
 	i.mu.Lock()
 	before := i.sights[podUID]
 	next, ended := before.see(podUID, lease)
+	switch ahead := i.ahead[podUID]; {
+	case how == lookFound:
+		if next.UID != before.UID {
+			i.ahead[podUID] = next.UID
+		}
+	case ahead == lease.UID:
+		delete(i.ahead, podUID)
+	case ahead != "":
+		next, ended = before, ""
+	}
 	if next.Boot != "" {
 		i.sights[podUID] = next
 	}
@@ -165,6 +176,7 @@ func (i *incarnations) forget(podUID string) {
 	defer i.mu.Unlock()
 	delete(i.sights, podUID)
 	delete(i.required, podUID)
+	delete(i.ahead, podUID)
 }
 
 // require notes that a pod has a Lease, whatever is known of that.
@@ -217,7 +229,7 @@ func (i *incarnations) look(ctx context.Context, podUID string) look {
 		i.silentUntil = i.now().Add(silenceFor)
 		return lookSilent
 	}
-	i.take(podUID, recordOfObject(lease))
+	i.take(podUID, recordOfObject(lease), lookFound)
 	return lookFound
 }
 
