@@ -35,6 +35,7 @@ func TestClassifyReview(t *testing.T) {
 		"expired":          {authenticationv1.TokenReviewStatus{Error: "[invalid bearer token, service account token has expired]"}, transport.LabelTokenExpired},
 		"pod gone":         {authenticationv1.TokenReviewStatus{Error: "[invalid bearer token, service account token has been invalidated]"}, transport.LabelPodDeleted},
 		"pod replaced":     {authenticationv1.TokenReviewStatus{Error: "[invalid bearer token, pod UID (a) does not match service account pod ref claim (b)]"}, transport.LabelPodDeleted},
+		"account deleted":  {authenticationv1.TokenReviewStatus{Error: `[invalid bearer token, serviceaccounts "expired-audience" not found]`}, transport.LabelPodDeleted},
 		"account gone":     {authenticationv1.TokenReviewStatus{Error: "service account shop/app has been deleted"}, transport.LabelPodDeleted},
 		"forged":           {authenticationv1.TokenReviewStatus{Error: "invalid bearer token"}, transport.LabelTokenInvalid},
 		"silent":           {authenticationv1.TokenReviewStatus{}, transport.LabelTokenInvalid},

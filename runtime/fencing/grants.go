@@ -80,6 +80,13 @@ func (g *grants) revoked(token string) {
 	}
 }
 
+// reinstated notes that a token is good: the API server also calls one revoked whose pod it fails to read.
+func (g *grants) reinstated(token string) {
+	for _, verb := range transport.Verbs() {
+		g.void.Remove(permissionOf(verb, token))
+	}
+}
+
 // kept are the grants that still count at a moment, the newest first. What they leave out is forgotten.
 func (g *grants) kept(now time.Time) (out []grant) {
 	g.mu.Lock()

@@ -185,6 +185,7 @@ func (g *Guard) Run(ctx context.Context) error {
 			}
 		})
 	})
+	parts.Go(func() { g.catchUp(ctx) })
 	parts.Go(func() { g.remember(ctx) })
 	parts.Wait()
 	return nil
@@ -203,8 +204,8 @@ func every(ctx context.Context, do func()) {
 	}
 }
 
-// remember lets go of what an earlier process saw as soon as the API server has told everything, and keeps what is seen for the next.
-func (g *Guard) remember(ctx context.Context) {
+// catchUp lets go of what an earlier process saw as soon as the API server has told everything.
+func (g *Guard) catchUp(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
@@ -223,6 +224,10 @@ func (g *Guard) remember(ctx context.Context) {
 		g.podGone(string(uid))
 	}
 	g.recall.changed(0)
+}
+
+// remember keeps what is seen for the next process. It does not wait for the watches: a token may be revoked before they are complete.
+func (g *Guard) remember(ctx context.Context) {
 	every(ctx, func() {
 		if g.recall.isDue() {
 			g.recall.keep(g.snapshot)
@@ -233,9 +238,12 @@ func (g *Guard) remember(ctx context.Context) {
 	}
 }
 
-// snapshot is what the watches hold now.
+// snapshot is what is known now.
 func (g *Guard) snapshot() snapshot {
-	s := takeSnapshot(listed[*metav1.PartialObjectMetadata](g.podCache), listed[*unstructured.Unstructured](g.poolCache), g.options.Flow, g.options.StatefulSet)
+	s, stands := g.recall.earlier()
+	if !stands {
+		s = takeSnapshot(listed[*metav1.PartialObjectMetadata](g.podCache), listed[*unstructured.Unstructured](g.poolCache), g.options.Flow, g.options.StatefulSet)
+	}
 	s.Leases = g.incarnations.of(s.Pods)
 	s.Grants = g.submitters.granted.kept(g.options.Clock.Now())
 	return s

@@ -720,6 +720,26 @@ func TestSubmittersOverARestartInAnOutage(t *testing.T) {
 	}
 }
 
+func TestARevocationIsKeptBeforeTheWatchesAreComplete(t *testing.T) {
+	p := newProcess(t)
+	dir := t.TempDir()
+	p.stop()
+	first := p.start(dir, p.clock)
+	token := p.key().Sign(t, tokentest.Bound(issuer, "else", "app", "d", "d-uid", p.clock.Now(), 24*time.Hour, audience))
+	first.eventually("it is allowed", func() bool { _, got := first.submit(token); return got == "" })
+	first.eventually("the pods are kept", func() bool { return strings.Contains(p.state(dir), "worker-uid") })
+	first.written(dir, 1)
+	first.stop()
+
+	p.set(func(s *server) { s.revoked[token], s.answers[pathPools] = true, http.StatusServiceUnavailable })
+	second := p.start(dir, p.clock)
+	second.eventually("it is revoked", func() bool { _, got := second.submit(token); return got == transport.LabelPodDeleted })
+	second.written(dir, 0)
+	if state := p.state(dir); !strings.Contains(state, "worker-uid") {
+		t.Errorf("the pods of before are lost: %s", state)
+	}
+}
+
 // state is the file of what was seen.
 func (p *process) state(dir string) string {
 	p.t.Helper()
@@ -733,8 +753,8 @@ func (p *process) state(dir string) string {
 // written waits until so many permissions are kept.
 func (p *process) written(dir string, grants int) {
 	p.t.Helper()
+	p.pass(time.Minute) // once: time that passed with each look would end the permissions on a slow disk
 	p.eventually(fmt.Sprintf("%d permissions are kept", grants), func() bool {
-		p.pass(time.Second)
 		var file struct {
 			Body struct{ Grants []any }
 		}

@@ -34,6 +34,7 @@ type recall struct {
 	pools map[string]seenPool // by name
 	due   time.Time           // when the snapshot is to be written; zero for no change
 	kept  snapshot            // what the file holds
+	told  bool                // the API server has told of every pod and pool
 }
 
 // load takes in the file. It returns an error where there is one that is no good.
@@ -102,8 +103,15 @@ func (r *recall) contradicted(there map[types.UID]bool) (gone []types.UID) {
 			gone = append(gone, pod.UID)
 		}
 	}
-	r.pods, r.pools = nil, nil
+	r.pods, r.pools, r.told = nil, nil, true
 	return gone
+}
+
+// earlier is what the file holds, and whether its pods and pools are still the best that is known.
+func (r *recall) earlier() (kept snapshot, stands bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.kept, !r.told
 }
 
 // changed says that the snapshot may differ from the file.

@@ -3,6 +3,7 @@ package fencing
 import (
 	"encoding/base64"
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -42,17 +43,20 @@ func undecided(reason string) *transport.Refusal {
 	return &transport.Refusal{Code: protocol.RefusedUnavailable, Label: transport.LabelUnavailable, Reason: reason, RetryAfter: retrySoon}
 }
 
+// boundObjectGone are the API server's words for a token whose pod or ServiceAccount is deleted, being deleted, or replaced.
+var boundObjectGone = regexp.MustCompile(`has been (invalidated|deleted)|does not match|serviceaccounts? "[^"]*" not found`)
+
 // classifyReview judges the answer to a TokenReview that asked for audience (B-082). The API server gives its reasons as text
 // only; what is not recognised is an invalid token.
 func classifyReview(status authenticationv1.TokenReviewStatus, audience string) (identity, *transport.Refusal) {
 	if !status.Authenticated {
 		switch text := status.Error; {
+		case boundObjectGone.MatchString(text): // first, for the text has names in it, which may be any word
+			return identity{}, refuse(transport.LabelPodDeleted, retryLater, "the pod or ServiceAccount that the token is bound to is gone")
 		case strings.Contains(text, "audience"):
 			return identity{}, wrongAudience(audience)
 		case strings.Contains(text, "expired"):
 			return identity{}, refuse(transport.LabelTokenExpired, retrySoon, "the token has expired")
-		case strings.Contains(text, "invalidated"), strings.Contains(text, "deleted"), strings.Contains(text, "does not match"):
-			return identity{}, refuse(transport.LabelPodDeleted, retryLater, "the pod or ServiceAccount that the token is bound to is gone")
 		default:
 			return identity{}, refuse(transport.LabelTokenInvalid, retryLater, "the token is not valid in this cluster")
 		}

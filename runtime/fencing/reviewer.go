@@ -116,8 +116,13 @@ func (r *reviewer) review(token string) func(context.Context) (verdict, error) {
 		}
 		who, refusal := classifyReview(review.Status, r.audience)
 		v := verdict{who: who, refusal: refusal}
-		if v.isGone() {
+		switch before := r.known(key("token", token)); {
+		case refusal == nil:
+			r.granted.reinstated(token)
+		case v.isGone():
 			r.granted.revoked(token)
+		case before.isGone():
+			return before, nil // a vaguer no would not count in an outage
 		}
 		return v, nil
 	}

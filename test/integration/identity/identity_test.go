@@ -239,6 +239,7 @@ func TestIdentityChecksAgainstARealAPIServer(t *testing.T) {
 	s.restartInAnOutage(worker)
 	s.endOfAPod(ours)
 	s.submitters()
+	s.endOfAnAccount()
 	s.withoutKeys()
 }
 
@@ -360,6 +361,19 @@ func (s *site) submitters() {
 			s.t.Errorf("%s: %v, want %s", name, err, c.want)
 		}
 	}
+}
+
+// endOfAnAccount has the API server's own words for a deleted ServiceAccount understood: no vaguer refusal holds in an outage.
+func (s *site) endOfAnAccount() {
+	s.t.Helper()
+	account := &corev1.ServiceAccount{ObjectMeta: s.meta("retired")}
+	s.create(account)
+	token := s.token(account.Name, nil, runtimeconfig.TokenAudience)
+	must(s.t, s.env.Client.Delete(s.t.Context(), account))
+	transporttest.Eventually(s.t, "the token is revoked", func() bool {
+		_, err := s.guard.AuthenticateSubmitter(s.t.Context(), token, transport.VerbCreate)
+		return err != nil && transport.AsRefusal(err).Label == transport.LabelPodDeleted
+	})
 }
 
 // tampered changes the signature of a token.
