@@ -24,6 +24,8 @@ type remembered struct {
 	known map[types.UID]string
 	// drainingSince is when this process first saw each pod drain.
 	drainingSince map[types.UID]time.Time
+	// cordons are the workers that may be cordoned.
+	cordons cordonBook
 	// leases is what was seen of the workers' Leases.
 	leases leaseBook
 	// written are the pods that were written since the last list of the pool's pods.

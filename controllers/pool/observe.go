@@ -259,19 +259,30 @@ func pace(update v1alpha1.UpdateSpec, desired int) (surge, unavailable int, err 
 	return surge, unavailable, nil
 }
 
-// ask fills in the answers of the workers that the plan depends on, or of all.
-func (r *Reconciler) ask(ctx context.Context, o *observation, all bool) {
+// observeWork asks the workers that the plan depends on and those that may be cordoned; all where nothing is trusted.
+func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *remembered) {
+	whom := o.snapshot.Workers
+	if known.trusted {
+		whom = append(askAbout(o.snapshot), known.cordons.due(whom, o.now)...)
+	}
+	r.ask(ctx, o, whom)
+	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
+}
+
+// ask fills in the answers of some workers.
+func (r *Reconciler) ask(ctx context.Context, o *observation, whom []Worker) {
 	wanted := map[string]bool{}
-	for _, w := range askAbout(o.snapshot) {
+	for _, w := range whom {
 		wanted[w.UID] = true
 	}
 	var group errgroup.Group
 	group.SetLimit(asking)
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]
-		if !w.Started || w.Terminating || w.Terminal || !all && !wanted[w.UID] {
+		if !w.Started || w.Terminating || w.Terminal || !wanted[w.UID] {
 			continue
 		}
+		w.asked = true
 		group.Go(func() error {
 			status, err := r.Control.Status(ctx, r.target(o.pool, w))
 			if err == nil {

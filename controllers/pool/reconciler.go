@@ -137,8 +137,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		return ctrl.Result{RequeueAfter: again}, nil // the edit brings the next look
 	}
 	// A pool that wakes has not waited for the answer of a worker that leaves.
-	r.ask(ctx, o, !known.trusted)
-	known.trusted = true
+	r.observeWork(ctx, o, known)
 	if err := r.takeTurn(ctx, o); err != nil {
 		return ctrl.Result{}, err
 	}
@@ -153,6 +152,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if certificate.Missing != "" {
 		plan.Create = 0
 	}
+	known.cordons.planned(plan, o.now)
 	out, applyErr := r.apply(ctx, o.model(), plan, known)
 	if applyErr == nil && pool.DeletionTimestamp != nil && len(o.snapshot.Workers) == 0 {
 		return r.release(ctx, o)

@@ -68,7 +68,8 @@ type Worker struct {
 	// Work is the sidecar's own answer; nil where it was not asked or did not answer.
 	Work *Work
 
-	pod *corev1.Pod
+	pod   *corev1.Pod
+	asked bool
 }
 
 // Work is what a worker holds.

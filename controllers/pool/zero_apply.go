@@ -28,7 +28,7 @@ func (r *Reconciler) decideZero(ctx context.Context, o *observation, known *reme
 	if !plan.Ask {
 		return plan
 	}
-	r.ask(ctx, o, true)
+	r.ask(ctx, o, o.snapshot.Workers)
 	v.Workers, v.Asked = o.snapshot.Workers, true
 	scaled := r.scaledObject(ctx, o.pool, known)
 	v.ScaledObject, v.ScaledObjectUnknown = scaled.name, scaled.unknown
