@@ -280,6 +280,9 @@ func (s *Streams) greet(st *stream, hello *appv1.Hello) error {
 	if s.closed != nil {
 		return status.Error(codes.FailedPrecondition, s.closed.Error())
 	}
+	if st.over {
+		return status.Error(codes.Canceled, "the stream ended before its hello was read")
+	}
 	st.greeted = true
 	st.limit = int(min(hello.GetMaxDeliveries(), protocol.MaxFlowControlWindow))
 	s.open = append(s.open, st)
