@@ -36,6 +36,9 @@ type Authority struct {
 	clock  clock.WithTicker
 	log    logr.Logger
 
+	// exchange is held from a request about the Secret until its answer is adopted, so that no older answer replaces a newer one.
+	exchange sync.Mutex
+
 	mu     sync.RWMutex
 	ring   keyring
 	secret *corev1.Secret // as it was read or written last
@@ -50,6 +53,12 @@ func NewAuthority(direct client.Client, key types.NamespacedName, c clock.WithTi
 // Sync reads the authority, and makes it where there is none. Where the Secret is gone or damaged, and this process knows what was in it,
 // that is written again.
 func (a *Authority) Sync(ctx context.Context) error {
+	a.exchange.Lock()
+	defer a.exchange.Unlock()
+	return a.read(ctx)
+}
+
+func (a *Authority) read(ctx context.Context) error {
 	var secret corev1.Secret
 	err := a.client.Get(ctx, a.key, &secret)
 	switch {
@@ -65,7 +74,7 @@ func (a *Authority) Sync(ctx context.Context) error {
 		}
 		if err := a.write(ctx, &secret, ring); err != nil {
 			if apierrors.IsConflict(err) {
-				return a.Sync(ctx)
+				return a.read(ctx)
 			}
 			return err
 		}
@@ -91,6 +100,8 @@ func (a *Authority) write(ctx context.Context, secret *corev1.Secret, ring keyri
 
 // replace puts a keyring in the place of the one that was read last. A conflict is an error: what was decided rests on the other.
 func (a *Authority) replace(ctx context.Context, ring keyring) error {
+	a.exchange.Lock()
+	defer a.exchange.Unlock()
 	secret := a.stored()
 	if err := a.write(ctx, secret, ring); err != nil {
 		return err
@@ -117,7 +128,7 @@ func (a *Authority) create(ctx context.Context) error {
 	metav1.SetMetaDataAnnotation(&secret.ObjectMeta, annotationPhase, string(ring.phase()))
 	switch err := a.client.Create(ctx, secret); {
 	case apierrors.IsAlreadyExists(err):
-		return a.Sync(ctx)
+		return a.read(ctx)
 	case err != nil:
 		return fmt.Errorf("creating the authority: %w", err)
 	}
