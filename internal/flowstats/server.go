@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -40,6 +41,9 @@ type Server struct {
 	Refused transport.Refusals
 	// Beside, where it is set, adds what the leader serves on the same port. ctx ends before the connections do.
 	Beside func(ctx context.Context, registrar grpc.ServiceRegistrar)
+
+	mu      sync.Mutex
+	streams map[string]int // that are open, by pod UID
 }
 
 // Start listens until ctx ends.
@@ -84,7 +88,8 @@ func (s *Server) Report(stream grpc.BidiStreamingServer[protocolv1.FlowStats, pr
 		return s.TurnAway(transport.AsRefusal(err))
 	}
 	flow := types.NamespacedName{Namespace: producer.Namespace, Name: producer.Flow}
-	defer s.Registry.Disconnect(flow, producer.PodUID)
+	s.opened(producer.PodUID)
+	defer s.closed(flow, producer.PodUID)
 	for {
 		stats, err := stream.Recv()
 		if err != nil {
@@ -101,6 +106,25 @@ func (s *Server) Report(stream grpc.BidiStreamingServer[protocolv1.FlowStats, pr
 		if err := stream.Send(&protocolv1.FlowStatsAck{}); err != nil {
 			return fmt.Errorf("acknowledging a report: %w", err)
 		}
+	}
+}
+
+func (s *Server) opened(podUID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.streams == nil {
+		s.streams = map[string]int{}
+	}
+	s.streams[podUID]++
+}
+
+// closed disconnects a pod with its last stream: a producer may have a new one before the end of the old one is noticed here.
+func (s *Server) closed(flow types.NamespacedName, podUID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.streams[podUID]--; s.streams[podUID] == 0 {
+		delete(s.streams, podUID)
+		s.Registry.Disconnect(flow, podUID)
 	}
 }
 
