@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/sidecar/config"
 )
 
 // The failed nonce is recorded: a restart does not re-arm, a bump does.
@@ -162,5 +163,16 @@ func TestWhatHaltsNothing(t *testing.T) {
 		if got, err := haltedBy(file, "", document); got != nil || err != nil {
 			t.Errorf("%s: halted by %v, %v", name, got, err)
 		}
+	}
+}
+
+func TestARecoveryThatFailsAtOnceIsRecordedUnderItsOwnNonce(t *testing.T) {
+	s := sidecar{Options: Options{HaltFile: filepath.Join(t.TempDir(), "failure.json")}}
+	bumped := runtimeconfig.Producer{RecoverNonce: 1}
+	s.document.Store(&config.Document[runtimeconfig.Producer]{})
+	s.wanted.Store(&config.Document[runtimeconfig.Producer]{Value: bumped})
+	s.failed(delivery.Failed{Stage: delivery.StageAccept, Cause: queue.ErrConflict})
+	if got, err := haltedBy(s.HaltFile, "", bumped); got == nil || err != nil {
+		t.Errorf("the next process is halted by %v, %v", got, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -79,6 +80,7 @@ type sidecar struct {
 	// first is the configuration that the sidecar began with, wanted the newest, document the one in force.
 	first            config.Document[runtimeconfig.Producer]
 	wanted, document atomic.Pointer[config.Document[runtimeconfig.Producer]]
+	configuring      sync.Mutex
 	volume           *volume
 	member           *member
 	relay            *intake.Relay
@@ -130,9 +132,10 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	return s.openIntake(document, certificate, authenticator, subject, telemetry.NewAnswers(s.registry))
 }
 
-// failed remembers a terminal failure for the next process of this pod.
+// failed remembers a terminal failure for the next process of this pod, under the newest nonce: a recovery can fail before all of its version
+// is in force.
 func (s *sidecar) failed(f delivery.Failed) {
-	if err := recordHalt(s.HaltFile, s.document.Load().Value, f); err != nil {
+	if err := recordHalt(s.HaltFile, s.wanted.Load().Value, f); err != nil {
 		s.Log.Error(err, "A restart of this container will load the queue again")
 	}
 }
@@ -302,7 +305,7 @@ func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
 		}
 	}
 	if p := s.member.producer(); p != nil {
-		configure(p, next.Value)
+		s.configure(p)
 		if former.Value.RecoverNonce != next.Value.RecoverNonce {
 			p.Recover()
 		}

@@ -19,10 +19,10 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		log: s.Log.WithName("member"), queue: s.volume, shared: s.volume.shared,
 		ask:       func(ctx context.Context, address string) fencing.Answer { return ask(ctx, s.peer(address)) },
 		times:     s.times,
-		configure: func(p *endpoint.Producer) { configure(p, s.wanted.Load().Value) },
+		configure: s.configure,
 		self:      fencing.Member{Pod: s.PodName, PodUID: s.Incarnation.PodUID, BootNonce: s.Incarnation.BootNonce},
 	}
-	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.document.Load().Value, f) }
+	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
 	m.nonce = func() int64 { return s.wanted.Load().Value.RecoverNonce }
 	m.take = func(owner, word string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {
 		document := s.wanted.Load().Value
@@ -80,8 +80,11 @@ func (s *sidecar) times() (silence, beat time.Duration) {
 	return liveness.Deadline, min(max(liveness.Heartbeat/4, fastestBeat), slowestBeat)
 }
 
-// configure puts the tunables of a document in force.
-func configure(p *endpoint.Producer, document runtimeconfig.Producer) {
+// configure puts the tunables of the newest document in force.
+func (s *sidecar) configure(p *endpoint.Producer) {
+	s.configuring.Lock() // a takeover and a new version may come at once, and the older must not be the last word
+	defer s.configuring.Unlock()
+	document := s.wanted.Load().Value
 	p.SetStreamTimeout(seconds(document.StreamTimeoutSec))
 	p.SetOperationTimeout(seconds(document.OperationTimeoutSec))
 	p.Reconfigure(controllerConfig(document))
