@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ type shakyApp struct {
 	done    map[string]int // complete 2xx answers by MessageID
 	running map[string]bool
 	twice   []string // ids that ran twice at once
+	// unanswered counts the requests since the last complete answer. A long run of failures would have the breaker pause for a minute.
+	unanswered atomic.Int32
 }
 
 func (a *shakyApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -53,7 +56,7 @@ func (a *shakyApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	<-time.After(time.Duration(rand.IntN(10)) * time.Millisecond) // it works
-	if attempt := r.Header.Get(handler.HeaderAttempt); attempt == "1" || attempt == "2" {
+	if attempt := r.Header.Get(handler.HeaderAttempt); a.unanswered.Add(1) <= 3 && (attempt == "1" || attempt == "2") {
 		switch rand.IntN(5) {
 		case 0:
 			panic(http.ErrAbortHandler)
@@ -67,6 +70,7 @@ func (a *shakyApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			panic(http.ErrAbortHandler)
 		}
 	}
+	a.unanswered.Store(0)
 	a.mu.Lock()
 	a.done[id]++
 	a.mu.Unlock()
@@ -212,6 +216,12 @@ func TestNothingIsLostBetweenClientAndApp(t *testing.T) {
 		}
 		return ids
 	}
+	defer func() {
+		if t.Failed() {
+			stats, err := f.producer.Stats(t.Context())
+			t.Logf("left: %v\nproducer: %+v, %v\nworker: %+v", left(), stats, err, worker.Status())
+		}
+	}()
 	transporttest.Eventually(t, "every job is confirmed", func() bool { return len(left()) == 0 })
 	app.mu.Lock()
 	defer app.mu.Unlock()
