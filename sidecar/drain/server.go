@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -35,6 +36,8 @@ type Report struct {
 type Server struct {
 	listener net.Listener
 	http     *http.Server
+	// hooks is held for reading by each request that waits for the drain.
+	hooks sync.RWMutex
 }
 
 // Listen opens the socket at path, replacing what an earlier process of the same pod left there. Its mode lets every user in
@@ -44,12 +47,24 @@ func Listen(path string, worker Worker) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the drain socket: %w", err)
 	}
+	s := &Server{listener: listener}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, r *http.Request) { drain(w, r, worker) })
+	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, r *http.Request) {
+		s.hooks.RLock()
+		defer s.hooks.RUnlock()
+		drain(w, r, worker)
+	})
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, worker.Status()) })
-	return &Server{listener: listener, http: &http.Server{
-		Handler: mux, MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute,
-	}}, nil
+	s.http = &http.Server{Handler: mux, MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+	return s, nil
+}
+
+// UnlessAwaited calls lift, unless a hook waits for the drain: its app is about to end, whatever the caller has heard.
+func (s *Server) UnlessAwaited(lift func()) {
+	if s.hooks.TryLock() {
+		defer s.hooks.Unlock()
+		lift()
+	}
 }
 
 // Run serves until ctx ends.

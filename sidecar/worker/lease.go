@@ -228,7 +228,11 @@ func (s *sidecar) holdLease(ctx context.Context) error {
 	}
 	if s.worker.Status().Draining {
 		s.Log.Info("The Lease is lost while the worker drains, which goes on", "reason", over)
-		return nil
+	}
+	for s.worker.Status().Draining { // one that is taken back could never bind again
+		if s.tenant.rest(ctx, hopeEvery); ctx.Err() != nil {
+			return nil
+		}
 	}
 	s.Log.Error(errIncarnationOver, "Taking no more jobs and ending", "reason", over)
 	s.drain(ctx, s.unheard)

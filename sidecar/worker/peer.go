@@ -81,7 +81,7 @@ type controlServer struct {
 	server   *grpc.Server
 }
 
-func (s *sidecar) answerOperator(listener net.Listener, registry prometheus.Registerer) (*controlServer, error) {
+func (s *sidecar) answerOperator(worker control.Worker, listener net.Listener, registry prometheus.Registerer) (*controlServer, error) {
 	certificate, err := transport.NewCertificate(filepath.Join(s.TLSDir, "tls.crt"), filepath.Join(s.TLSDir, "tls.key"))
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (s *sidecar) answerOperator(listener net.Listener, registry prometheus.Regi
 	})
 	telemetry.RegisterCertificate(registry, certificate, func() (transport.Bundle, error) { return transport.ReadBundle(s.CAFile) })
 	server := transport.NewServer(transport.MutualServerTLS(certificate, s.CAFile, runtimeconfig.OperatorCommonName))
-	protocolv1.RegisterWorkerControlServer(server, control.NewServer(s.worker, s.Incarnation, s.configHash))
+	protocolv1.RegisterWorkerControlServer(server, control.NewServer(worker, s.Incarnation, s.configHash))
 	return &controlServer{listener: listener, server: server}, nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/config"
+	"github.com/workpulling/workpulling/sidecar/control"
 	"github.com/workpulling/workpulling/sidecar/drain"
 	"github.com/workpulling/workpulling/sidecar/handler"
 	"github.com/workpulling/workpulling/sidecar/health"
@@ -204,15 +205,17 @@ func (s *sidecar) open(streams context.Context) error {
 		}
 		s.parts.Go(func() error { return beside.Run(streams, 0) })
 	}
+	var controlled control.Worker = s.worker
 	if s.DrainSocket != "" {
 		door, err := drain.Listen(s.DrainSocket, s.worker)
 		if err != nil {
 			return err
 		}
+		controlled = hooked{s.worker, door}
 		s.parts.Go(func() error { return door.Run(s.lifetime) })
 	}
 	if s.listener != nil {
-		operator, err := s.answerOperator(s.listener, s.registry)
+		operator, err := s.answerOperator(controlled, s.listener, s.registry)
 		if err != nil {
 			return err
 		}
@@ -220,6 +223,14 @@ func (s *sidecar) open(streams context.Context) error {
 	}
 	return nil
 }
+
+// hooked is a worker whose preStop hook goes before the operator.
+type hooked struct {
+	control.Worker
+	door *drain.Server
+}
+
+func (h hooked) Uncordon() { h.door.UnlessAwaited(h.Worker.Uncordon) }
 
 // close gives up what New has opened.
 func (s *sidecar) close() {
