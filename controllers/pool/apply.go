@@ -130,17 +130,27 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 		return r.delete(ctx, w)
 	case Undrain:
 		out.lookAgain()
-		if err := r.Control.Uncordon(ctx, target); err != nil {
-			logger.Info("Cannot reach a worker to take it back", "error", err.Error())
-			return nil
-		}
-		if !w.Draining {
-			return nil
-		}
-		out.say(corev1.EventTypeNormal, "WorkerTakenBack", "Undraining", "Worker %s stays: %s", w.Name, step.Why)
-		return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
+		return r.undrain(log.IntoContext(ctx, logger), pool, step, known, out)
 	}
 	return nil
+}
+
+// undrain has a worker take jobs again, unless it drains for a deletion of its pod that the cache does not show yet.
+func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
+	w := step.Worker
+	var pod corev1.Pod
+	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(w.pod), &pod); err != nil || pod.DeletionTimestamp != nil {
+		return client.IgnoreNotFound(err)
+	}
+	if err := r.Control.Uncordon(ctx, r.target(pool, &w)); err != nil {
+		log.FromContext(ctx).Info("Cannot reach a worker to take it back", "error", err.Error())
+		return nil
+	}
+	if !w.Draining {
+		return nil
+	}
+	out.say(corev1.EventTypeNormal, "WorkerTakenBack", "Undraining", "Worker %s stays: %s", w.Name, step.Why)
+	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
 }
 
 func (r *Reconciler) markAndDelete(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {

@@ -8,17 +8,25 @@ import (
 // askAgainAfter is how long a worker that did not answer is left alone: each question holds its pool up until it times out.
 const askAgainAfter = 30 * time.Second
 
-// cordonBook has the live workers that may be cordoned, by UID, with the time from which each is asked about it. No object shows a cordon,
-// and one whose answer was lost would leave a replica that takes no jobs.
-type cordonBook map[string]time.Time
+// cordonBook knows which live workers may be cordoned, by UID. No object shows a cordon, and one that nobody lifts leaves a replica that takes
+// no jobs: after an answer that was lost, or after a failed probe, for kubelet runs the preStop hook before it restarts a container.
+type cordonBook map[string]cordonEntry
+
+type cordonEntry struct {
+	// doubt says that the worker is to be asked, not before from.
+	doubt bool
+	from  time.Time
+	// restarts are those of its app when it was asked last.
+	restarts int32
+}
 
 // due are the workers to ask now: those that have waited longest, and no more than are asked at a time.
 func (b cordonBook) due(workers []Worker, now time.Time) []Worker {
 	due := filter(workers, func(w Worker) bool {
-		from, found := b[w.UID]
-		return found && !now.Before(from)
+		e := b[w.UID]
+		return w.live() && w.Started && (e.doubt || e.restarts != w.restarts) && !now.Before(e.from)
 	})
-	slices.SortStableFunc(due, func(x, y Worker) int { return b[x.UID].Compare(b[y.UID]) })
+	slices.SortStableFunc(due, func(x, y Worker) int { return b[x.UID].from.Compare(b[y.UID].from) })
 	return due[:min(len(due), asking)]
 }
 
@@ -26,24 +34,25 @@ func (b cordonBook) due(workers []Worker, now time.Time) []Worker {
 func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
 	next := cordonBook{}
 	for _, w := range filter(workers, Worker.live) {
-		switch from, found := b[w.UID]; {
-		case w.Work != nil && w.Work.Cordoned:
-			next[w.UID] = now
+		e := b[w.UID]
+		switch {
 		case w.Work != nil:
+			e = cordonEntry{doubt: w.Work.Cordoned, from: now, restarts: w.restarts}
 		case w.asked:
-			next[w.UID] = now.Add(askAgainAfter)
-		case found:
-			next[w.UID] = from
+			e = cordonEntry{doubt: true, from: now.Add(askAgainAfter)}
+		}
+		if e.doubt || e.restarts > 0 {
+			next[w.UID] = e
 		}
 	}
 	return next
 }
 
-// planned notes whom a plan is going to cordon.
+// planned notes whose cordon a plan is going to change.
 func (b cordonBook) planned(plan Plan, now time.Time) {
 	for _, step := range plan.Steps {
-		if step.Verb == Release {
-			b[step.Worker.UID] = now
+		if step.Verb == Release || step.Verb == Undrain {
+			b[step.Worker.UID] = cordonEntry{doubt: true, from: now}
 		}
 	}
 }

@@ -2,9 +2,12 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/workercontrol"
@@ -12,9 +15,10 @@ import (
 	"github.com/workpulling/workpulling/test/builders"
 )
 
-// shaky is one idle worker whose answer to a cordon is lost, and which cannot be reached from then on until the test says so.
+// shaky is one worker whose answer to a cordon is lost, and which cannot be reached from then on until the test says so.
 type shaky struct {
 	Control
+	running   int32
 	cordoned  bool
 	away      error
 	questions int
@@ -22,7 +26,7 @@ type shaky struct {
 
 func (w *shaky) Status(context.Context, workercontrol.Target) (*protocolv1.WorkerStatus, error) {
 	w.questions++
-	return &protocolv1.WorkerStatus{Cordoned: w.cordoned}, w.away
+	return &protocolv1.WorkerStatus{Cordoned: w.cordoned, Running: w.running}, w.away
 }
 
 func (w *shaky) CordonIfIdle(context.Context, workercontrol.Target) (bool, error) {
@@ -35,16 +39,76 @@ func (w *shaky) Uncordon(context.Context, workercontrol.Target) error {
 	return nil
 }
 
+func siteOfOne(t *testing.T) (*site, *shaky) {
+	t.Helper()
+	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(1).Obj()
+	pool.Spec.Drain.TimeoutSeconds = 600
+	s := newSite(t, pool)
+	s.settle("packers")
+	worker := &shaky{Control: s}
+	s.r.Control = worker
+	return s, worker
+}
+
+func TestASecondDrainHasItsOwnTime(t *testing.T) {
+	s, worker := siteOfOne(t)
+	worker.running = 1
+	uid := s.pods()[0].UID
+	for _, replicas := range []int32{0, 1, 0} {
+		s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Replicas = &replicas })
+		s.settle("packers")
+		if pods := s.pods(); len(pods) != 1 || pods[0].UID != uid {
+			t.Fatalf("the busy worker is gone at once with %d replicas", replicas)
+		}
+		s.clock.Step(9 * time.Minute)
+	}
+	s.clock.Step(time.Minute)
+	if s.settle("packers"); len(s.pods()) != 0 {
+		t.Error("the second drain does not end")
+	}
+}
+
+func TestAnAppThatItsProbeRestartedGetsJobsAgain(t *testing.T) {
+	s, worker := siteOfOne(t)
+	for restarts := range int32(2) {
+		worker.cordoned = true // by the preStop hook
+		if s.reconcile("packers"); !worker.cordoned {
+			t.Fatal("an app that is about to end gets jobs")
+		}
+		pod := s.pods()[0]
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "app", RestartCount: restarts + 1}}
+		if err := s.c.Status().Update(t.Context(), &pod); err != nil {
+			t.Fatal(err)
+		}
+		if s.reconcile("packers"); worker.cordoned {
+			t.Fatal("the one replica stays drained")
+		}
+		s.reconcile("packers")
+	}
+}
+
+func TestTheDrainOfADeletionThatTheCacheMissesIsNotLifted(t *testing.T) {
+	s, worker := siteOfOne(t)
+	cached := s.pods()[0]
+	evicted := cached.DeepCopy()
+	evicted.Finalizers = []string{"example.com/grace"}
+	if err := errors.Join(s.c.Update(t.Context(), evicted), s.c.Delete(t.Context(), evicted)); err != nil {
+		t.Fatal(err)
+	}
+	worker.cordoned = true
+	plan := Plan{Steps: []Step{{Verb: Undrain, Worker: Worker{Name: cached.Name, pod: &cached}}}}
+	if _, err := s.r.apply(t.Context(), s.get("packers"), plan, s.r.memory.of("pool-uid")); err != nil || !worker.cordoned {
+		t.Errorf("cordoned: %v, %v", worker.cordoned, err)
+	}
+}
+
 func TestACordonWhoseAnswerWasLostIsLifted(t *testing.T) {
 	for name, meanwhile := range map[string]func(*site){
 		"by the same operator": func(*site) {},
 		"by the next leader":   func(s *site) { s.r.memory = newMemory() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(1).Obj())
-			s.settle("packers")
-			worker := &shaky{Control: s}
-			s.r.Control = worker
+			s, worker := siteOfOne(t)
 			asks := func() bool {
 				before := worker.questions
 				s.reconcile("packers")
@@ -75,8 +139,8 @@ func TestSilentWorkersAreAskedInTurn(t *testing.T) {
 	book, now := cordonBook{}, time.Now()
 	workers := make([]Worker, 3*asking)
 	for i := range workers {
-		workers[i].UID = strconv.Itoa(i)
-		book[workers[i].UID] = now.Add(-time.Duration(i) * time.Second)
+		workers[i] = Worker{UID: strconv.Itoa(i), Started: true}
+		book[workers[i].UID] = cordonEntry{doubt: true, from: now.Add(-time.Duration(i) * time.Second)}
 	}
 	if due := book.due(workers, now); len(due) != asking || due[0].UID != workers[len(workers)-1].UID {
 		t.Errorf("due are %v, want the last %d", due, asking)

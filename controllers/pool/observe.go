@@ -232,6 +232,11 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *r
 	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(lifelong(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {
 		w.DrainingFor = known.drainingFor(pod.UID, now)
+	} else {
+		delete(known.drainingSince, pod.UID) // one that was taken back has all the time again
+	}
+	for i := range pod.Status.ContainerStatuses {
+		w.restarts += pod.Status.ContainerStatuses[i].RestartCount
 	}
 	return w
 }

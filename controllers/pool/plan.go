@@ -69,7 +69,6 @@ func MakePlan(s Snapshot) Plan {
 	live := filter(s.Workers, Worker.live)
 	back := planReturn(s, &p, len(live))
 	planLeaving(s, &p, back)
-	planUncordon(s, &p, live)
 
 	rolling := s.rolling()
 	ceiling := s.desired()
@@ -85,6 +84,7 @@ func MakePlan(s Snapshot) Plan {
 	if rolling && !s.held() {
 		planRollout(s, &p, without(live, chosen), len(back))
 	}
+	planUncordon(&p, live)
 	return p
 }
 
@@ -120,13 +120,11 @@ func planLeaving(s Snapshot, p *Plan, back []Worker) {
 	}
 }
 
-// planUncordon frees workers that were cordoned by a reconcile that did not come to its end.
-func planUncordon(s Snapshot, p *Plan, live []Worker) {
-	if len(live) > s.desired() || s.rolling() && !s.held() {
-		return
-	}
+// planUncordon frees the cordoned workers that the plan lets stay; cordonBook says how they come about.
+func planUncordon(p *Plan, live []Worker) {
 	for _, w := range live {
-		if w.Work != nil && w.Work.Cordoned {
+		goes := func(s Step) bool { return s.Worker.UID == w.UID && s.Verb != Relabel }
+		if w.Work != nil && w.Work.Cordoned && !slices.ContainsFunc(p.Steps, goes) {
 			p.add(Undrain, w, "it is cordoned for no reason")
 		}
 	}

@@ -108,6 +108,10 @@ func TestPlan(t *testing.T) {
 			snapshot: snapshotOf(1, make1("a"), make1("b"), make1("c").marked(1).draining(1)), wantSteps: []string{"Release a"},
 		},
 		"a forgotten cordon is lifted": {snapshot: snapshotOf(1, make1("a").cordoned()), wantSteps: []string{"Undrain a"}},
+		"also in a rollout that stalls": {
+			snapshot: snapshotOf(3, make1("a").old().cordoned(), make1("b").old(), make1("c").unready(), make1("d").pending()), wantSteps: []string{"Undrain a"},
+		},
+		"but not that of one that goes": {snapshot: snapshotOf(1, make1("a").cordoned(), make1("b").busy(1)), wantSteps: []string{"Release a"}},
 		"deleting": {
 			snapshot: snapshotOf(2, make1("a").busy(1), make1("b"), make1("c").pending()), change: func(s *Snapshot) { s.Deleting = true },
 			wantSteps: []string{"Delete c", "Release b", "Drain a"},

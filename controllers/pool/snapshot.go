@@ -68,8 +68,9 @@ type Worker struct {
 	// Work is the sidecar's own answer; nil where it was not asked or did not answer.
 	Work *Work
 
-	pod   *corev1.Pod
-	asked bool
+	pod      *corev1.Pod
+	asked    bool
+	restarts int32 // of the containers of the app
 }
 
 // Work is what a worker holds.

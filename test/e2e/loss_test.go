@@ -7,6 +7,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -82,6 +83,27 @@ var _ = Describe("A worker that is lost", Label("elastic"), func() {
 		Expect(took).To(BeNumerically("<", replacing))
 		Expect(uidsOf(b.podsOf(ctx, workers))).To(Equal(before))
 		Expect(l.stop(ctx).Redelivered).To(BeNumerically("<=", 4), "no more jobs ran again than ran on the worker")
+		b.settled(ctx, "documents")
+	}, SpecTimeout(6*time.Minute))
+
+	It("to its liveness probe finishes its jobs, and takes others after its restart", Label("ci", "probe"), func(ctx context.Context) {
+		b := newBed(ctx)
+		b.samples(ctx, slow+"\n"+`- {op: replace, path: /spec/replicas, value: 1}
+- {op: add, path: /spec/template/spec/containers/0/livenessProbe, value: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 2}}`)
+		b.near(ctx)
+		b.bound(ctx, 1)
+		l := b.load(ctx, "documents", 300*time.Millisecond)
+		l.progresses(ctx, 5, time.Minute)
+		victim := b.podsOf(ctx, workers)[0]
+		Expect(harness.Signal(victim.uid, "/app", syscall.SIGSTOP)).Error().NotTo(HaveOccurred())
+		Eventually(b.get).WithContext(ctx).WithArguments("get", "events", "--field-selector=reason=Killing,involvedObject.name="+victim.name, "-o", "name").
+			ShouldNot(BeEmpty())
+		Expect(harness.Signal(victim.uid, "/app", syscall.SIGCONT)).Error().NotTo(HaveOccurred())
+		Eventually(b.get).WithContext(ctx).WithArguments("get", "pod", victim.name, "-o", "jsonpath={.status.containerStatuses[0].restartCount}").
+			Should(Equal("1"))
+		l.progresses(ctx, 20, time.Minute)
+		Expect(uidsOf(b.podsOf(ctx, workers))).To(ConsistOf(victim.uid))
+		Expect(l.stop(ctx).Redelivered).To(BeZero())
 		b.settled(ctx, "documents")
 	}, SpecTimeout(6*time.Minute))
 })
