@@ -202,9 +202,11 @@ func TestStrangersStayOutside(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(t, client)
-	if _, err := client.Submit(t.Context(), job("a")); !errors.Is(err, workpulling.ErrUnavailable) {
-		t.Errorf("the client heard %v", err)
-	}
+	// Between the opening of a stream and its refusal, all that the client knows is that it has no credit.
+	waitFor(t, "the client hears that the flow is not available", func() bool {
+		_, err := client.Submit(t.Context(), job("a"))
+		return errors.Is(err, workpulling.ErrUnavailable)
+	})
 	if s := stats(t, producer); s.Workers != 0 || s.Accepted != 0 {
 		t.Errorf("%d workers, %d jobs", s.Workers, s.Accepted)
 	}

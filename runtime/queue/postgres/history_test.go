@@ -62,7 +62,11 @@ func TestLinearizableOverCrashes(t *testing.T) {
 			}
 			cancel() // what is asked of a server that is not there is not worth a line
 		})
-		queuetest.Workload{Seed: seed + i, Clients: 4, Steps: 1000}.Run(ctx, handles, r.Record)
+		queuetest.Workload{Seed: seed + i, Clients: 4, Steps: 1000}.Run(ctx, handles, func(e queuetest.Event) {
+			if r.Record(e); e.Answer != nil && e.Answer.Unknown {
+				cancel() // the kill may take long to return, and each further open operation doubles the work of the checker
+			}
+		})
 		crash.Wait()
 		if err := server.Run(); err != nil {
 			t.Fatal(err)
