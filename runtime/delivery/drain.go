@@ -9,7 +9,7 @@ func (g *ConsumerGroup) cordon(now Now, force bool) {
 		return
 	}
 	if force && !g.draining {
-		g.draining, g.drained = true, false
+		g.draining, g.drained, g.drainAt = true, false, now
 	}
 	if g.cordoned {
 		return

@@ -20,6 +20,7 @@ type ConsumerGroup struct {
 
 	appReady bool
 	cordoned bool
+	drainAt  Now // when the drain began
 	draining bool
 	drained  bool
 
@@ -223,6 +224,9 @@ func (g *ConsumerGroup) Status(now Now) ConsumerStatus {
 		Registered: len(g.flows) > 0, Dropped: map[string]uint64{},
 		Cordoned: g.cordoned, Draining: g.draining, Drained: g.drained, AppReady: g.appReady, IdleSince: g.running.idleSince,
 		Orphaned: g.running.orphans, TrackedProducers: len(g.dedup.entries), EvictedProducers: g.dedup.evicted, IdleProducers: g.dedup.swept,
+	}
+	if g.draining {
+		sum.DrainingFor = now - g.drainAt
 	}
 	maps.Copy(sum.Dropped, g.drops)
 	for _, c := range g.flows {

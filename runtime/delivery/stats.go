@@ -113,6 +113,8 @@ type ConsumerStatus struct {
 	Draining bool
 	Drained  bool
 	AppReady bool
+	// DrainingFor is how long ago the drain began; 0 without one.
+	DrainingFor Now
 	// Orphaned counts the slots taken by handlers that an earlier process of the pod began; they are no part of Running and Unsettled.
 	Orphaned int
 	// TrackedProducers is how many queues the worker remembers something about; EvictedProducers counts those forgotten because there were

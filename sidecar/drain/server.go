@@ -30,6 +30,8 @@ type Report struct {
 	Running   int  `json:"running"`
 	Buffered  int  `json:"buffered"`
 	Unsettled int  `json:"unsettled"`
+	// DrainingSeconds is how long ago the drain began, rounded down; 0 without one.
+	DrainingSeconds uint32 `json:"drainingSeconds,omitempty"`
 }
 
 // Server answers on the Unix socket.
@@ -110,5 +112,6 @@ func answer(w http.ResponseWriter, code int, status delivery.ConsumerStatus) {
 	// A failed write means that the caller is gone; there is nobody left to tell.
 	_ = json.NewEncoder(w).Encode(Report{
 		Drained: status.Drained, Running: status.Running, Buffered: status.Buffered, Unsettled: status.Unsettled,
+		DrainingSeconds: uint32(status.DrainingFor.Seconds()),
 	})
 }

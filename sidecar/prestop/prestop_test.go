@@ -22,6 +22,7 @@ import (
 type worker struct {
 	started chan struct{}
 	drained chan struct{}
+	since   time.Duration
 }
 
 func newWorker() *worker {
@@ -35,7 +36,7 @@ func (w *worker) Status() delivery.ConsumerStatus {
 	case <-w.drained:
 		return delivery.ConsumerStatus{Drained: true}
 	default:
-		return delivery.ConsumerStatus{Running: 2, Unsettled: 3}
+		return delivery.ConsumerStatus{Running: 2, Unsettled: 3, DrainingFor: w.since}
 	}
 }
 
@@ -82,6 +83,18 @@ func TestWaitReportsWhatStillRunsAtTheTimeout(t *testing.T) {
 	case <-w.started:
 	default:
 		t.Fatal("the drain was never started")
+	}
+}
+
+func TestADrainThatIsOverdueIsNotWaitedForAgain(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "drain.sock")
+	w := newWorker()
+	w.since = time.Hour
+	serve(t, socket, w)
+	grace, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if _, err := prestop.Wait(grace, socket, time.Hour); !errors.Is(err, prestop.ErrNotDrained) || grace.Err() != nil {
+		t.Fatalf("Wait = %v, and the grace period: %v", err, grace.Err())
 	}
 }
 

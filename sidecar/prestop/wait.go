@@ -19,7 +19,8 @@ const retryEvery = 100 * time.Millisecond
 // ErrNotDrained is returned when the time was up before the drain was over.
 var ErrNotDrained = errors.New("the drain was not over in time")
 
-// Wait asks the sidecar behind socket to drain and returns when that is done, or with ErrNotDrained after timeout.
+// Wait asks the sidecar behind socket to drain and returns when that is done, or with ErrNotDrained after timeout. That counts from the
+// start of a drain that is on already: the operator deletes a worker that is overdue with no more grace than its app needs to stop.
 func Wait(ctx context.Context, socket string, timeout time.Duration) (drain.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -29,9 +30,13 @@ func Wait(ctx context.Context, socket string, timeout time.Duration) (drain.Repo
 		},
 		DisableKeepAlives: true,
 	}}
+	if before, err := ask(ctx, client, http.MethodGet, "/status"); err == nil {
+		ctx, cancel = context.WithTimeout(ctx, timeout-time.Duration(before.DrainingSeconds)*time.Second)
+		defer cancel()
+	}
 	var last error
 	for {
-		report, err := ask(ctx, client)
+		report, err := ask(ctx, client, http.MethodPost, "/drain")
 		if err == nil && report.Drained {
 			return report, nil
 		}
@@ -46,8 +51,8 @@ func Wait(ctx context.Context, socket string, timeout time.Duration) (drain.Repo
 	}
 }
 
-func ask(ctx context.Context, client *http.Client) (drain.Report, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://sidecar/drain", http.NoBody)
+func ask(ctx context.Context, client *http.Client, method, path string) (drain.Report, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://sidecar"+path, http.NoBody)
 	if err != nil {
 		return drain.Report{}, fmt.Errorf("building the drain request: %w", err)
 	}
@@ -59,7 +64,7 @@ func ask(ctx context.Context, client *http.Client) (drain.Report, error) {
 	return readReport(answer.Body)
 }
 
-// maxReport bounds the sidecar's answer, which has four small fields.
+// maxReport bounds the sidecar's answer, which has a few small fields.
 const maxReport = 4 << 10
 
 func readReport(body io.Reader) (report drain.Report, err error) {
