@@ -1,8 +1,11 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
+
+	"k8s.io/utils/ptr"
 )
 
 // askAgainAfter is how long a worker that did not answer is left alone: each question holds its pool up until it times out.
@@ -16,8 +19,9 @@ type cordonEntry struct {
 	// doubt says that the worker is to be asked, not before from.
 	doubt bool
 	from  time.Time
-	// restarts are those of its app when it was asked last.
+	// restarts are those of its app when it was last heard not to drain; drained is when it was first heard to, zero for not.
 	restarts int32
+	drained  time.Time
 }
 
 // due are the workers to ask now: those that have waited longest, and no more than are asked at a time.
@@ -36,10 +40,12 @@ func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
 	for _, w := range filter(workers, Worker.live) {
 		e := b[w.UID]
 		switch {
+		case w.Work != nil && w.Work.Draining:
+			e.doubt, e.from, e.drained = true, now, cmp.Or(e.drained, now)
 		case w.Work != nil:
 			e = cordonEntry{doubt: w.Work.Cordoned, from: now, restarts: w.restarts}
 		case w.asked:
-			e = cordonEntry{doubt: true, from: now.Add(askAgainAfter)}
+			e.doubt, e.from = true, now.Add(askAgainAfter)
 		}
 		if e.doubt || e.restarts > 0 {
 			next[w.UID] = e
@@ -48,11 +54,20 @@ func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
 	return next
 }
 
+// restarting says whether kubelet may still be stopping the app of a drained worker, which takes no longer than the grace period.
+func (b cordonBook) restarting(w Worker, now time.Time) bool {
+	e := b[w.UID]
+	grace := time.Duration(ptr.Deref(w.pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second
+	return e.restarts == w.restarts && now.Before(e.drained.Add(grace))
+}
+
 // planned notes whose cordon a plan is going to change.
 func (b cordonBook) planned(plan Plan, now time.Time) {
 	for _, step := range plan.Steps {
 		if step.Verb == Release || step.Verb == Undrain {
-			b[step.Worker.UID] = cordonEntry{doubt: true, from: now}
+			e := b[step.Worker.UID]
+			e.doubt, e.from = true, now
+			b[step.Worker.UID] = e
 		}
 	}
 }

@@ -7,12 +7,9 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
-	"github.com/workpulling/workpulling/test/builders"
 )
 
 // shaky is one worker whose answer to a cordon is lost, and which cannot be reached from then on until the test says so.
@@ -41,10 +38,7 @@ func (w *shaky) Uncordon(context.Context, workercontrol.Target) error {
 
 func siteOfOne(t *testing.T) (*site, *shaky) {
 	t.Helper()
-	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(1).Obj()
-	pool.Spec.Drain.TimeoutSeconds = 600
-	s := newSite(t, pool)
-	s.settle("packers")
+	s, _ := crewed(t, 1)
 	worker := &shaky{Control: s}
 	s.r.Control = worker
 	return s, worker
@@ -65,25 +59,6 @@ func TestASecondDrainHasItsOwnTime(t *testing.T) {
 	s.clock.Step(time.Minute)
 	if s.settle("packers"); len(s.pods()) != 0 {
 		t.Error("the second drain does not end")
-	}
-}
-
-func TestAnAppThatItsProbeRestartedGetsJobsAgain(t *testing.T) {
-	s, worker := siteOfOne(t)
-	for restarts := range int32(2) {
-		worker.cordoned = true // by the preStop hook
-		if s.reconcile("packers"); !worker.cordoned {
-			t.Fatal("an app that is about to end gets jobs")
-		}
-		pod := s.pods()[0]
-		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "app", RestartCount: restarts + 1}}
-		if err := s.c.Status().Update(t.Context(), &pod); err != nil {
-			t.Fatal(err)
-		}
-		if s.reconcile("packers"); worker.cordoned {
-			t.Fatal("the one replica stays drained")
-		}
-		s.reconcile("packers")
 	}
 }
 

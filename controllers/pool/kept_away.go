@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -12,6 +13,9 @@ import (
 func (o *observation) failing() string {
 	for _, s := range o.sources {
 		if !s.stats.Connected {
+			if s.flow != nil && o.wasHeld() {
+				return fmt.Sprintf("every job failed with revision %s, and the producer of flow %q does not report", o.snapshot.Revision, s.name)
+			}
 			continue
 		}
 		for _, p := range s.stats.Stats.GetPausedRevisions() {
@@ -21,6 +25,11 @@ func (o *observation) failing() string {
 		}
 	}
 	return ""
+}
+
+// wasHeld says whether the status has this rollout held for its failures. Silence, as a new leader begins with, is no news of a recovery.
+func (o *observation) wasHeld() bool {
+	return o.snapshot.rolling() && o.pool.Status.UpdateRevision == o.snapshot.Revision && reasonOf(o.pool) == v1alpha1.ReasonRevisionPaused
 }
 
 // flapping names the workers that are kept away from jobs because their processes die again and again.

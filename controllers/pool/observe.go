@@ -272,6 +272,9 @@ func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *rem
 	}
 	r.ask(ctx, o, whom)
 	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
+	for i, w := range o.snapshot.Workers {
+		o.snapshot.Workers[i].Restarting = known.cordons.restarting(w, o.now)
+	}
 }
 
 // ask fills in the answers of some workers.

@@ -91,6 +91,9 @@ func MakePlan(s Snapshot) Plan {
 // planReturn takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.
 func planReturn(s Snapshot, p *Plan, live int) []Worker {
 	missing := s.desired() - live
+	if s.rolling() && !s.held() {
+		missing += min(s.MaxSurge, s.tally().outdated) // after an undo, they are what the rollout would make
+	}
 	if missing <= 0 || s.Deleting {
 		return nil
 	}
@@ -124,7 +127,7 @@ func planLeaving(s Snapshot, p *Plan, back []Worker) {
 func planUncordon(p *Plan, live []Worker) {
 	for _, w := range live {
 		goes := func(s Step) bool { return s.Worker.UID == w.UID && s.Verb != Relabel }
-		if w.Work != nil && w.Work.Cordoned && !slices.ContainsFunc(p.Steps, goes) {
+		if w.Work != nil && w.Work.Cordoned && !w.Restarting && !slices.ContainsFunc(p.Steps, goes) {
 			p.add(Undrain, w, "it is cordoned for no reason")
 		}
 	}

@@ -59,6 +59,8 @@ type Worker struct {
 	DrainingFor time.Duration
 	// AskedFor says that someone marked the pod as the next to go.
 	AskedFor bool
+	// Restarting says that the preStop hook has drained a worker that stays, and its app has not been started again yet.
+	Restarting bool
 	// Lease is what the worker's Lease says.
 	Lease LeaseState
 	// Unbound says that every producer reports and none has a binding of the worker.

@@ -7,13 +7,15 @@ import (
 
 // victims orders workers by who leaves first: not ready with nothing in flight, old revision, asked for, idle longest, fewest
 // in flight, newest. A worker that did not answer counts as the busiest. Terminating and failed ones are gone already and not in here.
-// During a pause, the revision that it holds back takes the place of the old one.
+// During a pause, the revision that it holds back takes the place of the old one; one whose every job fails goes before both.
 func (s Snapshot) victims(workers []Worker) []Worker {
+	useless := s.useless(workers)
 	sorted := slices.Clone(workers)
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
 			first(!a.Ready && a.surelyIdle(), !b.Ready && b.surelyIdle()),
 			first(!a.Started, !b.Started),
+			first(useless[a.UID], useless[b.UID]),
 			first(s.unwanted(a), s.unwanted(b)),
 			first(a.AskedFor, b.AskedFor),
 			first(a.surelyIdle(), b.surelyIdle()),
@@ -24,6 +26,21 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 		)
 	})
 	return sorted
+}
+
+// useless are the UIDs of the workers that a rollout has made and whose every job fails, but for one: a producer tries, and reports, only a
+// revision that is bound.
+func (s Snapshot) useless(workers []Worker) map[string]bool {
+	if s.Failing == "" || !s.rolling() {
+		return nil
+	}
+	useless, spared := map[string]bool{}, false
+	for _, w := range workers {
+		if w.Revision == s.Revision {
+			useless[w.UID], spared = spared || !w.Ready, spared || w.Ready
+		}
+	}
+	return useless
 }
 
 func first(a, b bool) int {
