@@ -230,8 +230,10 @@ func (s *sidecar) holdLease(ctx context.Context) error {
 		s.Log.Info("The Lease is lost while the worker drains, which goes on", "reason", over)
 	}
 	for s.worker.Status().Draining { // one that is taken back could never bind again
-		if s.tenant.rest(ctx, hopeEvery); ctx.Err() != nil {
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-time.After(hopeEvery):
 		}
 	}
 	s.Log.Error(errIncarnationOver, "Taking no more jobs and ending", "reason", over)
