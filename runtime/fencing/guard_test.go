@@ -195,6 +195,11 @@ func newCluster(t *testing.T) *cluster {
 	c.dynamic = dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(),
 		map[schema.GroupVersionResource]string{pools: "WorkerPoolList", leases: "LeaseList"}, pool("pool", "orders"), pool("foreign", "other"))
 	clients.Dynamic = c.dynamic
+	watches := []<-chan struct{}{
+		fencing.Watched(&c.metadata.Fake, c.metadata.Tracker(), pods.Resource),
+		fencing.Watched(&c.dynamic.Fake, c.dynamic.Tracker(), pools.Resource),
+		fencing.Watched(&c.dynamic.Fake, c.dynamic.Tracker(), leases.Resource),
+	}
 	c.guard = fencing.New(fencing.Options{
 		Namespace: "shop", Flow: "orders", Audience: audience, Clock: c.clock,
 		AllowedServiceAccounts: func() []string { return c.allowed },
@@ -213,6 +218,9 @@ func newCluster(t *testing.T) *cluster {
 		http.DefaultClient.CloseIdleConnections()
 		c.server.CloseClientConnections()
 	})
+	for _, watched := range watches {
+		<-watched
+	}
 	return c
 }
 
@@ -240,12 +248,14 @@ func TestWorkerOfThisFlowMayBind(t *testing.T) {
 // Each way to be refused has its own label (B-080…B-083, B-267).
 func TestRefusedWorkers(t *testing.T) {
 	c := newCluster(t)
+	c.mu.Lock() // the guard asks about its own token meanwhile
 	c.status["forged"] = authenticationv1.TokenReviewStatus{Error: "invalid bearer token"}
 	c.status["expired"] = authenticationv1.TokenReviewStatus{Error: "service account token has expired"}
 	c.status["audience"] = authenticationv1.TokenReviewStatus{Authenticated: true, Audiences: []string{"https://kubernetes.default.svc"}}
 	c.status["deleted"] = authenticationv1.TokenReviewStatus{Error: "service account token has been invalidated"}
 	c.status["unbound"] = authenticationv1.TokenReviewStatus{Authenticated: true, Audiences: []string{audience}, User: authenticationv1.UserInfo{Username: "system:serviceaccount:shop:app"}}
 	c.status["person"] = authenticationv1.TokenReviewStatus{Authenticated: true, Audiences: []string{audience}, User: authenticationv1.UserInfo{Username: "alice"}}
+	c.mu.Unlock()
 	for token, want := range map[string]transport.Label{
 		"forged":                    transport.LabelTokenInvalid,
 		"expired":                   transport.LabelTokenExpired,
@@ -288,7 +298,9 @@ func TestOutageOfTheAPIServerMeansLater(t *testing.T) {
 
 func TestReviewsAreRememberedForSecondsAndCoalesced(t *testing.T) {
 	c := newCluster(t)
+	c.mu.Lock()
 	c.slow = make(chan struct{})
+	c.mu.Unlock()
 	var all sync.WaitGroup
 	for range 20 {
 		all.Go(func() {
@@ -341,17 +353,10 @@ func TestPodsComeAndGo(t *testing.T) {
 		t.Errorf("%s reported gone", uid)
 	default:
 	}
-	// The fake drops a watch event that comes before the watch: delete until it was seen.
-	there := true
-	transporttest.Eventually(t, "the deletion is noticed", func() bool {
-		if there {
-			_ = live.Delete(t.Context(), "fresh", metav1.DeleteOptions{})
-		} else if len(c.gone) == 0 {
-			_, _ = live.CreateFake(pod("fresh", "fresh-uid", "pool"), metav1.CreateOptions{})
-		}
-		there = !there
-		return len(c.gone) > 0 && !there
-	})
+	if err := live.Delete(t.Context(), "fresh", metav1.DeleteOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	transporttest.Eventually(t, "the deletion is noticed", func() bool { return len(c.gone) > 0 })
 	if uid := <-c.gone; uid != "fresh-uid" {
 		t.Errorf("%s reported gone", uid)
 	}

@@ -53,6 +53,7 @@ func newTown(t *testing.T, objects ...runtime.Object) *town {
 }
 
 func (w *town) start() {
+	watched := Watched(&w.client.Fake, w.client.Tracker(), "pods")
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -63,6 +64,9 @@ func (w *town) start() {
 		cancel()
 		<-done
 	})
+	if w.trusted.Load() {
+		<-watched
+	}
 }
 
 // from is what becomes of a caller from an address: the account, or the label of the refusal.
