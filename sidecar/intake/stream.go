@@ -107,10 +107,13 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, wait time.D
 // the next line includes them.
 func (s *stream) read(ctx context.Context, body io.Reader) {
 	defer close(s.arrived)
-	var grown int64
+	var grown int64 // what this line holds of the memory, and no other
 	reader := newLines(body, s.limit, skippedBytes, func() error {
-		grown = int64(s.limit)
-		return s.acquire(ctx, grown)
+		err := s.acquire(ctx, int64(s.limit))
+		if err == nil {
+			grown = int64(s.limit)
+		}
+		return err
 	})
 	for number := 1; ; number++ {
 		var due time.Time
@@ -118,10 +121,10 @@ func (s *stream) read(ctx context.Context, body io.Reader) {
 		if !there {
 			due = s.deadline(s.control.SetReadDeadline, s.intake.options.LineTimeout+s.wait)
 		}
+		grown = 0
 		var raw []byte
 		err := ctx.Err() // who sets the deadline after the context ended undoes what was to wake it
 		if err == nil {
-			grown = 0
 			raw, err = reader.next()
 		}
 		// While nothing is read no time runs: a deadline that passes would end the stream, or make the server take the caller for gone.

@@ -419,6 +419,20 @@ func TestStreamGivesTheMemoryBack(t *testing.T) {
 	})
 }
 
+// Memory that is given back without having been taken would make every later request fail.
+func TestALongLineWithoutMemoryGivesNoneBack(t *testing.T) {
+	w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) {
+		o.MemoryBytes, o.StreamPatience = 50_000, 10*time.Millisecond
+	})
+	refused := w.send("POST", jobs, eventLine("1", strings.Repeat("x", 30_000))+"\n", "Content-Type", ndjson, "Connection", "close")
+	if got := w.send("POST", jobs, "x", "Idempotency-Key", "k", "Content-Type", "text/plain").status; got != 201 {
+		t.Fatalf("the next request is answered with %d", got)
+	}
+	if lines := refused.lines(t); len(lines) != 1 || lines[0].Status != 429 {
+		t.Errorf("the long line: %+v", lines)
+	}
+}
+
 // A client that goes away leaves what was answered stored, and nobody behind.
 func TestClientLeavesItsStream(t *testing.T) {
 	w := newWorld(t, nil)
