@@ -60,6 +60,8 @@ type Producer struct {
 	TrustNamespace bool `json:"trustNamespace,omitempty"`
 	// AllowedServiceAccounts restricts whose pods may bind; empty = any ServiceAccount of a pod that a pool of this flow owns.
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
+	// CallbackURL receives the outcome of each job; empty for none.
+	CallbackURL string `json:"callbackURL,omitempty"`
 }
 
 // Halt is a terminal failure that a restart does not heal.

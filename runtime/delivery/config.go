@@ -43,6 +43,21 @@ type ControllerConfig struct {
 	// WatermarkScope turns watermarks on (see WatermarkSeen). Those of another scope are ignored, so
 	// changing the scope accepts the queue as it is.
 	WatermarkScope string
+
+	// KeyConcurrency is the most jobs of one key that run at once (0 = no limit).
+	KeyConcurrency int
+	// StrictKeys runs the jobs of a key one at a time, in store order. A dead letter then blocks its
+	// key, unless SkipDeadLetters is set.
+	StrictKeys, SkipDeadLetters bool
+	// MaxConcurrency is the most jobs that run at once, StartsPerSecond the most that start (0 = no limit).
+	MaxConcurrency  int
+	StartsPerSecond float64
+	// WakeAhead is how long before its time a scheduled job counts in Stats.WantedSlots (1 min).
+	WakeAhead time.Duration
+	// MaxResultBytes is the largest result that is kept (0 = keep none).
+	MaxResultBytes int
+	// Callbacks stores a queue.Callback with each outcome (off).
+	Callbacks bool
 }
 
 // DefaultControllerConfig returns the defaults stated at the fields.
@@ -65,6 +80,7 @@ func DefaultControllerConfig() ControllerConfig {
 		IsolateConfirmAfter: time.Minute,
 		MaxBatch:            1024,
 		MaxFrameBytes:       1 << 20,
+		WakeAhead:           time.Minute,
 	}
 }
 

@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"time"
+
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -39,6 +41,7 @@ type Controller struct {
 // default.
 func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	e := &env{cfg: cfg.sane(), random: rnd, phase: PhaseLoading, timers: newTimers(), dropped: map[string]uint64{}}
+	e.started = time.Unix(0, 0)
 	c := &Controller{
 		env: e, tickets: &tickets{}, jobs: newJobTable(e), roster: newRoster(), pods: newPodRegistry(e),
 		loader: newLoader(e), writes: newWriteBatcher(e), members: &memberList{env: e, retryAt: newDeadline()},
@@ -189,6 +192,8 @@ func (c *Controller) handle(now Now, ev Event) {
 	case Paused:
 		c.streams.restartDeadlines(now)
 		c.barrier.prolong(now)
+	case ClockSet:
+		c.started = ev.Wall.Round(0).Add(-now)
 	case QueueAnswers:
 		c.loader.retryNow(now)
 		c.writes.retryNow(now)

@@ -18,6 +18,10 @@ type env struct {
 	session string
 	epoch   queue.Epoch
 	cursor  int64
+	// capabilities are those of the queue.
+	capabilities protocol.Capabilities
+	// started is the wall time at Now 0; see ClockSet.
+	started time.Time
 
 	timers  timers
 	todo    Todo
@@ -30,6 +34,9 @@ func (e *env) drop(reason string) { e.dropped[reason]++ }
 
 func (e *env) toWorker(conn ConnID, m protocol.ToWorker)     { e.emit(ToWorker{conn, m}) }
 func (e *env) toProducer(conn ConnID, m protocol.ToProducer) { e.emit(ToProducer{conn, m}) }
+
+// wall returns the wall time of a monotonic one.
+func (e *env) wall(at Now) time.Time { return e.started.Add(at) }
 
 func (e *env) nextOp() OpID {
 	e.lastOp++

@@ -89,6 +89,9 @@ type (
 	// Paused tells the machine that its host noticed a pause of the process longer than a heartbeat; every silence deadline
 	// starts anew.
 	Paused struct{ For time.Duration }
+	// ClockSet tells the wall time at the event's Now. Hosts send it before Start, and whenever the wall
+	// clock has moved against the monotonic one.
+	ClockSet struct{ Wall time.Time }
 	// QueueAnswers tells that the host found the queue answering again after an outage: what waits to be tried again is tried now, for
 	// an owner that goes on waiting looks to its standbys like one for which the queue does not work.
 	QueueAnswers struct{}
@@ -139,6 +142,7 @@ func (WorkerMessage) controllerEvent()      {}
 func (WorkerDisconnected) controllerEvent() {}
 func (WorkerGone) controllerEvent()         {}
 func (Paused) controllerEvent()             {}
+func (ClockSet) controllerEvent()           {}
 func (QueueAnswers) controllerEvent()       {}
 func (QueueHasRoom) controllerEvent()       {}
 func (WatermarkSeen) controllerEvent()      {}
@@ -187,6 +191,7 @@ type (
 		Ref          queue.JobRef
 		DeadLettered bool
 		Reason       string
+		Cancelled    bool
 	}
 	// ResolveClaims asks the host about jobs that a worker has finished and this Controller does not hold: they ended before. One that
 	// lies among the dead letters under that very store sequence is to be confirmed, under the epoch given. The host

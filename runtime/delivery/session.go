@@ -23,7 +23,7 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 		return
 	}
 	alone := ev.Epoch == c.epoch+1 // nobody else has loaded the queue since
-	c.epoch, c.cursor = ev.Epoch, ev.State.Cursor
+	c.epoch, c.cursor, c.capabilities = ev.Epoch, ev.State.Cursor, ev.State.Capabilities
 	c.phase, c.session = PhaseRunning, c.random.ID()
 	c.tickets.rekey(ev.State.Secret)
 	c.loader.beginSession()

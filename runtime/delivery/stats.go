@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -41,6 +42,16 @@ type Stats struct {
 	DirtyConfirms int   // settlements not durable yet
 	MemoryBytes   int64 // payload bytes in memory
 
+	// Jobs counts every stored job once.
+	Jobs JobCounts
+	// WantedSlots is how many handler slots the flow could use: for the running jobs, and for those
+	// that the keys and limits would let start now or within WakeAhead.
+	WantedSlots int
+	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
+	BlockedKeys int
+	// Capabilities are those of the queue.
+	Capabilities protocol.Capabilities
+
 	// BacklogMaxJobs and BacklogMaxBytes are the configured bounds of the backlog.
 	BacklogMaxJobs  int
 	BacklogMaxBytes int64
@@ -62,6 +73,10 @@ type Stats struct {
 	Accepted, Confirmed, DeadLettered, Redelivered, Nacked, HandedBack uint64
 	// Abandoned counts those of Nacked whose handler ran past its timeout.
 	Abandoned uint64
+	// Expired counts those of DeadLettered that did not start in time.
+	Cancelled, Expired uint64
+	// ResultsOmitted counts confirmed jobs whose result was too large or not returned.
+	ResultsOmitted uint64
 	// Adopted counts running jobs that went on in a new binding by a worker's claim, Claimed those completed by one.
 	Adopted, Claimed uint64
 	// Dropped counts refused or ignored messages by reason (B-280).
@@ -90,6 +105,8 @@ type BindingStats struct {
 	Draining   bool
 	// RestartWanted is the worker's ConsumerStatus.RestartWanted.
 	RestartWanted bool
+	// Capabilities are the worker's.
+	Capabilities protocol.Capabilities
 }
 
 // Work is what a worker has on its hands of one flow: the part of ConsumerStatus that can be read after every step.

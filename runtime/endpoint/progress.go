@@ -23,6 +23,11 @@ type JobProgress struct {
 	FailedAt                time.Time
 	// NextTry is when the job's back-off ends, or the zero time if it is not in one.
 	NextTry time.Time
+	// Phase and BlockedBy say why a stored job has not finished.
+	Phase     delivery.JobPhase
+	BlockedBy string
+	// Reported is the zero value unless the running attempt has reported progress.
+	Reported ReportedProgress
 }
 
 // Progress returns the state of a job, or the zero value if nothing is known about it. It returns

@@ -8,6 +8,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -31,6 +32,8 @@ type ProducerStats struct {
 	QueueFormat uint64
 	// Orphans are jobs that were stored more than OrphanAge ago and that their producer never acknowledged, as last counted.
 	Orphans int64
+	// Results are the stored results as last counted.
+	Results queue.ResultTotals
 	// Failures counts terminal failures by stage since the process started.
 	Failures map[delivery.Stage]uint64
 	// Refused counts refused identities and connections by label since the process started.

@@ -12,6 +12,8 @@ import (
 type Submission struct {
 	Job    protocol.Job
 	Digest queue.Digest // usually Digest(Job)
+	// Submitter is the authenticated caller, if there is one. A Client does not send it.
+	Submitter string
 	// Reply takes the answer of Post; SubmitBatch returns it instead.
 	Reply Reply
 }

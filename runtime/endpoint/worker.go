@@ -39,6 +39,8 @@ type Result struct {
 	RetryAfter time.Duration
 	// Interrupted qualifies Nacked: the app gave no complete answer and may have crashed.
 	Interrupted bool
+	// Output is the handler's answer, or nil. The worker applies the limits of protocol.Output.
+	Output *protocol.Output
 }
 
 // Stream is a worker's connection to a producer, such as *transport.WorkerStream. Recv and Send are used by one goroutine each;

@@ -18,6 +18,8 @@ type Job struct {
 	Headers map[string]string
 	// Payload is never empty and at most the flow's payload limit.
 	Payload []byte
+	// Checkpoint is the latest one that an attempt stored. It is never part of a submission.
+	Checkpoint []byte
 }
 
 // --- producer side: RequestNext, Produced, Stored, StoredAck, DeliveryConfirmed -------------------------------------
@@ -27,6 +29,8 @@ type Job struct {
 type RequestNext struct {
 	Session string
 	UpTo    uint64
+	// Capabilities are those that both the producer and its queue have.
+	Capabilities Capabilities
 }
 
 // Produced answers one granted token with one job. A repeat must be identical (G-032).
@@ -34,6 +38,10 @@ type Produced struct {
 	Session string
 	Token   uint64
 	Job     Job
+	// Schedule and Submitter are never sent. The producer's host parses the one from the job's headers
+	// (nil for no option), and takes the other from the authentication.
+	Schedule  *Schedule
+	Submitter string
 }
 
 // StoreVerdict says what the durable queue made of a submission.
@@ -133,6 +141,8 @@ type RegisterConsumer struct {
 	Watermark string
 	// MaxPayloadBytes is the largest payload that the worker can receive; 0 means BasePayloadBytes.
 	MaxPayloadBytes int
+	// Capabilities are the worker's.
+	Capabilities Capabilities
 }
 
 // RegistrationAck opens or confirms a binding. A BindingID that the worker does not hold yet resets its sub-flow: expect
@@ -156,6 +166,8 @@ type RegistrationAck struct {
 	// Watermark is a signed record of how far the queue has come, opaque to the worker. It lets a
 	// later controller detect that the queue went back in time.
 	Watermark string
+	// Capabilities are those that both the producer and its queue have.
+	Capabilities Capabilities
 }
 
 // RegistrationRefused says why there is no binding and when to ask again.
@@ -236,6 +248,11 @@ type Settlement struct {
 	RetryAfter time.Duration
 	// Interrupted qualifies Nacked: the app gave no complete answer, so the job may have crashed it.
 	Interrupted bool
+	// Duration is how long the handler ran, or 0 if that is unknown.
+	Duration time.Duration
+	// Output is nil for a success unless the delivery had a MaxResultBytes, and for a failure without
+	// an answer.
+	Output *Output
 }
 
 // Ack carries settlements, batched within one round trip or 5 ms. It is repeated by resend until the
@@ -267,6 +284,11 @@ type Delivery struct {
 	// Ticket lets the worker claim the job at a later registration.
 	Ticket Ticket
 	Job    Job
+	// StartWithin is how long after its arrival the job may still start; 0 means no limit. After that
+	// the worker hands it back.
+	StartWithin time.Duration
+	// MaxResultBytes is the largest result that the flow keeps, or 0 if it keeps none.
+	MaxResultBytes int
 	// Broken says what of a received envelope has no value here at all; empty where nothing is amiss. It is never sent.
 	Broken string
 }
@@ -305,11 +327,12 @@ type BindingEnded struct {
 	RetryAfter time.Duration
 }
 
-// FromWorker is the closed set of messages that a worker sends: RegisterConsumer, Request, Ack, Drain, Heartbeat.
+// FromWorker is the closed set of messages that a worker sends: RegisterConsumer, Request, Ack, Drain, Heartbeat,
+// JobReport.
 type FromWorker interface{ fromWorker() }
 
 // ToWorker is the closed set of messages that a worker receives: RegistrationAck, RegistrationRefused, SequencedMessage,
-// SettledAck, HandBack, Heartbeat, BindingEnded, ClaimsEnded.
+// SettledAck, HandBack, Heartbeat, BindingEnded, ClaimsEnded, CancelJobs, CheckpointAck.
 type ToWorker interface{ toWorker() }
 
 // FromProducer is the closed set of messages that a producer endpoint sends: Produced, StoredAck.

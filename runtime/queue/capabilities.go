@@ -77,12 +77,12 @@ type OrphanKeeper interface {
 // MaxAuditLines bounds the audit trail; the oldest lines go first.
 const MaxAuditLines = 10_000
 
-// AuditLine is one operation of an administrator: a redrive, a drop or an accepted orphan.
+// AuditLine is one operation of an administrator, such as a redrive or a cancellation.
 type AuditLine struct {
 	// Number counts from 1 and is never reused.
 	Number uint64
 	At     time.Time
-	// Action is one of AuditRedrive, AuditDrop, AuditAcceptOrphan.
+	// Action is one of the Audit constants.
 	Action string
 	JobRef
 	// Text is what the caller gave, cut to protocol.MaxReasonBytes.
@@ -94,6 +94,8 @@ const (
 	AuditRedrive      = "redrive"
 	AuditDrop         = "drop"
 	AuditAcceptOrphan = "accept-orphan"
+	AuditCancel       = "cancel"
+	AuditRunNow       = "run-now"
 )
 
 // Auditor is implemented by back-ends that keep the audit lines of Redrive, Drop and AcceptOrphan.

@@ -50,6 +50,10 @@ type JobRef struct {
 type StoreRequest struct {
 	Job    protocol.Job
 	Digest Digest
+	// Schedule is nil for a job without options. It needs protocol.CanSchedule.
+	Schedule *protocol.Schedule
+	// Submitter is the authenticated caller, if there is one. A repeat does not change it.
+	Submitter string
 }
 
 // StoreResult is the authoritative answer to one StoreRequest, in request order.
@@ -87,8 +91,17 @@ type Batch struct {
 	Stores      []StoreRequest
 	Accepts     []JobRef
 	Attempts    []AttemptRecord
+	History     []JobAttempt
+	Reschedules []Reschedule
+	Checkpoints []Checkpoint
 	DeadLetters []DeadLetterRequest
 	Confirms    []JobRef
+	// Results belong to jobs of Confirms.
+	Results []JobResult
+	Cancels []Cancel
+	// Callbacks adds a Callback for each job that this batch confirms, dead-letters or settles as
+	// cancelled. It needs protocol.CanCallBack.
+	Callbacks bool
 	// Workers replaces the recorded worker incarnations (State.Workers), unless it is nil. An empty list records that there are none.
 	// It is a hint for the next Load, never authority; a volatile queue may forget it.
 	Workers []protocol.Incarnation
@@ -96,7 +109,8 @@ type Batch struct {
 
 // Empty reports whether the batch would write nothing.
 func (b Batch) Empty() bool {
-	return len(b.Stores)+len(b.Accepts)+len(b.Attempts)+len(b.DeadLetters)+len(b.Confirms) == 0 && b.Workers == nil
+	return len(b.Stores)+len(b.Accepts)+len(b.Attempts)+len(b.DeadLetters)+len(b.Confirms)+
+		len(b.History)+len(b.Reschedules)+len(b.Checkpoints)+len(b.Cancels) == 0 && b.Workers == nil
 }
 
 // Result answers a Batch: Stores in request order, and the cursor after it.
@@ -113,6 +127,10 @@ type Row struct {
 	Attempts     int
 	Uncounted    int
 	StoredAt     time.Time // wall clock of the writer, for people and for oldest-age figures only
+	// Schedule keeps its Key and Priority for as long as the id is remembered. A redrive clears its times.
+	Schedule protocol.Schedule
+	// CancelRequested is set by a Cancel that is not final.
+	CancelRequested bool
 }
 
 // State is what Load restores besides the rows.
@@ -129,6 +147,10 @@ type State struct {
 	Secret Secret
 	// Workers are the incarnations that Batch.Workers recorded last.
 	Workers []protocol.Incarnation
+	// Capabilities say which optional parts of a Batch the queue honours. A caller leaves the others out.
+	Capabilities protocol.Capabilities
+	// DeadKeys has an element for each dead letter with a key, in ascending sequence.
+	DeadKeys []DeadKey
 }
 
 // DeadLetter is one job kept for a person to decide on.
@@ -138,12 +160,13 @@ type DeadLetter struct {
 	Attempts     int
 	Reason       string
 	Since        time.Time
+	Key          string
 }
 
 // JobState is what a look-up by MessageID finds.
 type JobState struct {
 	StoreSeq int64
-	// Status is one of StatusStored, StatusConfirmed, StatusDeadLettered, StatusDropped.
+	// Status is one of the Status constants.
 	Status   string
 	Attempts int
 	Accepted bool
@@ -162,6 +185,8 @@ const (
 	// StatusDropped is a dead letter that a person dropped: a tombstone. Its resubmission is answered AlreadyDeadLettered, because
 	// no handler ever finished it (I-8).
 	StatusDropped = "dropped"
+	// StatusCancelled is a tombstone too, and its resubmission is answered the same way.
+	StatusCancelled = "cancelled"
 )
 
 // WorkQueue is the durable store of one flow. All methods are linearizable and safe for concurrent use; each ends at its

@@ -207,6 +207,7 @@ type WorkerFrame struct {
 	//	*WorkerFrame_Ack
 	//	*WorkerFrame_Drain
 	//	*WorkerFrame_Heartbeat
+	//	*WorkerFrame_Report
 	Message       isWorkerFrame_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -294,6 +295,15 @@ func (x *WorkerFrame) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+func (x *WorkerFrame) GetReport() *JobReport {
+	if x != nil {
+		if x, ok := x.Message.(*WorkerFrame_Report); ok {
+			return x.Report
+		}
+	}
+	return nil
+}
+
 type isWorkerFrame_Message interface {
 	isWorkerFrame_Message()
 }
@@ -318,6 +328,11 @@ type WorkerFrame_Heartbeat struct {
 	Heartbeat *Heartbeat `protobuf:"bytes,5,opt,name=heartbeat,proto3,oneof"`
 }
 
+type WorkerFrame_Report struct {
+	// report only to a producer with the capability checkpoints.
+	Report *JobReport `protobuf:"bytes,6,opt,name=report,proto3,oneof"`
+}
+
 func (*WorkerFrame_Register) isWorkerFrame_Message() {}
 
 func (*WorkerFrame_Request) isWorkerFrame_Message() {}
@@ -327,6 +342,8 @@ func (*WorkerFrame_Ack) isWorkerFrame_Message() {}
 func (*WorkerFrame_Drain) isWorkerFrame_Message() {}
 
 func (*WorkerFrame_Heartbeat) isWorkerFrame_Message() {}
+
+func (*WorkerFrame_Report) isWorkerFrame_Message() {}
 
 type ControllerFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -340,6 +357,8 @@ type ControllerFrame struct {
 	//	*ControllerFrame_Heartbeat
 	//	*ControllerFrame_Ended
 	//	*ControllerFrame_ClaimsEnded
+	//	*ControllerFrame_Cancel
+	//	*ControllerFrame_CheckpointAck
 	Message       isControllerFrame_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,6 +473,24 @@ func (x *ControllerFrame) GetClaimsEnded() *ClaimsEnded {
 	return nil
 }
 
+func (x *ControllerFrame) GetCancel() *CancelJobs {
+	if x != nil {
+		if x, ok := x.Message.(*ControllerFrame_Cancel); ok {
+			return x.Cancel
+		}
+	}
+	return nil
+}
+
+func (x *ControllerFrame) GetCheckpointAck() *CheckpointAck {
+	if x != nil {
+		if x, ok := x.Message.(*ControllerFrame_CheckpointAck); ok {
+			return x.CheckpointAck
+		}
+	}
+	return nil
+}
+
 type isControllerFrame_Message interface {
 	isControllerFrame_Message()
 }
@@ -490,6 +527,15 @@ type ControllerFrame_ClaimsEnded struct {
 	ClaimsEnded *ClaimsEnded `protobuf:"bytes,8,opt,name=claims_ended,json=claimsEnded,proto3,oneof"`
 }
 
+type ControllerFrame_Cancel struct {
+	// cancel only to a worker with the capability cancel.
+	Cancel *CancelJobs `protobuf:"bytes,9,opt,name=cancel,proto3,oneof"`
+}
+
+type ControllerFrame_CheckpointAck struct {
+	CheckpointAck *CheckpointAck `protobuf:"bytes,10,opt,name=checkpoint_ack,json=checkpointAck,proto3,oneof"`
+}
+
 func (*ControllerFrame_RegistrationAck) isControllerFrame_Message() {}
 
 func (*ControllerFrame_RegistrationRefused) isControllerFrame_Message() {}
@@ -505,6 +551,10 @@ func (*ControllerFrame_Heartbeat) isControllerFrame_Message() {}
 func (*ControllerFrame_Ended) isControllerFrame_Message() {}
 
 func (*ControllerFrame_ClaimsEnded) isControllerFrame_Message() {}
+
+func (*ControllerFrame_Cancel) isControllerFrame_Message() {}
+
+func (*ControllerFrame_CheckpointAck) isControllerFrame_Message() {}
 
 type ProducerFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -934,7 +984,10 @@ type RequestNext struct {
 	Session string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	UpTo    uint64                 `protobuf:"varint,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	// batches says that this producer takes ProducerBatch. It holds for the stream. An endpoint that sends one gets GrantBatch.
-	Batches       bool `protobuf:"varint,3,opt,name=batches,proto3" json:"batches,omitempty"`
+	Batches bool `protobuf:"varint,3,opt,name=batches,proto3" json:"batches,omitempty"`
+	// capabilities name the optional features of the producer and its queue, such as scheduling. A producer
+	// without that one ignores the scheduling headers of a job.
+	Capabilities  []string `protobuf:"bytes,4,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +1041,13 @@ func (x *RequestNext) GetBatches() bool {
 		return x.Batches
 	}
 	return false
+}
+
+func (x *RequestNext) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 type Produced struct {
@@ -1343,7 +1403,8 @@ type RegisterConsumer struct {
 	// watermark is the latest one that a producer of this flow sent to the worker.
 	Watermark string `protobuf:"bytes,9,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// max_payload_bytes is the largest payload that the worker can receive; 0 means 8 MiB.
-	MaxPayloadBytes int32 `protobuf:"varint,10,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
+	MaxPayloadBytes int32    `protobuf:"varint,10,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
+	Capabilities    []string `protobuf:"bytes,11,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1448,6 +1509,13 @@ func (x *RegisterConsumer) GetMaxPayloadBytes() int32 {
 	return 0
 }
 
+func (x *RegisterConsumer) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
+}
+
 type Claim struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	StoreSeq  int64                  `protobuf:"varint,1,opt,name=store_seq,json=storeSeq,proto3" json:"store_seq,omitempty"`
@@ -1547,7 +1615,8 @@ type RegistrationAck struct {
 	Queue                 string                 `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
 	Adopted               []*Adopted             `protobuf:"bytes,11,rep,name=adopted,proto3" json:"adopted,omitempty"`
 	// watermark is a signed record of how far the queue has come. It is opaque to the worker.
-	Watermark     string `protobuf:"bytes,12,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	Watermark     string   `protobuf:"bytes,12,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	Capabilities  []string `protobuf:"bytes,13,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1664,6 +1733,13 @@ func (x *RegistrationAck) GetWatermark() string {
 		return x.Watermark
 	}
 	return ""
+}
+
+func (x *RegistrationAck) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 type Adopted struct {
@@ -2097,9 +2173,11 @@ type Settlement struct {
 	Reason                 string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	RetryAfterMilliseconds int64                  `protobuf:"varint,6,opt,name=retry_after_milliseconds,json=retryAfterMilliseconds,proto3" json:"retry_after_milliseconds,omitempty"`
 	// interrupted qualifies a nack: the app gave no complete answer, so the job may have crashed it.
-	Interrupted   bool `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Interrupted          bool    `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	DurationMilliseconds int64   `protobuf:"varint,8,opt,name=duration_milliseconds,json=durationMilliseconds,proto3" json:"duration_milliseconds,omitempty"`
+	Output               *Output `protobuf:"bytes,9,opt,name=output,proto3" json:"output,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Settlement) Reset() {
@@ -2181,6 +2259,348 @@ func (x *Settlement) GetInterrupted() bool {
 	return false
 }
 
+func (x *Settlement) GetDurationMilliseconds() int64 {
+	if x != nil {
+		return x.DurationMilliseconds
+	}
+	return 0
+}
+
+func (x *Settlement) GetOutput() *Output {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+// Output is a handler's answer: the result of a success, or the start of a failure's answer.
+type Output struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ContentType string                 `protobuf:"bytes,1,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
+	Body        []byte                 `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`
+	// size is the length of the whole answer.
+	Size          int64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Output) Reset() {
+	*x = Output{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Output) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Output) ProtoMessage() {}
+
+func (x *Output) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Output.ProtoReflect.Descriptor instead.
+func (*Output) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Output) GetContentType() string {
+	if x != nil {
+		return x.ContentType
+	}
+	return ""
+}
+
+func (x *Output) GetBody() []byte {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *Output) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+type Progress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Percent       float64                `protobuf:"fixed64,1,opt,name=percent,proto3" json:"percent,omitempty"`
+	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Progress) GetPercent() float64 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *Progress) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type JobReport struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	BindingId string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
+	Secret    string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	WorkerSeq int64                  `protobuf:"varint,3,opt,name=worker_seq,json=workerSeq,proto3" json:"worker_seq,omitempty"`
+	MessageId string                 `protobuf:"bytes,4,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	Attempt   int32                  `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Progress  *Progress              `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
+	// checkpoint_id is 0 if the report has no checkpoint.
+	CheckpointId  uint64 `protobuf:"varint,7,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	Checkpoint    []byte `protobuf:"bytes,8,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobReport) Reset() {
+	*x = JobReport{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobReport) ProtoMessage() {}
+
+func (x *JobReport) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobReport.ProtoReflect.Descriptor instead.
+func (*JobReport) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *JobReport) GetBindingId() string {
+	if x != nil {
+		return x.BindingId
+	}
+	return ""
+}
+
+func (x *JobReport) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *JobReport) GetWorkerSeq() int64 {
+	if x != nil {
+		return x.WorkerSeq
+	}
+	return 0
+}
+
+func (x *JobReport) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *JobReport) GetAttempt() int32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *JobReport) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *JobReport) GetCheckpointId() uint64 {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return 0
+}
+
+func (x *JobReport) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+type CheckpointAck struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	BindingId    string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
+	CheckpointId uint64                 `protobuf:"varint,2,opt,name=checkpoint_id,json=checkpointId,proto3" json:"checkpoint_id,omitempty"`
+	// code is empty if the checkpoint is durable.
+	Code          string `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointAck) Reset() {
+	*x = CheckpointAck{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointAck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointAck) ProtoMessage() {}
+
+func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointAck.ProtoReflect.Descriptor instead.
+func (*CheckpointAck) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CheckpointAck) GetBindingId() string {
+	if x != nil {
+		return x.BindingId
+	}
+	return ""
+}
+
+func (x *CheckpointAck) GetCheckpointId() uint64 {
+	if x != nil {
+		return x.CheckpointId
+	}
+	return 0
+}
+
+func (x *CheckpointAck) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+type CancelJobs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
+	WorkerSeqs    []int64                `protobuf:"varint,2,rep,packed,name=worker_seqs,json=workerSeqs,proto3" json:"worker_seqs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelJobs) Reset() {
+	*x = CancelJobs{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelJobs) ProtoMessage() {}
+
+func (x *CancelJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelJobs.ProtoReflect.Descriptor instead.
+func (*CancelJobs) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *CancelJobs) GetBindingId() string {
+	if x != nil {
+		return x.BindingId
+	}
+	return ""
+}
+
+func (x *CancelJobs) GetWorkerSeqs() []int64 {
+	if x != nil {
+		return x.WorkerSeqs
+	}
+	return nil
+}
+
 type Ack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
@@ -2194,7 +2614,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2626,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2639,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Ack) GetBindingId() string {
@@ -2268,7 +2688,7 @@ type SettledAck struct {
 
 func (x *SettledAck) Reset() {
 	*x = SettledAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2700,7 @@ func (x *SettledAck) String() string {
 func (*SettledAck) ProtoMessage() {}
 
 func (x *SettledAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2713,7 @@ func (x *SettledAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledAck.ProtoReflect.Descriptor instead.
 func (*SettledAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SettledAck) GetBindingId() string {
@@ -2325,14 +2745,17 @@ type Delivery struct {
 	Redelivered bool                   `protobuf:"varint,4,opt,name=redelivered,proto3" json:"redelivered,omitempty"`
 	Job         *Job                   `protobuf:"bytes,5,opt,name=job,proto3" json:"job,omitempty"`
 	// ticket is 16 bytes, or empty if the producer has none.
-	Ticket        []byte `protobuf:"bytes,6,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ticket                  []byte `protobuf:"bytes,6,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	StartWithinMilliseconds int64  `protobuf:"varint,7,opt,name=start_within_milliseconds,json=startWithinMilliseconds,proto3" json:"start_within_milliseconds,omitempty"`
+	MaxResultBytes          int32  `protobuf:"varint,8,opt,name=max_result_bytes,json=maxResultBytes,proto3" json:"max_result_bytes,omitempty"`
+	Checkpoint              []byte `protobuf:"bytes,9,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2767,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2780,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Delivery) GetWorkerSeq() int64 {
@@ -2402,6 +2825,27 @@ func (x *Delivery) GetTicket() []byte {
 	return nil
 }
 
+func (x *Delivery) GetStartWithinMilliseconds() int64 {
+	if x != nil {
+		return x.StartWithinMilliseconds
+	}
+	return 0
+}
+
+func (x *Delivery) GetMaxResultBytes() int32 {
+	if x != nil {
+		return x.MaxResultBytes
+	}
+	return 0
+}
+
+func (x *Delivery) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
 type SequencedMessage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
@@ -2412,7 +2856,7 @@ type SequencedMessage struct {
 
 func (x *SequencedMessage) Reset() {
 	*x = SequencedMessage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2868,7 @@ func (x *SequencedMessage) String() string {
 func (*SequencedMessage) ProtoMessage() {}
 
 func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2881,7 @@ func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SequencedMessage.ProtoReflect.Descriptor instead.
 func (*SequencedMessage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SequencedMessage) GetBindingId() string {
@@ -2464,7 +2908,7 @@ type HandBack struct {
 
 func (x *HandBack) Reset() {
 	*x = HandBack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2920,7 @@ func (x *HandBack) String() string {
 func (*HandBack) ProtoMessage() {}
 
 func (x *HandBack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2933,7 @@ func (x *HandBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandBack.ProtoReflect.Descriptor instead.
 func (*HandBack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HandBack) GetBindingId() string {
@@ -2516,7 +2960,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2972,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2985,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Drain) GetBindingId() string {
@@ -2573,7 +3017,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +3029,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +3042,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Heartbeat) GetBindingId() string {
@@ -2648,7 +3092,7 @@ type BindingEnded struct {
 
 func (x *BindingEnded) Reset() {
 	*x = BindingEnded{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +3104,7 @@ func (x *BindingEnded) String() string {
 func (*BindingEnded) ProtoMessage() {}
 
 func (x *BindingEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +3117,7 @@ func (x *BindingEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingEnded.ProtoReflect.Descriptor instead.
 func (*BindingEnded) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BindingEnded) GetBindingId() string {
@@ -2712,7 +3156,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +3168,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +3181,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
 }
 
 type CordonIfIdleRequest struct {
@@ -2750,7 +3194,7 @@ type CordonIfIdleRequest struct {
 
 func (x *CordonIfIdleRequest) Reset() {
 	*x = CordonIfIdleRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +3206,7 @@ func (x *CordonIfIdleRequest) String() string {
 func (*CordonIfIdleRequest) ProtoMessage() {}
 
 func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +3219,7 @@ func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleRequest.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CordonIfIdleRequest) GetExpectedPodUid() string {
@@ -2795,7 +3239,7 @@ type CordonIfIdleReply struct {
 
 func (x *CordonIfIdleReply) Reset() {
 	*x = CordonIfIdleReply{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +3251,7 @@ func (x *CordonIfIdleReply) String() string {
 func (*CordonIfIdleReply) ProtoMessage() {}
 
 func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +3264,7 @@ func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleReply.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleReply) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CordonIfIdleReply) GetCordoned() bool {
@@ -2846,7 +3290,7 @@ type StartDrainRequest struct {
 
 func (x *StartDrainRequest) Reset() {
 	*x = StartDrainRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +3302,7 @@ func (x *StartDrainRequest) String() string {
 func (*StartDrainRequest) ProtoMessage() {}
 
 func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +3315,7 @@ func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDrainRequest.ProtoReflect.Descriptor instead.
 func (*StartDrainRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StartDrainRequest) GetExpectedPodUid() string {
@@ -2890,7 +3334,7 @@ type UncordonRequest struct {
 
 func (x *UncordonRequest) Reset() {
 	*x = UncordonRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3346,7 @@ func (x *UncordonRequest) String() string {
 func (*UncordonRequest) ProtoMessage() {}
 
 func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3359,7 @@ func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonRequest.ProtoReflect.Descriptor instead.
 func (*UncordonRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UncordonRequest) GetExpectedPodUid() string {
@@ -2948,7 +3392,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3404,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3417,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WorkerStatus) GetPodUid() string {
@@ -3119,14 +3563,22 @@ type FlowStats struct {
 	// stall_message says why stored jobs do not move although workers are bound; empty otherwise.
 	StallMessage string `protobuf:"bytes,49,opt,name=stall_message,json=stallMessage,proto3" json:"stall_message,omitempty"`
 	// queue_id is the id of the queue that the report is about. Earlier releases leave it empty.
-	QueueId       string `protobuf:"bytes,50,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	QueueId string `protobuf:"bytes,50,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	// capabilities name the optional features of the producer and its queue. The first release has none.
+	Capabilities []string `protobuf:"bytes,51,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	// jobs is absent in the reports of the first release.
+	Jobs *JobCounts `protobuf:"bytes,52,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// pending_callbacks are outcomes that the callback has not delivered yet.
+	PendingCallbacks int64 `protobuf:"varint,53,opt,name=pending_callbacks,json=pendingCallbacks,proto3" json:"pending_callbacks,omitempty"`
+	// callback_message says why callbacks fail; empty otherwise.
+	CallbackMessage string `protobuf:"bytes,54,opt,name=callback_message,json=callbackMessage,proto3" json:"callback_message,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
 	*x = FlowStats{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3138,7 +3590,7 @@ func (x *FlowStats) String() string {
 func (*FlowStats) ProtoMessage() {}
 
 func (x *FlowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3151,7 +3603,7 @@ func (x *FlowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStats.ProtoReflect.Descriptor instead.
 func (*FlowStats) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FlowStats) GetNamespace() string {
@@ -3448,6 +3900,121 @@ func (x *FlowStats) GetQueueId() string {
 	return ""
 }
 
+func (x *FlowStats) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
+}
+
+func (x *FlowStats) GetJobs() *JobCounts {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *FlowStats) GetPendingCallbacks() int64 {
+	if x != nil {
+		return x.PendingCallbacks
+	}
+	return 0
+}
+
+func (x *FlowStats) GetCallbackMessage() string {
+	if x != nil {
+		return x.CallbackMessage
+	}
+	return ""
+}
+
+// JobCounts count each stored job once.
+type JobCounts struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Scheduled int64                  `protobuf:"varint,1,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Blocked   int64                  `protobuf:"varint,2,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Runnable  int64                  `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
+	Running   int64                  `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	// wanted_slots is how many handler slots the flow could use now or shortly.
+	WantedSlots int64 `protobuf:"varint,5,opt,name=wanted_slots,json=wantedSlots,proto3" json:"wanted_slots,omitempty"`
+	// blocked_keys wait behind a dead letter.
+	BlockedKeys   int64 `protobuf:"varint,6,opt,name=blocked_keys,json=blockedKeys,proto3" json:"blocked_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobCounts) Reset() {
+	*x = JobCounts{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobCounts) ProtoMessage() {}
+
+func (x *JobCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
+func (*JobCounts) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *JobCounts) GetScheduled() int64 {
+	if x != nil {
+		return x.Scheduled
+	}
+	return 0
+}
+
+func (x *JobCounts) GetBlocked() int64 {
+	if x != nil {
+		return x.Blocked
+	}
+	return 0
+}
+
+func (x *JobCounts) GetRunnable() int64 {
+	if x != nil {
+		return x.Runnable
+	}
+	return 0
+}
+
+func (x *JobCounts) GetRunning() int64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *JobCounts) GetWantedSlots() int64 {
+	if x != nil {
+		return x.WantedSlots
+	}
+	return 0
+}
+
+func (x *JobCounts) GetBlockedKeys() int64 {
+	if x != nil {
+		return x.BlockedKeys
+	}
+	return 0
+}
+
 // StrandedQueue is a queue with unfinished jobs that its flow does not use.
 type StrandedQueue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3460,7 +4027,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +4039,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +4052,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -3523,7 +4090,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +4102,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +4115,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -3585,7 +4152,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +4164,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +4177,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -3654,7 +4221,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +4233,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +4246,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -3720,14 +4287,15 @@ type BoundWorker struct {
 	Draining bool                   `protobuf:"varint,6,opt,name=draining,proto3" json:"draining,omitempty"`
 	Revision string                 `protobuf:"bytes,7,opt,name=revision,proto3" json:"revision,omitempty"`
 	// restart_wanted asks the operator to replace the pod, because a handler hangs.
-	RestartWanted bool `protobuf:"varint,8,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
+	RestartWanted bool     `protobuf:"varint,8,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
+	Capabilities  []string `protobuf:"bytes,9,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3739,7 +4307,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3752,7 +4320,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -3811,6 +4379,13 @@ func (x *BoundWorker) GetRestartWanted() bool {
 	return false
 }
 
+func (x *BoundWorker) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
+}
+
 type FlowStatsAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// watermark is the one in the flow's status. It answers the first report of each session.
@@ -3821,7 +4396,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +4408,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +4421,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -3864,7 +4439,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3876,7 +4451,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3889,7 +4464,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 type MemberStatus struct {
@@ -3906,7 +4481,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +4493,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4506,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -3970,7 +4545,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4557,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4570,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 type ScaleMetricsUpdate struct {
@@ -4014,7 +4589,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4601,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4614,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -4095,7 +4670,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4682,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4695,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -4197,14 +4772,15 @@ var File_protocol_v1_workpulling_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
-	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\"\xa0\x02\n" +
+	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\"\xd5\x02\n" +
 	"\vWorkerFrame\x12>\n" +
 	"\bregister\x18\x01 \x01(\v2 .workpulling.v1.RegisterConsumerH\x00R\bregister\x123\n" +
 	"\arequest\x18\x02 \x01(\v2\x17.workpulling.v1.RequestH\x00R\arequest\x12'\n" +
 	"\x03ack\x18\x03 \x01(\v2\x13.workpulling.v1.AckH\x00R\x03ack\x12-\n" +
 	"\x05drain\x18\x04 \x01(\v2\x15.workpulling.v1.DrainH\x00R\x05drain\x129\n" +
-	"\theartbeat\x18\x05 \x01(\v2\x19.workpulling.v1.HeartbeatH\x00R\theartbeatB\t\n" +
-	"\amessage\"\xaa\x04\n" +
+	"\theartbeat\x18\x05 \x01(\v2\x19.workpulling.v1.HeartbeatH\x00R\theartbeat\x123\n" +
+	"\x06report\x18\x06 \x01(\v2\x19.workpulling.v1.JobReportH\x00R\x06reportB\t\n" +
+	"\amessage\"\xa8\x05\n" +
 	"\x0fControllerFrame\x12L\n" +
 	"\x10registration_ack\x18\x01 \x01(\v2\x1f.workpulling.v1.RegistrationAckH\x00R\x0fregistrationAck\x12X\n" +
 	"\x14registration_refused\x18\x02 \x01(\v2#.workpulling.v1.RegistrationRefusedH\x00R\x13registrationRefused\x12@\n" +
@@ -4213,7 +4789,10 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\thand_back\x18\x05 \x01(\v2\x18.workpulling.v1.HandBackH\x00R\bhandBack\x129\n" +
 	"\theartbeat\x18\x06 \x01(\v2\x19.workpulling.v1.HeartbeatH\x00R\theartbeat\x124\n" +
 	"\x05ended\x18\a \x01(\v2\x1c.workpulling.v1.BindingEndedH\x00R\x05ended\x12@\n" +
-	"\fclaims_ended\x18\b \x01(\v2\x1b.workpulling.v1.ClaimsEndedH\x00R\vclaimsEndedB\t\n" +
+	"\fclaims_ended\x18\b \x01(\v2\x1b.workpulling.v1.ClaimsEndedH\x00R\vclaimsEnded\x124\n" +
+	"\x06cancel\x18\t \x01(\v2\x1a.workpulling.v1.CancelJobsH\x00R\x06cancel\x12F\n" +
+	"\x0echeckpoint_ack\x18\n" +
+	" \x01(\v2\x1d.workpulling.v1.CheckpointAckH\x00R\rcheckpointAckB\t\n" +
 	"\amessage\"\xc5\x01\n" +
 	"\rProducerFrame\x126\n" +
 	"\bproduced\x18\x01 \x01(\v2\x18.workpulling.v1.ProducedH\x00R\bproduced\x12:\n" +
@@ -4247,11 +4826,12 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\apayload\x18\x03 \x01(\fR\apayload\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
 	"\vRequestNext\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x04R\x04upTo\x12\x18\n" +
-	"\abatches\x18\x03 \x01(\bR\abatches\"a\n" +
+	"\abatches\x18\x03 \x01(\bR\abatches\x12\"\n" +
+	"\fcapabilities\x18\x04 \x03(\tR\fcapabilities\"a\n" +
 	"\bProduced\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12%\n" +
@@ -4280,7 +4860,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x02 \x01(\tR\tmessageId\x12\x1b\n" +
-	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xb7\x02\n" +
+	"\tstore_seq\x18\x03 \x01(\x03R\bstoreSeq\"\xdb\x02\n" +
 	"\x10RegisterConsumer\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x05R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x17\n" +
@@ -4293,7 +4873,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x05queue\x18\b \x01(\tR\x05queue\x12\x1c\n" +
 	"\twatermark\x18\t \x01(\tR\twatermark\x12*\n" +
 	"\x11max_payload_bytes\x18\n" +
-	" \x01(\x05R\x0fmaxPayloadBytes\"\xbf\x01\n" +
+	" \x01(\x05R\x0fmaxPayloadBytes\x12\"\n" +
+	"\fcapabilities\x18\v \x03(\tR\fcapabilities\"\xbf\x01\n" +
 	"\x05Claim\x12\x1b\n" +
 	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12\x1d\n" +
 	"\n" +
@@ -4301,7 +4882,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x16\n" +
 	"\x06ticket\x18\x04 \x01(\fR\x06ticket\x120\n" +
 	"\x05state\x18\x05 \x01(\x0e2\x1a.workpulling.v1.ClaimStateR\x05state\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\x94\x03\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xb8\x03\n" +
 	"\x0fRegistrationAck\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x1d\n" +
@@ -4316,7 +4897,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x05queue\x18\n" +
 	" \x01(\tR\x05queue\x121\n" +
 	"\aadopted\x18\v \x03(\v2\x17.workpulling.v1.AdoptedR\aadopted\x12\x1c\n" +
-	"\twatermark\x18\f \x01(\tR\twatermark\"\x96\x01\n" +
+	"\twatermark\x18\f \x01(\tR\twatermark\x12\"\n" +
+	"\fcapabilities\x18\r \x03(\tR\fcapabilities\"\x96\x01\n" +
 	"\aAdopted\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -4354,7 +4936,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x04hung\x18\x02 \x01(\rR\x04hung\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\rR\x06shared\x12\x16\n" +
 	"\x06closed\x18\x04 \x01(\bR\x06closed\x12%\n" +
-	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\"\x8b\x02\n" +
+	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\"\xf0\x02\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -4365,7 +4947,41 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\aoutcome\x18\x04 \x01(\x0e2\x17.workpulling.v1.OutcomeR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x128\n" +
 	"\x18retry_after_milliseconds\x18\x06 \x01(\x03R\x16retryAfterMilliseconds\x12 \n" +
-	"\vinterrupted\x18\a \x01(\bR\vinterrupted\"\xc8\x01\n" +
+	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x123\n" +
+	"\x15duration_milliseconds\x18\b \x01(\x03R\x14durationMilliseconds\x12.\n" +
+	"\x06output\x18\t \x01(\v2\x16.workpulling.v1.OutputR\x06output\"S\n" +
+	"\x06Output\x12!\n" +
+	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
+	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\">\n" +
+	"\bProgress\x12\x18\n" +
+	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x95\x02\n" +
+	"\tJobReport\x12\x1d\n" +
+	"\n" +
+	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x1d\n" +
+	"\n" +
+	"worker_seq\x18\x03 \x01(\x03R\tworkerSeq\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x04 \x01(\tR\tmessageId\x12\x18\n" +
+	"\aattempt\x18\x05 \x01(\x05R\aattempt\x124\n" +
+	"\bprogress\x18\x06 \x01(\v2\x18.workpulling.v1.ProgressR\bprogress\x12#\n" +
+	"\rcheckpoint_id\x18\a \x01(\x04R\fcheckpointId\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\b \x01(\fR\n" +
+	"checkpoint\"g\n" +
+	"\rCheckpointAck\x12\x1d\n" +
+	"\n" +
+	"binding_id\x18\x01 \x01(\tR\tbindingId\x12#\n" +
+	"\rcheckpoint_id\x18\x02 \x01(\x04R\fcheckpointId\x12\x12\n" +
+	"\x04code\x18\x03 \x01(\tR\x04code\"L\n" +
+	"\n" +
+	"CancelJobs\x12\x1d\n" +
+	"\n" +
+	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x1f\n" +
+	"\vworker_seqs\x18\x02 \x03(\x03R\n" +
+	"workerSeqs\"\xc8\x01\n" +
 	"\x03Ack\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x16\n" +
@@ -4379,7 +4995,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\xc1\x01\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\xc7\x02\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -4387,7 +5003,12 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12 \n" +
 	"\vredelivered\x18\x04 \x01(\bR\vredelivered\x12%\n" +
 	"\x03job\x18\x05 \x01(\v2\x13.workpulling.v1.JobR\x03job\x12\x16\n" +
-	"\x06ticket\x18\x06 \x01(\fR\x06ticket\"k\n" +
+	"\x06ticket\x18\x06 \x01(\fR\x06ticket\x12:\n" +
+	"\x19start_within_milliseconds\x18\a \x01(\x03R\x17startWithinMilliseconds\x12(\n" +
+	"\x10max_result_bytes\x18\b \x01(\x05R\x0emaxResultBytes\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\t \x01(\fR\n" +
+	"checkpoint\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +
@@ -4443,7 +5064,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	" \x01(\x03R\vidleSeconds\x12\x1b\n" +
 	"\tapp_ready\x18\v \x01(\bR\bappReady\x12\x1f\n" +
 	"\vconfig_hash\x18\f \x01(\tR\n" +
-	"configHash\"\xe4\f\n" +
+	"configHash\"\x8f\x0e\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -4490,7 +5111,18 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\twatermark\x18/ \x01(\tR\twatermark\x12F\n" +
 	"\x0fstranded_queues\x180 \x03(\v2\x1d.workpulling.v1.StrandedQueueR\x0estrandedQueues\x12#\n" +
 	"\rstall_message\x181 \x01(\tR\fstallMessage\x12\x19\n" +
-	"\bqueue_id\x182 \x01(\tR\aqueueId\"a\n" +
+	"\bqueue_id\x182 \x01(\tR\aqueueId\x12\"\n" +
+	"\fcapabilities\x183 \x03(\tR\fcapabilities\x12-\n" +
+	"\x04jobs\x184 \x01(\v2\x19.workpulling.v1.JobCountsR\x04jobs\x12+\n" +
+	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12)\n" +
+	"\x10callback_message\x186 \x01(\tR\x0fcallbackMessage\"\xbf\x01\n" +
+	"\tJobCounts\x12\x1c\n" +
+	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
+	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
+	"\brunnable\x18\x03 \x01(\x03R\brunnable\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\x03R\arunning\x12!\n" +
+	"\fwanted_slots\x18\x05 \x01(\x03R\vwantedSlots\x12!\n" +
+	"\fblocked_keys\x18\x06 \x01(\x03R\vblockedKeys\"a\n" +
 	"\rStrandedQueue\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\tR\aqueueId\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12!\n" +
@@ -4508,7 +5140,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x1a\n" +
-	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xeb\x01\n" +
+	"\bflapping\x18\x04 \x01(\bR\bflapping\"\x8f\x02\n" +
 	"\vBoundWorker\x12\x17\n" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
@@ -4517,7 +5149,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\astarted\x18\x05 \x01(\x05R\astarted\x12\x1a\n" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x1a\n" +
 	"\brevision\x18\a \x01(\tR\brevision\x12%\n" +
-	"\x0erestart_wanted\x18\b \x01(\bR\rrestartWanted\",\n" +
+	"\x0erestart_wanted\x18\b \x01(\bR\rrestartWanted\x12\"\n" +
+	"\fcapabilities\x18\t \x03(\tR\fcapabilities\",\n" +
 	"\fFlowStatsAck\x12\x1c\n" +
 	"\twatermark\x18\x01 \x01(\tR\twatermark\"\r\n" +
 	"\vLookRequest\"\x8f\x01\n" +
@@ -4596,7 +5229,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -4624,105 +5257,117 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*Request)(nil),                  // 23: workpulling.v1.Request
 	(*Slots)(nil),                    // 24: workpulling.v1.Slots
 	(*Settlement)(nil),               // 25: workpulling.v1.Settlement
-	(*Ack)(nil),                      // 26: workpulling.v1.Ack
-	(*SettledAck)(nil),               // 27: workpulling.v1.SettledAck
-	(*Delivery)(nil),                 // 28: workpulling.v1.Delivery
-	(*SequencedMessage)(nil),         // 29: workpulling.v1.SequencedMessage
-	(*HandBack)(nil),                 // 30: workpulling.v1.HandBack
-	(*Drain)(nil),                    // 31: workpulling.v1.Drain
-	(*Heartbeat)(nil),                // 32: workpulling.v1.Heartbeat
-	(*BindingEnded)(nil),             // 33: workpulling.v1.BindingEnded
-	(*GetStatusRequest)(nil),         // 34: workpulling.v1.GetStatusRequest
-	(*CordonIfIdleRequest)(nil),      // 35: workpulling.v1.CordonIfIdleRequest
-	(*CordonIfIdleReply)(nil),        // 36: workpulling.v1.CordonIfIdleReply
-	(*StartDrainRequest)(nil),        // 37: workpulling.v1.StartDrainRequest
-	(*UncordonRequest)(nil),          // 38: workpulling.v1.UncordonRequest
-	(*WorkerStatus)(nil),             // 39: workpulling.v1.WorkerStatus
-	(*FlowStats)(nil),                // 40: workpulling.v1.FlowStats
-	(*StrandedQueue)(nil),            // 41: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 42: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 43: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 44: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 45: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 46: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 47: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 48: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 49: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 50: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 51: workpulling.v1.ScaleNumbers
-	nil,                              // 52: workpulling.v1.Job.HeadersEntry
+	(*Output)(nil),                   // 26: workpulling.v1.Output
+	(*Progress)(nil),                 // 27: workpulling.v1.Progress
+	(*JobReport)(nil),                // 28: workpulling.v1.JobReport
+	(*CheckpointAck)(nil),            // 29: workpulling.v1.CheckpointAck
+	(*CancelJobs)(nil),               // 30: workpulling.v1.CancelJobs
+	(*Ack)(nil),                      // 31: workpulling.v1.Ack
+	(*SettledAck)(nil),               // 32: workpulling.v1.SettledAck
+	(*Delivery)(nil),                 // 33: workpulling.v1.Delivery
+	(*SequencedMessage)(nil),         // 34: workpulling.v1.SequencedMessage
+	(*HandBack)(nil),                 // 35: workpulling.v1.HandBack
+	(*Drain)(nil),                    // 36: workpulling.v1.Drain
+	(*Heartbeat)(nil),                // 37: workpulling.v1.Heartbeat
+	(*BindingEnded)(nil),             // 38: workpulling.v1.BindingEnded
+	(*GetStatusRequest)(nil),         // 39: workpulling.v1.GetStatusRequest
+	(*CordonIfIdleRequest)(nil),      // 40: workpulling.v1.CordonIfIdleRequest
+	(*CordonIfIdleReply)(nil),        // 41: workpulling.v1.CordonIfIdleReply
+	(*StartDrainRequest)(nil),        // 42: workpulling.v1.StartDrainRequest
+	(*UncordonRequest)(nil),          // 43: workpulling.v1.UncordonRequest
+	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
+	(*FlowStats)(nil),                // 45: workpulling.v1.FlowStats
+	(*JobCounts)(nil),                // 46: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 47: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 48: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 49: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 50: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 51: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 52: workpulling.v1.FlowStatsAck
+	(*LookRequest)(nil),              // 53: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 54: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 55: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 56: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 57: workpulling.v1.ScaleNumbers
+	nil,                              // 58: workpulling.v1.Job.HeadersEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
 	23, // 1: workpulling.v1.WorkerFrame.request:type_name -> workpulling.v1.Request
-	26, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
-	31, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
-	32, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	18, // 5: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
-	22, // 6: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
-	29, // 7: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
-	27, // 8: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
-	30, // 9: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
-	32, // 10: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	33, // 11: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
-	20, // 12: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
-	11, // 13: workpulling.v1.ProducerFrame.produced:type_name -> workpulling.v1.Produced
-	13, // 14: workpulling.v1.ProducerFrame.stored_ack:type_name -> workpulling.v1.StoredAck
-	7,  // 15: workpulling.v1.ProducerFrame.batch:type_name -> workpulling.v1.ProducerBatch
-	10, // 16: workpulling.v1.GrantFrame.request_next:type_name -> workpulling.v1.RequestNext
-	12, // 17: workpulling.v1.GrantFrame.stored:type_name -> workpulling.v1.Stored
-	14, // 18: workpulling.v1.GrantFrame.refused:type_name -> workpulling.v1.Refused
-	15, // 19: workpulling.v1.GrantFrame.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	8,  // 20: workpulling.v1.GrantFrame.batch:type_name -> workpulling.v1.GrantBatch
-	13, // 21: workpulling.v1.ProducerBatch.stored_acks:type_name -> workpulling.v1.StoredAck
-	11, // 22: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
-	12, // 23: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
-	15, // 24: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	52, // 25: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
-	9,  // 26: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
-	0,  // 27: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
-	17, // 28: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
-	1,  // 29: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
-	19, // 30: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
-	21, // 31: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
-	24, // 32: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
-	2,  // 33: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
-	25, // 34: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
-	24, // 35: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
-	9,  // 36: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
-	28, // 37: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
-	24, // 38: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
-	39, // 39: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	45, // 40: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	43, // 41: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	44, // 42: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	42, // 43: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	41, // 44: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	51, // 45: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	51, // 46: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 47: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 48: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	34, // 49: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	35, // 50: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	37, // 51: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	38, // 52: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	47, // 53: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	40, // 54: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	49, // 55: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 56: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 57: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	39, // 58: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	36, // 59: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	39, // 60: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	39, // 61: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	48, // 62: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	46, // 63: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	50, // 64: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	56, // [56:65] is the sub-list for method output_type
-	47, // [47:56] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	31, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
+	36, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
+	37, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	28, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
+	18, // 6: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
+	22, // 7: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
+	34, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
+	32, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
+	35, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
+	37, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	38, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
+	20, // 13: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
+	30, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
+	29, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
+	11, // 16: workpulling.v1.ProducerFrame.produced:type_name -> workpulling.v1.Produced
+	13, // 17: workpulling.v1.ProducerFrame.stored_ack:type_name -> workpulling.v1.StoredAck
+	7,  // 18: workpulling.v1.ProducerFrame.batch:type_name -> workpulling.v1.ProducerBatch
+	10, // 19: workpulling.v1.GrantFrame.request_next:type_name -> workpulling.v1.RequestNext
+	12, // 20: workpulling.v1.GrantFrame.stored:type_name -> workpulling.v1.Stored
+	14, // 21: workpulling.v1.GrantFrame.refused:type_name -> workpulling.v1.Refused
+	15, // 22: workpulling.v1.GrantFrame.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
+	8,  // 23: workpulling.v1.GrantFrame.batch:type_name -> workpulling.v1.GrantBatch
+	13, // 24: workpulling.v1.ProducerBatch.stored_acks:type_name -> workpulling.v1.StoredAck
+	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
+	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
+	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
+	58, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
+	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
+	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
+	1,  // 32: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
+	19, // 33: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
+	21, // 34: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
+	24, // 35: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
+	2,  // 36: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
+	26, // 37: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
+	27, // 38: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
+	25, // 39: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
+	24, // 40: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
+	9,  // 41: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
+	33, // 42: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
+	24, // 43: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
+	44, // 44: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
+	51, // 45: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	49, // 46: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	50, // 47: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	48, // 48: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	47, // 49: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	46, // 50: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	57, // 51: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	57, // 52: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	3,  // 53: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 54: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 55: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 56: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 57: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 58: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	53, // 59: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	45, // 60: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	55, // 61: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 62: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 63: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 64: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 65: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 66: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 67: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	54, // 68: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	52, // 69: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	56, // 70: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	62, // [62:71] is the sub-list for method output_type
+	53, // [53:62] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -4736,6 +5381,7 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*WorkerFrame_Ack)(nil),
 		(*WorkerFrame_Drain)(nil),
 		(*WorkerFrame_Heartbeat)(nil),
+		(*WorkerFrame_Report)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[1].OneofWrappers = []any{
 		(*ControllerFrame_RegistrationAck)(nil),
@@ -4746,6 +5392,8 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*ControllerFrame_Heartbeat)(nil),
 		(*ControllerFrame_Ended)(nil),
 		(*ControllerFrame_ClaimsEnded)(nil),
+		(*ControllerFrame_Cancel)(nil),
+		(*ControllerFrame_CheckpointAck)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[2].OneofWrappers = []any{
 		(*ProducerFrame_Produced)(nil),
@@ -4765,7 +5413,7 @@ func file_protocol_v1_workpulling_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   50,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -31,6 +31,8 @@ const (
 	CancelReason_CANCEL_REASON_UNSPECIFIED CancelReason = 0
 	// CANCEL_REASON_TIMEOUT: it ran past the handler's timeout. It counts as an attempt and is redelivered.
 	CancelReason_CANCEL_REASON_TIMEOUT CancelReason = 1
+	// CANCEL_REASON_REQUESTED: somebody cancelled the job. A confirmation still counts; after any other result the job is cancelled.
+	CancelReason_CANCEL_REASON_REQUESTED CancelReason = 2
 )
 
 // Enum value maps for CancelReason.
@@ -38,10 +40,12 @@ var (
 	CancelReason_name = map[int32]string{
 		0: "CANCEL_REASON_UNSPECIFIED",
 		1: "CANCEL_REASON_TIMEOUT",
+		2: "CANCEL_REASON_REQUESTED",
 	}
 	CancelReason_value = map[string]int32{
 		"CANCEL_REASON_UNSPECIFIED": 0,
 		"CANCEL_REASON_TIMEOUT":     1,
+		"CANCEL_REASON_REQUESTED":   2,
 	}
 )
 
@@ -203,7 +207,9 @@ type AppFrame struct {
 	// earlier_ended says that no process of this app still runs a job that came by an earlier stream. A sidecar that started anew keeps
 	// a slot for each job that its predecessor had handed out, until it hears this or the handler's timeout is over. It is best sent
 	// with hello, and may come later.
-	EarlierEnded  bool `protobuf:"varint,4,opt,name=earlier_ended,json=earlierEnded,proto3" json:"earlier_ended,omitempty"`
+	EarlierEnded bool `protobuf:"varint,4,opt,name=earlier_ended,json=earlierEnded,proto3" json:"earlier_ended,omitempty"`
+	// reports carry the progress and checkpoints of unanswered deliveries. They apply before the outcomes.
+	Reports       []*Report `protobuf:"bytes,5,rep,name=reports,proto3" json:"reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,6 +270,13 @@ func (x *AppFrame) GetEarlierEnded() bool {
 		return x.EarlierEnded
 	}
 	return false
+}
+
+func (x *AppFrame) GetReports() []*Report {
+	if x != nil {
+		return x.Reports
+	}
+	return nil
 }
 
 // Hello opens a stream.
@@ -341,9 +354,11 @@ type SidecarFrame struct {
 	// cancellations are deliveries whose outcome does not count any more. They still have to be answered.
 	Cancellations []*Cancellation `protobuf:"bytes,3,rep,name=cancellations,proto3" json:"cancellations,omitempty"`
 	// refusals are outcomes that were not taken.
-	Refusals      []*Refusal `protobuf:"bytes,4,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Refusals []*Refusal `protobuf:"bytes,4,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	// checkpoint_replies answer each report that has a checkpoint.
+	CheckpointReplies []*CheckpointReply `protobuf:"bytes,5,rep,name=checkpoint_replies,json=checkpointReplies,proto3" json:"checkpoint_replies,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *SidecarFrame) Reset() {
@@ -404,6 +419,13 @@ func (x *SidecarFrame) GetRefusals() []*Refusal {
 	return nil
 }
 
+func (x *SidecarFrame) GetCheckpointReplies() []*CheckpointReply {
+	if x != nil {
+		return x.CheckpointReplies
+	}
+	return nil
+}
+
 // Welcome answers a hello.
 type Welcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -416,6 +438,8 @@ type Welcome struct {
 	Concurrency uint32 `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	// max_frame_bytes is the largest frame that the sidecar takes.
 	MaxFrameBytes uint32 `protobuf:"varint,5,opt,name=max_frame_bytes,json=maxFrameBytes,proto3" json:"max_frame_bytes,omitempty"`
+	// capabilities name the optional features of the sidecar, such as cancel, results and checkpoints.
+	Capabilities  []string `protobuf:"bytes,6,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +509,13 @@ func (x *Welcome) GetMaxFrameBytes() uint32 {
 	return 0
 }
 
+func (x *Welcome) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
+}
+
 // Delivery is one attempt of one job. It is answered by exactly one outcome.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -507,8 +538,12 @@ type Delivery struct {
 	Payload []byte    `protobuf:"bytes,9,opt,name=payload,proto3" json:"payload,omitempty"`
 	// timeout_milliseconds is what was left of the handler's timeout when the sidecar wrote the frame. 0: there is none.
 	TimeoutMilliseconds int64 `protobuf:"varint,10,opt,name=timeout_milliseconds,json=timeoutMilliseconds,proto3" json:"timeout_milliseconds,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// checkpoint is the latest one that an earlier attempt stored.
+	Checkpoint []byte `protobuf:"bytes,11,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// max_result_bytes is the largest result that the flow keeps, or 0 if it keeps none.
+	MaxResultBytes uint32 `protobuf:"varint,12,opt,name=max_result_bytes,json=maxResultBytes,proto3" json:"max_result_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
@@ -607,6 +642,20 @@ func (x *Delivery) GetPayload() []byte {
 func (x *Delivery) GetTimeoutMilliseconds() int64 {
 	if x != nil {
 		return x.TimeoutMilliseconds
+	}
+	return 0
+}
+
+func (x *Delivery) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *Delivery) GetMaxResultBytes() uint32 {
+	if x != nil {
+		return x.MaxResultBytes
 	}
 	return 0
 }
@@ -726,8 +775,13 @@ type Outcome struct {
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// retry_after_milliseconds belongs to RESULT_DELAY: not before that much time has passed. It is held between a second and an hour.
 	RetryAfterMilliseconds int64 `protobuf:"varint,4,opt,name=retry_after_milliseconds,json=retryAfterMilliseconds,proto3" json:"retry_after_milliseconds,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// output is the job's result, or the answer of a failure, of which the first KiB is kept.
+	Output            []byte `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
+	OutputContentType string `protobuf:"bytes,6,opt,name=output_content_type,json=outputContentType,proto3" json:"output_content_type,omitempty"`
+	// output_size is the length of an output that was left out or cut, because it exceeds its limit. Otherwise it may be 0.
+	OutputSize    int64 `protobuf:"varint,7,opt,name=output_size,json=outputSize,proto3" json:"output_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -788,6 +842,216 @@ func (x *Outcome) GetRetryAfterMilliseconds() int64 {
 	return 0
 }
 
+func (x *Outcome) GetOutput() []byte {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+func (x *Outcome) GetOutputContentType() string {
+	if x != nil {
+		return x.OutputContentType
+	}
+	return ""
+}
+
+func (x *Outcome) GetOutputSize() int64 {
+	if x != nil {
+		return x.OutputSize
+	}
+	return 0
+}
+
+// Report tells the sidecar about a delivery that is still running. Each part is optional.
+type Report struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	DeliveryId uint64                 `protobuf:"varint,1,opt,name=delivery_id,json=deliveryId,proto3" json:"delivery_id,omitempty"`
+	Progress   *Progress              `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	// extend_timeout_milliseconds moves the handler's deadline to at least that long from now.
+	ExtendTimeoutMilliseconds int64 `protobuf:"varint,3,opt,name=extend_timeout_milliseconds,json=extendTimeoutMilliseconds,proto3" json:"extend_timeout_milliseconds,omitempty"`
+	// checkpoint has at most 64 KiB, and replaces the job's checkpoint. An empty one removes it.
+	Checkpoint    []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3,oneof" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Report) Reset() {
+	*x = Report{}
+	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Report) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Report) ProtoMessage() {}
+
+func (x *Report) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Report.ProtoReflect.Descriptor instead.
+func (*Report) Descriptor() ([]byte, []int) {
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Report) GetDeliveryId() uint64 {
+	if x != nil {
+		return x.DeliveryId
+	}
+	return 0
+}
+
+func (x *Report) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *Report) GetExtendTimeoutMilliseconds() int64 {
+	if x != nil {
+		return x.ExtendTimeoutMilliseconds
+	}
+	return 0
+}
+
+func (x *Report) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+// Progress is shown when somebody looks the job up.
+type Progress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// percent is between 0 and 100.
+	Percent float64 `protobuf:"fixed64,1,opt,name=percent,proto3" json:"percent,omitempty"`
+	// message is a short text for people. At most 256 bytes are kept.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Progress) GetPercent() float64 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *Progress) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+// CheckpointReply answers a checkpoint. The replies of one delivery come in the order of its checkpoints.
+type CheckpointReply struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	DeliveryId uint64                 `protobuf:"varint,1,opt,name=delivery_id,json=deliveryId,proto3" json:"delivery_id,omitempty"`
+	// code is empty if the checkpoint is durable. Otherwise it is fenced, unsupported, queue-full or invalid.
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// text is for people.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckpointReply) Reset() {
+	*x = CheckpointReply{}
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckpointReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckpointReply) ProtoMessage() {}
+
+func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
+func (*CheckpointReply) Descriptor() ([]byte, []int) {
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckpointReply) GetDeliveryId() uint64 {
+	if x != nil {
+		return x.DeliveryId
+	}
+	return 0
+}
+
+func (x *CheckpointReply) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *CheckpointReply) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Refusal answers an outcome that was not taken. The stream goes on.
 type Refusal struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -801,7 +1065,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +1077,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +1090,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{8}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Refusal) GetDeliveryId() uint64 {
@@ -854,29 +1118,32 @@ var File_protocol_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x19protocol/app/v1/app.proto\x12\x12workpulling.app.v1\"\xb3\x01\n" +
+	"\x19protocol/app/v1/app.proto\x12\x12workpulling.app.v1\"\xe9\x01\n" +
 	"\bAppFrame\x12/\n" +
 	"\x05hello\x18\x01 \x01(\v2\x19.workpulling.app.v1.HelloR\x05hello\x127\n" +
 	"\boutcomes\x18\x02 \x03(\v2\x1b.workpulling.app.v1.OutcomeR\boutcomes\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\bR\aleaving\x12#\n" +
-	"\rearlier_ended\x18\x04 \x01(\bR\fearlierEnded\"Z\n" +
+	"\rearlier_ended\x18\x04 \x01(\bR\fearlierEnded\x124\n" +
+	"\areports\x18\x05 \x03(\v2\x1a.workpulling.app.v1.ReportR\areports\"Z\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12%\n" +
 	"\x0emax_deliveries\x18\x02 \x01(\rR\rmaxDeliveries\x12\x10\n" +
-	"\x03app\x18\x03 \x01(\tR\x03app\"\x84\x02\n" +
+	"\x03app\x18\x03 \x01(\tR\x03app\"\xd8\x02\n" +
 	"\fSidecarFrame\x125\n" +
 	"\awelcome\x18\x01 \x01(\v2\x1b.workpulling.app.v1.WelcomeR\awelcome\x12<\n" +
 	"\n" +
 	"deliveries\x18\x02 \x03(\v2\x1c.workpulling.app.v1.DeliveryR\n" +
 	"deliveries\x12F\n" +
 	"\rcancellations\x18\x03 \x03(\v2 .workpulling.app.v1.CancellationR\rcancellations\x127\n" +
-	"\brefusals\x18\x04 \x03(\v2\x1b.workpulling.app.v1.RefusalR\brefusals\"\x9f\x01\n" +
+	"\brefusals\x18\x04 \x03(\v2\x1b.workpulling.app.v1.RefusalR\brefusals\x12R\n" +
+	"\x12checkpoint_replies\x18\x05 \x03(\v2#.workpulling.app.v1.CheckpointReplyR\x11checkpointReplies\"\xc3\x01\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
-	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\"\xd1\x02\n" +
+	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\x12\"\n" +
+	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\x9b\x03\n" +
 	"\bDelivery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -889,28 +1156,54 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\aheaders\x18\b \x03(\v2\x1a.workpulling.app.v1.HeaderR\aheaders\x12\x18\n" +
 	"\apayload\x18\t \x01(\fR\apayload\x121\n" +
 	"\x14timeout_milliseconds\x18\n" +
-	" \x01(\x03R\x13timeoutMilliseconds\"0\n" +
+	" \x01(\x03R\x13timeoutMilliseconds\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\v \x01(\fR\n" +
+	"checkpoint\x12(\n" +
+	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\"0\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"i\n" +
 	"\fCancellation\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
-	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\xb0\x01\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\x99\x02\n" +
 	"\aOutcome\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x122\n" +
 	"\x06result\x18\x02 \x01(\x0e2\x1a.workpulling.app.v1.ResultR\x06result\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x128\n" +
-	"\x18retry_after_milliseconds\x18\x04 \x01(\x03R\x16retryAfterMilliseconds\"s\n" +
+	"\x18retry_after_milliseconds\x18\x04 \x01(\x03R\x16retryAfterMilliseconds\x12\x16\n" +
+	"\x06output\x18\x05 \x01(\fR\x06output\x12.\n" +
+	"\x13output_content_type\x18\x06 \x01(\tR\x11outputContentType\x12\x1f\n" +
+	"\voutput_size\x18\a \x01(\x03R\n" +
+	"outputSize\"\xd7\x01\n" +
+	"\x06Report\x12\x1f\n" +
+	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
+	"deliveryId\x128\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1c.workpulling.app.v1.ProgressR\bprogress\x12>\n" +
+	"\x1bextend_timeout_milliseconds\x18\x03 \x01(\x03R\x19extendTimeoutMilliseconds\x12#\n" +
+	"\n" +
+	"checkpoint\x18\x04 \x01(\fH\x00R\n" +
+	"checkpoint\x88\x01\x01B\r\n" +
+	"\v_checkpoint\">\n" +
+	"\bProgress\x12\x18\n" +
+	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"Z\n" +
+	"\x0fCheckpointReply\x12\x1f\n" +
+	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
+	"deliveryId\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"s\n" +
 	"\aRefusal\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x123\n" +
 	"\x04code\x18\x02 \x01(\x0e2\x1f.workpulling.app.v1.RefusalCodeR\x04code\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text*H\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text*e\n" +
 	"\fCancelReason\x12\x1d\n" +
 	"\x19CANCEL_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
-	"\x15CANCEL_REASON_TIMEOUT\x10\x01*\x82\x01\n" +
+	"\x15CANCEL_REASON_TIMEOUT\x10\x01\x12\x1b\n" +
+	"\x17CANCEL_REASON_REQUESTED\x10\x02*\x82\x01\n" +
 	"\x06Result\x12\x16\n" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10RESULT_CONFIRMED\x10\x01\x12\x0f\n" +
@@ -939,39 +1232,45 @@ func file_protocol_app_v1_app_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_app_v1_app_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_protocol_app_v1_app_proto_goTypes = []any{
-	(CancelReason)(0),    // 0: workpulling.app.v1.CancelReason
-	(Result)(0),          // 1: workpulling.app.v1.Result
-	(RefusalCode)(0),     // 2: workpulling.app.v1.RefusalCode
-	(*AppFrame)(nil),     // 3: workpulling.app.v1.AppFrame
-	(*Hello)(nil),        // 4: workpulling.app.v1.Hello
-	(*SidecarFrame)(nil), // 5: workpulling.app.v1.SidecarFrame
-	(*Welcome)(nil),      // 6: workpulling.app.v1.Welcome
-	(*Delivery)(nil),     // 7: workpulling.app.v1.Delivery
-	(*Header)(nil),       // 8: workpulling.app.v1.Header
-	(*Cancellation)(nil), // 9: workpulling.app.v1.Cancellation
-	(*Outcome)(nil),      // 10: workpulling.app.v1.Outcome
-	(*Refusal)(nil),      // 11: workpulling.app.v1.Refusal
+	(CancelReason)(0),       // 0: workpulling.app.v1.CancelReason
+	(Result)(0),             // 1: workpulling.app.v1.Result
+	(RefusalCode)(0),        // 2: workpulling.app.v1.RefusalCode
+	(*AppFrame)(nil),        // 3: workpulling.app.v1.AppFrame
+	(*Hello)(nil),           // 4: workpulling.app.v1.Hello
+	(*SidecarFrame)(nil),    // 5: workpulling.app.v1.SidecarFrame
+	(*Welcome)(nil),         // 6: workpulling.app.v1.Welcome
+	(*Delivery)(nil),        // 7: workpulling.app.v1.Delivery
+	(*Header)(nil),          // 8: workpulling.app.v1.Header
+	(*Cancellation)(nil),    // 9: workpulling.app.v1.Cancellation
+	(*Outcome)(nil),         // 10: workpulling.app.v1.Outcome
+	(*Report)(nil),          // 11: workpulling.app.v1.Report
+	(*Progress)(nil),        // 12: workpulling.app.v1.Progress
+	(*CheckpointReply)(nil), // 13: workpulling.app.v1.CheckpointReply
+	(*Refusal)(nil),         // 14: workpulling.app.v1.Refusal
 }
 var file_protocol_app_v1_app_proto_depIdxs = []int32{
 	4,  // 0: workpulling.app.v1.AppFrame.hello:type_name -> workpulling.app.v1.Hello
 	10, // 1: workpulling.app.v1.AppFrame.outcomes:type_name -> workpulling.app.v1.Outcome
-	6,  // 2: workpulling.app.v1.SidecarFrame.welcome:type_name -> workpulling.app.v1.Welcome
-	7,  // 3: workpulling.app.v1.SidecarFrame.deliveries:type_name -> workpulling.app.v1.Delivery
-	9,  // 4: workpulling.app.v1.SidecarFrame.cancellations:type_name -> workpulling.app.v1.Cancellation
-	11, // 5: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
-	8,  // 6: workpulling.app.v1.Delivery.headers:type_name -> workpulling.app.v1.Header
-	0,  // 7: workpulling.app.v1.Cancellation.reason:type_name -> workpulling.app.v1.CancelReason
-	1,  // 8: workpulling.app.v1.Outcome.result:type_name -> workpulling.app.v1.Result
-	2,  // 9: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
-	3,  // 10: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
-	5,  // 11: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
-	11, // [11:12] is the sub-list for method output_type
-	10, // [10:11] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	11, // 2: workpulling.app.v1.AppFrame.reports:type_name -> workpulling.app.v1.Report
+	6,  // 3: workpulling.app.v1.SidecarFrame.welcome:type_name -> workpulling.app.v1.Welcome
+	7,  // 4: workpulling.app.v1.SidecarFrame.deliveries:type_name -> workpulling.app.v1.Delivery
+	9,  // 5: workpulling.app.v1.SidecarFrame.cancellations:type_name -> workpulling.app.v1.Cancellation
+	14, // 6: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
+	13, // 7: workpulling.app.v1.SidecarFrame.checkpoint_replies:type_name -> workpulling.app.v1.CheckpointReply
+	8,  // 8: workpulling.app.v1.Delivery.headers:type_name -> workpulling.app.v1.Header
+	0,  // 9: workpulling.app.v1.Cancellation.reason:type_name -> workpulling.app.v1.CancelReason
+	1,  // 10: workpulling.app.v1.Outcome.result:type_name -> workpulling.app.v1.Result
+	12, // 11: workpulling.app.v1.Report.progress:type_name -> workpulling.app.v1.Progress
+	2,  // 12: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
+	3,  // 13: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
+	5,  // 14: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_protocol_app_v1_app_proto_init() }
@@ -979,13 +1278,14 @@ func file_protocol_app_v1_app_proto_init() {
 	if File_protocol_app_v1_app_proto != nil {
 		return
 	}
+	file_protocol_app_v1_app_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_app_v1_app_proto_rawDesc), len(file_protocol_app_v1_app_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

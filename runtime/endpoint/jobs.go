@@ -1,0 +1,73 @@
+package endpoint
+
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// JobQuery selects jobs for ListJobs and CancelJobs. A zero field matches every job.
+type JobQuery struct {
+	// State is a delivery.JobPhase or one of the queue's Status constants.
+	State string
+	Key   string
+	// After is the sequence to continue after.
+	After int64
+	// Limit is the most jobs of one page.
+	Limit int
+}
+
+// JobSummary is one job of a list.
+type JobSummary struct {
+	queue.JobInfo
+	// The other fields are empty unless the job's status is queue.StatusStored.
+	Phase     delivery.JobPhase
+	BlockedBy string
+	Worker    string
+}
+
+// JobPage is one page of a list. It can be empty and still have a successor.
+type JobPage struct {
+	Jobs []JobSummary
+	// Next is the After of the following page, or 0 at the end.
+	Next int64
+}
+
+// JobDetails is all that is known about a job, apart from its payload and result.
+type JobDetails struct {
+	queue.JobDetails
+	JobProgress
+}
+
+// KeySummary describes the stored jobs of one key.
+type KeySummary struct {
+	Key              string
+	Waiting, Running int
+	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
+	DeadLetter int64
+}
+
+// Cancellation says what a request to cancel a job achieved. The request is durable.
+type Cancellation struct {
+	// Status is queue.StatusCancelled, or queue.StatusStored while a worker may still run the job. Any
+	// other status says how the job had ended before.
+	Status string
+	// HandlerNotTold is set if the job runs on a worker that does not support cancelling.
+	HandlerNotTold bool
+}
+
+// BulkCancellation says what one page of a bulk cancellation achieved.
+type BulkCancellation struct {
+	// Cancelled jobs are over. Requested ones still run, and may succeed.
+	Cancelled, Requested int
+	// Next is the After of the following page, or 0 at the end.
+	Next int64
+}
+
+// ReportedProgress is what the running attempt last reported, and when.
+type ReportedProgress struct {
+	protocol.Progress
+	At time.Time
+}

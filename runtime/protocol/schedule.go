@@ -1,0 +1,65 @@
+package protocol
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"time"
+)
+
+// Priority is a job's share of the workers when jobs compete. The values are stored.
+type Priority uint8
+
+// The priorities are served in the ratio 16 (high) to 4 (normal) to 1 (low).
+const (
+	PriorityNormal Priority = iota
+	PriorityHigh
+	PriorityLow
+)
+
+// String returns the priority as the header spells it.
+func (p Priority) String() string {
+	switch p {
+	case PriorityNormal:
+		return "normal"
+	case PriorityHigh:
+		return "high"
+	case PriorityLow:
+		return "low"
+	default:
+		return "unknown"
+	}
+}
+
+// MaxKeyBytes bounds Schedule.Key.
+const MaxKeyBytes = 256
+
+// Schedule holds the scheduling options of one job, with absolute times. The zero value is a job
+// that runs in store order.
+type Schedule struct {
+	// NotBefore is the earliest start. A retry moves it to the end of the back-off.
+	NotBefore time.Time
+	// Expires is when a job that is still waiting becomes a dead letter.
+	Expires  time.Time
+	Priority Priority
+	// Key groups jobs, such as those of one tenant. Keys take turns.
+	Key string
+}
+
+// IsZero reports whether no option is set.
+func (s Schedule) IsZero() bool {
+	return s.NotBefore.IsZero() && s.Expires.IsZero() && s.Priority == PriorityNormal && s.Key == ""
+}
+
+// KeyHash stands for a key in memory, so that a job's cost does not depend on the key's length.
+// It is 0 only for no key. Two keys with one hash would share their turns and limits.
+type KeyHash uint64
+
+// HashKey returns the hash of a key. It is cryptographic, so a submitter cannot choose a key that
+// collides with another's.
+func HashKey(key string) KeyHash {
+	if key == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(key))
+	return KeyHash(max(binary.BigEndian.Uint64(sum[:]), 1))
+}

@@ -1,0 +1,114 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// Reschedule sets the earliest start of a stored job, earlier or later than before. It is ignored
+// for any other job. It needs protocol.CanSchedule.
+type Reschedule struct {
+	JobRef
+	NotBefore time.Time
+	// Audit, unless empty, adds an AuditRunNow line if the time changes.
+	Audit string
+}
+
+// Cancel records the request to cancel a stored job. It is ignored for any other job. It needs
+// protocol.CanCancel.
+type Cancel struct {
+	JobRef
+	// Final also settles the job as cancelled. Until then a Confirm can still settle it.
+	Final bool
+	// Audit, unless empty, adds an AuditCancel line if this is the job's first request.
+	Audit string
+}
+
+// Checkpoint replaces the checkpoint of a stored job; empty Data removes it. ReadJobs returns it with
+// the job, also after a redrive, and it goes when the job is settled. It needs protocol.CanCheckpoint.
+type Checkpoint struct {
+	JobRef
+	Data []byte
+}
+
+// MaxHistory is how many attempts of a job are kept.
+const MaxHistory = 10
+
+// Attempt is one finished run of a job.
+type Attempt struct {
+	// Number is the delivery's attempt. It repeats after a delay or a redrive.
+	Number    int
+	StartedAt time.Time
+	Duration  time.Duration
+	// Worker is the name of the pod.
+	Worker  string
+	Outcome protocol.Outcome
+	Reason  string
+	// Output is the start of a failed attempt's answer. It is as confidential as the payload.
+	Output protocol.Output
+}
+
+// JobAttempt appends to a job's history, which lasts as long as its id. Repeating one, with the same
+// number and start, adds nothing. A queue that lacks room may drop history. It needs
+// protocol.CanInspect.
+type JobAttempt struct {
+	JobRef
+	Attempt
+}
+
+// DeadKey is the key of one dead letter.
+type DeadKey struct {
+	Key      protocol.KeyHash
+	StoreSeq int64
+}
+
+// JobInfo describes a job in any state, without its payload.
+type JobInfo struct {
+	Row
+	// Status is one of the Status constants.
+	Status string
+	// Reason is why the last attempt failed, or why the job is a dead letter.
+	Reason string
+	// Since is when the job became a dead letter, or when its deduplication window started.
+	Since time.Time
+}
+
+// JobDetails is what a queue keeps about a job besides its JobState.
+type JobDetails struct {
+	JobInfo
+	// Submitter is that of the first write. A queue may forget it when the job is confirmed or dropped.
+	Submitter string
+	// History has the latest attempts, oldest first.
+	History []Attempt
+	// CheckpointBytes is the size of the checkpoint, or 0 if there is none.
+	CheckpointBytes int
+}
+
+// JobScan selects the jobs of one call of Inspector.ScanJobs.
+type JobScan struct {
+	// Status is one of the Status constants, and Key one key. Empty means any.
+	Status, Key string
+	// After is the sequence to continue after.
+	After int64
+	// Limit is the most jobs to return.
+	Limit int
+}
+
+// MaxScan is the most jobs that one call of ScanJobs examines.
+const MaxScan = 50_000
+
+// Inspector is implemented by back-ends that announce protocol.CanInspect.
+type Inspector interface {
+	// Inspect finds a job by id, as Lookup does.
+	Inspect(ctx context.Context, messageID string) (details JobDetails, ok bool, err error)
+
+	// DescribeJobs returns the jobs of the given sequences in that order, settled ones included. An
+	// unknown sequence yields an empty MessageID.
+	DescribeJobs(ctx context.Context, seqs []int64) ([]JobInfo, error)
+
+	// ScanJobs returns matching jobs in ascending order. next is the After of the following call, or 0
+	// at the end. A page can be empty and still have a successor.
+	ScanJobs(ctx context.Context, scan JobScan) (jobs []JobInfo, next int64, err error)
+}

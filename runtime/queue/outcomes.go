@@ -1,0 +1,87 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// JobResult is the answer of a job's successful attempt. It is stored only by the batch that confirms
+// the job, and replaces the result of an earlier job with the same id. It outlives the job's id until
+// TrimResults removes it. It needs protocol.CanKeepResults.
+type JobResult struct {
+	JobRef
+	protocol.Output
+	// Omitted says why the result has no Body, or is empty.
+	Omitted Omission
+}
+
+// Omission is why a result was not stored. The job is confirmed all the same.
+type Omission string
+
+const (
+	// OmittedTooLarge is a result above the flow's limit.
+	OmittedTooLarge Omission = "too-large"
+	// OmittedQueueFull is set by a queue that has no room for the body.
+	OmittedQueueFull Omission = "queue-full"
+	// OmittedByWorker is a success without an answer: the worker does not support results, or it
+	// received the job before the flow kept them.
+	OmittedByWorker Omission = "not-returned"
+)
+
+// StoredResult is a JobResult as a queue holds it.
+type StoredResult struct {
+	JobResult
+	// Submitter is that of the job.
+	Submitter string
+	StoredAt  time.Time
+}
+
+// ResultOverhead is what a result counts besides its body, so that empty results are bounded too.
+const ResultOverhead = 512
+
+// ResultBounds say which results to keep. The zero value keeps none.
+type ResultBounds struct {
+	MaxAge time.Duration
+	// MaxBytes bounds the sum of all bodies, plus ResultOverhead for each.
+	MaxBytes int64
+}
+
+// ResultTotals count the stored results as ResultBounds does.
+type ResultTotals struct {
+	Results, Bytes int64
+}
+
+// ResultKeeper is implemented by back-ends that announce protocol.CanKeepResults.
+type ResultKeeper interface {
+	// ReadResult finds a result by its job's id.
+	ReadResult(ctx context.Context, messageID string) (result StoredResult, ok bool, err error)
+
+	// TrimResults removes the oldest results, at most limit of them, while any is outside the bounds.
+	// It returns how many it removed and what is left. It writes nothing if it removes none.
+	TrimResults(ctx context.Context, epoch Epoch, bounds ResultBounds, limit int) (int, ResultTotals, error)
+}
+
+// Callback is an outcome that the flow's callback has not delivered yet.
+type Callback struct {
+	// Number ascends in the order of the outcomes, from 1, and is never reused.
+	Number int64
+	JobRef
+	// Status is StatusConfirmed, StatusDeadLettered or StatusCancelled.
+	Status   string
+	Attempts int
+	Reason   string
+	Key      string
+	At       time.Time
+}
+
+// CallbackKeeper is implemented by back-ends that announce protocol.CanCallBack.
+type CallbackKeeper interface {
+	// ListCallbacks returns at most limit callbacks with a number above after, ascending, and how many
+	// there are in all.
+	ListCallbacks(ctx context.Context, after int64, limit int) (callbacks []Callback, pending int64, err error)
+
+	// RemoveCallbacks forgets delivered callbacks. Unknown numbers are ignored.
+	RemoveCallbacks(ctx context.Context, epoch Epoch, numbers []int64) error
+}
