@@ -61,6 +61,9 @@ var _ interface {
 	queue.OrphanKeeper
 	queue.Auditor
 	queue.Versioned
+	queue.Inspector
+	queue.ResultKeeper
+	queue.CallbackKeeper
 } = (*lazyQueue)(nil)
 
 // newLazyQueue returns the queue that the document asks for, unopened.
@@ -390,6 +393,69 @@ func (q *lazyQueue) ListAudit(ctx context.Context, after uint64, limit int) ([]q
 		return nil, err
 	}
 	return back.ListAudit(ctx, after, limit)
+}
+
+// Inspect implements queue.Inspector.
+func (q *lazyQueue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
+	back, err := backAs[queue.Inspector](q)
+	if err != nil {
+		return queue.JobDetails{}, false, err
+	}
+	return back.Inspect(ctx, messageID)
+}
+
+// DescribeJobs implements queue.Inspector.
+func (q *lazyQueue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
+	back, err := backAs[queue.Inspector](q)
+	if err != nil {
+		return nil, err
+	}
+	return back.DescribeJobs(ctx, seqs)
+}
+
+// ScanJobs implements queue.Inspector.
+func (q *lazyQueue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInfo, int64, error) {
+	back, err := backAs[queue.Inspector](q)
+	if err != nil {
+		return nil, 0, err
+	}
+	return back.ScanJobs(ctx, scan)
+}
+
+// ReadResult implements queue.ResultKeeper.
+func (q *lazyQueue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
+	back, err := backAs[queue.ResultKeeper](q)
+	if err != nil {
+		return queue.StoredResult{}, false, err
+	}
+	return back.ReadResult(ctx, messageID)
+}
+
+// TrimResults implements queue.ResultKeeper.
+func (q *lazyQueue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
+	back, err := backAs[queue.ResultKeeper](q)
+	if err != nil {
+		return 0, queue.ResultTotals{}, err
+	}
+	return back.TrimResults(ctx, epoch, bounds, limit)
+}
+
+// ListCallbacks implements queue.CallbackKeeper.
+func (q *lazyQueue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	back, err := backAs[queue.CallbackKeeper](q)
+	if err != nil {
+		return nil, 0, err
+	}
+	return back.ListCallbacks(ctx, after, limit)
+}
+
+// RemoveCallbacks implements queue.CallbackKeeper.
+func (q *lazyQueue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
+	back, err := backAs[queue.CallbackKeeper](q)
+	if err != nil {
+		return err
+	}
+	return back.RemoveCallbacks(ctx, epoch, numbers)
 }
 
 // Close implements queue.WorkQueue.
