@@ -1,5 +1,11 @@
 package protocol
 
+import (
+	"bytes"
+	"fmt"
+	"math"
+)
+
 // Limits of what a handler can return or store.
 const (
 	// MaxResultBytes is the most that a flow may allow for one result.
@@ -25,11 +31,52 @@ type Output struct {
 	Size int64
 }
 
+// Clip returns what a Settlement may carry of the answer. A result above maxResultBytes keeps only
+// its size, a failure its start. A content type that is no valid header value is dropped.
+func (o Output) Clip(outcome Outcome, maxResultBytes int) Output {
+	if !validContentType(o.ContentType) {
+		o.ContentType = ""
+	}
+	o.Size = max(o.Size, int64(len(o.Body)))
+	switch {
+	case outcome != Confirmed:
+		// A copy, so that the rest of a long answer can be collected.
+		o.Body = bytes.Clone(o.Body[:min(len(o.Body), MaxFailureOutputBytes)])
+	case o.Size > int64(min(len(o.Body), maxResultBytes, MaxResultBytes)):
+		o.Body = nil
+	}
+	return o
+}
+
+// fits reports whether the output is one that Clip can return.
+func (o *Output) fits(outcome Outcome) bool {
+	n := int64(len(o.Body))
+	if n > o.Size || !validContentType(o.ContentType) {
+		return false
+	}
+	if outcome != Confirmed {
+		return n <= MaxFailureOutputBytes
+	}
+	return n == 0 || n == o.Size && n <= MaxResultBytes
+}
+
+func validContentType(value string) bool {
+	return len(value) <= MaxContentTypeBytes && checkHeader("content-type", value) == nil
+}
+
 // Progress is what a running handler last said about its work.
 type Progress struct {
 	// Percent is between 0 and 100.
 	Percent float64
 	Message string
+}
+
+// Clip returns the progress within its limits.
+func (p Progress) Clip() Progress {
+	if math.IsNaN(p.Percent) {
+		p.Percent = 0
+	}
+	return Progress{Percent: min(max(p.Percent, 0), 100), Message: clip(p.Message, MaxProgressBytes)}
 }
 
 // CancelJobs asks a worker to end deliveries whose cancellation is stored. The worker hands back
@@ -54,6 +101,22 @@ type JobReport struct {
 	CheckpointID uint64
 	// Checkpoint replaces the job's checkpoint. An empty one removes it.
 	Checkpoint []byte
+}
+
+// Validate returns an error wrapping ErrInvalid unless the report can name a delivery and its
+// checkpoint keeps the limit. The receiver cuts the progress with Clip.
+func (r JobReport) Validate() error {
+	switch {
+	case r.WorkerSeq < 1 || r.WorkerSeq > MaxSequence:
+		return fmt.Errorf("%w: worker sequence %d", ErrInvalid, r.WorkerSeq)
+	case r.Attempt < 1:
+		return fmt.Errorf("%w: attempt %d", ErrInvalid, r.Attempt)
+	case len(r.Checkpoint) > MaxCheckpointBytes:
+		return fmt.Errorf("%w: the checkpoint has %d bytes, the limit is %d", ErrInvalid, len(r.Checkpoint), MaxCheckpointBytes)
+	case len(r.Checkpoint) > 0 && r.CheckpointID == 0:
+		return fmt.Errorf("%w: a checkpoint without an id", ErrInvalid)
+	}
+	return CheckID("message id", r.MessageID)
 }
 
 // CheckpointAck answers the checkpoint of a JobReport.

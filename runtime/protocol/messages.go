@@ -29,7 +29,8 @@ type Job struct {
 type RequestNext struct {
 	Session string
 	UpTo    uint64
-	// Capabilities are those that both the producer and its queue have.
+	// Capabilities are those that both the producer and its queue have. They hold for the stream:
+	// the first grant has them, and one that travels in a batch does not.
 	Capabilities Capabilities
 }
 

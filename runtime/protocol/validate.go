@@ -135,10 +135,14 @@ func (s Settlement) Validate() error {
 		return fmt.Errorf("%w: worker sequence %d", ErrInvalid, s.WorkerSeq)
 	case s.RetryAfter < 0:
 		return fmt.Errorf("%w: negative retry-after", ErrInvalid)
+	case s.Duration < 0:
+		return fmt.Errorf("%w: negative duration", ErrInvalid)
 	case s.Outcome < Confirmed || s.Outcome > Inadmissible:
 		return fmt.Errorf("%w: outcome %d", ErrInvalid, int(s.Outcome))
 	case s.Outcome == Inadmissible && (s.MessageID != "" || s.Attempt != 0):
 		return fmt.Errorf("%w: an inadmissible delivery is named by its sequence alone", ErrInvalid)
+	case s.Output != nil && !s.Output.fits(s.Outcome):
+		return fmt.Errorf("%w: the output has a wrong size or content type", ErrInvalid)
 	case s.Outcome == Inadmissible:
 		return nil
 	case s.Attempt < 1:
@@ -156,6 +160,10 @@ func (d Delivery) Validate() error {
 		return fmt.Errorf("%w: store sequence %d", ErrInvalid, d.StoreSeq)
 	case d.Attempt < 1:
 		return fmt.Errorf("%w: attempt %d", ErrInvalid, d.Attempt)
+	case d.StartWithin < 0 || d.MaxResultBytes < 0:
+		return fmt.Errorf("%w: a negative start time or result limit", ErrInvalid)
+	case len(d.Job.Checkpoint) > MaxCheckpointBytes:
+		return fmt.Errorf("%w: the checkpoint has %d bytes, the limit is %d", ErrInvalid, len(d.Job.Checkpoint), MaxCheckpointBytes)
 	case d.Broken != "":
 		return fmt.Errorf("%w: %s", ErrInvalid, d.Broken)
 	}

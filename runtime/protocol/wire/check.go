@@ -14,6 +14,7 @@ const (
 	// MaxFrameBytes is the size at which encoding starts a new frame; one item more than that still travels alone.
 	MaxFrameBytes = 1 << 20
 	// MaxMessageBytes is the most that a peer may send in one frame: the largest job, its headers and some air.
+	// A checkpoint fits into that air, and the largest result is smaller than the largest job.
 	MaxMessageBytes = protocol.MaxPayloadBytes + protocol.MaxHeaderBytes + MaxFrameBytes
 	// maxItems bounds the repeated fields: no binding has more unsettled deliveries than the largest window.
 	maxItems = protocol.MaxFlowControlWindow
@@ -46,6 +47,15 @@ func checkSeq(what string, seq int64) error {
 		return invalid("%s %d is not in 1…%d", what, seq, int64(protocol.MaxSequence))
 	}
 	return nil
+}
+
+func checkSeqs(what string, seqs []int64) error {
+	for _, seq := range seqs {
+		if err := checkSeq(what, seq); err != nil {
+			return err
+		}
+	}
+	return checkCount(what, len(seqs))
 }
 
 // checkMark is checkSeq for watermarks, where zero means none yet.

@@ -66,6 +66,9 @@ const (
 	deliveryRedelivered = 4
 	deliveryJob         = 5
 	deliveryTicket      = 6
+	deliveryStartWithin = 7
+	deliveryMaxResult   = 8
+	deliveryCheckpoint  = 9
 
 	jobID      = 1
 	jobHeaders = 2
@@ -148,6 +151,9 @@ func marshalSequenced(m *pb.SequencedMessage) mem.BufferSlice {
 		if n := len(d.GetJob().GetPayload()); n >= referred {
 			here -= n
 		}
+		if n := len(d.GetCheckpoint()); n >= referred {
+			here -= n
+		}
 	}
 	here += 1 + protowire.SizeVarint(uint64(total)) + total
 	w := writer{buffer: make([]byte, 0, here)}
@@ -167,6 +173,9 @@ func (w *writer) delivery(d *pb.Delivery, jobSize int) {
 	w.number(deliveryAttempt, uint64(d.GetAttempt()))
 	w.number(deliveryRedelivered, protowire.EncodeBool(d.GetRedelivered()))
 	w.bytes(deliveryTicket, d.GetTicket())
+	w.number(deliveryStartWithin, uint64(d.GetStartWithinMilliseconds()))
+	w.number(deliveryMaxResult, uint64(d.GetMaxResultBytes()))
+	w.bytes(deliveryCheckpoint, d.GetCheckpoint())
 	job := d.GetJob()
 	if job == nil {
 		return
@@ -203,7 +212,11 @@ func sizeEntry(key, value string) int { return sizeBytes(len(key)) + sizeBytes(l
 
 func sizeDelivery(d *pb.Delivery) (s sizes) {
 	s.delivery = sizeNumber(uint64(d.GetWorkerSeq())) + sizeNumber(uint64(d.GetStoreSeq())) + sizeNumber(uint64(d.GetAttempt())) +
-		sizeNumber(protowire.EncodeBool(d.GetRedelivered()))
+		sizeNumber(protowire.EncodeBool(d.GetRedelivered())) +
+		sizeNumber(uint64(d.GetStartWithinMilliseconds())) + sizeNumber(uint64(d.GetMaxResultBytes()))
+	if n := len(d.GetCheckpoint()); n > 0 {
+		s.delivery += sizeBytes(n)
+	}
 	if n := len(d.GetTicket()); n > 0 {
 		s.delivery += sizeBytes(n)
 	}
@@ -301,6 +314,10 @@ func (m *madeDelivery) read(f field) bool {
 			d.Attempt = int32(f.value)
 		case deliveryRedelivered:
 			d.Redelivered = f.value != 0
+		case deliveryStartWithin:
+			d.StartWithinMilliseconds = int64(f.value)
+		case deliveryMaxResult:
+			d.MaxResultBytes = int32(f.value)
 		default:
 			return false
 		}
@@ -315,6 +332,9 @@ func (m *madeDelivery) read(f field) bool {
 		return each(f.bytes, m.readJob)
 	case deliveryTicket:
 		d.Ticket = slices.Clip(f.bytes)
+		return true
+	case deliveryCheckpoint:
+		d.Checkpoint = slices.Clip(f.bytes)
 		return true
 	default:
 		return false

@@ -49,7 +49,7 @@ func (f *controllerFrames) sequence(m protocol.SequencedMessage) {
 	made := make([]madeDelivery, len(m.Deliveries))
 	for i := range m.Deliveries {
 		d := &m.Deliveries[i]
-		cost := jobBytes(d.Job) + 60
+		cost := jobBytes(d.Job) + len(d.Job.Checkpoint) + 80
 		if f.sequenced == nil || f.bytes+cost > MaxFrameBytes || len(f.sequenced.Deliveries) == maxItems {
 			f.sequenced, f.bytes = &pb.SequencedMessage{BindingId: m.BindingID, Deliveries: make([]*pb.Delivery, 0, len(m.Deliveries)-i)}, 0
 			f.frames = append(f.frames, &pb.ControllerFrame{Message: &pb.ControllerFrame_Sequenced{Sequenced: f.sequenced}})
@@ -68,6 +68,8 @@ type madeDelivery struct {
 func (m *madeDelivery) fill(d *protocol.Delivery) *pb.Delivery {
 	out := &m.delivery
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
+	out.StartWithinMilliseconds, out.MaxResultBytes = milliseconds(d.StartWithin), int32(d.MaxResultBytes)
+	out.Checkpoint = d.Job.Checkpoint
 	if !d.Ticket.IsZero() {
 		out.Ticket = d.Ticket[:]
 	}
@@ -95,6 +97,7 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 			Session: m.Session, Nonce: m.Nonce, BindingId: m.BindingID, Secret: m.Secret, NextSeq: m.NextSeq, Window: int32(m.Window),
 			HeartbeatMilliseconds: milliseconds(m.Heartbeat), DeadlineMilliseconds: milliseconds(m.Deadline),
 			Epoch: m.Epoch, Queue: m.Queue, Adopted: encodeAdopted(m.Adopted), Watermark: m.Watermark,
+			Capabilities: m.Capabilities.Names(),
 		}}}}
 	case protocol.RegistrationRefused:
 		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_RegistrationRefused{RegistrationRefused: &pb.RegistrationRefused{
@@ -110,6 +113,12 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 		}}}}
 	case protocol.ClaimsEnded:
 		return encodeClaimsEnded(m)
+	case protocol.CancelJobs:
+		return encodeCancel(m)
+	case protocol.CheckpointAck:
+		return []*pb.ControllerFrame{{Message: &pb.ControllerFrame_CheckpointAck{CheckpointAck: &pb.CheckpointAck{
+			BindingId: m.BindingID, CheckpointId: m.CheckpointID, Code: string(m.Code),
+		}}}}
 	}
 	return nil
 }
@@ -173,6 +182,13 @@ func DecodeToWorker(frame *pb.ControllerFrame) (protocol.ToWorker, error) {
 		}, err
 	case *pb.ControllerFrame_ClaimsEnded:
 		return decodeClaimsEnded(m.ClaimsEnded)
+	case *pb.ControllerFrame_Cancel:
+		return decodeCancel(m.Cancel)
+	case *pb.ControllerFrame_CheckpointAck:
+		return protocol.CheckpointAck{
+			BindingID: m.CheckpointAck.GetBindingId(), CheckpointID: m.CheckpointAck.GetCheckpointId(),
+			Code: protocol.RefusalCode(protocol.ClipReason(m.CheckpointAck.GetCode())),
+		}, protocol.CheckID("binding id", m.CheckpointAck.GetBindingId())
 	default:
 		return nil, invalid("frame holds no known message")
 	}
@@ -188,7 +204,7 @@ func decodeRegistrationAck(m *pb.RegistrationAck) (protocol.ToWorker, error) {
 	out := protocol.RegistrationAck{
 		Session: m.GetSession(), Nonce: m.GetNonce(), BindingID: m.GetBindingId(), Secret: m.GetSecret(), NextSeq: m.GetNextSeq(),
 		Window: int(m.GetWindow()), Heartbeat: heartbeat, Deadline: deadline, Epoch: m.GetEpoch(), Queue: m.GetQueue(), Adopted: adopted,
-		Watermark: m.GetWatermark(),
+		Watermark: m.GetWatermark(), Capabilities: protocol.CapabilitiesOf(m.GetCapabilities()),
 	}
 	return out, out.Validate()
 }
@@ -214,6 +230,11 @@ func decodeDelivery(d *pb.Delivery) protocol.Delivery {
 		WorkerSeq: d.GetWorkerSeq(), StoreSeq: d.GetStoreSeq(), Attempt: int(d.GetAttempt()), Redelivered: d.GetRedelivered(),
 		Job: protocol.Job{MessageID: job.GetMessageId(), Headers: job.GetHeaders(), Payload: job.GetPayload()},
 	}
+	out.Job.Checkpoint, out.MaxResultBytes = d.GetCheckpoint(), int(d.GetMaxResultBytes())
+	var err error
+	if out.StartWithin, err = duration("start-within", d.GetStartWithinMilliseconds()); err != nil {
+		out.Broken = "the time to start within is negative"
+	}
 	ticket, err := decodeTicket(d.GetTicket())
 	if err != nil {
 		out.Broken = fmt.Sprintf("the ticket has %d bytes", len(d.GetTicket()))
@@ -229,13 +250,8 @@ func decodeSettled(m *pb.SettledAck) (protocol.ToWorker, error) {
 	if err := checkMark("settled watermark", m.GetUpTo()); err != nil {
 		return nil, err
 	}
-	if err := checkCount("settled sequences", len(m.GetAbove())); err != nil {
+	if err := checkSeqs("settled sequences", m.GetAbove()); err != nil {
 		return nil, err
-	}
-	for _, seq := range m.GetAbove() {
-		if err := checkSeq("settled sequence", seq); err != nil {
-			return nil, err
-		}
 	}
 	return protocol.SettledAck{BindingID: m.GetBindingId(), UpTo: m.GetUpTo(), Above: m.GetAbove()}, nil
 }

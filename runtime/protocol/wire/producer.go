@@ -117,7 +117,9 @@ func EncodeToProducer(batches bool, messages ...protocol.ToProducer) []*pb.Grant
 func encodeToProducer(message protocol.ToProducer) *pb.GrantFrame {
 	switch m := message.(type) {
 	case protocol.RequestNext:
-		return &pb.GrantFrame{Message: &pb.GrantFrame_RequestNext{RequestNext: &pb.RequestNext{Session: m.Session, UpTo: m.UpTo, Batches: true}}}
+		return &pb.GrantFrame{Message: &pb.GrantFrame_RequestNext{RequestNext: &pb.RequestNext{
+			Session: m.Session, UpTo: m.UpTo, Batches: true, Capabilities: m.Capabilities.Names(),
+		}}}
 	case protocol.Stored:
 		stored := encodeStored(m)
 		stored.Session = m.Session
@@ -188,8 +190,10 @@ func decodeGrantBatch(m *pb.GrantBatch) ([]protocol.ToProducer, error) {
 func decodeToProducer(frame *pb.GrantFrame) (protocol.ToProducer, error) {
 	switch m := frame.GetMessage().(type) {
 	case *pb.GrantFrame_RequestNext:
-		return protocol.RequestNext{Session: m.RequestNext.GetSession(), UpTo: m.RequestNext.GetUpTo()},
-			checkToken(m.RequestNext.GetSession(), m.RequestNext.GetUpTo())
+		return protocol.RequestNext{
+			Session: m.RequestNext.GetSession(), UpTo: m.RequestNext.GetUpTo(),
+			Capabilities: protocol.CapabilitiesOf(m.RequestNext.GetCapabilities()),
+		}, checkToken(m.RequestNext.GetSession(), m.RequestNext.GetUpTo())
 	case *pb.GrantFrame_Stored:
 		return decodeStored(m.Stored.GetSession(), m.Stored)
 	case *pb.GrantFrame_Refused:

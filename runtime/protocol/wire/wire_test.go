@@ -39,6 +39,17 @@ var fromWorker = []protocol.FromWorker{
 	protocol.Ack{BindingRef: ref, Slots: protocol.Slots{Total: 4}, Settlements: []protocol.Settlement{
 		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Nacked, Interrupted: true},
 	}},
+	protocol.RegisterConsumer{
+		Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 1, Capabilities: protocol.CanCancel,
+	},
+	protocol.Ack{BindingRef: ref, Settlements: []protocol.Settlement{
+		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Confirmed, Duration: time.Minute, Output: &protocol.Output{ContentType: "a/b", Body: []byte("ok"), Size: 2}},
+		{WorkerSeq: 2, MessageID: "empty", Attempt: 1, Outcome: protocol.Confirmed, Output: &protocol.Output{}},
+		{WorkerSeq: 3, MessageID: "oversized", Attempt: 1, Outcome: protocol.Confirmed, Output: &protocol.Output{Size: 1 << 40}},
+		{WorkerSeq: 4, MessageID: "failed", Attempt: 1, Outcome: protocol.Nacked, Output: &protocol.Output{Body: []byte("no"), Size: 5000}},
+	}},
+	protocol.JobReport{BindingRef: ref, WorkerSeq: 2, MessageID: "a", Attempt: 3, Progress: &protocol.Progress{Percent: 12.5, Message: "frame 9"}},
+	protocol.JobReport{BindingRef: ref, WorkerSeq: 2, MessageID: "a", Attempt: 3, CheckpointID: 7, Checkpoint: []byte("state")},
 }
 
 var toWorker = []protocol.ToWorker{
@@ -59,6 +70,16 @@ var toWorker = []protocol.ToWorker{
 	protocol.HandBack{BindingID: "b", Count: 3},
 	protocol.Heartbeat{BindingRef: protocol.BindingRef{BindingID: "b"}},
 	protocol.BindingEnded{BindingID: "b", Code: protocol.RefusedViolation, Reason: "demand", RetryAfter: time.Second},
+	protocol.RegistrationAck{
+		Session: "s", Nonce: "n", BindingID: "b", Secret: "x", NextSeq: 1, Window: 1, Heartbeat: time.Second, Deadline: time.Minute,
+		Capabilities: protocol.AllCapabilities,
+	},
+	protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{{
+		WorkerSeq: 1, StoreSeq: 7, Attempt: 2, StartWithin: time.Minute, MaxResultBytes: 99,
+		Job: protocol.Job{MessageID: "a", Payload: []byte("x"), Checkpoint: []byte("state")},
+	}}},
+	protocol.CancelJobs{BindingID: "b", WorkerSeqs: []int64{3, 1}},
+	protocol.CheckpointAck{BindingID: "b", CheckpointID: 7, Code: protocol.RefusedFenced},
 }
 
 var fromProducer = []protocol.FromProducer{
@@ -179,7 +200,17 @@ func TestBrokenFramesAreRefused(t *testing.T) {
 		"inadmissible with an id": settle(func(s *pb.Settlement) { s.Outcome, s.Attempt = pb.Outcome_OUTCOME_INADMISSIBLE, 0 }),
 		"inadmissible attempt":    settle(func(s *pb.Settlement) { s.Outcome, s.MessageId = pb.Outcome_OUTCOME_INADMISSIBLE, "" }),
 		"negative retry-after":    settle(func(s *pb.Settlement) { s.RetryAfterMilliseconds = -1 }),
-		"too many settlements":    {Message: &pb.WorkerFrame_Ack{Ack: &pb.Ack{BindingId: "b", Secret: "s", Settlements: make([]*pb.Settlement, 10_001)}}},
+		"negative duration":       settle(func(s *pb.Settlement) { s.DurationMilliseconds = -1 }),
+		"cut result":              settle(func(s *pb.Settlement) { s.Output = &pb.Output{Body: []byte("a"), Size: 2} }),
+		"negative result size":    settle(func(s *pb.Settlement) { s.Output = &pb.Output{Size: -1} }),
+		"line in a content type":  settle(func(s *pb.Settlement) { s.Output = &pb.Output{ContentType: "a\r\nb: c"} }),
+		"long failure": settle(func(s *pb.Settlement) {
+			s.Outcome, s.Output = pb.Outcome_OUTCOME_NACKED, &pb.Output{Body: make([]byte, 1025), Size: 1025}
+		}),
+		"large checkpoint": {Message: &pb.WorkerFrame_Report{Report: &pb.JobReport{
+			BindingId: "b", Secret: "s", WorkerSeq: 1, MessageId: "m", Attempt: 1, CheckpointId: 1, Checkpoint: make([]byte, protocol.MaxCheckpointBytes+1),
+		}}},
+		"too many settlements": {Message: &pb.WorkerFrame_Ack{Ack: &pb.Ack{BindingId: "b", Secret: "s", Settlements: make([]*pb.Settlement, 10_001)}}},
 	} {
 		if got, err := wire.DecodeFromWorker(frame); !errors.Is(err, protocol.ErrInvalid) {
 			t.Errorf("%s: got %v, %v, want ErrInvalid", name, got, err)
@@ -194,12 +225,13 @@ func TestBrokenFramesAreRefused(t *testing.T) {
 		"adopted twice": ackWith(&pb.RegistrationAck{Adopted: []*pb.Adopted{
 			{WorkerSeq: 1, StoreSeq: 1, MessageId: "m", Attempt: 1}, {WorkerSeq: 1, StoreSeq: 2, MessageId: "n", Attempt: 1},
 		}}),
-		"adopted too many": ackWith(&pb.RegistrationAck{Adopted: make([]*pb.Adopted, protocol.MaxClaims+1)}),
-		"ended sequence 0": {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{BindingId: "b", Ended: []*pb.ClaimRef{{MessageId: "m"}}}}},
-		"ended too many":   {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{BindingId: "b", Ended: make([]*pb.ClaimRef, 10_001)}}},
-		"ended nowhere":    {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{}}},
-		"count 0":          {Message: &pb.ControllerFrame_HandBack{HandBack: &pb.HandBack{BindingId: "b"}}},
-		"settled -1":       {Message: &pb.ControllerFrame_Settled{Settled: &pb.SettledAck{BindingId: "b", UpTo: -1}}},
+		"adopted too many":  ackWith(&pb.RegistrationAck{Adopted: make([]*pb.Adopted, protocol.MaxClaims+1)}),
+		"ended sequence 0":  {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{BindingId: "b", Ended: []*pb.ClaimRef{{MessageId: "m"}}}}},
+		"ended too many":    {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{BindingId: "b", Ended: make([]*pb.ClaimRef, 10_001)}}},
+		"ended nowhere":     {Message: &pb.ControllerFrame_ClaimsEnded{ClaimsEnded: &pb.ClaimsEnded{}}},
+		"cancel sequence 0": {Message: &pb.ControllerFrame_Cancel{Cancel: &pb.CancelJobs{BindingId: "b", WorkerSeqs: []int64{0}}}},
+		"count 0":           {Message: &pb.ControllerFrame_HandBack{HandBack: &pb.HandBack{BindingId: "b"}}},
+		"settled -1":        {Message: &pb.ControllerFrame_Settled{Settled: &pb.SettledAck{BindingId: "b", UpTo: -1}}},
 	} {
 		if got, err := wire.DecodeToWorker(frame); !errors.Is(err, protocol.ErrInvalid) {
 			t.Errorf("%s: got %v, %v, want ErrInvalid", name, got, err)
@@ -313,6 +345,7 @@ func TestLargeMessagesAreSplitInOrder(t *testing.T) {
 // The largest job travels alone and fits what a peer takes.
 func TestLargestJobFits(t *testing.T) {
 	largest := protocol.Job{MessageID: strings.Repeat("m", 256), Headers: map[string]string{"h": strings.Repeat("v", 16<<10-1)}, Payload: make([]byte, protocol.MaxPayloadBytes)}
+	largest.Checkpoint = make([]byte, protocol.MaxCheckpointBytes)
 	frames := wire.EncodeToWorker(protocol.SequencedMessage{BindingID: "b", Deliveries: []protocol.Delivery{
 		{WorkerSeq: 1, StoreSeq: 1, Attempt: 1, Job: largest}, {WorkerSeq: 2, StoreSeq: 2, Attempt: 1, Job: job},
 	}})
@@ -322,6 +355,31 @@ func TestLargestJobFits(t *testing.T) {
 	if _, err := wire.DecodeToWorker(frames[0]); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestLargestResultsTravelAlone(t *testing.T) {
+	ack := protocol.Ack{BindingRef: ref}
+	output := &protocol.Output{Body: make([]byte, protocol.MaxResultBytes), Size: protocol.MaxResultBytes}
+	for seq := range int64(3) {
+		ack.Settlements = append(ack.Settlements, protocol.Settlement{
+			WorkerSeq: seq + 1, MessageID: "m", Attempt: 1, Outcome: protocol.Confirmed, Output: output,
+		})
+	}
+	frames := wire.EncodeFromWorker(ack)
+	if len(frames) != 3 {
+		t.Fatalf("%d frames, want 3", len(frames))
+	}
+	for _, frame := range frames {
+		if _, err := wire.DecodeFromWorker(frame); err != nil || proto.Size(frame) > wire.MaxMessageBytes {
+			t.Errorf("a frame of %d bytes, error %v", proto.Size(frame), err)
+		}
+	}
+}
+
+func TestCapabilitiesComeWithTheFirstGrant(t *testing.T) {
+	grant := protocol.RequestNext{Session: "s", UpTo: 1, Capabilities: protocol.AllCapabilities}
+	got, err := wire.DecodeToProducer(carry(t, wire.EncodeToProducer(false, grant)[0]))
+	same(t, []protocol.ToProducer{grant}, got, err)
 }
 
 // A-021, B-200, B-201: one delivery that breaks a limit spoils neither its frame nor the stream. What it says of itself is kept, for its
@@ -338,6 +396,8 @@ func TestInadmissibleDeliveryIsDecodedForItself(t *testing.T) {
 		"no payload":          func(d *pb.Delivery) { d.Job.Payload = nil },
 		"large payload":       func(d *pb.Delivery) { d.Job.Payload = make([]byte, protocol.MaxPayloadBytes+1) },
 		"header in capitals":  func(d *pb.Delivery) { d.Job.Headers = map[string]string{"A": ""} },
+		"negative start time": func(d *pb.Delivery) { d.StartWithinMilliseconds = -1 },
+		"large checkpoint":    func(d *pb.Delivery) { d.Checkpoint = make([]byte, protocol.MaxCheckpointBytes+1) },
 		"short ticket":        func(d *pb.Delivery) { d.Ticket = make([]byte, 15) },
 		"long ticket":         func(d *pb.Delivery) { d.Ticket = make([]byte, 17) },
 		"attempt 0":           func(d *pb.Delivery) { d.Attempt = 0 },

@@ -14,6 +14,7 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Register{Register: &pb.RegisterConsumer{
 			Version: int32(m.Version), Nonce: m.Nonce, PodUid: m.Incarnation.PodUID, BootNonce: m.Incarnation.BootNonce, Window: int32(m.Window),
 			Claims: encodeClaims(m.Claims), Epoch: m.Epoch, Queue: m.Queue, Watermark: m.Watermark, MaxPayloadBytes: int32(m.MaxPayloadBytes),
+			Capabilities: m.Capabilities.Names(),
 		}}}}
 	case protocol.Request:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Request{Request: &pb.Request{
@@ -26,6 +27,8 @@ func EncodeFromWorker(message protocol.FromWorker) []*pb.WorkerFrame {
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Drain{Drain: &pb.Drain{BindingId: m.BindingID, Secret: m.Secret}}}}
 	case protocol.Heartbeat:
 		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Heartbeat{Heartbeat: encodeHeartbeat(m)}}}
+	case protocol.JobReport:
+		return []*pb.WorkerFrame{{Message: &pb.WorkerFrame_Report{Report: encodeReport(m)}}}
 	}
 	return nil
 }
@@ -63,7 +66,10 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 	next()
 	for _, s := range m.Settlements {
 		reason := protocol.ClipReason(s.Reason)
-		cost := len(s.MessageID) + len(reason) + 40
+		cost := len(s.MessageID) + len(reason) + 50
+		if s.Output != nil {
+			cost += len(s.Output.ContentType) + len(s.Output.Body) + 30
+		}
 		if size > 0 && size+cost > MaxFrameBytes {
 			next()
 		}
@@ -71,6 +77,7 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		ack.Settlements = append(ack.Settlements, &pb.Settlement{
 			WorkerSeq: s.WorkerSeq, MessageId: s.MessageID, Attempt: int32(s.Attempt), Outcome: pb.Outcome(s.Outcome),
 			Reason: reason, RetryAfterMilliseconds: milliseconds(s.RetryAfter), Interrupted: s.Interrupted,
+			DurationMilliseconds: milliseconds(s.Duration), Output: encodeOutput(s.Output),
 		})
 	}
 	return frames
@@ -98,6 +105,8 @@ func DecodeFromWorker(frame *pb.WorkerFrame) (protocol.FromWorker, error) {
 			err = checkMark("started sequence", m.Heartbeat.GetStartedSeq())
 		}
 		return protocol.Heartbeat{BindingRef: ref, StartedSeq: m.Heartbeat.GetStartedSeq(), Slots: decodeSlots(m.Heartbeat.GetSlots())}, err
+	case *pb.WorkerFrame_Report:
+		return decodeReport(m.Report)
 	default:
 		return nil, invalid("frame holds no known message")
 	}
@@ -116,6 +125,7 @@ func decodeRegister(m *pb.RegisterConsumer) (protocol.FromWorker, error) {
 		Version: int(m.GetVersion()), Nonce: m.GetNonce(), Window: int(m.GetWindow()),
 		Incarnation: protocol.Incarnation{PodUID: m.GetPodUid(), BootNonce: m.GetBootNonce()}, Claims: claims,
 		Epoch: m.GetEpoch(), Queue: m.GetQueue(), Watermark: m.GetWatermark(), MaxPayloadBytes: int(m.GetMaxPayloadBytes()),
+		Capabilities: protocol.CapabilitiesOf(m.GetCapabilities()),
 	}, checkIDs("nonce", m.GetNonce(), "pod uid", m.GetPodUid(), "boot nonce", m.GetBootNonce())
 }
 
@@ -147,9 +157,14 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 	if err != nil {
 		return protocol.Settlement{}, err
 	}
+	ran, err := duration("duration", s.GetDurationMilliseconds())
+	if err != nil {
+		return protocol.Settlement{}, err
+	}
 	out := protocol.Settlement{
 		WorkerSeq: s.GetWorkerSeq(), MessageID: s.GetMessageId(), Attempt: int(s.GetAttempt()), Outcome: protocol.Outcome(s.GetOutcome()),
 		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
+		Duration: ran, Output: decodeOutput(s.GetOutput()),
 	}
 	return out, out.Validate()
 }
