@@ -1,0 +1,294 @@
+package callback
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// fixture is both the flow and the receiver of a Sender.
+type fixture struct {
+	*Sender
+
+	mu        sync.Mutex
+	pending   []queue.Callback
+	last      int64
+	results   map[string]queue.StoredResult
+	queueErr  error
+	answer    func(host, id string) (int, error)
+	requests  int
+	delivered map[string]int
+}
+
+func start(t *testing.T, answer func(host, id string) (int, error)) *fixture {
+	f := &fixture{answer: answer, delivered: map[string]int{}}
+	f.Sender = New(Options{Transport: f})
+	f.SetURL("http://receiver/hook?secret=hunter2")
+	var running sync.WaitGroup
+	running.Go(func() { f.Run(t.Context(), f) })
+	t.Cleanup(running.Wait)
+	return f
+}
+
+func (f *fixture) change(do func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	do()
+}
+
+// finish adds outcomes for the jobs prefix-0, prefix-1, …
+func (f *fixture) finish(prefix string, n int) {
+	f.change(func() {
+		for i := range n {
+			f.last++
+			ref := queue.JobRef{MessageID: fmt.Sprint(prefix, "-", i), StoreSeq: f.last}
+			f.pending = append(f.pending, queue.Callback{Number: f.last, JobRef: ref, Status: queue.StatusConfirmed})
+		}
+	})
+	f.Wake()
+}
+
+// after lets time pass, and returns the numbers of requests and of distinct delivered jobs.
+func (f *fixture) after(d time.Duration) (requests, delivered int) {
+	<-time.After(d)
+	synctest.Wait()
+	f.change(func() { requests, delivered = f.requests, len(f.delivered) })
+	return requests, delivered
+}
+
+func (f *fixture) ListCallbacks(_ context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	page := slices.DeleteFunc(slices.Clone(f.pending), func(c queue.Callback) bool { return c.Number <= after })
+	return page[:min(limit, len(page))], int64(len(f.pending)), f.queueErr
+}
+
+func (f *fixture) RemoveCallbacks(_ context.Context, numbers []int64) error {
+	f.change(func() {
+		f.pending = slices.DeleteFunc(f.pending, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
+	})
+	return nil
+}
+
+func (f *fixture) Result(_ context.Context, id string) (queue.StoredResult, error) {
+	if stored, ok := f.results[id]; ok {
+		return stored, nil
+	}
+	return queue.StoredResult{}, endpoint.ErrNotFound
+}
+
+func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.requests++
+	id := r.Header.Get("Ce-Subject")
+	status, err := f.answer(r.Host, id)
+	if err != nil {
+		return nil, err
+	}
+	if status == http.StatusOK {
+		f.delivered[id]++
+	}
+	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+}
+
+func accept(_, _ string) (int, error) { return http.StatusOK, nil }
+
+func wantStatus(t *testing.T, f *fixture, want Status) {
+	t.Helper()
+	if diff := cmp.Diff(want, f.Status()); diff != "" {
+		t.Errorf("status (-want +got):\n%s", diff)
+	}
+}
+
+func TestOutcomesAreDeliveredAtOnceAndOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, accept)
+		f.finish("job", 200)
+		if _, delivered := f.after(0); delivered != 200 {
+			t.Errorf("%d outcomes were delivered at once, want 200", delivered)
+		}
+		wantStatus(t, f, Status{})
+		if requests, _ := f.after(time.Hour); requests != 200 {
+			t.Errorf("%d requests, want 200", requests)
+		}
+	})
+}
+
+func TestAnUnavailableReceiverIsSparedAndLaterGetsEverything(t *testing.T) {
+	for failure, answer := range map[string]func(_, _ string) (int, error){
+		"the receiver is unavailable: connection refused": func(_, _ string) (int, error) { return 0, errors.New("connection refused") },
+		"the receiver is unavailable: it answered 503":    func(_, _ string) (int, error) { return http.StatusServiceUnavailable, nil },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := start(t, answer)
+			f.finish("job", 2000)
+			if requests, _ := f.after(2 * time.Minute); requests > 20*pageSize {
+				t.Errorf("%d requests in two minutes, want at most %d", requests, 20*pageSize)
+			}
+			wantStatus(t, f, Status{Pending: 2000, Failure: failure})
+			f.change(func() { f.answer = accept })
+			if _, delivered := f.after(2*maxPause + 2*minPause); delivered != 2000 {
+				t.Errorf("%d outcomes were delivered after the outage, want 2000", delivered)
+			}
+			wantStatus(t, f, Status{})
+		})
+	}
+}
+
+func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, func(_, id string) (int, error) {
+			if strings.HasPrefix(id, "bad") {
+				return http.StatusBadRequest, nil
+			}
+			return http.StatusOK, nil
+		})
+		f.finish("bad", 3*pageSize)
+		f.after(time.Hour)
+		f.finish("good", 5)
+		if _, delivered := f.after(0); delivered != 5 {
+			t.Errorf("%d outcomes passed the refused ones, want 5", delivered)
+		}
+		if status := f.Status(); status.Pending != 3*pageSize || !strings.Contains(status.Failure, "answered 400") {
+			t.Errorf("the status is %+v, want the refused outcomes and the cause", status)
+		}
+	})
+}
+
+func TestOutcomesWaitForANewURL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, func(host, _ string) (int, error) {
+			if host == "receiver" {
+				return http.StatusNotFound, nil
+			}
+			return http.StatusOK, nil
+		})
+		f.finish("job", 100)
+		f.after(time.Minute)
+		f.SetURL("")
+		before, _ := f.after(0)
+		if requests, _ := f.after(time.Hour); requests != before {
+			t.Errorf("%d requests without a URL", requests-before)
+		}
+		wantStatus(t, f, Status{})
+		f.SetURL("http://other")
+		if _, delivered := f.after(0); delivered != 100 {
+			t.Errorf("%d outcomes reached the new URL, want 100", delivered)
+		}
+	})
+}
+
+func TestOutcomesThatCannotBeCountedArePending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, accept)
+		f.after(0)
+		f.change(func() { f.queueErr = errors.New("timeout") })
+		f.finish("job", 3)
+		f.after(time.Minute)
+		wantStatus(t, f, Status{Pending: 1, Failure: "the queue is unavailable: timeout"})
+		f.change(func() { f.queueErr = nil })
+		if _, delivered := f.after(2 * time.Minute); delivered != 3 {
+			t.Errorf("%d outcomes were delivered, want 3", delivered)
+		}
+		wantStatus(t, f, Status{})
+	})
+}
+
+func TestNumbersThatARestoredQueueReusesAreDelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, accept)
+		f.finish("before", 10)
+		f.after(time.Minute)
+		f.change(func() { f.last = 0 })
+		f.finish("after", 3)
+		if _, delivered := f.after(time.Minute); delivered != 13 {
+			t.Errorf("%d outcomes were delivered, want 13", delivered)
+		}
+	})
+}
+
+func TestTheBodyHasTheResultOfThatVeryJob(t *testing.T) {
+	ref := queue.JobRef{MessageID: "job", StoreSeq: 7}
+	stored := func(body []byte) queue.JobResult {
+		return queue.JobResult{JobRef: ref, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))}}
+	}
+	for name, test := range map[string]struct {
+		stored queue.JobResult
+		want   *result
+	}{
+		"text":   {stored([]byte("<é>")), &result{ContentType: "a/b", Size: 4, Text: "<é>"}},
+		"binary": {stored([]byte{0xff}), &result{ContentType: "a/b", Size: 1, Base64: []byte{0xff}}},
+		"large":  {stored(make([]byte, maxInlineBytes+1)), &result{ContentType: "a/b", Size: maxInlineBytes + 1, Omitted: "not-inline"}},
+		"oversized": {
+			queue.JobResult{JobRef: ref, Output: protocol.Output{Size: 9}, Omitted: queue.OmittedTooLarge},
+			&result{Size: 9, Omitted: "too-large"},
+		},
+		"a later job's": {queue.JobResult{JobRef: queue.JobRef{MessageID: "job", StoreSeq: 8}}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			flow := &fixture{results: map[string]queue.StoredResult{"job": {JobResult: test.stored}}}
+			body, err := encode(t.Context(), flow, Options{}, queue.Callback{JobRef: ref, Status: queue.StatusConfirmed})
+			var got outcome
+			if err := errors.Join(err, json.Unmarshal(body, &got)); err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(test.want, got.Result); diff != "" {
+				t.Errorf("result (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
+	requests := make(chan []string, 2)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		got := []string{r.Method, string(bytes.TrimSpace(body))}
+		for _, name := range []string{"Authorization", "Ce-Type", "Ce-Source", "Ce-Id", "Ce-Subject"} {
+			got = append(got, r.Header.Get(name))
+		}
+		requests <- got
+		http.Redirect(w, r, "/login", http.StatusFound)
+	}))
+	defer server.Close()
+	s := New(Options{Namespace: "shop", Flow: "orders", Token: "token"})
+	callback := queue.Callback{
+		Number: 3, JobRef: queue.JobRef{MessageID: "größe 1", StoreSeq: 7}, Status: queue.StatusDeadLettered,
+		Attempts: 2, Reason: "broken", Key: "acme", At: time.Unix(1, 0),
+	}
+	body, err := encode(t.Context(), &fixture{}, s.options, callback)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.post(t.Context(), server.URL, callback, body); err == nil || len(requests) != 1 {
+		t.Errorf("a redirect gave the error %v after %d requests, want an error after one", err, len(requests))
+	}
+	want := []string{
+		"POST",
+		`{"namespace":"shop","flow":"orders","id":"größe 1","sequence":7,"key":"acme","state":"dead-lettered",` +
+			`"attempts":2,"reason":"broken","at":"1970-01-01T00:00:01Z"}`,
+		"Bearer token", "dev.workpulling.job.dead-lettered", "/namespaces/shop/workpullingflows/orders", "3-1000000",
+		"gr%C3%B6%C3%9Fe%201",
+	}
+	if diff := cmp.Diff(want, <-requests); diff != "" {
+		t.Errorf("request (-want +got):\n%s", diff)
+	}
+}
