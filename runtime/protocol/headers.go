@@ -10,3 +10,13 @@ const (
 	HeaderTraceParent = "traceparent"
 	HeaderTraceState  = "tracestate"
 )
+
+// Keys of the scheduling options; see ParseSchedule. Each has a second spelling as a CloudEvents
+// extension, without hyphens: ce-workpullingnotbefore.
+const (
+	HeaderNotBefore = "workpulling-not-before"
+	HeaderDelay     = "workpulling-delay"
+	HeaderExpires   = "workpulling-expires"
+	HeaderPriority  = "workpulling-priority"
+	HeaderKey       = "workpulling-key"
+)

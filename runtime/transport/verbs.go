@@ -10,9 +10,18 @@ const (
 	VerbRead   = "read"   // payloads of dead letters
 	VerbExport = "export" // the whole queue, with all payloads
 	VerbImport = "import"
+
+	VerbBrowse      = "browse"       // lists of jobs and keys
+	VerbReadPayload = "read-payload" // payloads of jobs, and the answers of failed attempts
+	VerbReadResult  = "read-result"
+	VerbCancel      = "cancel"
+	VerbRun         = "run" // start a scheduled job now
 )
 
 // Verbs are all of them.
 func Verbs() []string {
-	return []string{VerbCreate, VerbGet, VerbList, VerbUpdate, VerbDelete, VerbRead, VerbExport, VerbImport}
+	return []string{
+		VerbCreate, VerbGet, VerbList, VerbUpdate, VerbDelete, VerbRead, VerbExport, VerbImport,
+		VerbBrowse, VerbReadPayload, VerbReadResult, VerbCancel, VerbRun,
+	}
 }
