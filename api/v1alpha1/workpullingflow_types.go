@@ -23,6 +23,10 @@ import (
 // +kubebuilder:printcolumn:name="Epoch",type=integer,priority=1,JSONPath=`.status.queue.epoch`
 // +kubebuilder:printcolumn:name="Active",type=string,priority=1,JSONPath=`.status.producer.activePod`
 // +kubebuilder:printcolumn:name="Standbys",type=integer,priority=1,JSONPath=`.status.producer.readyStandbys`
+// +kubebuilder:printcolumn:name="Scheduled",type=integer,priority=1,JSONPath=`.status.jobs.scheduled`
+// +kubebuilder:printcolumn:name="Blocked",type=integer,priority=1,JSONPath=`.status.jobs.blocked`
+// +kubebuilder:printcolumn:name="Runnable",type=integer,priority=1,JSONPath=`.status.jobs.runnable`
+// +kubebuilder:printcolumn:name="Running",type=integer,priority=1,JSONPath=`.status.jobs.running`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 40",message="metadata.name must be at most 40 characters: the names of Services and pods are built from it"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",message="metadata.name must start with a letter and hold only lower-case letters, digits and '-': it becomes the name of a Service"
@@ -123,6 +127,39 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	// +kubebuilder:default=RoundRobin
 	Dispatch DispatchPolicy `json:"dispatch,omitempty"`
+
+	// keys limits and orders the jobs that share a Workpulling-Key. Keys take turns
+	// even without it. A change takes effect without a restart.
+	//
+	// +optional
+	Keys *KeysSpec `json:"keys,omitempty"`
+
+	// limits bounds how many jobs start and run in the whole flow. A change takes
+	// effect without a restart.
+	//
+	// +optional
+	Limits *LimitsSpec `json:"limits,omitempty"`
+
+	// results keeps the answer of each job's successful attempt. Absent means that
+	// none is kept; removing the field removes the stored results.
+	//
+	// +optional
+	Results *ResultsSpec `json:"results,omitempty"`
+
+	// callback receives the outcome of each job at least once. Outcomes are stored
+	// until it has accepted them, and no job waits for it.
+	//
+	// +optional
+	Callback *CallbackSpec `json:"callback,omitempty"`
+
+	// wakeAheadSeconds is how long before its start time a scheduled job asks
+	// autoscalers for a worker. Set it to the time that a new worker needs to become
+	// ready. Absent means 60.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=86400
+	WakeAheadSeconds int32 `json:"wakeAheadSeconds,omitempty"`
 
 	// liveness governs how fast a silent worker is given up.
 	//
@@ -604,7 +641,8 @@ type LivenessSpec struct {
 // the live numbers.
 type WorkPullingFlowStatus struct {
 	// conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-	// DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
+	// DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs, and with
+	// the fields that need them FeaturesSupported, HasBlockedKeys and CallbackFailing.
 	//
 	// +optional
 	// +listType=map
@@ -634,6 +672,12 @@ type WorkPullingFlowStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	InFlight *int64 `json:"inFlight,omitempty"`
+
+	// jobs counts the unfinished jobs by what they wait for. Absent means not
+	// reported, as by a producer of the first release.
+	//
+	// +optional
+	Jobs *JobsStatus `json:"jobs,omitempty"`
 
 	// workers is the number of workers that are bound to the producer. Absent means
 	// not reported.

@@ -62,6 +62,20 @@ type Producer struct {
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
 	// CallbackURL receives the outcome of each job; empty for none.
 	CallbackURL string `json:"callbackURL,omitempty"`
+
+	// The fields below are spec.keys, spec.limits and spec.results. They are left out when zero, so
+	// that a flow without them keeps its document. A limit of 0 is no limit.
+	KeyConcurrency  int     `json:"keyConcurrency,omitempty"`
+	StrictKeys      bool    `json:"strictKeys,omitempty"`
+	SkipDeadLetters bool    `json:"skipDeadLetters,omitempty"`
+	MaxConcurrency  int     `json:"maxConcurrency,omitempty"`
+	StartsPerSecond float64 `json:"startsPerSecond,omitempty"`
+	WakeAheadSec    int64   `json:"wakeAheadSeconds,omitempty"`
+	// ResultRetentionSec is 0 if the flow keeps no results. ResultsMaxBytes bounds all results
+	// together, MaxResultBytes each one.
+	ResultRetentionSec int64 `json:"resultRetentionSeconds,omitempty"`
+	ResultsMaxBytes    int64 `json:"resultsMaxBytes,omitempty"`
+	MaxResultBytes     int64 `json:"maxResultBytes,omitempty"`
 }
 
 // Halt is a terminal failure that a restart does not heal.

@@ -7,6 +7,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // Values of runtimeconfig.Producer.QueueType.
@@ -39,7 +40,30 @@ func controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig
 		out.QueueAttempts = document.QueueAttempts
 	}
 	milliseconds(&out.QueueBackoff, document.QueueBackoffMS)
+	out.KeyConcurrency, out.StrictKeys, out.SkipDeadLetters = max(document.KeyConcurrency, 0), document.StrictKeys, document.SkipDeadLetters
+	out.MaxConcurrency, out.StartsPerSecond = max(document.MaxConcurrency, 0), max(document.StartsPerSecond, 0)
+	milliseconds(&out.WakeAhead, 1000*document.WakeAheadSec)
+	out.MaxResultBytes = maxResult(document)
+	out.Callbacks = document.CallbackURL != ""
 	return out
+}
+
+// resultBounds says which results the flow keeps.
+func resultBounds(document runtimeconfig.Producer) queue.ResultBounds {
+	if document.ResultRetentionSec <= 0 || document.ResultsMaxBytes <= queue.ResultOverhead {
+		return queue.ResultBounds{}
+	}
+	return queue.ResultBounds{MaxAge: seconds(document.ResultRetentionSec), MaxBytes: document.ResultsMaxBytes}
+}
+
+// maxResult is the flow's limit for one result: 1 MiB by default, and 0 if it keeps none. A result
+// within the limit always fits the bound on all results, so it is not removed as soon as it is stored.
+func maxResult(document runtimeconfig.Producer) int {
+	limit := document.MaxResultBytes
+	if limit <= 0 {
+		limit = 1 << 20
+	}
+	return int(max(min(limit, protocol.MaxResultBytes, resultBounds(document).MaxBytes-queue.ResultOverhead), 0))
 }
 
 func milliseconds(into *time.Duration, value int64) {

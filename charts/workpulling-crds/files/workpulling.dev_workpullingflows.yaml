@@ -53,6 +53,22 @@ spec:
       name: Standbys
       priority: 1
       type: integer
+    - jsonPath: .status.jobs.scheduled
+      name: Scheduled
+      priority: 1
+      type: integer
+    - jsonPath: .status.jobs.blocked
+      name: Blocked
+      priority: 1
+      type: integer
+    - jsonPath: .status.jobs.runnable
+      name: Runnable
+      priority: 1
+      type: integer
+    - jsonPath: .status.jobs.running
+      name: Running
+      priority: 1
+      type: integer
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -132,6 +148,24 @@ spec:
                 - message: maxJobs and maxBytes must both be 0 (a job is taken only
                     for free demand) or both be greater
                   rule: (self.maxJobs == 0) == (self.maxBytes == 0)
+              callback:
+                description: |-
+                  callback receives the outcome of each job at least once. Outcomes are stored
+                  until it has accepted them, and no job waits for it.
+                properties:
+                  url:
+                    description: url is an http or https URL, to which the producer
+                      posts each outcome.
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: url must be an absolute http or https URL
+                      rule: isURL(self) && url(self).getScheme() in ['http', 'https']
+                        && url(self).getHostname() != ''
+                required:
+                - url
+                type: object
               deduplicationWindowSeconds:
                 default: 600
                 description: |-
@@ -218,6 +252,73 @@ spec:
                           rule: self.all(k, !k.startsWith('workpulling.dev/') && k
                             != 'app.kubernetes.io/managed-by')
                     type: object
+                type: object
+              keys:
+                description: |-
+                  keys limits and orders the jobs that share a Workpulling-Key. Keys take turns
+                  even without it. A change takes effect without a restart.
+                properties:
+                  deadLetterPolicy:
+                    default: Block
+                    description: |-
+                      deadLetterPolicy decides what a dead letter does to its key when ordering is
+                      Strict. Block holds the key's later jobs until the dead letter is re-driven or
+                      dropped, and sets the condition HasBlockedKeys. Skip lets them run.
+                    enum:
+                    - Block
+                    - Skip
+                    type: string
+                  maxConcurrency:
+                    description: |-
+                      maxConcurrency is the most jobs of one key that run at once, across all
+                      workers. Absent means no limit.
+                    format: int32
+                    maximum: 1000000
+                    minimum: 1
+                    type: integer
+                  ordering:
+                    default: None
+                    description: |-
+                      ordering is the order in which the jobs of one key run. Strict runs one at a
+                      time, in the order of submission, also through retries. None promises no order.
+                    enum:
+                    - None
+                    - Strict
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: 'ordering Strict runs one job of a key at a time: remove
+                    maxConcurrency or set it to 1'
+                  rule: self.ordering != 'Strict' || !has(self.maxConcurrency) ||
+                    self.maxConcurrency == 1
+              limits:
+                description: |-
+                  limits bounds how many jobs start and run in the whole flow. A change takes
+                  effect without a restart.
+                properties:
+                  maxConcurrency:
+                    description: maxConcurrency is the most jobs that run at once.
+                      Absent means no limit.
+                    format: int32
+                    maximum: 1000000
+                    minimum: 1
+                    type: integer
+                  startsPerSecond:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: |-
+                      startsPerSecond is the most handler starts per second, including retries. Write
+                      a fraction in quotes or with a suffix: "0.5" and 500m both allow one start every
+                      two seconds. Absent means no limit.
+                    pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: startsPerSecond must be between 0.00001 and 1000000;
+                        to start no jobs, set spec.suspend to Enabled
+                      rule: quantity(string(self)).compareTo(quantity('0.00001'))
+                        >= 0 && quantity(string(self)).compareTo(quantity('1M')) <=
+                        0
                 type: object
               liveness:
                 default:
@@ -3726,6 +3827,44 @@ spec:
                     minimum: 0
                     type: integer
                 type: object
+              results:
+                description: |-
+                  results keeps the answer of each job's successful attempt. Absent means that
+                  none is kept; removing the field removes the stored results.
+                properties:
+                  maxBytes:
+                    default: 134217728
+                    description: |-
+                      maxBytes bounds all results together, by default at 128 MiB. Each result counts
+                      its size plus 512 bytes. Above the bound, the oldest results are removed early.
+                      Results are stored in the queue, so allow for them in its volume or memory.
+                    format: int64
+                    maximum: 17592186044416
+                    minimum: 1024
+                    type: integer
+                  maxResultBytes:
+                    description: |-
+                      maxResultBytes is the largest result of one job. A job with a larger result is
+                      confirmed, and its result is reported as too large. Absent means 1 MiB, or less
+                      if maxBytes does not allow that.
+                    format: int64
+                    maximum: 8388608
+                    minimum: 1
+                    type: integer
+                  retentionSeconds:
+                    default: 86400
+                    description: retentionSeconds is how long a result is kept, by
+                      default one day.
+                    format: int32
+                    maximum: 31536000
+                    minimum: 1
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - message: maxBytes must be at least maxResultBytes plus 512, or the
+                    largest result could not be kept
+                  rule: '!has(self.maxResultBytes) || self.maxResultBytes + 512 <=
+                    self.maxBytes'
               runtime:
                 default: {}
                 description: runtime configures the sidecar of the producer pod.
@@ -3888,6 +4027,15 @@ spec:
                 - Enabled
                 - Disabled
                 type: string
+              wakeAheadSeconds:
+                description: |-
+                  wakeAheadSeconds is how long before its start time a scheduled job asks
+                  autoscalers for a worker. Set it to the time that a new worker needs to become
+                  ready. Absent means 60.
+                format: int32
+                maximum: 86400
+                minimum: 1
+                type: integer
             type: object
             x-kubernetes-validations:
             - message: backlog.maxBytes must be at least payload.maxBytes, or the
@@ -3917,7 +4065,8 @@ spec:
               conditions:
                 description: |-
                   conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-                  DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
+                  DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs, and with
+                  the fields that need them FeaturesSupported, HasBlockedKeys and CallbackFailing.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -3997,6 +4146,37 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              jobs:
+                description: |-
+                  jobs counts the unfinished jobs by what they wait for. Absent means not
+                  reported, as by a producer of the first release.
+                properties:
+                  blocked:
+                    description: |-
+                      blocked is the number of jobs that are due, but that spec.keys or spec.limits
+                      holds back. More workers would not start them.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  runnable:
+                    description: runnable is the number of jobs that wait only for
+                      a free slot of a worker.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  running:
+                    description: running is the number of jobs whose handler has started.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  scheduled:
+                    description: |-
+                      scheduled is the number of jobs that wait for their start time, or for the end
+                      of a retry's back-off.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                type: object
               lastFailure:
                 description: |-
                   lastFailure is the latest failure that DeliveryFailed told of. It stays

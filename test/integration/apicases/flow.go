@@ -188,6 +188,62 @@ var flowCases = []Case{
 		Refused: "spec.allowedServiceAccounts[0]",
 	},
 
+	{Name: "ordered keys that skip dead letters", Base: Flow, Object: []string{`spec: {keys: {ordering: Strict, deadLetterPolicy: Skip, maxConcurrency: 1}}`}},
+	{Name: "keys that become ordered", Base: Flow, Object: []string{`spec: {keys: {}}`}, Update: []string{`spec: {keys: {ordering: Strict}}`}},
+	{
+		Name: "ordered keys that run two jobs at once", Base: Flow, Object: []string{`spec: {keys: {ordering: Strict, maxConcurrency: 2}}`},
+		Refused: "ordering Strict runs one job of a key at a time",
+	},
+	{
+		Name: "an ordering that does not exist", Base: Flow, Object: []string{`spec: {keys: {ordering: FIFO}}`},
+		Refused: "spec.keys.ordering: Unsupported value",
+	},
+	{Name: "a rate that drops below 1", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: 20}}`}, Update: []string{`spec: {limits: {startsPerSecond: "0.5"}}`}},
+	{Name: "a rate with a suffix", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: 500m}}`}},
+	{
+		Name: "a rate of 0", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: 0}}`},
+		Refused: "startsPerSecond must be between",
+	},
+	{
+		Name: "a negative rate", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: "-1"}}`},
+		Refused: "startsPerSecond must be between",
+	},
+	{
+		Name: "a rate above a million", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: 1000001}}`},
+		Refused: "startsPerSecond must be between",
+	},
+	{
+		Name: "a rate that is no number", Base: Flow, Object: []string{`spec: {limits: {startsPerSecond: 5/s}}`},
+		Refused: "spec.limits.startsPerSecond",
+	},
+	{Name: "results with defaults", Base: Flow, Object: []string{`spec: {results: {}}`}},
+	{Name: "room for one largest result", Base: Flow, Object: []string{`spec: {results: {maxBytes: 2048, maxResultBytes: 1536}}`}},
+	{
+		Name: "no room for one largest result", Base: Flow, Object: []string{`spec: {results: {maxBytes: 2048, maxResultBytes: 1537}}`},
+		Refused: "maxBytes must be at least maxResultBytes plus 512",
+	},
+	{Name: "a callback", Base: Flow, Object: []string{`spec: {callback: {url: "https://shop.example.test:8443/outcomes?flow=orders"}}`}},
+	{
+		Name: "a callback without a URL", Base: Flow, Object: []string{`spec: {callback: {}}`},
+		Refused: "spec.callback.url: Required value",
+	},
+	{
+		Name: "a callback to a path", Base: Flow, Object: []string{`spec: {callback: {url: /outcomes}}`},
+		Refused: "url must be an absolute http or https URL",
+	},
+	{
+		Name: "a callback without a scheme", Base: Flow, Object: []string{`spec: {callback: {url: shop.example.test/outcomes}}`},
+		Refused: "url must be an absolute http or https URL",
+	},
+	{
+		Name: "a callback without a host", Base: Flow, Object: []string{`spec: {callback: {url: "http://:80/outcomes"}}`},
+		Refused: "url must be an absolute http or https URL",
+	},
+	{
+		Name: "a callback of another scheme", Base: Flow, Object: []string{`spec: {callback: {url: "ftp://shop.example.test/"}}`},
+		Refused: "url must be an absolute http or https URL",
+	},
+
 	{Name: "a suspended flow", Base: Flow, Object: []string{`spec: {suspend: Enabled}`}},
 	{
 		Name: "a switch that is a boolean", Base: Flow, Object: []string{`spec: {suspend: true}`},

@@ -34,6 +34,12 @@ var Ranges = []Range{
 	{Base: Flow, Path: "spec.liveness.heartbeatSeconds", Min: 1, Max: 60, AtMax: `spec: {liveness: {deadlineSeconds: 600}}`},
 	{Base: Flow, Path: "spec.liveness.deadlineSeconds", Min: 4, Max: 600, AtMin: `spec: {liveness: {heartbeatSeconds: 1}}`},
 	{Base: Flow, Path: "spec.maxFlowControlWindow", Min: 1, Max: 10000},
+	{Base: Flow, Path: "spec.keys.maxConcurrency", Min: 1, Max: 1000000},
+	{Base: Flow, Path: "spec.limits.maxConcurrency", Min: 1, Max: 1000000},
+	{Base: Flow, Path: "spec.results.retentionSeconds", Min: 1, Max: 31536000},
+	{Base: Flow, Path: "spec.results.maxBytes", Min: 1024, Max: 17592186044416},
+	{Base: Flow, Path: "spec.results.maxResultBytes", Min: 1, Max: 8388608},
+	{Base: Flow, Path: "spec.wakeAheadSeconds", Min: 1, Max: 86400},
 	{Base: Flow, Path: "spec.recoverNonce", Min: 1, Max: 2147483647},
 
 	{Base: Pool, Path: "spec.replicas", Min: 0, Max: 10000},

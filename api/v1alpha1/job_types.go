@@ -1,0 +1,145 @@
+package v1alpha1
+
+import "k8s.io/apimachinery/pkg/api/resource"
+
+// KeysSpec governs jobs that were submitted with the same Workpulling-Key.
+//
+// +kubebuilder:validation:XValidation:rule="self.ordering != 'Strict' || !has(self.maxConcurrency) || self.maxConcurrency == 1",message="ordering Strict runs one job of a key at a time: remove maxConcurrency or set it to 1"
+type KeysSpec struct {
+	// maxConcurrency is the most jobs of one key that run at once, across all
+	// workers. Absent means no limit.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000
+	MaxConcurrency int32 `json:"maxConcurrency,omitempty"`
+
+	// ordering is the order in which the jobs of one key run. Strict runs one at a
+	// time, in the order of submission, also through retries. None promises no order.
+	//
+	// +optional
+	// +kubebuilder:default=None
+	Ordering KeyOrdering `json:"ordering,omitempty"`
+
+	// deadLetterPolicy decides what a dead letter does to its key when ordering is
+	// Strict. Block holds the key's later jobs until the dead letter is re-driven or
+	// dropped, and sets the condition HasBlockedKeys. Skip lets them run.
+	//
+	// +optional
+	// +kubebuilder:default=Block
+	DeadLetterPolicy DeadLetterPolicy `json:"deadLetterPolicy,omitempty"`
+}
+
+// KeyOrdering is the order in which the jobs of one key run.
+//
+// +kubebuilder:validation:Enum=None;Strict
+type KeyOrdering string
+
+const (
+	// OrderingNone lets the jobs of a key run concurrently and finish in any order.
+	OrderingNone KeyOrdering = "None"
+	// OrderingStrict runs the jobs of a key one at a time, in the order of submission.
+	OrderingStrict KeyOrdering = "Strict"
+)
+
+// DeadLetterPolicy decides what a dead letter does to a strictly ordered key.
+//
+// +kubebuilder:validation:Enum=Block;Skip
+type DeadLetterPolicy string
+
+const (
+	// DeadLetterBlock holds the key's later jobs until the dead letter is re-driven or dropped.
+	DeadLetterBlock DeadLetterPolicy = "Block"
+	// DeadLetterSkip lets the key's later jobs run.
+	DeadLetterSkip DeadLetterPolicy = "Skip"
+)
+
+// LimitsSpec bounds the jobs of a whole flow, whatever the number of its workers.
+type LimitsSpec struct {
+	// startsPerSecond is the most handler starts per second, including retries. Write
+	// a fraction in quotes or with a suffix: "0.5" and 500m both allow one start every
+	// two seconds. Absent means no limit.
+	//
+	// +optional
+	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).compareTo(quantity('0.00001')) >= 0 && quantity(string(self)).compareTo(quantity('1M')) <= 0",message="startsPerSecond must be between 0.00001 and 1000000; to start no jobs, set spec.suspend to Enabled"
+	StartsPerSecond *resource.Quantity `json:"startsPerSecond,omitempty"`
+
+	// maxConcurrency is the most jobs that run at once. Absent means no limit.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000
+	MaxConcurrency int32 `json:"maxConcurrency,omitempty"`
+}
+
+// ResultsSpec bounds the results that a flow keeps.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.maxResultBytes) || self.maxResultBytes + 512 <= self.maxBytes",message="maxBytes must be at least maxResultBytes plus 512, or the largest result could not be kept"
+type ResultsSpec struct {
+	// retentionSeconds is how long a result is kept, by default one day.
+	//
+	// +optional
+	// +kubebuilder:default=86400
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=31536000
+	RetentionSeconds int32 `json:"retentionSeconds,omitempty"`
+
+	// maxBytes bounds all results together, by default at 128 MiB. Each result counts
+	// its size plus 512 bytes. Above the bound, the oldest results are removed early.
+	// Results are stored in the queue, so allow for them in its volume or memory.
+	//
+	// +optional
+	// +kubebuilder:default=134217728
+	// +kubebuilder:validation:Minimum=1024
+	// +kubebuilder:validation:Maximum=17592186044416
+	MaxBytes int64 `json:"maxBytes,omitempty"`
+
+	// maxResultBytes is the largest result of one job. A job with a larger result is
+	// confirmed, and its result is reported as too large. Absent means 1 MiB, or less
+	// if maxBytes does not allow that.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=8388608
+	MaxResultBytes int64 `json:"maxResultBytes,omitempty"`
+}
+
+// CallbackSpec names the receiver of a flow's outcomes.
+type CallbackSpec struct {
+	// url is an http or https URL, to which the producer posts each outcome.
+	//
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=2048
+	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''",message="url must be an absolute http or https URL"
+	URL string `json:"url,omitempty"`
+}
+
+// JobsStatus counts each unfinished job of a flow once.
+type JobsStatus struct {
+	// scheduled is the number of jobs that wait for their start time, or for the end
+	// of a retry's back-off.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	Scheduled *int64 `json:"scheduled,omitempty"`
+
+	// blocked is the number of jobs that are due, but that spec.keys or spec.limits
+	// holds back. More workers would not start them.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	Blocked *int64 `json:"blocked,omitempty"`
+
+	// runnable is the number of jobs that wait only for a free slot of a worker.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	Runnable *int64 `json:"runnable,omitempty"`
+
+	// running is the number of jobs whose handler has started.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	Running *int64 `json:"running,omitempty"`
+}

@@ -1,0 +1,69 @@
+package podbuilder
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+// ProducerDocument is what the producer of flow reads, and re-reads, but for what the operator adds: its own address and the failure that
+// it knows of.
+func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intake) runtimeconfig.Producer {
+	spec := &flow.Spec
+	allowed := slices.Clone(spec.AllowedServiceAccounts)
+	slices.Sort(allowed)
+	connection := spec.Queue.PostgreSQL.ConnectionSecretRef
+	doc := runtimeconfig.Producer{
+		Namespace: flow.Namespace, Flow: flow.Name, FlowUID: string(flow.UID), QueueID: adoptedQueueID(flow),
+		Replicas: int(flow.ProducerReplicas()), Intake: intake,
+		QueueType: string(spec.Queue.Type), QueueAttempts: int(spec.Queue.Retry.Attempts), QueueBackoffMS: int64(spec.Queue.Retry.BackoffMilliseconds),
+		QueueSecret: connection.Name, QueueKey: connection.Key,
+		OperationTimeoutSec:  int64(spec.Queue.OperationTimeoutSeconds),
+		RetryIntervalMS:      int64(spec.Producer.RetryIntervalMilliseconds),
+		DeliveryConfirmation: spec.Producer.DeliveryConfirmation == v1alpha1.SwitchEnabled,
+		StreamTimeoutSec:     int64(spec.Producer.StreamTimeoutSeconds),
+		BacklogMaxJobs:       ptr.Deref(spec.Backlog.MaxJobs, 0), BacklogMaxBytes: ptr.Deref(spec.Backlog.MaxBytes, 0),
+		PayloadMaxBytes:  spec.Payload.MaxBytes,
+		DeduplicationSec: int64(spec.DeduplicationWindowSeconds),
+		MaxAttempts:      int(ptr.Deref(spec.Redelivery.MaxAttempts, 0)),
+		BackoffInitialMS: int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
+		HeartbeatSec: int64(spec.Liveness.HeartbeatSeconds), DeadlineSec: int64(spec.Liveness.DeadlineSeconds),
+		MaxWindow:              int(spec.MaxFlowControlWindow),
+		Dispatch:               string(spec.Dispatch),
+		RecoverNonce:           spec.RecoverNonce,
+		TrustNamespace:         flow.TrustsNamespace(),
+		AllowedServiceAccounts: allowed,
+		WakeAheadSec:           int64(spec.WakeAheadSeconds),
+	}
+	if keys := spec.Keys; keys != nil {
+		doc.KeyConcurrency = int(keys.MaxConcurrency)
+		doc.StrictKeys = keys.Ordering == v1alpha1.OrderingStrict
+		doc.SkipDeadLetters = keys.DeadLetterPolicy == v1alpha1.DeadLetterSkip
+	}
+	if limits := spec.Limits; limits != nil {
+		doc.MaxConcurrency = int(limits.MaxConcurrency)
+		if limits.StartsPerSecond != nil {
+			doc.StartsPerSecond = float64(limits.StartsPerSecond.ScaledValue(resource.Nano)) / 1e9
+		}
+	}
+	if results := spec.Results; results != nil {
+		doc.ResultRetentionSec = int64(results.RetentionSeconds)
+		doc.ResultsMaxBytes, doc.MaxResultBytes = results.MaxBytes, results.MaxResultBytes
+	}
+	if spec.Callback != nil {
+		doc.CallbackURL = spec.Callback.URL
+	}
+	return doc
+}
+
+// adoptedQueueID is the id of the flow's queue if another flow created it, and empty otherwise.
+func adoptedQueueID(flow *v1alpha1.WorkPullingFlow) string {
+	if id := flow.QueueID(); id != string(flow.UID) {
+		return id
+	}
+	return ""
+}
