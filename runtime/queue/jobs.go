@@ -33,6 +33,9 @@ type Checkpoint struct {
 	Data []byte
 }
 
+// MaxSubmitterBytes bounds StoreRequest.Submitter.
+const MaxSubmitterBytes = 4096
+
 // MaxHistory is how many attempts of a job are kept.
 const MaxHistory = 10
 
@@ -64,7 +67,8 @@ type DeadKey struct {
 	StoreSeq int64
 }
 
-// JobInfo describes a job in any state, without its payload.
+// JobInfo describes a job in any state, without its payload. A volatile queue may forget the
+// StoredAt and Uncounted of a settled job.
 type JobInfo struct {
 	Row
 	// Status is one of the Status constants.
@@ -80,7 +84,7 @@ type JobDetails struct {
 	JobInfo
 	// Submitter is that of the first write. A queue may forget it when the job is confirmed or dropped.
 	Submitter string
-	// History has the latest attempts, oldest first.
+	// History has the attempts that started last, oldest first.
 	History []Attempt
 	// CheckpointBytes is the size of the checkpoint, or 0 if there is none.
 	CheckpointBytes int

@@ -127,7 +127,8 @@ type Row struct {
 	Attempts     int
 	Uncounted    int
 	StoredAt     time.Time // wall clock of the writer, for people and for oldest-age figures only
-	// Schedule keeps its Key and Priority for as long as the id is remembered. A redrive clears its times.
+	// Schedule keeps its Key and Priority for as long as the id is remembered. Its times are cleared
+	// when the job is redriven or settled.
 	Schedule protocol.Schedule
 	// CancelRequested is set by a Cancel that is not final.
 	CancelRequested bool

@@ -23,12 +23,18 @@ type Snapshot struct {
 	Audit []AuditLine
 	// Records yields in ascending order of sequences and ends after an error. It can be read once.
 	Records iter.Seq2[Record, error]
+	// Results yields the oldest first, and Callbacks in ascending order of numbers. Either may be nil.
+	// They are read like Records, after it and in this order.
+	Results   iter.Seq2[StoredResult, error]
+	Callbacks iter.Seq2[Callback, error]
+	// LastCallback is the highest number that a callback ever had.
+	LastCallback int64
 }
 
 // Record is all that a queue holds about one message id.
 type Record struct {
 	JobRef
-	// Status is one of StatusStored, StatusDeadLettered, StatusConfirmed, StatusDropped.
+	// Status is one of the Status constants.
 	Status              string
 	Digest              Digest
 	Accepted            bool
@@ -41,26 +47,30 @@ type Record struct {
 	// Headers and Payload are empty if the job is settled or damaged.
 	Headers map[string]string
 	Payload []byte
+
+	Schedule        protocol.Schedule
+	Submitter       string
+	CancelRequested bool
+	History         []Attempt
+	Checkpoint      []byte
 }
 
 // Settled reports whether the job is finished and only its id is remembered.
-func (r *Record) Settled() bool { return r.Status == StatusConfirmed || r.Status == StatusDropped }
+func (r *Record) Settled() bool {
+	return r.Status == StatusConfirmed || r.Status == StatusDropped || r.Status == StatusCancelled
+}
 
 // Damaged reports whether the record is a dead letter whose payload could not be read.
 func (r *Record) Damaged() bool { return r.Status == StatusDeadLettered && len(r.Payload) == 0 }
 
 // Job returns the job as a worker receives it.
 func (r *Record) Job() protocol.Job {
-	return protocol.Job{MessageID: r.MessageID, Headers: r.Headers, Payload: r.Payload}
+	return protocol.Job{MessageID: r.MessageID, Headers: r.Headers, Payload: r.Payload, Checkpoint: r.Checkpoint}
 }
 
 // Validate returns an error that wraps protocol.ErrInvalid unless a queue with the given cursor can
 // hold the record after the sequence previous.
 func (r *Record) Validate(previous, cursor int64) error {
-	invalid := func(format string, args ...any) error {
-		return fmt.Errorf("%w: %s", protocol.ErrInvalid, fmt.Sprintf(format, args...))
-	}
-	storable := func(t time.Time) bool { return time.Unix(0, t.UnixNano()).Equal(t) }
 	needsSince := r.Status == StatusDeadLettered || r.Settled() && r.Accepted
 	switch {
 	case r.StoreSeq <= previous || r.StoreSeq > cursor:
@@ -75,13 +85,67 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("storedAt or since is missing or out of range")
 	case !needsSince && !r.Since.IsZero():
 		return invalid("only dead letters and acknowledged finished jobs have since")
-	case r.Settled() && len(r.Payload)+len(r.Headers)+len(r.Reason) > 0:
-		return invalid("a %s job has no payload, headers or reason", r.Status)
+	case r.Settled() && len(r.Payload)+len(r.Headers)+len(r.Reason)+len(r.Checkpoint) > 0:
+		return invalid("a %s job has no payload, headers, reason or checkpoint", r.Status)
+	case r.CancelRequested && r.Status != StatusStored:
+		return invalid("only a stored job has a request to cancel it")
+	case r.Schedule.Priority > protocol.PriorityLow:
+		return invalid("unknown priority %d", r.Schedule.Priority)
+	case len(r.Schedule.Key) > protocol.MaxKeyBytes || len(r.Submitter) > MaxSubmitterBytes:
+		return invalid("the key may have %d bytes and the submitter %d", protocol.MaxKeyBytes, MaxSubmitterBytes)
+	case len(r.Checkpoint) > protocol.MaxCheckpointBytes:
+		return invalid("the checkpoint has %d bytes, the limit is %d", len(r.Checkpoint), protocol.MaxCheckpointBytes)
+	case len(r.History) > MaxHistory:
+		return invalid("the history has %d attempts, the limit is %d", len(r.History), MaxHistory)
 	case r.Settled() || r.Damaged() && len(r.Headers) == 0:
 		return protocol.CheckID("message id", r.MessageID)
 	}
 	return r.Job().Validate(protocol.MaxPayloadBytes)
 }
+
+// Validate returns an error that wraps protocol.ErrInvalid unless a queue with the given cursor can
+// hold the result.
+func (r *StoredResult) Validate(cursor int64) error {
+	switch {
+	case len(r.Body) > protocol.MaxResultBytes:
+		return invalid("the result has %d bytes, the limit is %d", len(r.Body), protocol.MaxResultBytes)
+	case r.Size < int64(len(r.Body)):
+		return invalid("the size of the result is below that of its body")
+	case len(r.ContentType) > protocol.MaxContentTypeBytes || len(r.Submitter) > MaxSubmitterBytes || len(r.Omitted) > protocol.MaxIDBytes:
+		return invalid("the content type, submitter or omission of the result is too long")
+	}
+	return checkOutcome(r.JobRef, r.StoredAt, cursor)
+}
+
+// Validate returns an error that wraps protocol.ErrInvalid unless a queue with the given last
+// callback and cursor can hold the callback after the number previous.
+func (c *Callback) Validate(previous, last, cursor int64) error {
+	switch {
+	case c.Number <= previous || c.Number > last:
+		return invalid("callback number %d must be above %d and at most %d", c.Number, previous, last)
+	case c.Status != StatusConfirmed && c.Status != StatusDeadLettered && c.Status != StatusCancelled:
+		return invalid("a callback cannot have the state %.32q", c.Status)
+	case c.Attempts < 0 || len(c.Reason) > protocol.MaxReasonBytes || len(c.Key) > protocol.MaxKeyBytes:
+		return invalid("the attempts, reason or key of callback %d are out of range", c.Number)
+	}
+	return checkOutcome(c.JobRef, c.At, cursor)
+}
+
+func checkOutcome(ref JobRef, at time.Time, cursor int64) error {
+	switch {
+	case ref.StoreSeq < 1 || ref.StoreSeq > cursor:
+		return invalid("sequence %d must be above 0 and at most the cursor %d", ref.StoreSeq, cursor)
+	case !storable(at):
+		return invalid("the time of an outcome is missing or out of range")
+	}
+	return protocol.CheckID("message id", ref.MessageID)
+}
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", protocol.ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+func storable(t time.Time) bool { return time.Unix(0, t.UnixNano()).Equal(t) }
 
 // Exporter is implemented by back-ends that can be backed up while they run.
 type Exporter interface {

@@ -20,6 +20,12 @@ type Batch struct {
 	attempts    []queue.AttemptRecord
 	deadLetters []queue.DeadLetterRequest
 	confirms    []queue.JobRef
+	history     []queue.JobAttempt
+	reschedules []queue.Reschedule
+	checkpoints []queue.Checkpoint
+	results     []queue.JobResult
+	cancels     []queue.Cancel
+	callbacks   bool
 	workers     []protocol.Incarnation
 }
 
@@ -27,6 +33,8 @@ type submission struct {
 	id           string
 	digest       queue.Digest
 	payloadBytes int
+	schedule     *protocol.Schedule
+	submitter    string
 }
 
 // Check takes over a batch, or returns an error that wraps protocol.ErrInvalid if one of its jobs breaks a limit (G-134).
@@ -38,18 +46,27 @@ func Check(b queue.Batch) (Batch, error) {
 	checked.copied, checked.lent = make([]submission, len(b.Stores)), nil
 	for i := range b.Stores {
 		checked.copied[i] = submissionOf(&b.Stores[i])
+		if s := b.Stores[i].Schedule; s != nil {
+			checked.copied[i].schedule = new(*s)
+		}
 	}
 	checked.accepts = slices.Clone(b.Accepts)
 	checked.attempts = slices.Clone(b.Attempts)
 	checked.deadLetters = slices.Clone(b.DeadLetters)
 	checked.confirms = slices.Clone(b.Confirms)
+	checked.reschedules = slices.Clone(b.Reschedules)
+	checked.cancels = slices.Clone(b.Cancels)
 	return checked, nil
 }
 
 // Borrow is Check without a copy, for a store that is done with the batch before its caller gets it back.
+// It still copies history, checkpoints and results, so a store may keep those of a Plan.
 func Borrow(b queue.Batch) (Batch, error) {
 	for i := range b.Stores {
 		if err := checkJob(&b.Stores[i].Job); err != nil {
+			return Batch{}, err
+		}
+		if err := checkSubmission(&b.Stores[i]); err != nil {
 			return Batch{}, err
 		}
 	}
@@ -57,15 +74,56 @@ func Borrow(b queue.Batch) (Batch, error) {
 	if err != nil {
 		return Batch{}, err
 	}
-	return Batch{
+	checked := Batch{
 		cursor: b.Cursor, lent: b.Stores, accepts: b.Accepts, attempts: b.Attempts, deadLetters: b.DeadLetters, confirms: b.Confirms,
-		workers: workers,
-	}, nil
+		reschedules: b.Reschedules, cancels: b.Cancels, callbacks: b.Callbacks, workers: workers,
+	}
+	if err := checked.copyOutputs(&b); err != nil {
+		return Batch{}, err
+	}
+	return checked, nil
+}
+
+// copyOutputs checks and copies what handlers wrote: history, checkpoints and results.
+func (b *Batch) copyOutputs(from *queue.Batch) error {
+	for _, a := range from.History {
+		b.history = append(b.history, queue.JobAttempt{JobRef: a.JobRef, Attempt: cutAttempt(a.Attempt)})
+	}
+	for _, c := range from.Checkpoints {
+		if len(c.Data) > protocol.MaxCheckpointBytes {
+			return tooLarge("checkpoint", c.MessageID, len(c.Data), protocol.MaxCheckpointBytes)
+		}
+		b.checkpoints = append(b.checkpoints, queue.Checkpoint{JobRef: c.JobRef, Data: copyBytes(c.Data)})
+	}
+	for _, r := range from.Results {
+		if len(r.Body) > protocol.MaxResultBytes {
+			return tooLarge("result", r.MessageID, len(r.Body), protocol.MaxResultBytes)
+		}
+		r.Output = copyOutput(r.Output, protocol.MaxResultBytes)
+		b.results = append(b.results, r)
+	}
+	return nil
+}
+
+// Bytes returns the size of the batch's checkpoints, results and failed answers.
+func (b *Batch) Bytes() (n int) {
+	for i := range b.history {
+		n += len(b.history[i].Output.Body)
+	}
+	for i := range b.checkpoints {
+		n += len(b.checkpoints[i].Data)
+	}
+	for i := range b.results {
+		n += len(b.results[i].Body)
+	}
+	return n
 }
 
 func submissionOf(r *queue.StoreRequest) submission {
-	return submission{id: r.Job.MessageID, digest: r.Digest, payloadBytes: len(r.Job.Payload)}
+	return submission{id: r.Job.MessageID, digest: r.Digest, payloadBytes: len(r.Job.Payload), schedule: r.Schedule, submitter: r.Submitter}
 }
+
+func (s *submission) scheduled() bool { return s.schedule != nil && !s.schedule.IsZero() }
 
 // submissions is the number of jobs to store.
 func (b *Batch) submissions() int { return len(b.copied) + len(b.lent) }
@@ -79,7 +137,8 @@ func (b *Batch) submission(i int) submission {
 
 // size is the most entries that the batch can touch.
 func (b *Batch) size() int {
-	return b.submissions() + len(b.accepts) + len(b.attempts) + len(b.deadLetters) + len(b.confirms)
+	return b.submissions() + len(b.accepts) + len(b.attempts) + len(b.deadLetters) + len(b.confirms) +
+		len(b.history) + len(b.reschedules) + len(b.checkpoints) + len(b.cancels)
 }
 
 // Workers are the incarnations to record, sorted and each once; nil means that the recorded ones stay.

@@ -7,5 +7,6 @@
 //   - The first write of an id owns its sequence, digest and bytes (G-126, G-127); sequences rise by one and are never reused.
 //   - Counters never decrease except by Redrive.
 //   - An id may be forgotten only when it is settled and accepted; its window starts at the later of the two (G-130).
+//   - Repeating a batch changes nothing, and adds no audit line, result or callback.
 //   - No I/O, no clock, no randomness.
 package ledger

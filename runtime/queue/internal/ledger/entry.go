@@ -10,12 +10,14 @@ import (
 // Status says where a job stands. The values are part of the on-disk format of queue/local: never renumber them.
 type Status uint8
 
-// The life of an entry: Stored, then DeadLettered and back by a redrive, then for good one of Confirmed and Dropped.
+// The life of an entry: Stored, then DeadLettered and back by a redrive, then for good one of Confirmed, Dropped and
+// Cancelled.
 const (
 	Stored       Status = 1
 	DeadLettered Status = 2
 	Confirmed    Status = 3
 	Dropped      Status = 4
+	Cancelled    Status = 5
 )
 
 // String is the value of queue.JobState.Status.
@@ -29,8 +31,20 @@ func (s Status) String() string {
 		return queue.StatusConfirmed
 	case Dropped:
 		return queue.StatusDropped
+	case Cancelled:
+		return queue.StatusCancelled
 	}
 	return "unknown"
+}
+
+// StatusOf is the inverse of String. It returns 0 for an unknown name.
+func StatusOf(name string) Status {
+	for status := Stored; status <= Cancelled; status++ {
+		if status.String() == name {
+			return status
+		}
+	}
+	return 0
 }
 
 // Entry is all that a store knows about one id except the job's bytes.
@@ -48,10 +62,12 @@ type Entry struct {
 	// Since is when a dead letter became one, or when the deduplication window of a tombstone started. It is zero otherwise,
 	// also for a tombstone that still waits for its Accept.
 	Since time.Time
+	// Details is nil if the job has none.
+	Details *Details
 }
 
 // Settled tells whether the job is over for good: what remains is a tombstone without payload.
-func (e Entry) Settled() bool { return e.Status == Confirmed || e.Status == Dropped }
+func (e Entry) Settled() bool { return e.Status >= Confirmed }
 
 // Aging tells whether the deduplication window of the entry runs, so that Compact will remove it one day.
 func (e Entry) Aging() bool { return e.Settled() && e.Accepted }
@@ -63,16 +79,38 @@ func (e Entry) Expired(now time.Time, window time.Duration) bool {
 
 // Row is the entry as Load reports it.
 func (e Entry) Row() queue.Row {
+	d := e.Details.Value()
 	return queue.Row{
 		JobRef: e.JobRef, PayloadBytes: e.PayloadBytes, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, StoredAt: e.StoredAt,
+		Schedule: d.Schedule, CancelRequested: d.CancelRequested,
 	}
+}
+
+// Info is the entry as a queue.Inspector reports it.
+func (e Entry) Info() queue.JobInfo {
+	return queue.JobInfo{Row: e.Row(), Status: e.Status.String(), Reason: e.Reason, Since: e.Since}
+}
+
+// Matches reports whether the entry has the status and the key that a scan asks for.
+func (e *Entry) Matches(scan queue.JobScan) bool {
+	return (scan.Status == "" || scan.Status == e.Status.String()) &&
+		(scan.Key == "" || e.Details != nil && scan.Key == e.Details.Schedule.Key)
+}
+
+// DeadKey returns the entry's element of queue.State.DeadKeys, if it has one.
+func (e *Entry) DeadKey() (queue.DeadKey, bool) {
+	if e.Status != DeadLettered || e.Details == nil || e.Details.Schedule.Key == "" {
+		return queue.DeadKey{}, false
+	}
+	return queue.DeadKey{Key: protocol.HashKey(e.Details.Schedule.Key), StoreSeq: e.StoreSeq}, true
 }
 
 // DeadLetter is the entry as ListDeadLetters reports it.
 func (e Entry) DeadLetter() queue.DeadLetter {
 	return queue.DeadLetter{
 		JobRef: e.JobRef, PayloadBytes: e.PayloadBytes, Attempts: e.Attempts, Reason: e.Reason, Since: e.Since,
+		Key: e.Details.Value().Schedule.Key,
 	}
 }
 
@@ -125,6 +163,7 @@ func (e *Entry) settle(as Status, now time.Time) bool {
 		return false
 	}
 	e.Status, e.PayloadBytes, e.Reason, e.Since = as, 0, "", time.Time{}
+	e.Details = e.Details.Settled(as)
 	if e.Accepted {
 		e.Since = now
 	}
@@ -150,5 +189,30 @@ func (e *Entry) bury(r queue.DeadLetterRequest, now time.Time) bool {
 	if r.Reason != "" {
 		e.Reason = CutText(r.Reason)
 	}
+	d := e.Details.Value()
+	d.CancelRequested = false
+	e.Details = e.Details.replace(d)
+	return true
+}
+
+// reschedule sets the earliest start of a stored entry, and reports whether that changed it.
+func (e *Entry) reschedule(notBefore time.Time) bool {
+	d := e.Details.Value()
+	if e.Status != Stored || d.Schedule.NotBefore.Equal(notBefore) {
+		return false
+	}
+	d.Schedule.NotBefore = notBefore
+	e.Details = NewDetails(d)
+	return true
+}
+
+// requestCancel marks a stored entry, and reports whether this is the first request.
+func (e *Entry) requestCancel() bool {
+	d := e.Details.Value()
+	if e.Status != Stored || d.CancelRequested {
+		return false
+	}
+	d.CancelRequested = true
+	e.Details = NewDetails(d)
 	return true
 }

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -47,6 +48,22 @@ func (c *Change) Growth() (stored, dead int64) {
 type Plan struct {
 	Changes []Change
 	Result  queue.Result
+
+	// The following parts need no Change, and outlive Release.
+
+	// Audit and Callbacks have no numbers yet.
+	Audit     []queue.AuditLine
+	Callbacks []queue.Callback
+	// History is added with MergeHistory, and goes with its job's id.
+	History []queue.JobAttempt
+	// Checkpoints has at most one for each job. A checkpoint goes with its job's bytes.
+	Checkpoints []queue.Checkpoint
+	// Results replace those of the same ids, and become the newest.
+	Results []queue.StoredResult
+	// Extended reports that the plan writes something that the first release must not ignore, so
+	// the store has to raise its format. Submitters, reschedules and history may be ignored.
+	Extended bool
+
 	planner *planner
 }
 
@@ -61,7 +78,7 @@ func (p Plan) Release() {
 }
 
 // planners are those of released plans, each with room for at most mostKept entries.
-var planners = sync.Pool{New: func() any { return &planner{} }}
+var planners = sync.Pool{New: func() any { return &planner{submitters: submitters{}} }}
 
 const mostKept = 4096
 
@@ -77,7 +94,8 @@ func Apply(view View, cursor int64, batch Batch, now time.Time) (Plan, error) {
 
 func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, error) {
 	p := newPlanner(view, cursor, batch, now)
-	stores, err := p.stores(batch)
+	var plan Plan
+	stores, err := p.stores(batch, &plan)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -91,17 +109,26 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 			return Plan{}, err
 		}
 	}
+	if err := cmp.Or(p.history(batch, &plan), p.reschedules(batch, &plan), p.checkpoints(batch, &plan)); err != nil {
+		return Plan{}, err
+	}
 	for _, r := range batch.deadLetters {
 		if err := p.each("dead-letter", r.JobRef, func(e *Entry) bool { return e.bury(r, p.now) }); err != nil {
 			return Plan{}, err
 		}
 	}
-	for _, ref := range batch.confirms {
-		if err := p.each("confirm", ref, func(e *Entry) bool { return e.settle(Confirmed, p.now) }); err != nil {
-			return Plan{}, err
-		}
+	if err := cmp.Or(p.confirms(batch, &plan), p.cancels(batch, &plan)); err != nil {
+		return Plan{}, err
 	}
-	return Plan{Changes: p.changes(), Result: queue.Result{Cursor: p.cursor, Stores: stores}, planner: p}, nil
+	if len(plan.Checkpoints) > 0 {
+		plan.Checkpoints = p.lastCheckpoints(plan.Checkpoints)
+	}
+	plan.Changes, plan.Result, plan.planner = p.changes(), queue.Result{Cursor: p.cursor, Stores: stores}, p
+	if batch.callbacks {
+		plan.Callbacks = callbacksOf(plan.Changes, p.now)
+	}
+	plan.Extended = plan.Extended || len(plan.Checkpoints)+len(plan.Results)+len(plan.Callbacks) > 0
+	return plan, nil
 }
 
 // Redrive plans putting a dead letter back among the stored jobs. queue.ErrNotFound if ref is none.
@@ -111,6 +138,9 @@ func Redrive(view View, ref queue.JobRef) (Change, error) {
 			return false
 		}
 		e.Status, e.Attempts, e.Uncounted, e.Reason, e.Since = Stored, 0, 0, "", time.Time{}
+		d := e.Details.Value()
+		d.Schedule.NotBefore, d.Schedule.Expires = time.Time{}, time.Time{}
+		e.Details = e.Details.replace(d)
 		return true
 	})
 }
@@ -152,6 +182,8 @@ type planner struct {
 	touched []Change
 	altered []bool  // of touched
 	slots   []int32 // an open-addressed table of the ids in touched: one more than the index there, 0 is free
+
+	submitters submitters
 }
 
 // seed keeps whoever chooses ids from choosing such that share slots. No plan depends on it.
@@ -172,7 +204,7 @@ func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 // none is the index of what is not there.
 const none = -1
 
-func (p *planner) stores(batch *Batch) ([]queue.StoreResult, error) {
+func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) {
 	if batch.submissions() == 0 {
 		return nil, nil
 	}
@@ -194,6 +226,7 @@ func (p *planner) stores(batch *Batch) ([]queue.StoreResult, error) {
 		if p.cursor >= protocol.MaxSequence {
 			return nil, fmt.Errorf("%w: the sequence space is used up", queue.ErrConflict)
 		}
+		plan.Extended = plan.Extended || s.scheduled()
 		results = append(results, queue.StoreResult{StoreSeq: p.append(i, s), Verdict: protocol.StoredNew})
 	}
 	return results, nil
@@ -205,6 +238,11 @@ func (p *planner) append(job int, s submission) int64 {
 	c.Job, c.After = job, Entry{
 		JobRef: queue.JobRef{MessageID: s.id, StoreSeq: p.cursor},
 		Digest: s.digest, Status: Stored, PayloadBytes: s.payloadBytes, StoredAt: p.now,
+	}
+	if s.scheduled() {
+		c.After.Details = &Details{Schedule: scheduleOf(*s.schedule), Submitter: s.submitter}
+	} else {
+		c.After.Details = p.submitters.details(s.submitter)
 	}
 	p.altered[len(p.altered)-1] = true
 	return p.cursor

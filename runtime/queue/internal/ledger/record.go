@@ -1,24 +1,29 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"iter"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // Record returns the entry as a snapshot holds it. An unfinished entry whose job could not be read
-// has an empty job here, and becomes a dead letter that says so.
+// has an empty job here, and becomes a dead letter that says so. The caller adds the history.
 func (e Entry) Record(job protocol.Job) queue.Record {
+	d := e.Details.Value()
 	if e.Status == Stored && len(job.Payload) == 0 {
-		e.Status, e.Since = DeadLettered, e.StoredAt
+		e.Status, e.Since, d.CancelRequested = DeadLettered, e.StoredAt, false
 		e.Reason = "the stored job is damaged; drop it and submit it again under a new id"
 	}
 	return queue.Record{
 		JobRef: e.JobRef, Status: e.Status.String(), Digest: e.Digest, Accepted: e.Accepted,
 		Attempts: e.Attempts, Uncounted: e.Uncounted, Reason: e.Reason, StoredAt: e.StoredAt, Since: e.Since,
-		Headers: job.Headers, Payload: job.Payload,
+		Headers: job.Headers, Payload: job.Payload, Checkpoint: job.Checkpoint,
+		Schedule: d.Schedule, Submitter: d.Submitter, CancelRequested: d.CancelRequested,
 	}
 }
 
@@ -26,19 +31,23 @@ func (e Entry) Record(job protocol.Job) queue.Record {
 // settled or damaged.
 type Imported struct {
 	Entry
-	Job protocol.Job
+	Job     protocol.Job
+	History []queue.Attempt
 }
 
 // ImportTotals describes the records of a snapshot.
 type ImportTotals struct {
 	Stored, Dead   int64
 	LargestPayload int
+	// Extended is as in Plan.
+	Extended bool
 }
 
 const (
 	importBatchBytes = 4 << 20
 	// importEntryBytes estimates the memory of one record without its texts.
-	importEntryBytes = 512
+	importEntryBytes   = 512
+	importAttemptBytes = protocol.MaxReasonBytes + protocol.MaxFailureOutputBytes
 )
 
 // ImportBatches validates the records of a snapshot and passes them to write in batches of bounded
@@ -63,9 +72,10 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		previous = r.StoreSeq
 		change := Change{After: entryOf(&r)}
 		stored, dead := change.Growth()
-		totals = ImportTotals{totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload))}
-		batch = append(batch, Imported{change.After, r.Job()})
-		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload)
+		totals = ImportTotals{totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload)), totals.Extended || extended(&r)}
+		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r)})
+		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
+			len(r.History)*importAttemptBytes
 		for key, value := range r.Headers {
 			bytes += len(key) + len(value)
 		}
@@ -83,17 +93,87 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 func entryOf(r *queue.Record) Entry {
 	e := Entry{
 		JobRef: r.JobRef, Digest: r.Digest, Accepted: r.Accepted, Attempts: r.Attempts, Uncounted: r.Uncounted,
-		PayloadBytes: len(r.Payload), Reason: r.Reason, StoredAt: r.StoredAt, Since: r.Since,
+		PayloadBytes: len(r.Payload), Reason: r.Reason, StoredAt: r.StoredAt, Since: r.Since, Status: StatusOf(r.Status),
+		Details: NewDetails(Details{Schedule: scheduleOf(r.Schedule), Submitter: r.Submitter, CancelRequested: r.CancelRequested}),
 	}
-	for status := Stored; status <= Dropped; status++ {
-		if status.String() == r.Status {
-			e.Status = status
-		}
+	if e.Settled() {
+		e.Details = e.Details.Settled(e.Status)
 	}
 	if r.Damaged() {
 		e.PayloadBytes = 1 // the stores reserve 0 for settled entries
 	}
 	return e
+}
+
+func historyOf(r *queue.Record) (history []queue.Attempt) {
+	for _, a := range r.History {
+		history = MergeHistory(history, cutAttempt(a))
+	}
+	return history
+}
+
+// extended reports whether the first release would mishandle the record. The earliest start of a
+// job that has run is the end of a back-off, which that release may ignore.
+func extended(r *queue.Record) bool {
+	schedule := r.Schedule
+	if r.Attempts+r.Uncounted+len(r.History) > 0 {
+		schedule.NotBefore = time.Time{}
+	}
+	return !schedule.IsZero() || r.CancelRequested || r.Status == queue.StatusCancelled || len(r.Checkpoint) > 0
+}
+
+// ImportOutcomes is ImportBatches for the results and callbacks, and is called after it. It reports
+// whether the store has to raise its format. The store refuses two results of one id.
+func ImportOutcomes(
+	ctx context.Context, s queue.Snapshot, writeResults func([]queue.StoredResult) error, writeCallbacks func([]queue.Callback) error,
+) (extended bool, err error) {
+	if s.LastCallback < 0 || s.LastCallback > protocol.MaxSequence/2 {
+		return false, fmt.Errorf("%w: the number of the last callback is out of range", protocol.ErrInvalid)
+	}
+	extended = s.LastCallback > 0
+	if err := importAll(ctx, s.Results, writeResults, func(r *queue.StoredResult) (int, error) {
+		extended = true
+		return len(r.Body) + len(r.Submitter), r.Validate(s.Cursor)
+	}); err != nil {
+		return false, err
+	}
+	var previous int64
+	err = importAll(ctx, s.Callbacks, writeCallbacks, func(c *queue.Callback) (int, error) {
+		err := c.Validate(previous, s.LastCallback, s.Cursor)
+		previous = c.Number
+		return len(c.Reason), err
+	})
+	return extended, err
+}
+
+// importAll passes values to write in batches of bounded size. check returns a value's size.
+func importAll[T any](ctx context.Context, values iter.Seq2[T, error], write func([]T) error, check func(*T) (int, error)) error {
+	if values == nil {
+		return nil
+	}
+	var (
+		batch []T
+		bytes int
+	)
+	for value, err := range values {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		size, err := check(&value)
+		if err != nil {
+			return err
+		}
+		if batch, bytes = append(batch, value), bytes+importEntryBytes+size; bytes >= importBatchBytes {
+			if err := write(batch); err != nil {
+				return err
+			}
+			batch, bytes = nil, 0
+		}
+	}
+	if len(batch) == 0 {
+		return nil
+	}
+	return write(batch)
 }
 
 // CheckTotals compares the jobs that an export found with the counters of the store.

@@ -9,12 +9,14 @@ import (
 
 // CutText bounds a text for people to protocol.MaxReasonBytes of valid UTF-8, on a character boundary. The result shares no
 // memory with a longer text.
-func CutText(s string) string {
+func CutText(s string) string { return cut(s, protocol.MaxReasonBytes) }
+
+func cut(s string, limit int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	if len(s) <= protocol.MaxReasonBytes {
+	if len(s) <= limit {
 		return s
 	}
-	end := protocol.MaxReasonBytes
+	end := limit
 	for !utf8.RuneStart(s[end]) {
 		end--
 	}

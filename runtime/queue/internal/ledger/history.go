@@ -1,0 +1,50 @@
+package ledger
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// MergeHistory returns the latest queue.MaxHistory attempts of history and a, without changing
+// history. The order is by start and number, so a repeat adds nothing even if it is too old to be
+// found.
+func MergeHistory(history []queue.Attempt, a queue.Attempt) []queue.Attempt {
+	at, found := slices.BinarySearchFunc(history, a, func(a, b queue.Attempt) int {
+		return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Number, b.Number))
+	})
+	if found {
+		return history
+	}
+	merged := slices.Concat(history[:at], []queue.Attempt{a}, history[at:])
+	return merged[max(0, len(merged)-queue.MaxHistory):]
+}
+
+// cutAttempt returns a copy of an attempt that is within all limits. History is for people, so it
+// never fails a batch.
+func cutAttempt(a queue.Attempt) queue.Attempt {
+	a.Number, a.StartedAt, a.Duration = min(max(a.Number, 0), math.MaxInt32), clamp(a.StartedAt), max(a.Duration, 0)
+	a.Worker, a.Reason, a.Outcome = cut(a.Worker, protocol.MaxIDBytes), CutText(a.Reason), max(a.Outcome, 0)
+	a.Output = copyOutput(a.Output, protocol.MaxFailureOutputBytes)
+	return a
+}
+
+func copyOutput(o protocol.Output, limit int) protocol.Output {
+	return protocol.Output{
+		ContentType: cut(o.ContentType, protocol.MaxContentTypeBytes),
+		Body:        copyBytes(o.Body[:min(len(o.Body), limit)]),
+		Size:        max(o.Size, int64(len(o.Body))),
+	}
+}
+
+// copyBytes returns nil for no bytes, as every store does after a restart.
+func copyBytes(b []byte) []byte {
+	if len(b) == 0 {
+		return nil
+	}
+	return bytes.Clone(b)
+}
