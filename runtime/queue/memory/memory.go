@@ -45,18 +45,23 @@ type Queue struct {
 	cursor int64
 	secret queue.Secret
 	// workers is replaced, never changed.
-	workers []protocol.Incarnation
-	rows    *table
-	audit   trail
-	loss    *lossFile
+	workers   []protocol.Incarnation
+	rows      *table
+	audit     trail
+	loss      *lossFile
+	results   results
+	callbacks callbacks
 }
 
 var (
-	_ queue.WorkQueue     = (*Queue)(nil)
-	_ queue.Deduplicating = (*Queue)(nil)
-	_ queue.Immediate     = (*Queue)(nil)
-	_ queue.OrphanKeeper  = (*Queue)(nil)
-	_ queue.Auditor       = (*Queue)(nil)
+	_ queue.WorkQueue      = (*Queue)(nil)
+	_ queue.Deduplicating  = (*Queue)(nil)
+	_ queue.Immediate      = (*Queue)(nil)
+	_ queue.OrphanKeeper   = (*Queue)(nil)
+	_ queue.Auditor        = (*Queue)(nil)
+	_ queue.Inspector      = (*Queue)(nil)
+	_ queue.ResultKeeper   = (*Queue)(nil)
+	_ queue.CallbackKeeper = (*Queue)(nil)
 )
 
 // New returns an empty queue. It fails only if Options.LossFile cannot be opened or Options.Random fails.
@@ -96,7 +101,11 @@ func (q *Queue) Load(ctx context.Context, _ string, visit func(queue.Row) error)
 		return queue.State{}, 0, err
 	}
 	defer q.unlock()
+	var deadKeys []queue.DeadKey
 	for r := range q.rows.records(0) { // who changes them waits for the semaphore, and who reads them need not wait for us
+		if key, ok := r.DeadKey(); ok {
+			deadKeys = append(deadKeys, key)
+		}
 		if r.Status != ledger.Stored {
 			continue
 		}
@@ -115,6 +124,7 @@ func (q *Queue) Load(ctx context.Context, _ string, visit func(queue.Row) error)
 	q.epoch++
 	return queue.State{
 		Cursor: q.cursor, DeadLetters: int64(q.rows.dead), Lost: q.loss.lost(), Secret: q.secret, Workers: slices.Clone(q.workers),
+		Capabilities: protocol.AllCapabilities, DeadKeys: deadKeys,
 	}, q.epoch, nil
 }
 
@@ -130,6 +140,9 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		if err != nil {
 			return err
 		}
+		if err := q.checkRoom(&plan); err != nil {
+			return err
+		}
 		for i := range plan.Changes { // without copying them
 			change, job := &plan.Changes[i], (*protocol.Job)(nil)
 			if change.Job >= 0 {
@@ -137,6 +150,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			}
 			q.rows.put(change, job)
 		}
+		q.keepOutputs(&plan)
 		if workers := checked.Workers(); workers != nil {
 			q.workers = workers
 		}
@@ -145,6 +159,25 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		return nil
 	})
 	return result, err
+}
+
+// keepOutputs writes the parts of a plan that are not entries.
+func (q *Queue) keepOutputs(plan *ledger.Plan) {
+	for _, a := range plan.History {
+		q.rows.histories.add(a)
+	}
+	for _, c := range plan.Checkpoints {
+		q.rows.checkpoints.set(c.StoreSeq, c.Data)
+	}
+	for _, r := range plan.Results {
+		q.results.put(r)
+	}
+	for _, c := range plan.Callbacks {
+		q.callbacks.add(c)
+	}
+	for _, line := range plan.Audit {
+		q.audit.add(line)
+	}
 }
 
 // Redrive implements queue.WorkQueue.
@@ -242,6 +275,6 @@ func (q *Queue) Close() error {
 	if q.closed {
 		return nil
 	}
-	q.closed, q.rows = true, newTable()
+	q.closed, q.rows, q.results, q.callbacks = true, newTable(), results{}, callbacks{}
 	return q.loss.close()
 }

@@ -62,12 +62,22 @@ func (p *pages) close(at place) {
 	}
 }
 
+// from yields the page of a sequence and all later ones, ascending.
+func (p *pages) from(seq int64) iter.Seq[*page] {
+	return func(yield func(*page) bool) {
+		for _, head := range slices.Sorted(maps.Keys(p.byHead)) {
+			if head >= seq>>frameBits && !yield(p.frames.at(p.byHead[head])) {
+				return
+			}
+		}
+	}
+}
+
 // records are those with a sequence above after, ascending.
 func (p *pages) records(after int64) iter.Seq[*record] {
 	return func(yield func(*record) bool) {
-		for _, head := range slices.Sorted(maps.Keys(p.byHead)) {
-			page := p.frames.at(p.byHead[head])
-			if page.records == nil || head < after>>frameBits {
+		for page := range p.from(after) {
+			if page.records == nil {
 				continue
 			}
 			for _, r := range page.records {

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"bytes"
 	"context"
 	"time"
 
@@ -16,6 +17,7 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 		for i, seq := range seqs {
 			if r := q.rows.unsettled(seq); r != nil {
 				jobs[i] = r.job()
+				jobs[i].Checkpoint = bytes.Clone(q.rows.checkpoints.bySeq[seq])
 			}
 		}
 	})

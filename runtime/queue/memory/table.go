@@ -13,14 +13,16 @@ import (
 // table holds the entries by id and by sequence, and their number by status. An entry is a record until its deduplication window starts
 // and a tombstone from then on.
 type table struct {
-	ids        index
-	pages      pages
-	tombstones tombstoneLog
-	spare      []*record
-	seed       maphash.Seed
-	hashed     uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
-	stored     int
-	dead       int
+	ids         index
+	pages       pages
+	tombstones  tombstoneLog
+	histories   histories
+	checkpoints blobs
+	spare       []*record
+	seed        maphash.Seed
+	hashed      uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
+	stored      int
+	dead        int
 }
 
 func newTable() *table {
@@ -75,6 +77,9 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	} else {
 		at = t.pages.place(e.StoreSeq)
 	}
+	if e.Settled() {
+		t.checkpoints.set(e.StoreSeq, nil)
+	}
 	p, i := t.pages.at(at)
 	r := p.record(i)
 	if e.Aging() {
@@ -107,6 +112,19 @@ func (t *table) unsettled(seq int64) *record {
 // records are the entries that are no tombstones yet and have a sequence above after, ascending.
 func (t *table) records(after int64) iter.Seq[*record] { return t.pages.records(after) }
 
+// entries are all that have a sequence above after, ascending.
+func (t *table) entries(after int64) iter.Seq[ledger.Entry] {
+	return func(yield func(ledger.Entry) bool) {
+		for p := range t.pages.from(after) {
+			for i := range perFrame {
+				if e, ok, _ := t.entry(p, i); ok && e.StoreSeq > after && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // forget removes the oldest tombstones whose windows are over, at most limit of them, and returns how many.
 func (t *table) forget(now time.Time, window time.Duration, limit int) int {
 	removed := 0
@@ -116,6 +134,8 @@ func (t *table) forget(now time.Time, window time.Duration, limit int) int {
 			break
 		}
 		t.ids.remove(t.hash(maphash.Bytes(t.seed, oldest.id)), oldest.job)
+		p, i := t.pages.at(oldest.job)
+		t.histories.remove(p.seq(i))
 		t.pages.close(oldest.job)
 		t.tombstones.removeFirst()
 	}

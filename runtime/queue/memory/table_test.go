@@ -128,6 +128,11 @@ func (t *twins) settle(e *ledger.Entry) {
 	if t.random.IntN(4) == 0 {
 		e.Status = ledger.Dropped
 	}
+	if t.random.IntN(5) == 0 { // enough of these close a block early
+		e.Status, e.Details = ledger.Cancelled, &ledger.Details{
+			Schedule: protocol.Schedule{Key: strings.Repeat("k", protocol.MaxKeyBytes)}, Submitter: strings.Repeat("s", queue.MaxSubmitterBytes),
+		}
+	}
 }
 
 func (t *twins) put(c ledger.Change, job *protocol.Job) {
@@ -196,6 +201,9 @@ func (t *twins) compare() {
 			got, ok, err := look()
 			if want.Aging() { // no one asks when it was stored, or for vain deliveries
 				want.StoredAt, want.Uncounted = time.Time{}, 0
+			}
+			if got.Details.Value() == want.Details.Value() {
+				got.Details = want.Details
 			}
 			if !ok || err != nil || got != want {
 				t.Fatalf("by %s: found %v, error %v, (-want +got)\n%s", what, ok, err, gocmp.Diff(want, got))

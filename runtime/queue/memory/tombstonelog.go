@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
@@ -16,14 +17,15 @@ type tombstoneLog struct {
 	oldest uint32 // the block of the oldest tombstone, 0 if there is none
 	newest uint32
 	gone   int    // how many of the oldest block are gone
-	filled int    // how many the newest block has
 	open   []byte // the memory in which each block is filled, before it is copied to as much as it needs
 }
 
 type block struct {
-	bytes []byte
-	ends  [perFrame]uint16 // where each tombstone ends in bytes
-	next  uint32           // the block that came after
+	bytes  []byte
+	ends   [perFrame]uint16 // where each tombstone ends in bytes
+	count  int32            // of tombstones
+	closed bool             // no further tombstone fits
+	next   uint32           // the block that came after
 }
 
 // tombstone is all that a settled and accepted job leaves behind.
@@ -33,34 +35,45 @@ type tombstone struct {
 	status   ledger.Status
 	since    int64 // Unix time in nanoseconds
 	attempts int
+	details  []byte // encoded
 	id       []byte
 }
 
-// A tombstone in bytes: digest, since, job, status, attempts in as many bytes as they need, and the id up to its end. The longest possible
-// of a whole block stay below 64 KiB.
+// A tombstone in bytes: digest, since, job, status, attempts in as many bytes as they need, the details with their
+// length if the status has the bit hasDetails, and the id up to its end.
 const (
 	sinceAt    = len(queue.Digest{})
 	jobAt      = sinceAt + 8
 	statusAt   = jobAt + 4
 	attemptsAt = statusAt + 1
+
+	hasDetails = 0x80
+	// fullBlock is the size from which the longest tombstone might end beyond 64 KiB.
+	fullBlock = 56 << 10
 )
 
 // add adds a tombstone for the entry, whose job has the place.
 func (l *tombstoneLog) add(e *ledger.Entry, job place) place {
-	if l.newest == 0 || l.filled == perFrame {
+	if l.newest == 0 || l.blocks.at(l.newest).closed {
 		l.begin()
 	}
 	b := l.blocks.at(l.newest)
 	b.bytes = append(b.bytes, e.Digest[:]...)
 	b.bytes = binary.LittleEndian.AppendUint64(b.bytes, uint64(e.Since.UnixNano()))
 	b.bytes = binary.LittleEndian.AppendUint32(b.bytes, uint32(job))
+	status := len(b.bytes)
 	b.bytes = append(b.bytes, byte(e.Status))
 	b.bytes = binary.AppendUvarint(b.bytes, uint64(e.Attempts))
+	if e.Details != nil {
+		b.bytes[status] |= hasDetails
+		details := ledger.AppendDetails(make([]byte, 0, 64), e.Details)
+		b.bytes = append(binary.AppendUvarint(b.bytes, uint64(len(details))), details...)
+	}
 	b.bytes = append(b.bytes, e.MessageID...)
-	b.ends[l.filled] = uint16(len(b.bytes))
-	at := placeOf(l.newest, l.filled)
-	if l.filled++; l.filled == perFrame {
-		l.open, b.bytes = b.bytes[:0], bytes.Clone(b.bytes)
+	b.ends[b.count] = uint16(len(b.bytes))
+	at := placeOf(l.newest, int(b.count))
+	if b.count++; b.count == perFrame || len(b.bytes) >= fullBlock {
+		l.open, b.bytes, b.closed = b.bytes[:0], bytes.Clone(b.bytes), true
 	}
 	return at
 }
@@ -72,7 +85,7 @@ func (l *tombstoneLog) begin() {
 	} else {
 		l.blocks.at(l.newest).next = number
 	}
-	l.newest, l.filled, l.open = number, 0, nil
+	l.newest, l.open = number, nil
 }
 
 // at reads a tombstone. Its id is valid until the next change.
@@ -83,19 +96,25 @@ func (l *tombstoneLog) at(at place) tombstone {
 	}
 	raw := b.bytes[start:b.ends[i]]
 	attempts, n := binary.Uvarint(raw[attemptsAt:])
-	return tombstone{
+	t := tombstone{
 		digest:   queue.Digest(raw[:sinceAt]),
 		since:    int64(binary.LittleEndian.Uint64(raw[sinceAt:])),
 		job:      place(binary.LittleEndian.Uint32(raw[jobAt:])),
-		status:   ledger.Status(raw[statusAt]),
+		status:   ledger.Status(raw[statusAt] &^ hasDetails),
 		attempts: int(attempts),
 		id:       raw[attemptsAt+n:],
 	}
+	if raw[statusAt]&hasDetails != 0 {
+		r := codec.Reader{Rest: t.id}
+		t.details = r.Bytes(r.Count())
+		t.id = r.Rest
+	}
+	return t
 }
 
 // first is the oldest tombstone; ok is false if there is none.
 func (l *tombstoneLog) first() (t tombstone, ok bool) {
-	if l.oldest == 0 || l.oldest == l.newest && l.gone == l.filled {
+	if l.oldest == 0 || l.gone == int(l.blocks.at(l.oldest).count) {
 		return tombstone{}, false
 	}
 	return l.at(placeOf(l.oldest, l.gone)), true
@@ -103,7 +122,8 @@ func (l *tombstoneLog) first() (t tombstone, ok bool) {
 
 // removeFirst forgets the oldest tombstone.
 func (l *tombstoneLog) removeFirst() {
-	if l.gone++; l.gone < perFrame {
+	l.gone++
+	if b := l.blocks.at(l.oldest); !b.closed || l.gone < int(b.count) {
 		return
 	}
 	oldest := l.oldest
@@ -116,9 +136,10 @@ func (l *tombstoneLog) removeFirst() {
 
 // entry is the tombstone of a job with the sequence, as the ledger knows it.
 func (t tombstone) entry(seq int64) ledger.Entry {
+	details, _ := ledger.DecodeDetails(t.details) // add has encoded them
 	return ledger.Entry{
 		JobRef: queue.JobRef{MessageID: string(t.id), StoreSeq: seq}, Digest: t.digest, Status: t.status, Accepted: true,
-		Attempts: t.attempts, Since: time.Unix(0, t.since).UTC(),
+		Attempts: t.attempts, Since: time.Unix(0, t.since).UTC(), Details: details,
 	}
 }
 
