@@ -24,6 +24,9 @@ var (
 	ErrInvalid = errors.New("workpulling: invalid job")
 	// ErrUnknown: no job is known under this ID, or it was settled so long ago that it is forgotten.
 	ErrUnknown = errors.New("workpulling: unknown job")
+	// ErrUnsupported means that the producer or its queue lacks a feature, as those of the first
+	// release do. The text names the feature.
+	ErrUnsupported = fmt.Errorf("workpulling: %w", errors.ErrUnsupported)
 	// ErrNotDrained: a worker ended before its drain was over. The flow runs what was left once more.
 	ErrNotDrained = errors.New("workpulling: ended before the drain was over")
 	// ErrNoIdentity: a connection to another process needs an Identity, and there is none.
@@ -77,6 +80,11 @@ func translated(err error) error {
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrQueueFull, noRoom.Reason)
 	case errors.As(err, &refused) && refused.Code == protocol.RefusedInvalid:
 		return fmt.Errorf("%w: %s", ErrInvalid, refused.Reason)
+	case errors.As(err, &refused) && refused.Code == protocol.RefusedUnsupported:
+		if errors.Is(err, endpoint.ErrUnavailable) { // an earlier producer may have stored the job
+			return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrUnsupported, refused.Reason)
+		}
+		return fmt.Errorf("%w: %s", ErrUnsupported, refused.Reason)
 	case errors.Is(err, protocol.ErrInvalid):
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	case errors.Is(err, endpoint.ErrSuspended):

@@ -20,6 +20,8 @@ type Job struct {
 	// Headers and Payload belong to the flow once the job was submitted, and are shared with the handler in the same process: nobody may
 	// change them any more.
 	Payload []byte
+	// Options say when the job runs. They are not set in a Delivery, whose Headers have them.
+	Options JobOptions
 }
 
 // ContentType is the media type of the payload, "" where the submitter gave none.

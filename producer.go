@@ -67,6 +67,10 @@ type ProducerOptions struct {
 	// StopGrace is how long Run goes on, at most, when its context has ended, to let running handlers confirm (5 s).
 	StopGrace time.Duration
 
+	// Keys and Limits hold jobs back although a worker has room for them.
+	Keys   KeyOptions
+	Limits LimitOptions
+
 	// Logger hears of failures; the zero value is silent.
 	Logger logr.Logger
 	// TracerProvider records submissions, dead letters and lost attempts; nil for none. Its span
@@ -156,6 +160,8 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 	if o.MaxAttempts != 0 {
 		config.MaxAttempts = max(o.MaxAttempts, 0)
 	}
+	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
+	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
 	for _, d := range []struct {
 		into  *time.Duration
 		value time.Duration

@@ -135,7 +135,7 @@ type submitter struct {
 }
 
 // Submit stores one job and returns when it is stored, under the same ID at most once. Its errors wrap ErrUnavailable, ErrSuspended,
-// ErrConflict or ErrInvalid, or are a *BackPressureError. When ctx ends first, that is ErrUnavailable too: the job may or may not be stored.
+// ErrConflict, ErrInvalid or ErrUnsupported, or are a *BackPressureError. When ctx ends first, that is ErrUnavailable too: the job may or may not be stored.
 func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
 	if err := s.acquire(ctx); err != nil {
 		return Receipt{}, err
@@ -211,7 +211,7 @@ type Result struct {
 }
 
 func (s *submitter) submission(ctx context.Context, job Job, reply endpoint.Reply) endpoint.Submission {
-	wire := protocol.Job{MessageID: job.ID, Headers: job.Headers, Payload: job.Payload}
+	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: job.Payload}
 	if s.tracer != nil {
 		traced := tracedReply{next: reply}
 		wire, traced.span = s.tracer.Submit(ctx, wire)

@@ -93,20 +93,28 @@ func DialProducerPeer(peer func() transport.Peer) func(context.Context) (Produce
 
 // Post is Producer.Post over the stream.
 func (c *Client) Post(entry Submission) {
-	if s := entry.valid(); s != nil {
+	if s := entry.valid(checkRemote); s != nil {
 		c.hand([]*submission{s}, c.loop.post)
 	}
 }
 
 // Push is Producer.Push over the stream.
 func (c *Client) Push(entry Submission) {
-	if s := entry.valid(); s != nil {
+	if s := entry.valid(checkRemote); s != nil {
 		c.hand([]*submission{s}, c.loop.do)
 	}
 }
 
 // PushAll is Producer.PushAll over the stream.
-func (c *Client) PushAll(entries []Submission) { c.hand(allValid(entries), c.loop.do) }
+func (c *Client) PushAll(entries []Submission) { c.hand(allValid(entries, checkRemote), c.loop.do) }
+
+// checkRemote validates a submission. Its options are left to the producer, whose clock counts.
+func checkRemote(s *submission) error {
+	if protocol.HasOptions(s.entry.Job.Headers) {
+		s.needs = protocol.CanSchedule
+	}
+	return s.entry.Job.Validate(0)
+}
 
 func (c *Client) hand(pending []*submission, to func(func()) bool) {
 	first, open := c.inbox.put(pending...)

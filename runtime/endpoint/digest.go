@@ -13,8 +13,26 @@ import (
 )
 
 // Digest tells whether a repeated MessageID came with the same job: it covers the payload and the headers, without those that
-// legitimately differ from one try to the next (trace context, and the time stamp that client libraries renew).
-func Digest(job protocol.Job) queue.Digest {
+// legitimately differ from one try to the next (trace context, the time stamp that client libraries renew, and the options that
+// hold a time).
+func Digest(job protocol.Job) queue.Digest { return digestWithout(job, isTimeOption) }
+
+// Repeats reports whether a job is the one that was stored with a digest. The first release knew no
+// options: it digested them like any other header, or dropped them if they were HTTP headers.
+func Repeats(job protocol.Job, stored queue.Digest) bool {
+	return stored == Digest(job) || protocol.HasOptions(job.Headers) &&
+		(stored == digestWithout(job, func(string) bool { return false }) || stored == digestWithout(job, isOptionHeader))
+}
+
+func isTimeOption(key string) bool {
+	option := protocol.OptionOf(key)
+	return option == protocol.HeaderNotBefore || option == protocol.HeaderDelay || option == protocol.HeaderExpires
+}
+
+// isOptionHeader is false for an option that is spelled as a CloudEvents extension.
+func isOptionHeader(key string) bool { return protocol.OptionOf(key) == key }
+
+func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
 	d := digesters.Get().(*digester)
 	defer digesters.Put(d)
 	d.sum.Reset()
@@ -26,8 +44,10 @@ func Digest(job protocol.Job) queue.Digest {
 			protocol.HeaderCloudEvent + protocol.HeaderTraceParent, protocol.HeaderCloudEvent + protocol.HeaderTraceState:
 			continue
 		}
-		d.field(key)
-		d.field(job.Headers[key])
+		if !skip(key) {
+			d.field(key)
+			d.field(job.Headers[key])
+		}
 	}
 	clear(d.keys)
 	d.field("")

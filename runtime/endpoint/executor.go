@@ -111,7 +111,7 @@ func (p *Producer) apply(a delivery.ApplyBatch) {
 		return
 	}
 	p.operate(p.operationTimeout(), true, func(ctx context.Context) (delivery.Event, func()) {
-		result, err := p.options.Queue.Apply(ctx, a.Epoch, a.Batch)
+		result, err := p.applyBatch(ctx, a.Epoch, a.Batch)
 		return delivery.Applied{Op: a.Op, Result: result, Err: err}, func() { p.noteAges(result) }
 	})
 }
@@ -120,7 +120,7 @@ func (p *Producer) apply(a delivery.ApplyBatch) {
 func (p *Producer) applyNow() {
 	a := p.unwritten
 	p.unwritten = nil
-	result, err := p.options.Queue.Apply(p.executor.base, a.Epoch, a.Batch)
+	result, err := p.applyBatch(p.executor.base, a.Epoch, a.Batch)
 	p.executor.writes.Add(-1)
 	p.noteAges(result)
 	p.step(delivery.Applied{Op: a.Op, Result: result, Err: err})

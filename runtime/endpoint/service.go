@@ -257,7 +257,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 			return nil
 		},
 		func() error {
-			budget := p.penalties.Budget(submitter.Subject)
+			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
 			for {
 				frame, err := p.patient(out, stream.Recv)
 				if err != nil {
@@ -266,7 +266,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 				if frame.GetBatch() != nil {
 					batches.Store(true)
 				}
-				if err := p.fromProducer(conn, out, frame, budget, spans); err != nil {
+				if err := p.fromProducer(conn, owner, out, frame, budget, spans); err != nil {
 					return err
 				}
 			}
@@ -309,7 +309,8 @@ func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[pr
 
 // fromProducer hands the messages of a frame to the loop. What breaks a limit is refused alone; an error ends the stream.
 func (p *Producer) fromProducer(
-	conn delivery.ConnID, out *transport.Outbox[protocol.ToProducer], frame *pb.ProducerFrame, budget *transport.Budget, spans *streamSpans,
+	conn delivery.ConnID, owner string, out *transport.Outbox[protocol.ToProducer], frame *pb.ProducerFrame,
+	budget *transport.Budget, spans *streamSpans,
 ) error {
 	messages, malformed := wire.DecodeFromProducer(frame)
 	for _, m := range malformed {
@@ -325,12 +326,19 @@ func (p *Producer) fromProducer(
 		return nil
 	}
 	spans.start(messages)
-	events := make([]delivery.ProducerMessage, len(messages))
-	for i, message := range messages {
-		events[i] = delivery.ProducerMessage{Conn: conn, Message: message}
-		if produced, ok := message.(protocol.Produced); ok {
-			events[i].Digest = Digest(produced.Job)
+	events := make([]delivery.ProducerMessage, 0, len(messages))
+	for _, message := range messages {
+		event := delivery.ProducerMessage{Conn: conn, Message: message}
+		if m, ok := message.(protocol.Produced); ok {
+			var err error
+			if m.Schedule, err = p.scheduleOf(m.Job); err != nil {
+				out.Offer(invalidRefusal(wire.Malformed{Submission: &m, Err: err}))
+				continue
+			}
+			m.Submitter = owner
+			event.Message, event.Digest = m, Digest(m.Job)
 		}
+		events = append(events, event)
 	}
 	if !p.loop.do(func() { p.stepTogether(events) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")

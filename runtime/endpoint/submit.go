@@ -12,7 +12,7 @@ import (
 type Submission struct {
 	Job    protocol.Job
 	Digest queue.Digest // usually Digest(Job)
-	// Submitter is the authenticated caller, if there is one. A Client does not send it.
+	// Submitter is the Owner of the authenticated caller, if there is one. A Client does not send it.
 	Submitter string
 	// Reply takes the answer of Post; SubmitBatch returns it instead.
 	Reply Reply
@@ -65,7 +65,7 @@ func AcknowledgeAll(receipts []*Receipt) {
 // Post hands a job over and returns at once; its Reply gets the answer. What arrives together is written together. A submission that gets no
 // credit within CreditWait is refused; one that got it waits for the queue.
 func (p *Producer) Post(entry Submission) {
-	if s := entry.valid(); s != nil {
+	if s := entry.valid(p.check); s != nil {
 		p.hand([]*submission{s}, p.loop.post)
 	}
 }
@@ -73,27 +73,37 @@ func (p *Producer) Post(entry Submission) {
 // Push is Post for a caller that waits for the answer next: where the flow is idle it does the work itself, which saves handing it over. It
 // must hold no lock that a Reply takes.
 func (p *Producer) Push(entry Submission) {
-	if s := entry.valid(); s != nil {
+	if s := entry.valid(p.check); s != nil {
 		p.hand([]*submission{s}, p.loop.do)
 	}
 }
 
 // PushAll is Push for several jobs, which get their answers in an order of their own.
-func (p *Producer) PushAll(entries []Submission) { p.hand(allValid(entries), p.loop.do) }
+func (p *Producer) PushAll(entries []Submission) { p.hand(allValid(entries, p.check), p.loop.do) }
 
-// valid makes a submission, or answers one that breaks a limit and returns nil.
-func (entry *Submission) valid() *submission {
-	if err := entry.Job.Validate(0); err != nil {
+// valid makes a submission, or answers one that fails the check and returns nil.
+func (entry *Submission) valid(check func(*submission) error) *submission {
+	s := &submission{entry: *entry}
+	if err := check(s); err != nil {
 		entry.Reply.Answered(Answer{Err: err})
 		return nil
 	}
-	return &submission{entry: *entry}
+	return s
 }
 
-func allValid(entries []Submission) []*submission {
+// check validates a submission and sets its schedule.
+func (p *Producer) check(s *submission) (err error) {
+	if err := s.entry.Job.Validate(0); err != nil {
+		return err
+	}
+	s.schedule, err = p.scheduleOf(s.entry.Job)
+	return err
+}
+
+func allValid(entries []Submission, check func(*submission) error) []*submission {
 	pending := make([]*submission, 0, len(entries))
 	for i := range entries {
-		if s := entries[i].valid(); s != nil {
+		if s := entries[i].valid(check); s != nil {
 			pending = append(pending, s)
 		}
 	}
@@ -128,11 +138,10 @@ func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answ
 	submissions := make([]submission, len(entries))
 	pending := make([]*submission, 0, len(entries))
 	for i := range entries {
-		if err := entries[i].Job.Validate(0); err != nil {
-			b.answers[i].Err = err
+		submissions[i] = submission{entry: entries[i]}
+		if b.answers[i].Err = p.check(&submissions[i]); b.answers[i].Err != nil {
 			continue
 		}
-		submissions[i] = submission{entry: entries[i]}
 		submissions[i].entry.Reply = &b.places[i]
 		pending = append(pending, &submissions[i])
 	}

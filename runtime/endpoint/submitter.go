@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -37,12 +38,17 @@ type submitter struct {
 	waiting   []*submission // without a token, oldest first
 	withdrawn int           // how many in waiting are withdrawn
 	open      map[uint64]*submission
-	asked     []*submission // oldest first; answered ones leave when they reach the front
+	// capabilities are those that the producer announced on this stream.
+	capabilities protocol.Capabilities
+	asked        []*submission // oldest first; answered ones leave when they reach the front
 }
 
 // submission is one job between its caller and the controller.
 type submission struct {
-	entry    Submission
+	entry Submission
+	// schedule is set in a Producer, and needs in a Client.
+	schedule *protocol.Schedule
+	needs    protocol.Capabilities
 	token    uint64
 	answered bool // the caller has its answer
 	// acknowledged: the caller said that its answer was delivered, or went away.
@@ -150,10 +156,30 @@ func (sb *submitter) advance() {
 		}
 		sb.waiting[0] = nil
 		sb.waiting = sb.waiting[1:]
+		if !sb.capabilities.Has(s.needs) {
+			sb.free = append(sb.free, token)
+			s.reply(Answer{Err: s.unsupported()})
+			continue
+		}
 		s.token = token
 		sb.open[token] = s
-		sb.host.produce(protocol.Produced{Session: sb.session, Token: s.token, Job: s.entry.Job}, s.entry.Digest)
+		sb.host.produce(protocol.Produced{
+			Session: sb.session, Token: s.token, Job: s.entry.Job, Schedule: s.schedule, Submitter: s.entry.Submitter,
+		}, s.entry.Digest)
 	}
+}
+
+// unsupported is the error of a submission whose options the producer would ignore.
+func (s *submission) unsupported() error {
+	err := &RefusedError{
+		Code: protocol.RefusedUnsupported,
+		Reason: "the job has options, but the producer or its queue lacks the capability " + s.needs.String() +
+			"; upgrade the producer or leave the options out",
+	}
+	if s.token != 0 { // an earlier producer may have stored it
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	return err
 }
 
 // token takes a granted token that is not in use.
@@ -178,6 +204,7 @@ func (sb *submitter) receive(message protocol.ToProducer) {
 			sb.renew(m.Session)
 		}
 		sb.upTo = max(sb.upTo, m.UpTo)
+		sb.capabilities |= m.Capabilities // only the first grant of a stream is sure to carry them
 		sb.advance()
 	case protocol.Stored:
 		sb.stored(&m)
@@ -199,6 +226,9 @@ func (sb *submitter) renew(session string) {
 	clear(sb.open)
 	sb.waiting = append(again, sb.waiting...)
 	sb.session, sb.used, sb.upTo, sb.free = session, 0, 0, nil
+	if session == "" {
+		sb.capabilities = 0
+	}
 }
 
 // stored answers the submission that the controller reports as stored.

@@ -92,3 +92,39 @@ func TestAbandonedBatch(t *testing.T) {
 		t.Errorf("answers %+v", b.answers)
 	}
 }
+
+// A Client may meet a producer of the first release on any stream, and that one ignores options.
+func TestClientChecksCapabilitiesOnEveryStream(t *testing.T) {
+	sb := NewClient(ClientOptions{}).submitter
+	submit := func(headers map[string]string) *submission {
+		entry := Submission{Job: protocol.Job{MessageID: "id", Headers: headers, Payload: []byte("x")}, Reply: alone()}
+		s := entry.valid(checkRemote)
+		sb.submit([]*submission{s})
+		return s
+	}
+	unsupported := func(s *submission) bool {
+		if !s.answered {
+			return false
+		}
+		refused, ok := errors.AsType[*RefusedError](answerTo(s).Err)
+		return ok && refused.Code == protocol.RefusedUnsupported
+	}
+	delayed := map[string]string{protocol.HeaderDelay: "90"}
+	sb.receive(protocol.RequestNext{Session: "new", UpTo: 1, Capabilities: protocol.CanSchedule})
+	sb.receive(protocol.RequestNext{Session: "new", UpTo: 2})
+	sent := submit(delayed)
+	if sent.token == 0 {
+		t.Fatal("the job was not sent to a producer that schedules")
+	}
+	sb.renew("")
+	sb.receive(protocol.RequestNext{Session: "old", UpTo: 1})
+	if !unsupported(sent) || !errors.Is(answerTo(sent).Err, ErrUnavailable) {
+		t.Error("the job that may be stored is not both unsupported and unavailable")
+	}
+	if s := submit(delayed); !unsupported(s) || errors.Is(answerTo(s).Err, ErrUnavailable) {
+		t.Error("a new job is not plainly unsupported")
+	}
+	if plain := submit(nil); plain.token != 1 {
+		t.Errorf("a job without options has the token %d, want 1", plain.token)
+	}
+}

@@ -81,6 +81,11 @@ func (e *event) set(name, value []byte) error {
 	if attributeOf(lower) >= 0 {
 		return malformed("the attribute %q must be spelled in lower case", name)
 	}
+	if bytes.HasPrefix(lower, []byte(reservedPrefix)) {
+		if err := e.checkReserved(lower, value); err != nil {
+			return err
+		}
+	}
 	e.extensions = slices.DeleteFunc(e.extensions, func(x extension) bool { return bytes.Equal(x.name, lower) })
 	if len(value) > 0 {
 		e.extensions = append(e.extensions, extension{lower, value})

@@ -81,13 +81,13 @@ func kept(header http.Header) map[string]string {
 	if out[protocol.HeaderContentType] == "" {
 		out[protocol.HeaderContentType] = defaultContentType
 	}
-	maps.Copy(out, traces(header))
+	maps.Copy(out, sharedHeaders(header))
 	return out
 }
 
-// traces are the headers of the trace context.
-func traces(header http.Header) map[string]string {
-	var out map[string]string
+// sharedHeaders are those that every job of a request gets: the options and the trace context.
+func sharedHeaders(header http.Header) map[string]string {
+	out, _ := requestOptions(header) // checkRequestOptions has refused the request
 	for _, name := range []string{protocol.HeaderTraceParent, protocol.HeaderTraceState} {
 		if value := header.Get(name); value != "" {
 			if out == nil {

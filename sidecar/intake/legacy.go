@@ -29,7 +29,7 @@ func (i *Intake) useLegacyForm(ctx context.Context, d *decoded) bool {
 		return false
 	}
 	state, err := i.options.Flow.Lookup(ctx, job.MessageID)
-	if errors.Is(err, endpoint.ErrNotFound) || err == nil && state.Digest != endpoint.Digest(job) {
+	if errors.Is(err, endpoint.ErrNotFound) || err == nil && !endpoint.Repeats(job, state.Digest) {
 		return false
 	}
 	*d = decoded{job: job, err: err}

@@ -89,7 +89,7 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 	case query.Has("by") && (query.Get("by") != "key" || query.Has("source")):
 		return nil, malformed(`the parameter by can only be "key", and excludes the parameter source`)
 	case query.Has("by"):
-		return []string{keyID(scopeOf(by), name)}, nil
+		return []string{keyID(by.Owner(), name)}, nil
 	case query.Has("source"):
 		source, ok := reference(query.Get("source"))
 		if !ok {
@@ -97,7 +97,7 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 		}
 		return []string{eventID(source, name)}, nil
 	}
-	return []string{bounded(name), keyID(scopeOf(by), name)}, nil
+	return []string{bounded(name), keyID(by.Owner(), name)}, nil
 }
 
 // describe adds what the producer knows about a job to what the queue stores.

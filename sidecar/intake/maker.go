@@ -9,7 +9,7 @@ import (
 
 // maker turns the events of one request into jobs.
 type maker struct {
-	traces map[string]string // of the request
+	shared map[string]string // the request's trace context and options
 	// last caches each core attribute, because most are the same in all events of a batch.
 	last [len(coreAttributes)]struct {
 		text, value string
@@ -17,7 +17,7 @@ type maker struct {
 	}
 }
 
-func newMaker(header http.Header) *maker { return &maker{traces: traces(header)} }
+func newMaker(header http.Header) *maker { return &maker{shared: sharedHeaders(header)} }
 
 // job checks the attributes of e and returns its job. An error names the attribute.
 func (m *maker) job(e *event) (protocol.Job, error) {
@@ -47,7 +47,7 @@ func (m *maker) job(e *event) (protocol.Job, error) {
 			headers[attribute.header] = last.value
 		}
 	}
-	maps.Copy(headers, m.traces)
+	maps.Copy(headers, m.shared)
 	for _, x := range e.extensions {
 		key, value := protocol.HeaderCloudEvent+string(x.name), string(x.value)
 		headers[key] = value

@@ -10,7 +10,7 @@ import (
 
 // keyOf is the MessageID of a key of a caller with a token.
 func keyOf(subject, key string) string {
-	return keyID(scopeOf(transport.Submitter{Subject: subject}), key)
+	return keyID(transport.Submitter{Subject: subject}.Owner(), key)
 }
 
 // Two submitters never share a MessageID, whatever their names are made of: the user auth0|1 with the key k is not the user auth0
@@ -32,7 +32,7 @@ func TestKeysOfTwoSubjectsNeverMeet(t *testing.T) {
 
 // No name of a user gives the keys of a caller without a token, nor the id that a long one is replaced by.
 func TestNobodyHasTheNameOfANeighbour(t *testing.T) {
-	theirs := keyID(scopeOf(transport.Submitter{Subject: "web", Neighbour: true}), "k")
+	theirs := keyID(transport.Submitter{Subject: "web", Neighbour: true}.Owner(), "k")
 	if theirs != "|%neighbour:web|k" {
 		t.Errorf("the id of a neighbour's key became %q", theirs)
 	}

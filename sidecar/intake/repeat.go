@@ -19,7 +19,7 @@ func closed(err error) bool {
 
 // recall answers a submission that was turned away as the repeat that it may be: a job that is stored needs no credit to be told
 // so. An unknown id leaves the refusal as it is. There is no receipt, so whether the id may be forgotten one day stays as it was.
-func (i *Intake) recall(ctx context.Context, a *answer, digest queue.Digest) {
+func (i *Intake) recall(ctx context.Context, a *answer, job protocol.Job) {
 	state, err := i.options.Flow.Lookup(ctx, a.id)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
@@ -30,7 +30,7 @@ func (i *Intake) recall(ctx context.Context, a *answer, digest queue.Digest) {
 	}
 	a.err, a.state = nil, state.Status
 	a.stored = protocol.Stored{MessageID: a.id, StoreSeq: state.StoreSeq, Verdict: protocol.AlreadyStored}
-	if state.Digest != digest {
+	if !endpoint.Repeats(job, state.Digest) {
 		a.state, a.stored.Verdict, a.err = "", protocol.BodyMismatch, kindMismatch.problem()
 	}
 }

@@ -34,6 +34,7 @@ type stream struct {
 	intake  *Intake
 	reader  *reader // of the second stage
 	header  http.Header
+	owner   string
 	wait    time.Duration
 	writer  http.ResponseWriter
 	control *http.ResponseController
@@ -59,13 +60,13 @@ type storedLine struct {
 	settle time.Time
 }
 
-func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, wait time.Duration) error {
+func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner string, wait time.Duration) error {
 	if err := checkCoding(w, r); err != nil {
 		return err
 	}
 	limit := i.bodyLimit(typeEvent)
 	s := &stream{
-		intake: i, reader: newReader(r.Header), header: r.Header, wait: wait, writer: w, control: http.NewResponseController(w),
+		intake: i, reader: newReader(r.Header), header: r.Header, owner: owner, wait: wait, writer: w, control: http.NewResponseController(w),
 		window: semaphore.NewWeighted(int64(max(windowBytes, limit))), limit: limit,
 		arrived: make(chan arrival, windowLines), stored: make(chan storedLine, windowLines),
 	}
@@ -236,7 +237,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		}
 	}
 	spans := s.intake.startSpans(ctx, s.header, jobs)
-	answers := s.intake.store(ctx, jobs)
+	answers := s.intake.store(ctx, s.owner, jobs)
 	for next := 0; ; {
 		for next < len(group) && (patience.Err() != nil || !busy(answers[next].err)) {
 			s.release(group[next])
@@ -260,7 +261,7 @@ func (s *stream) again(ctx context.Context, jobs []decoded, answers []answer) {
 			waiting, at = append(waiting, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range s.intake.submitJobs(ctx, waiting) {
+	for n, a := range s.intake.submitJobs(ctx, s.owner, waiting) {
 		answers[at[n]] = a
 	}
 }

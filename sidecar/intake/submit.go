@@ -28,13 +28,16 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by transport.Sub
 	if err != nil {
 		return err
 	}
+	if err := checkRequestOptions(r.Header); err != nil {
+		return err
+	}
 	kind := mediaType(r.Header)
 	if kind == typeLines {
 		r = r.WithContext(r.Context()) // a copy, because isStream replaces the body
 		if stream, err := i.isStream(r); err != nil {
 			return err
 		} else if stream {
-			return i.submitLines(w, r, wait)
+			return i.submitLines(w, r, by.Owner(), wait)
 		}
 	}
 	answers, err := i.take(w, r, kind, by, wait)
@@ -61,13 +64,14 @@ func (i *Intake) take(w http.ResponseWriter, r *http.Request, kind string, by tr
 		return nil, err
 	}
 	defer release()
-	jobs, err := decodeJobs(r.Header, kind, scopeOf(by), body)
+	owner := by.Owner()
+	jobs, err := decodeJobs(r.Header, kind, owner, body)
 	if err != nil {
 		return nil, err
 	}
 	extendDeadline(w, wait+i.options.StoreTimeout)
 	spans := i.startSpans(r.Context(), r.Header, jobs)
-	answers := i.store(r.Context(), jobs)
+	answers := i.store(r.Context(), owner, jobs)
 	for n := range spans {
 		spans.end(n, &answers[n])
 	}
@@ -113,7 +117,7 @@ type answer struct {
 }
 
 // store submits jobs, and recognises the repeats among them that were stored in their legacy form.
-func (i *Intake) store(ctx context.Context, jobs []decoded) []answer {
+func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answer {
 	ctx, cancel := context.WithTimeout(ctx, i.options.StoreTimeout)
 	defer cancel()
 	for n := range jobs {
@@ -121,7 +125,7 @@ func (i *Intake) store(ctx context.Context, jobs []decoded) []answer {
 			i.useLegacyForm(ctx, &jobs[n])
 		}
 	}
-	answers := i.submitOrRecall(ctx, jobs)
+	answers := i.submitOrRecall(ctx, owner, jobs)
 	var repeats []decoded
 	var at []int
 	for n := range answers {
@@ -130,7 +134,7 @@ func (i *Intake) store(ctx context.Context, jobs []decoded) []answer {
 			repeats, at = append(repeats, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range i.submitOrRecall(ctx, repeats) {
+	for n, a := range i.submitOrRecall(ctx, owner, repeats) {
 		answers[at[n]] = a
 	}
 	return answers
@@ -138,18 +142,18 @@ func (i *Intake) store(ctx context.Context, jobs []decoded) []answer {
 
 // submitOrRecall submits what could be decoded, and finds out which of those that were turned away
 // are stored already.
-func (i *Intake) submitOrRecall(ctx context.Context, jobs []decoded) []answer {
-	answers := i.submitJobs(ctx, jobs)
+func (i *Intake) submitOrRecall(ctx context.Context, owner string, jobs []decoded) []answer {
+	answers := i.submitJobs(ctx, owner, jobs)
 	for n := range answers {
 		if closed(answers[n].err) {
-			i.recall(ctx, &answers[n], endpoint.Digest(jobs[n].job))
+			i.recall(ctx, &answers[n], jobs[n].job)
 		}
 	}
 	return answers
 }
 
 // submitJobs submits what could be decoded.
-func (i *Intake) submitJobs(ctx context.Context, jobs []decoded) []answer {
+func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) []answer {
 	answers := make([]answer, len(jobs))
 	entries := make([]endpoint.Submission, 0, len(jobs))
 	at := make([]int, 0, len(jobs))
@@ -160,7 +164,7 @@ func (i *Intake) submitJobs(ctx context.Context, jobs []decoded) []answer {
 			answers[n].err = tooLarge(int64(limit))
 		}
 		if answers[n].err == nil {
-			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job)})
+			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner})
 			at = append(at, n)
 		}
 	}

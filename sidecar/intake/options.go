@@ -1,0 +1,98 @@
+package intake
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// reservedPrefix starts the names of this project's headers and CloudEvents extensions.
+const reservedPrefix = "workpulling"
+
+// notOptions are the reserved names that a request may carry besides options: a standby's headers,
+// and a delivery's attributes, which a handler may pass on to another flow.
+var notOptions = map[string]bool{
+	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true,
+	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
+}
+
+// optionNamed returns the option that a reserved name in lower case stands for, or "" for one of
+// notOptions.
+func optionNamed(name string) (string, error) {
+	option := protocol.OptionOf(name)
+	if option == "" && !notOptions[name] {
+		return "", malformed("the option %.64s is unknown; the options are Workpulling-Not-Before, -Delay, -Expires, -Priority and -Key, "+
+			"and the extensions of the same names without hyphens", name)
+	}
+	return option, nil
+}
+
+// requestOptions returns the options in a request's headers, which apply to each of its jobs. It
+// leaves out the attributes of an event in binary mode.
+func requestOptions(header http.Header) (map[string]string, error) {
+	var options map[string]string
+	for name, values := range header {
+		extension := hasPrefixFold(name, protocol.HeaderCloudEvent+reservedPrefix)
+		if extension && isBinary(header) || !extension && !hasPrefixFold(name, reservedPrefix) {
+			continue
+		}
+		option, err := optionNamed(strings.ToLower(name))
+		if err != nil {
+			return nil, err
+		} else if option == "" {
+			continue
+		}
+		value := values[0]
+		if extension {
+			value = percentDecode(unquoteHeader(value))
+		}
+		if other, ok := options[option]; len(values) > 1 || ok && other != value {
+			return nil, malformed("the option %s is given more than once", option)
+		}
+		if options == nil {
+			options = map[string]string{}
+		}
+		options[option] = value
+	}
+	return options, nil
+}
+
+func isBinary(header http.Header) bool {
+	kind := mediaType(header)
+	return header.Get(headerSpec) != "" && kind != typeEvent && kind != typeEventBatch
+}
+
+// checkRequestOptions refuses a whole batch or stream for a bad header. Whether options agree with
+// each other can depend on the time, so that is checked for each job, which may be a repeat.
+func checkRequestOptions(header http.Header) error {
+	options, err := requestOptions(header)
+	for option, value := range options {
+		if _, err := protocol.ParseSchedule(map[string]string{option: value}, time.Now()); err != nil { //nolint:forbidigo // the result is not used
+			return err
+		}
+	}
+	return err
+}
+
+// checkReserved refuses an extension that is an unknown, empty or repeated option.
+func (e *event) checkReserved(name, value []byte) error {
+	option, err := optionNamed(protocol.HeaderCloudEvent + string(name))
+	if option == "" {
+		return err
+	}
+	if value != nil && len(value) == 0 { // nil is JSON's null
+		return malformed("the option %s is empty", name)
+	}
+	for _, x := range e.extensions {
+		if string(x.name) == string(name) {
+			return malformed("the option %s is given more than once", name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package intake_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/sidecar/intake"
+)
+
+// recording is a flow that keeps its submissions and stores none.
+type recording struct {
+	intake.Flow
+	got []endpoint.Submission
+}
+
+func (f *recording) SubmitBatch(_ context.Context, entries []endpoint.Submission) []endpoint.Answer {
+	f.got = append(f.got, entries...)
+	answers := make([]endpoint.Answer, len(entries))
+	for n := range answers {
+		answers[n].Err = endpoint.ErrUnavailable
+	}
+	return answers
+}
+
+// form is one way to submit one job over HTTP.
+type form struct {
+	body    string
+	headers []string
+}
+
+// forms returns every way, with members added to the events in JSON format.
+func forms(members string) map[string]form {
+	event := `{"specversion":"1.0","id":"1","source":"/s","type":"t","data":1` + members + `}`
+	return map[string]form{
+		"key":        {"x", []string{"Idempotency-Key", "k"}},
+		"binary":     {"x", []string{"Ce-Specversion", "1.0", "Ce-Id", "1", "Ce-Source", "/s", "Ce-Type", "t"}},
+		"structured": {event, []string{"Content-Type", "application/cloudevents+json"}},
+		"batch":      {"[" + event + "]", []string{"Content-Type", "application/cloudevents-batch+json"}},
+		"stream":     {event + "\n", []string{"Content-Type", ndjson}},
+	}
+}
+
+// post submits as alice. Unlike world.send, it can repeat a header or leave it empty.
+func (f form) post(handler http.Handler, headers ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodPost, jobs, strings.NewReader(f.body))
+	r.Header.Set("Authorization", "Bearer user:alice")
+	for _, pairs := range [][]string{f.headers, headers} {
+		for n := 0; n < len(pairs); n += 2 {
+			r.Header.Add(pairs[n], pairs[n+1])
+		}
+	}
+	answer := httptest.NewRecorder()
+	handler.ServeHTTP(answer, r)
+	return answer
+}
+
+func TestEveryFormCarriesOptionsAndSubmitter(t *testing.T) {
+	w := newWorld(t, nil)
+	for name, f := range forms("") {
+		flow, options := &recording{Flow: w.producer}, w.options
+		options.Flow = flow
+		in := intake.New(options)
+		headers := []string{"Workpulling-Priority", "high", "Ce-Workpullingkey", "a%20b", "Ce-Workpullingattempt", "3"}
+		f.post(in.Handler(), headers...)
+		f.post(in.LocalHandler("pod"), headers...)
+		var got []string
+		for _, s := range flow.got {
+			got = append(got, fmt.Sprintf("%s, %s, %s", s.Submitter, protocol.PriorityOf(s.Job.Headers), protocol.KeyOf(s.Job.Headers)))
+		}
+		if diff := cmp.Diff([]string{"alice, high, a b", "pod, high, a b"}, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestBadOptionIsNamedAndNothingIsStored(t *testing.T) {
+	w := newWorld(t, nil)
+	for _, c := range []struct {
+		names, members string
+		headers        []string
+	}{
+		{names: "delay", headers: []string{"Workpulling-Delay", "soon"}},
+		{names: "priority", headers: []string{"Ce-Workpullingpriority", "urgent"}},
+		{names: "key", headers: []string{"Workpulling-Key", ""}},
+		{names: "key", headers: []string{"Ce-Workpullingkey", ""}},
+		{names: "key", headers: []string{"Workpulling-Key", "a", "Workpulling-Key", "a"}},
+		{names: "key", headers: []string{"Workpulling-Key", "a", "Ce-Workpullingkey", "b"}},
+		{names: "delay", headers: []string{"Workpulling-Delay", "1", "Workpulling-Not-Before", "2020-01-01T00:00:00Z"}},
+		{names: "expires", headers: []string{"Workpulling-Delay", "2h", "Workpulling-Expires", "1h"}},
+		{names: "workpulling-submitter", headers: []string{"Workpulling-Submitter", "bob"}},
+		{names: "workpullingttl", headers: []string{"Ce-Workpullingttl", "1"}},
+		{names: "workpullingttl", members: `,"workpullingttl":1`},
+		{names: "workpullingdelay", members: `,"workpullingdelay":-1`},
+		{names: "workpullingkey", members: `,"workpullingkey":"a","workpullingKey":"b"`},
+		{names: "workpullingkey", members: `,"workpullingkey":"a"`, headers: []string{"Workpulling-Key", "b"}},
+	} {
+		for name, f := range forms(c.members) {
+			if c.members != "" && f.body == "x" {
+				continue
+			}
+			got := f.post(w.server.Config.Handler, c.headers...).Body.String()
+			if !strings.Contains(got, `"status":400`) || !strings.Contains(got, c.names) {
+				t.Errorf("%s with %q %s: %s", name, c.headers, c.members, got)
+			}
+		}
+	}
+	if stored := w.stats().Accepted; stored != 0 {
+		t.Errorf("%d jobs are stored", stored)
+	}
+}
