@@ -32,6 +32,7 @@ type Consumer struct {
 	memoryLimit  int                 // how many finished jobs of a producer are remembered, by the largest window that was ever configured
 	lost         []protocol.Claim    // of an earlier process of this pod
 	lastWords    map[string]lastWord // by MessageID
+	checkpoints  map[uint64]*run     // unanswered, by CheckpointID
 
 	resendTimer   *timer
 	resendPause   time.Duration
@@ -41,6 +42,7 @@ type Consumer struct {
 	beatTimer     *timer
 	silenceTimer  *timer
 	startedTimer  *timer
+	expiryTimer   *timer // of the earliest startBy
 	startedTold   int64
 	reportedSlots protocol.Slots
 
@@ -58,6 +60,7 @@ func NewConsumer(cfg ConsumerConfig, inc protocol.Incarnation, rnd Random) *Cons
 func newConsumer(g *ConsumerGroup, flow string, inc protocol.Incarnation, rnd Random) *Consumer {
 	c := &Consumer{
 		group: g, flow: flow, cfg: &g.cfg, inc: inc, random: rnd, running: &g.running, timers: &g.timers, drops: map[string]uint64{},
+		checkpoints: map[uint64]*run{},
 	}
 	c.registration.init(c)
 	c.sub.reset(1)
@@ -68,6 +71,7 @@ func newConsumer(g *ConsumerGroup, flow string, inc protocol.Incarnation, rnd Ra
 	c.beatTimer = newTimer(c.beat)
 	c.silenceTimer = newTimer(c.checkSilence)
 	c.startedTimer = newTimer(c.tellStarted)
+	c.expiryTimer = newTimer(c.handBackExpired)
 	return c
 }
 
@@ -172,6 +176,14 @@ func (c *Consumer) fromController(now Now, message protocol.ToWorker) {
 	case protocol.HandBack:
 		if c.ours(now, m.BindingID) {
 			c.handBackNewest(now, m.Count)
+		}
+	case protocol.CancelJobs:
+		if c.ours(now, m.BindingID) {
+			c.cancelJobs(now, m.WorkerSeqs)
+		}
+	case protocol.CheckpointAck:
+		if r := c.checkpoints[m.CheckpointID]; c.ours(now, m.BindingID) && r != nil {
+			c.answerCheckpoint(r, m.Code)
 		}
 	case protocol.Heartbeat:
 		if c.ours(now, m.BindingID) {

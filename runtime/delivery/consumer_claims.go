@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -13,34 +12,68 @@ import (
 // order of the starts, what was confirmed, and what an earlier process of the pod left behind. An abandoned run
 // is none: its outcome is told already, or lost with its binding.
 func (c *Consumer) claims() []protocol.Claim {
-	var claims []protocol.Claim
+	var list claimList
 	for _, r := range c.running.ordered() {
 		if r.consumer == c && !r.abandoned {
-			claims = appendClaim(claims, r.messageID, r.held, protocol.ClaimRunning, "")
+			list.add(r.messageID, r.held, protocol.ClaimRunning, "", nil)
 		}
 	}
 	for n := c.sub.entries.First(); n < c.sub.entries.End(); n++ {
 		if e := c.sub.entries.At(n); e != nil && e.state == settledEntry && e.settlement.Outcome == protocol.Confirmed {
-			claims = appendClaim(claims, e.settlement.MessageID, e.held, protocol.ClaimConfirmed, e.settlement.Reason)
+			list.add(e.settlement.MessageID, e.held, protocol.ClaimConfirmed, e.settlement.Reason, e.settlement.Output)
 		}
 	}
 	for _, p := range c.group.dedup.of(c.flow) {
 		for _, id := range slices.Sorted(maps.Keys(p.confirmed.jobs)) {
 			j := p.confirmed.jobs[id]
-			claims = appendClaim(claims, id, j.held, protocol.ClaimConfirmed, j.reason)
+			if p != c.producer {
+				j.output = nil // nobody ends the claims of an earlier queue, so they would keep the room
+			}
+			list.add(id, j.held, protocol.ClaimConfirmed, j.reason, j.output)
 		}
 	}
-	claims = append(claims, c.lost...)
-	return claims[:min(len(claims), protocol.MaxClaims)]
+	c.registration.resultsLeft = list.resultsLeft
+	list.claims = append(list.claims, c.lost...)
+	return list.claims[:min(len(list.claims), protocol.MaxClaims)]
 }
 
-func appendClaim(claims []protocol.Claim, id string, h held, state protocol.ClaimState, reason string) []protocol.Claim {
+// claimList collects the claims of one registration, which has to fit into one frame.
+type claimList struct {
+	claims      []protocol.Claim
+	resultBytes int
+	resultsLeft bool
+}
+
+// add appends a claim. A finished job whose result does not fit is claimed as running: it is then
+// adopted and settled, or claimed with its result later.
+func (l *claimList) add(id string, h held, state protocol.ClaimState, reason string, result *protocol.Output) {
 	if h.ticket.IsZero() {
-		return claims // of a controller that knows of no tickets
+		return // of a controller that knows of no tickets
 	}
-	return append(claims, protocol.Claim{
+	if result != nil {
+		const framing = 32
+		if size := len(result.Body) + len(result.ContentType) + framing; l.resultBytes == 0 || l.resultBytes+size <= protocol.MaxResultBytes {
+			l.resultBytes += size
+		} else {
+			state, result, l.resultsLeft = protocol.ClaimRunning, nil, true
+		}
+	}
+	l.claims = append(l.claims, protocol.Claim{
 		StoreSeq: h.storeSeq, MessageID: id, Attempt: h.attempt, Ticket: h.ticket, State: state, Reason: protocol.ClipClaimReason(reason),
+		Output: result,
 	})
+}
+
+// claimResultsLeft registers again later if a result that did not fit may still need a claim.
+func (c *Consumer) claimResultsLeft(now Now) {
+	r := &c.registration
+	if !r.resultsLeft || len(c.producer.confirmed.jobs) == 0 {
+		return
+	}
+	r.untold = true
+	if !r.timer.armed() {
+		c.timers.set(r.timer, now+c.cfg.ResendInterval)
+	}
 }
 
 // held is what a claim needs to know of the delivery that it speaks of: the latest one of the job.
@@ -105,13 +138,13 @@ func (c *Consumer) resume(now Now, e *entry) {
 	case ok && done.identity.storeSeq == storeSeq:
 		delete(c.producer.confirmed.jobs, id)
 		e.identity = done.identity
-		c.settle(now, e, protocol.Confirmed, done.reason, 0)
+		c.settleWith(now, e, done.settlement())
 	default:
 		word, ok := c.lastWords[id]
 		if !ok || word.storeSeq != storeSeq {
-			word = lastWord{outcome: protocol.Nacked, reason: "the handler failed while nobody took its word"}
+			word.settlement = protocol.Settlement{Outcome: protocol.Nacked, Reason: "the handler failed while nobody took its word"}
 		}
-		c.settle(now, e, word.outcome, word.reason, word.retryAfter)
+		c.settleWith(now, e, word.settlement)
 	}
 }
 
@@ -119,9 +152,7 @@ func (c *Consumer) resume(now Now, e *entry) {
 // claims what runs then.
 type lastWord struct {
 	storeSeq   int64
-	outcome    protocol.Outcome
-	reason     string
-	retryAfter time.Duration
+	settlement protocol.Settlement
 }
 
 // keepWord keeps it for the case that the job is adopted: a delay must not count as a failure then, nor a rejection be forgotten.

@@ -37,6 +37,25 @@ type (
 		RetryAfter time.Duration
 		// Interrupted qualifies Nacked; see protocol.Settlement.
 		Interrupted bool
+		// Output is the handler's answer, or nil. The Consumer applies its limits.
+		Output *protocol.Output
+	}
+	// HandlerProgress reports the progress of a running handler.
+	HandlerProgress struct {
+		Run      RunID
+		Progress protocol.Progress
+	}
+	// ExtendTimeout moves a handler's deadline to at least By from now. It has no effect once the
+	// attempt is abandoned or its job is cancelled.
+	ExtendTimeout struct {
+		Run RunID
+		By  time.Duration
+	}
+	// SaveCheckpoint asks to store at most protocol.MaxCheckpointBytes for the job's next attempt. It
+	// replaces an unanswered checkpoint of the run. CheckpointAnswered follows within 30 s.
+	SaveCheckpoint struct {
+		Run  RunID
+		Data []byte
 	}
 	// AppReady says whether the app answers its port. Until it does there is no demand, and when it stops, unstarted jobs go back.
 	AppReady struct{ Ready bool }
@@ -68,6 +87,9 @@ func (Connected) consumerEvent()           {}
 func (Disconnected) consumerEvent()        {}
 func (FromController) consumerEvent()      {}
 func (HandlerDone) consumerEvent()         {}
+func (HandlerProgress) consumerEvent()     {}
+func (ExtendTimeout) consumerEvent()       {}
+func (SaveCheckpoint) consumerEvent()      {}
 func (AppReady) consumerEvent()            {}
 func (AppRestarted) consumerEvent()        {}
 func (Cordon) consumerEvent()              {}
@@ -103,6 +125,15 @@ type (
 	// CancelHandler asks the host to give up waiting politely (the attempt is past its timeout and abandoned). The slot stays
 	// taken until HandlerDone.
 	CancelHandler struct{ Run RunID }
+	// NotifyCancelled asks the host to tell a handler that its job is cancelled, once for each run. The
+	// handler's outcome still counts, and its timeout still applies.
+	NotifyCancelled struct{ Run RunID }
+	// CheckpointAnswered answers every SaveCheckpoint of a run so far. Code is empty if the latest is
+	// durable, and RefusedUnavailable if that is unknown.
+	CheckpointAnswered struct {
+		Run  RunID
+		Code protocol.RefusalCode
+	}
 	// HandlerHung warns that an abandoned handler has not answered within HangGrace.
 	HandlerHung struct{ Flow, MessageID string }
 	// OrphanEnded says that a handler of an earlier process holds no slot any more: it need not be remembered.
@@ -123,12 +154,14 @@ type (
 	Drained struct{}
 )
 
-func (ToController) consumerAction()     {}
-func (Reconnect) consumerAction()        {}
-func (StartHandler) consumerAction()     {}
-func (CancelHandler) consumerAction()    {}
-func (HandlerHung) consumerAction()      {}
-func (OrphanEnded) consumerAction()      {}
-func (ProducersEvicted) consumerAction() {}
-func (DeliveryRefused) consumerAction()  {}
-func (Drained) consumerAction()          {}
+func (ToController) consumerAction()       {}
+func (Reconnect) consumerAction()          {}
+func (StartHandler) consumerAction()       {}
+func (CancelHandler) consumerAction()      {}
+func (NotifyCancelled) consumerAction()    {}
+func (CheckpointAnswered) consumerAction() {}
+func (HandlerHung) consumerAction()        {}
+func (OrphanEnded) consumerAction()        {}
+func (ProducersEvicted) consumerAction()   {}
+func (DeliveryRefused) consumerAction()    {}
+func (Drained) consumerAction()            {}

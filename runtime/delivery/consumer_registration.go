@@ -19,16 +19,20 @@ type registration struct {
 	heartbeat time.Duration
 	deadline  time.Duration
 
-	watermark string // the latest that a controller sent
+	watermark    string                // the latest that a controller sent
+	capabilities protocol.Capabilities // of the latest controller
 
-	lineage    lineage
-	unanswered bool // the word about the binding on this stream is not in yet
-	unclaimed  bool // a job was finished outside of the binding since the latest registration
-	untold     bool // finished jobs are remembered that no controller has been told of
-	ever       bool
-	refusal    string
-	notBefore  Now // a refusal asked to wait until then
+	lineage     lineage
+	unanswered  bool // the word about the binding on this stream is not in yet
+	unclaimed   bool // a job was finished outside of the binding since the latest registration
+	untold      bool // finished jobs are remembered that no controller has been told of
+	resultsLeft bool // the latest registration had no room for some results
+	ever        bool
+	refusal     string
+	notBefore   Now // a refusal asked to wait until then
 }
+
+const workerCapabilities = protocol.CanSchedule | protocol.CanCancel | protocol.CanKeepResults | protocol.CanCheckpoint
 
 // patientDeadline is the silence after which an unregistered worker dials again.
 const patientDeadline = 30 * time.Second
@@ -59,7 +63,7 @@ func (c *Consumer) register(now Now) {
 	epoch, queue := r.lineage.latest()
 	c.send(protocol.RegisterConsumer{
 		Version: protocol.Version, Nonce: r.nonce, Incarnation: c.inc, Window: c.cfg.Window, Claims: c.claims(), Epoch: epoch, Queue: queue,
-		Watermark: r.watermark, MaxPayloadBytes: protocol.MaxPayloadBytes,
+		Watermark: r.watermark, MaxPayloadBytes: protocol.MaxPayloadBytes, Capabilities: workerCapabilities,
 	})
 	c.timers.set(r.timer, now+c.jitter(r.pause))
 	r.pause = slower(r.pause)
@@ -97,7 +101,7 @@ func (c *Consumer) registered(now Now, m protocol.RegistrationAck) {
 	r.ref = protocol.BindingRef{BindingID: m.BindingID, Secret: m.Secret}
 	r.session, r.window, r.heartbeat, r.deadline = m.Session, m.Window, m.Heartbeat, m.Deadline
 	r.refusal, r.pause = "", c.cfg.ResendInterval
-	r.watermark = m.Watermark
+	r.watermark, r.capabilities = m.Watermark, m.Capabilities
 	c.adopt(now, m.Adopted)
 	r.untold, c.lastWords = r.unclaimed, nil
 	if !r.ever {
@@ -114,6 +118,12 @@ func (c *Consumer) registered(now Now, m protocol.RegistrationAck) {
 	c.ask(now, true)
 	c.group.evict(now)
 	c.claimSoon(now)
+	c.claimResultsLeft(now)
+	for _, run := range c.running.ordered() {
+		if run.consumer == c {
+			c.repeatReports(now, run)
+		}
+	}
 }
 
 // turnAway leaves a controller that was replaced and does not know it, and dials again a little later.
@@ -169,10 +179,12 @@ func (c *Consumer) loseBinding() {
 			e.run.entry = nil
 			c.detached++
 		case e.state == settledEntry && e.settlement.Outcome == protocol.Confirmed:
-			c.remember(c.producer, e.settlement.MessageID, rememberedJob{identity: e.identity, held: e.held, reason: e.settlement.Reason})
+			c.remember(c.producer, e.settlement.MessageID, rememberedJob{identity: e.identity, held: e.held, reason: e.settlement.Reason, output: e.settlement.Output})
 		case e.state == settledEntry:
 			said := e.settlement
-			c.keepWord(said.MessageID, lastWord{e.held.storeSeq, said.Outcome, said.Reason, said.RetryAfter})
+			c.keepWord(said.MessageID, lastWord{e.held.storeSeq, protocol.Settlement{
+				Outcome: said.Outcome, Reason: said.Reason, RetryAfter: said.RetryAfter, Duration: said.Duration, Output: said.Output,
+			}})
 		}
 	}
 	c.outbox.forget(c)
@@ -180,6 +192,7 @@ func (c *Consumer) loseBinding() {
 	c.timers.stop(c.beatTimer)
 	c.timers.stop(c.startedTimer)
 	c.timers.stop(c.resendTimer)
+	c.timers.stop(c.expiryTimer)
 }
 
 func protocolHeartbeat(c *Consumer) protocol.Heartbeat {

@@ -18,6 +18,8 @@ type ConsumerGroup struct {
 	running running
 	dedup   dedup
 
+	lastCheckpoint uint64 // the CheckpointID given last
+
 	appReady bool
 	cordoned bool
 	drainAt  Now // when the drain began
@@ -90,10 +92,24 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 			c.fromController(now, ev.Message)
 		}
 	case HandlerDone:
-		if r := g.running.byRun[ev.Run]; r != nil && !r.orphan {
+		if r := g.run(ev.Run); r != nil {
 			r.consumer.handlerDone(now, r, ev)
 		} else {
 			g.drop("unknown-run")
+		}
+	case HandlerProgress:
+		if r := g.run(ev.Run); r != nil {
+			r.consumer.noteProgress(now, r, ev.Progress)
+		}
+	case ExtendTimeout:
+		if r := g.run(ev.Run); r != nil {
+			r.consumer.extendTimeout(now, r, ev.By)
+		}
+	case SaveCheckpoint:
+		if r := g.run(ev.Run); r != nil {
+			r.consumer.saveCheckpoint(now, r, ev.Data)
+		} else {
+			g.todo.emit(CheckpointAnswered{Run: ev.Run, Code: protocol.RefusedFenced})
 		}
 	case Connected:
 		if c := g.named(ev.Flow); c != nil {
@@ -131,6 +147,14 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 }
 
 func (g *ConsumerGroup) drop(reason string) { g.drops[reason]++ }
+
+// run returns a running handler that this process has started, or nil.
+func (g *ConsumerGroup) run(id RunID) *run {
+	if r := g.running.byRun[id]; r != nil && !r.orphan {
+		return r
+	}
+	return nil
+}
 
 // connected returns the Consumer whose open stream conn is, or nil.
 func (g *ConsumerGroup) connected(conn ConnID) *Consumer {

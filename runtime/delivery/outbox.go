@@ -102,12 +102,12 @@ func (c *Consumer) remember(p *producer, id string, j rememberedJob) {
 }
 
 // recall returns and forgets the remembered outcome of a job; the settlement that it becomes remembers it from now on.
-func (c *Consumer) recall(d *protocol.Delivery) (reason string, ok bool) {
+func (c *Consumer) recall(d *protocol.Delivery) (rememberedJob, bool) {
 	jobs := c.producer.confirmed.jobs
 	j, ok := jobs[d.Job.MessageID]
 	if !ok || j.identity != identityOf(d) {
-		return "", false
+		return rememberedJob{}, false
 	}
 	delete(jobs, d.Job.MessageID)
-	return j.reason, true
+	return j, true
 }

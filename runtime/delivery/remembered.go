@@ -1,6 +1,9 @@
 package delivery
 
-import "github.com/workpulling/workpulling/runtime/delivery/internal/container"
+import (
+	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // remembered are the jobs that handlers of this worker have finished and a producer has not taken over, whose binding is gone. It
 // keeps the latest so many of them.
@@ -14,7 +17,12 @@ type rememberedJob struct {
 	identity identity
 	held     held
 	reason   string
+	output   *protocol.Output
 	number   uint64 // of its place in the order
+}
+
+func (j rememberedJob) settlement() protocol.Settlement {
+	return protocol.Settlement{Outcome: protocol.Confirmed, Reason: j.reason, Output: j.output}
 }
 
 type remembrance struct {

@@ -23,18 +23,22 @@ type running struct {
 
 // run is one invocation of the handler.
 type run struct {
-	id        RunID
-	consumer  *Consumer
-	producer  *producer // that the job is of
-	messageID string
-	identity  identity
-	held      held   // of the latest delivery of the job
-	entry     *entry // the delivery that its outcome settles; nil when that is gone
-	abandoned bool
-	overdue   bool
-	orphan    bool
-	limit     time.Duration // of its start, whatever it is changed to meanwhile
-	timeout   *timer
+	id             RunID
+	consumer       *Consumer
+	producer       *producer // that the job is of
+	messageID      string
+	identity       identity
+	held           held   // of the latest delivery of the job
+	entry          *entry // the delivery that its outcome settles; nil when that is gone
+	abandoned      bool
+	overdue        bool
+	orphan         bool
+	limit          time.Duration // of its start, whatever it is changed to meanwhile
+	timeout        *timer
+	startedAt      Now
+	maxResultBytes int
+	cancelled      bool
+	reports        *reports // nil until the handler reports something
 }
 
 // identity tells two jobs apart that bear the same MessageID: one that was submitted anew after its id was forgotten, or to a
@@ -80,7 +84,10 @@ func (c *Consumer) startNext(now Now) bool {
 			if c.running.len() >= c.cfg.Concurrency || !c.accepting() || c.inDoubt(now) || c.registration.unanswered {
 				return false
 			}
-			if started = !c.answerKnown(now, e); started {
+			if s.outputBytes >= maxOutputBytes {
+				return false
+			}
+			if started = !c.answerKnown(now, e) && !c.handBackIfExpired(now, e); started {
 				c.start(now, e)
 			}
 		}
@@ -98,6 +105,7 @@ func (c *Consumer) start(now Now, e *entry) {
 	c.running.byRun[r.id] = r
 	c.runs++
 	d := e.delivery
+	r.startedAt, r.maxResultBytes = now, d.MaxResultBytes
 	c.attach(e, r)
 	c.sub.started = max(c.sub.started, d.WorkerSeq)
 	c.counts.started++
@@ -139,7 +147,7 @@ func (c *Consumer) attach(e *entry, r *run) {
 	e.state, e.run, e.identity, r.entry = runningEntry, r, r.identity, e
 	r.held = heldOf(&e.delivery)
 	// The handler has the payload; the entry needs only what names it.
-	e.delivery.Job.Headers, e.delivery.Job.Payload = nil, nil
+	e.delivery.Job.Headers, e.delivery.Job.Payload, e.delivery.Job.Checkpoint = nil, nil, nil
 }
 
 // abandon gives an attempt up that runs past its timeout. Its slot stays taken until the handler answers.
@@ -150,12 +158,17 @@ func (c *Consumer) abandon(now Now, r *run) {
 	}
 	r.abandoned = true
 	c.running.abandoned++
+	allowed := r.timeout.at - r.startedAt
+	c.endReports(r)
 	c.timers.set(r.timeout, now+HangGrace(r.limit))
 	c.emit(CancelHandler{r.id})
 	if e := r.entry; e != nil {
 		r.entry = nil
 		c.detached++
-		c.settle(now, e, protocol.Abandoned, "the handler ran past its timeout of "+r.limit.String(), 0)
+		c.settleWith(now, e, protocol.Settlement{
+			Outcome: protocol.Abandoned, Reason: "the handler ran past its timeout of " + allowed.Round(time.Millisecond).String(),
+			Duration: now - r.startedAt,
+		})
 	}
 }
 
@@ -170,23 +183,53 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 	if outcome < protocol.Confirmed || outcome > protocol.Delayed {
 		outcome = protocol.Nacked
 	}
+	said := protocol.Settlement{
+		Outcome: outcome, Reason: ev.Reason, RetryAfter: clampRetryAfter(ev.RetryAfter),
+		Duration: now - r.startedAt, Output: r.clipOutput(outcome, ev.Output),
+	}
 	if e := r.entry; e != nil {
-		c.settle(now, e, outcome, ev.Reason, clampRetryAfter(ev.RetryAfter))
-		e.settlement.Interrupted = ev.Interrupted && outcome == protocol.Nacked
+		// An app may react to a cancellation by closing its connection, which is no crash.
+		said.Interrupted = ev.Interrupted && outcome == protocol.Nacked && !r.cancelled
+		c.settleWith(now, e, said)
 		return
 	}
 	c.detached--
 	if outcome != protocol.Confirmed {
-		c.keepWord(r.messageID, lastWord{r.identity.storeSeq, outcome, ev.Reason, clampRetryAfter(ev.RetryAfter)})
+		c.keepWord(r.messageID, lastWord{r.identity.storeSeq, said})
 	} else {
 		p := r.producer
 		if !p.tracked { // it was forgotten meanwhile, and has this to be remembered for
 			p = c.group.enter(now, c, p.key.queue)
 			defer c.group.evict(now)
 		}
-		c.remember(p, r.messageID, rememberedJob{identity: r.identity, held: r.held, reason: ev.Reason})
+		c.remember(p, r.messageID, rememberedJob{identity: r.identity, held: r.held, reason: ev.Reason, output: said.Output})
 		c.registration.unclaimed = true
 		c.claimSoon(now)
+	}
+}
+
+// clipOutput returns what the settlement carries of a handler's answer. In a flow that keeps
+// results, a success without an answer has an empty one.
+func (r *run) clipOutput(outcome protocol.Outcome, out *protocol.Output) *protocol.Output {
+	confirmed := outcome == protocol.Confirmed
+	switch {
+	case confirmed && r.maxResultBytes == 0, !confirmed && out == nil:
+		return nil
+	case out == nil:
+		return &protocol.Output{}
+	}
+	clipped := out.Clip(outcome, r.maxResultBytes)
+	return &clipped
+}
+
+// maxExtension bounds one extension of a handler's timeout.
+const maxExtension = 24 * time.Hour
+
+// extendTimeout moves the deadline of a handler. That of a cancelled job stays, so that a handler
+// which ignores the cancellation ends.
+func (c *Consumer) extendTimeout(now Now, r *run, by time.Duration) {
+	if r.timeout.armed() && !r.abandoned && !r.cancelled {
+		c.timers.set(r.timeout, max(r.timeout.at, now+min(by, maxExtension)))
 	}
 }
 
@@ -195,6 +238,7 @@ func clampRetryAfter(wait time.Duration) time.Duration {
 }
 
 func (c *Consumer) finish(now Now, r *run) {
+	c.endReports(r)
 	c.group.release(r)
 	c.runs--
 	if r.abandoned {

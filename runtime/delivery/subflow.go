@@ -16,7 +16,13 @@ type subflow struct {
 	next     int64 // everything below it was started or settled
 	started  int64 // the highest sequence whose handler was started
 	demand   int64 // RequestUpTo
+	// outputBytes is the size of the outputs in settlements that are not taken over.
+	outputBytes int
 }
+
+// maxOutputBytes is the outputBytes at which a flow's jobs stop starting. The running handlers can
+// each add one result to it.
+const maxOutputBytes = 32 << 20
 
 type entryState uint8
 
@@ -35,6 +41,7 @@ type entry struct {
 	held       held              // once settled
 	run        *run              // while running
 	settlement protocol.Settlement
+	startBy    Now // while buffered; 0 for no limit
 	sentAt     Now
 	sent       bool
 }
@@ -99,6 +106,9 @@ func (c *Consumer) deliver(now Now, m protocol.SequencedMessage) {
 		room = room[1:]
 		e.state, e.delivery = bufferedEntry, *d
 		c.sub.put(d.WorkerSeq, e)
+		if d.StartWithin > 0 {
+			c.limitStart(now, e)
+		}
 		c.active(now)
 		if !c.answerKnown(now, e) && !c.accepting() {
 			c.settle(now, e, protocol.HandedBack, "the worker takes no jobs", 0)
@@ -155,9 +165,9 @@ func (c *Consumer) refuse(now Now, seq int64, cause error) {
 // one MessageID (I-9).
 func (c *Consumer) answerKnown(now Now, e *entry) bool {
 	id := e.delivery.Job.MessageID
-	if reason, ok := c.recall(&e.delivery); ok {
+	if done, ok := c.recall(&e.delivery); ok {
 		e.identity = identityOf(&e.delivery)
-		c.settle(now, e, protocol.Confirmed, reason, 0)
+		c.settleWith(now, e, done.settlement())
 		return true
 	}
 	r := c.running.byID[id]
@@ -169,6 +179,7 @@ func (c *Consumer) answerKnown(now Now, e *entry) bool {
 	default:
 		c.detached--
 		c.attach(e, r)
+		c.repeatReports(now, r)
 	}
 	return true
 }
@@ -203,6 +214,10 @@ func (c *Consumer) take(now Now, seq int64) {
 		s.set(seq, takenMark)
 	case e.state == settledEntry:
 		s.held--
+		if out := e.settlement.Output; out != nil {
+			s.outputBytes -= len(out.Body)
+			e.settlement.Output = nil // the entry may share its memory with one that stays long
+		}
 	case e.state == bufferedEntry:
 		s.held--
 		s.buffered--
@@ -229,17 +244,23 @@ func (c *Consumer) handBackNewest(now Now, count int) {
 
 // settle ends a delivery; the record stays until the controller has taken it over.
 func (c *Consumer) settle(now Now, e *entry, outcome protocol.Outcome, reason string, retryAfter Now) {
+	c.settleWith(now, e, protocol.Settlement{Outcome: outcome, Reason: reason, RetryAfter: retryAfter})
+}
+
+// settleWith is settle with everything that a handler can say. It fills in the delivery's names.
+func (c *Consumer) settleWith(now Now, e *entry, s protocol.Settlement) {
 	d := &e.delivery
 	if e.state == bufferedEntry {
 		c.sub.buffered--
 	}
-	e.settlement = protocol.Settlement{
-		WorkerSeq: d.WorkerSeq, MessageID: d.Job.MessageID, Attempt: d.Attempt, Outcome: outcome,
-		Reason: protocol.ClipReason(reason), RetryAfter: retryAfter,
+	s.WorkerSeq, s.MessageID, s.Attempt, s.Reason = d.WorkerSeq, d.Job.MessageID, d.Attempt, protocol.ClipReason(s.Reason)
+	e.settlement = s
+	if s.Output != nil {
+		c.sub.outputBytes += len(s.Output.Body)
 	}
 	e.held = heldOf(d)
 	e.state, e.run, e.delivery = settledEntry, nil, protocol.Delivery{}
-	switch outcome {
+	switch s.Outcome {
 	case protocol.Confirmed:
 		c.counts.confirmed++
 	case protocol.Nacked, protocol.Rejected:

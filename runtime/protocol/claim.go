@@ -49,6 +49,9 @@ type Claim struct {
 	State   ClaimState
 	// Reason is a short text for people, at most MaxClaimReasonBytes; never a payload.
 	Reason string
+	// Output is the result of a confirmed job, or nil. The results of one registration have at most
+	// MaxResultBytes together; the worker claims further finished jobs as running.
+	Output *Output
 }
 
 const (
@@ -98,6 +101,8 @@ func (c Claim) Validate() error {
 		return fmt.Errorf("%w: claim state %d", ErrInvalid, int(c.State))
 	case len(c.Reason) > MaxClaimReasonBytes:
 		return fmt.Errorf("%w: the reason of a claim has %d bytes, the limit is %d", ErrInvalid, len(c.Reason), MaxClaimReasonBytes)
+	case c.Output != nil && !c.Output.fits(Confirmed):
+		return fmt.Errorf("%w: the result of a claim has a wrong size or content type", ErrInvalid)
 	}
 	return CheckID("message id", c.MessageID)
 }

@@ -1522,9 +1522,11 @@ type Claim struct {
 	MessageId string                 `protobuf:"bytes,2,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	Attempt   int32                  `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// ticket is that of the delivery: 16 bytes.
-	Ticket        []byte     `protobuf:"bytes,4,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	State         ClaimState `protobuf:"varint,5,opt,name=state,proto3,enum=workpulling.v1.ClaimState" json:"state,omitempty"`
-	Reason        string     `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Ticket []byte     `protobuf:"bytes,4,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	State  ClaimState `protobuf:"varint,5,opt,name=state,proto3,enum=workpulling.v1.ClaimState" json:"state,omitempty"`
+	Reason string     `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	// output is the result of a confirmed job.
+	Output        *Output `protobuf:"bytes,7,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1599,6 +1601,13 @@ func (x *Claim) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Claim) GetOutput() *Output {
+	if x != nil {
+		return x.Output
+	}
+	return nil
 }
 
 type RegistrationAck struct {
@@ -4874,7 +4883,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\twatermark\x18\t \x01(\tR\twatermark\x12*\n" +
 	"\x11max_payload_bytes\x18\n" +
 	" \x01(\x05R\x0fmaxPayloadBytes\x12\"\n" +
-	"\fcapabilities\x18\v \x03(\tR\fcapabilities\"\xbf\x01\n" +
+	"\fcapabilities\x18\v \x03(\tR\fcapabilities\"\xef\x01\n" +
 	"\x05Claim\x12\x1b\n" +
 	"\tstore_seq\x18\x01 \x01(\x03R\bstoreSeq\x12\x1d\n" +
 	"\n" +
@@ -4882,7 +4891,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\x05R\aattempt\x12\x16\n" +
 	"\x06ticket\x18\x04 \x01(\fR\x06ticket\x120\n" +
 	"\x05state\x18\x05 \x01(\x0e2\x1a.workpulling.v1.ClaimStateR\x05state\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xb8\x03\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12.\n" +
+	"\x06output\x18\a \x01(\v2\x16.workpulling.v1.OutputR\x06output\"\xb8\x03\n" +
 	"\x0fRegistrationAck\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x1d\n" +
@@ -5325,49 +5335,50 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
 	1,  // 32: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
-	19, // 33: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
-	21, // 34: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
-	24, // 35: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
-	2,  // 36: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
-	26, // 37: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
-	27, // 38: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
-	25, // 39: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
-	24, // 40: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
-	9,  // 41: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
-	33, // 42: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
-	24, // 43: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
-	44, // 44: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	51, // 45: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	49, // 46: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	50, // 47: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	48, // 48: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	47, // 49: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	46, // 50: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	57, // 51: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	57, // 52: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 53: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 54: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 55: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 56: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 57: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 58: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	53, // 59: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	45, // 60: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	55, // 61: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 62: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 63: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 64: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 65: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 66: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 67: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	54, // 68: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	52, // 69: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	56, // 70: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	62, // [62:71] is the sub-list for method output_type
-	53, // [53:62] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	26, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
+	19, // 34: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
+	21, // 35: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
+	24, // 36: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
+	2,  // 37: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
+	26, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
+	27, // 39: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
+	25, // 40: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
+	24, // 41: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
+	9,  // 42: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
+	33, // 43: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
+	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
+	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
+	51, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	49, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	50, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	48, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	47, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	46, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	57, // 52: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	57, // 53: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	3,  // 54: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 55: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 56: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 57: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 58: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 59: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	53, // 60: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	45, // 61: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	55, // 62: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 63: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 64: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 65: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 66: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 67: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 68: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	54, // 69: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	52, // 70: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	56, // 71: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	63, // [63:72] is the sub-list for method output_type
+	54, // [54:63] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }

@@ -31,7 +31,7 @@ func encodeClaims(claims []protocol.Claim) []*pb.Claim {
 	for i, c := range claims {
 		out[i] = &pb.Claim{
 			StoreSeq: c.StoreSeq, MessageId: c.MessageID, Attempt: int32(c.Attempt), Ticket: encodeTicket(c.Ticket),
-			State: pb.ClaimState(c.State), Reason: protocol.ClipClaimReason(c.Reason),
+			State: pb.ClaimState(c.State), Reason: protocol.ClipClaimReason(c.Reason), Output: encodeOutput(c.Output),
 		}
 	}
 	return out
@@ -51,6 +51,7 @@ func decodeClaims(claims []*pb.Claim) ([]protocol.Claim, error) {
 			out[i] = protocol.Claim{
 				StoreSeq: c.GetStoreSeq(), MessageID: c.GetMessageId(), Attempt: int(c.GetAttempt()), Ticket: ticket,
 				State: protocol.ClaimState(c.GetState()), Reason: protocol.ClipClaimReason(c.GetReason()),
+				Output: decodeOutput(c.GetOutput()),
 			}
 			err = out[i].Validate()
 		}

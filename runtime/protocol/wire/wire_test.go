@@ -24,7 +24,7 @@ var fromWorker = []protocol.FromWorker{
 	protocol.RegisterConsumer{Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 50},
 	protocol.RegisterConsumer{Version: 1, Nonce: "n", Incarnation: protocol.Incarnation{PodUID: "uid", BootNonce: "boot"}, Window: 50, Epoch: 9, Queue: "q", Claims: []protocol.Claim{
 		{StoreSeq: 7, MessageID: "job-1", Attempt: 2, Ticket: protocol.Ticket{1, 2, 3}, State: protocol.ClaimRunning},
-		{StoreSeq: 9, MessageID: "job-2", Attempt: 1, Ticket: protocol.Ticket{15: 9}, State: protocol.ClaimConfirmed, Reason: "done"},
+		{StoreSeq: 9, MessageID: "job-2", Attempt: 1, Ticket: protocol.Ticket{15: 9}, State: protocol.ClaimConfirmed, Reason: "done", Output: &protocol.Output{Body: []byte("ok"), Size: 2}},
 		{StoreSeq: 11, MessageID: "job-3", Attempt: 1, Ticket: protocol.Ticket{4}, State: protocol.ClaimLost},
 	}},
 	protocol.Request{BindingRef: ref, ConfirmedSeq: 3, RequestUpTo: 53, StartedSeq: 4, ViaTimeout: true, Slots: protocol.Slots{Total: 4}},
@@ -274,11 +274,13 @@ func TestTheMostClaimsFit(t *testing.T) {
 		})
 		ended.Ended = append(ended.Ended, protocol.ClaimRef{MessageID: id, StoreSeq: i + 1})
 	}
+	m.Claims[0].Output = &protocol.Output{ContentType: id, Body: make([]byte, protocol.MaxResultBytes), Size: protocol.MaxResultBytes}
 	frames := wire.EncodeFromWorker(m)
 	if size := proto.Size(frames[0]); len(frames) != 1 || size > wire.MaxMessageBytes {
 		t.Errorf("%d frames, the first of %d bytes, the limit is %d", len(frames), size, wire.MaxMessageBytes)
 	}
-	got, err := wire.DecodeFromWorker(frames[0])
+	m.Claims[0].Output = nil // it would take long to compare
+	got, err := wire.DecodeFromWorker(wire.EncodeFromWorker(m)[0])
 	same(t, m, got, err)
 	answers := wire.EncodeToWorker(answer)
 	if size := proto.Size(answers[0]); len(answers) != 1 || size > wire.MaxMessageBytes {

@@ -31,7 +31,8 @@ const (
 	CancelReason_CANCEL_REASON_UNSPECIFIED CancelReason = 0
 	// CANCEL_REASON_TIMEOUT: it ran past the handler's timeout. It counts as an attempt and is redelivered.
 	CancelReason_CANCEL_REASON_TIMEOUT CancelReason = 1
-	// CANCEL_REASON_REQUESTED: somebody cancelled the job. A confirmation still counts; after any other result the job is cancelled.
+	// CANCEL_REASON_REQUESTED: somebody cancelled the job. A confirmation still counts if the app has the capability cancel;
+	// after any other result the job is cancelled.
 	CancelReason_CANCEL_REASON_REQUESTED CancelReason = 2
 )
 
@@ -288,7 +289,9 @@ type Hello struct {
 	// streams together want less than that, the worker takes as many jobs at a time as they do.
 	MaxDeliveries uint32 `protobuf:"varint,2,opt,name=max_deliveries,json=maxDeliveries,proto3" json:"max_deliveries,omitempty"`
 	// app names the program for the sidecar's log; at most 256 bytes are kept.
-	App           string `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
+	App string `protobuf:"bytes,3,opt,name=app,proto3" json:"app,omitempty"`
+	// capabilities name the optional features of the app. With cancel, it promises to confirm a cancelled delivery only if the job is done.
+	Capabilities  []string `protobuf:"bytes,4,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,6 +345,13 @@ func (x *Hello) GetApp() string {
 		return x.App
 	}
 	return ""
+}
+
+func (x *Hello) GetCapabilities() []string {
+	if x != nil {
+		return x.Capabilities
+	}
+	return nil
 }
 
 // SidecarFrame is what the sidecar sends. Any of its fields may come in one frame.
@@ -713,7 +723,7 @@ func (x *Header) GetValue() string {
 	return ""
 }
 
-// Cancellation says that an attempt was given up. It holds its slot until it is answered.
+// Cancellation asks the app to stop an attempt. It holds its slot until it is answered.
 type Cancellation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DeliveryId    uint64                 `protobuf:"varint,1,opt,name=delivery_id,json=deliveryId,proto3" json:"delivery_id,omitempty"`
@@ -993,7 +1003,7 @@ func (x *Progress) GetMessage() string {
 type CheckpointReply struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	DeliveryId uint64                 `protobuf:"varint,1,opt,name=delivery_id,json=deliveryId,proto3" json:"delivery_id,omitempty"`
-	// code is empty if the checkpoint is durable. Otherwise it is fenced, unsupported, queue-full or invalid.
+	// code is empty if the checkpoint is durable. Otherwise it is fenced, unsupported, queue-full, unavailable or invalid.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	// text is for people.
 	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
@@ -1124,11 +1134,12 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\boutcomes\x18\x02 \x03(\v2\x1b.workpulling.app.v1.OutcomeR\boutcomes\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\bR\aleaving\x12#\n" +
 	"\rearlier_ended\x18\x04 \x01(\bR\fearlierEnded\x124\n" +
-	"\areports\x18\x05 \x03(\v2\x1a.workpulling.app.v1.ReportR\areports\"Z\n" +
+	"\areports\x18\x05 \x03(\v2\x1a.workpulling.app.v1.ReportR\areports\"~\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12%\n" +
 	"\x0emax_deliveries\x18\x02 \x01(\rR\rmaxDeliveries\x12\x10\n" +
-	"\x03app\x18\x03 \x01(\tR\x03app\"\xd8\x02\n" +
+	"\x03app\x18\x03 \x01(\tR\x03app\x12\"\n" +
+	"\fcapabilities\x18\x04 \x03(\tR\fcapabilities\"\xd8\x02\n" +
 	"\fSidecarFrame\x125\n" +
 	"\awelcome\x18\x01 \x01(\v2\x1b.workpulling.app.v1.WelcomeR\awelcome\x12<\n" +
 	"\n" +
