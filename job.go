@@ -31,24 +31,3 @@ func (j Job) ContentType() string { return j.Headers[protocol.HeaderContentType]
 func (j Job) Attribute(name string) string {
 	return j.Headers[protocol.HeaderCloudEvent+strings.ToLower(name)]
 }
-
-// Delivery is a job in the hands of a worker.
-type Delivery struct {
-	Job
-	// Flow is the name of the flow that it came by.
-	Flow string
-	// Attempt counts the tries of this job, from 1.
-	Attempt int
-	// Redelivered says that the job was given to a worker before, which may have had some of its effect. False does not exclude it
-	// after the submitter has used the same ID beyond the deduplication window.
-	Redelivered bool
-	// Sequence is the place of the job in the queue of its flow, from 1: jobs with a lower one were stored earlier.
-	Sequence int64
-}
-
-func deliveryOf(flow string, d protocol.Delivery) Delivery {
-	return Delivery{
-		Job:  Job{ID: d.Job.MessageID, Headers: d.Job.Headers, Payload: d.Job.Data()},
-		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq,
-	}
-}

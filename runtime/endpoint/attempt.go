@@ -4,19 +4,31 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // attempt is the context of one invocation of a handler. It costs a map entry, a lock that all handlers share and some memory to be told of the
 // end of a context, and many handlers never ask: the real one is made for the first who does.
 type attempt struct {
 	worker context.Context //nolint:containedctx // what the real one comes from
+	host   *Worker
+	run    delivery.RunID
 
 	mu    sync.Mutex
 	real  context.Context //nolint:containedctx // nil until somebody asks
 	stop  context.CancelCauseFunc
 	ended bool
 	cause error
+	// rest is the context of what follows a cancellation, and nil until then.
+	rest     *attempt
+	onCancel func()
+	output   *protocol.Output
 }
+
+// attemptKey finds the attempt in a context that is derived from it.
+type attemptKey struct{}
 
 // Deadline implements context.Context.
 func (a *attempt) Deadline() (time.Time, bool) { return a.worker.Deadline() }
@@ -25,7 +37,12 @@ func (a *attempt) Deadline() (time.Time, bool) { return a.worker.Deadline() }
 func (a *attempt) Done() <-chan struct{} { return a.asked().Done() }
 
 // Value implements context.Context. It is also how context finds the real one, and with it the cause.
-func (a *attempt) Value(key any) any { return a.asked().Value(key) }
+func (a *attempt) Value(key any) any {
+	if key == (attemptKey{}) {
+		return a
+	}
+	return a.asked().Value(key)
+}
 
 // Err implements context.Context.
 func (a *attempt) Err() error {
@@ -58,9 +75,28 @@ func (a *attempt) end(cause error) {
 	if !a.ended {
 		a.ended, a.cause = true, cause
 	}
-	stop := a.stop
+	stop, first, rest := a.stop, a.cause, a.rest
 	a.mu.Unlock()
 	if stop != nil {
-		stop(cause)
+		stop(first)
+	}
+	if rest != nil {
+		rest.end(cause)
+	}
+}
+
+// cancel ends the context because the job is cancelled, unless it has ended.
+func (a *attempt) cancel() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.ended {
+		return
+	}
+	a.ended, a.cause, a.rest = true, ErrCancelRequested, &attempt{worker: a.worker}
+	if a.stop != nil {
+		a.stop(a.cause)
+	}
+	if a.onCancel != nil {
+		a.onCancel()
 	}
 }

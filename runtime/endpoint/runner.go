@@ -1,6 +1,8 @@
 package endpoint
 
 import (
+	"cmp"
+
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -17,7 +19,7 @@ type runner struct {
 
 // invoke runs one handler.
 func (w *Worker) invoke(start *delivery.StartHandler) {
-	a := &attempt{worker: w.runCtx}
+	a := &attempt{worker: w.runCtx, host: w, run: start.Run}
 	w.runs[start.Run] = a
 	r := w.runner()
 	r.start, r.handler = *start, w.links[start.Flow].source.Handler
@@ -54,6 +56,9 @@ func (w *Worker) run(a *attempt, r *runner) (again bool) {
 	}()
 	r.result = w.handle(a, r.handler, &r.start.Delivery)
 	r.gone = false
+	a.mu.Lock()
+	r.result.Output = cmp.Or(r.result.Output, a.output)
+	a.mu.Unlock()
 	return true
 }
 

@@ -22,9 +22,10 @@ type tracedHandler struct {
 // Handle implements Handler. The span of an abandoned attempt ends at once, because a handler that
 // hangs would otherwise never be seen.
 func (h tracedHandler) Handle(ctx context.Context, d protocol.Delivery) (result Result) {
-	abandoned := func() bool { return errors.Is(context.Cause(ctx), ErrAbandoned) }
+	abandoned := func() bool { return errors.Is(context.Cause(AfterCancel(ctx)), ErrAbandoned) }
 	traced, d, span := h.tracer.Process(ctx, d)
 	stop := context.AfterFunc(ctx, func() {
+		<-AfterCancel(ctx).Done()
 		if abandoned() {
 			span.End(protocol.Abandoned)
 		}

@@ -18,7 +18,8 @@ import (
 )
 
 // Handler processes deliveries. Handle is called on its own goroutine, at most Concurrency at a time, never twice at once for
-// one MessageID. ctx ends when the attempt is abandoned, then with the cause ErrAbandoned, or when the worker stops; a panic is a nack.
+// one MessageID. ctx ends when the attempt is abandoned (with the cause ErrAbandoned), when the job
+// is cancelled (ErrCancelRequested), or when the worker stops; a panic is a nack. See also AttemptOf.
 type Handler interface {
 	Handle(ctx context.Context, d protocol.Delivery) Result
 }
@@ -105,17 +106,18 @@ type Worker struct {
 	conns   atomic.Uint64 // the ConnID given last
 
 	// Owned by the loop.
-	group    *delivery.ConsumerGroup
-	links    map[string]*link // by flow
-	runs     map[delivery.RunID]*attempt
-	beat     time.Duration            // the shortest heartbeat of all flows
-	appReady bool                     // the app's own word
-	queued   []delivery.ConsumerEvent // raised by the actions of a step, for after it
-	idle     []*runner                // that wait for a handler to run
-	runCtx   context.Context
-	handlers sync.WaitGroup
-	results  mailbox[*runner] // that have run a handler; not of the loop alone
-	take     func()           // takeResults
+	group       *delivery.ConsumerGroup
+	links       map[string]*link // by flow
+	runs        map[delivery.RunID]*attempt
+	checkpoints map[delivery.RunID][]chan<- protocol.RefusalCode // callers of SaveCheckpoint
+	beat        time.Duration                                    // the shortest heartbeat of all flows
+	appReady    bool                                             // the app's own word
+	queued      []delivery.ConsumerEvent                         // raised by the actions of a step, for after it
+	idle        []*runner                                        // that wait for a handler to run
+	runCtx      context.Context
+	handlers    sync.WaitGroup
+	results     mailbox[*runner] // that have run a handler; not of the loop alone
+	take        func()           // takeResults
 
 	mu         sync.Mutex
 	drained    chan struct{}
@@ -141,13 +143,14 @@ func NewWorker(options WorkerOptions) *Worker {
 		options.ReconnectMax = time.Second
 	}
 	w := &Worker{
-		options: options,
-		log:     options.Log,
-		loop:    newLoop(options.Clock),
-		links:   map[string]*link{},
-		runs:    map[delivery.RunID]*attempt{},
-		runCtx:  context.Background(),
-		drained: make(chan struct{}),
+		options:     options,
+		log:         options.Log,
+		loop:        newLoop(options.Clock),
+		links:       map[string]*link{},
+		runs:        map[delivery.RunID]*attempt{},
+		checkpoints: map[delivery.RunID][]chan<- protocol.RefusalCode{},
+		runCtx:      context.Background(),
+		drained:     make(chan struct{}),
 	}
 	var flows []string
 	for _, source := range options.Flows {
@@ -331,6 +334,15 @@ func (w *Worker) execute(todo *delivery.ConsumerTodo) {
 			if attempt, ok := w.runs[a.Run]; ok {
 				attempt.end(ErrAbandoned)
 			}
+		case delivery.NotifyCancelled:
+			if attempt, ok := w.runs[a.Run]; ok {
+				attempt.cancel()
+			}
+		case delivery.CheckpointAnswered:
+			for _, answer := range w.checkpoints[a.Run] {
+				answer <- a.Code
+			}
+			delete(w.checkpoints, a.Run)
 		case delivery.Drained:
 			w.mu.Lock()
 			select {
@@ -364,6 +376,7 @@ func (w *Worker) handled(r *runner) {
 	w.options.Running.End(start.Delivery.Job.MessageID)
 	w.group.Take(w.loop.last, delivery.HandlerDone{
 		Run: start.Run, Outcome: result.Outcome, Reason: result.Reason, RetryAfter: result.RetryAfter, Interrupted: result.Interrupted,
+		Output: result.Output,
 	})
 }
 

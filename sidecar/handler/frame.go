@@ -13,8 +13,8 @@ import (
 const AppVersion = 1
 
 const (
-	// MaxAppFrameBytes is the largest frame that an app may send: a thousand outcomes with the longest reasons, and some.
-	MaxAppFrameBytes = 4 << 20
+	// MaxAppFrameBytes is the largest frame that an app may send: the largest result, a thousand outcomes with the longest reasons, and some.
+	MaxAppFrameBytes = protocol.MaxResultBytes + 4<<20
 	// frameBytes is the size at which deliveries go into the next frame; one that is larger travels alone. An app that has raised no
 	// limit of its gRPC library takes every frame of a flow whose payload.maxBytes is the default.
 	frameBytes = wire.MaxFrameBytes
@@ -22,7 +22,7 @@ const (
 
 // size is about what a delivery takes in a frame.
 func size(d *protocol.Delivery) int {
-	n := 64 + len(d.Job.MessageID) + len(d.Job.Payload)
+	n := 64 + len(d.Job.MessageID) + len(d.Job.Payload) + len(d.Job.Checkpoint)
 	for key, value := range d.Job.Headers {
 		n += len(key) + len(value) + 8
 	}
@@ -42,6 +42,8 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.Headers = forwardedHeaders(d.Job.Headers)
 	out.Payload = d.Job.Data()
 	out.TimeoutMilliseconds = milliseconds(left)
+	out.Checkpoint = d.Job.Checkpoint
+	out.MaxResultBytes = uint32(d.MaxResultBytes)
 }
 
 // milliseconds rounds up, so that a short time does not become none.
@@ -65,15 +67,23 @@ func forwardedHeaders(headers map[string]string) []*appv1.Header {
 			out = append(out, header)
 		}
 	}
+	for _, option := range options {
+		if value := option.of(headers); value != "" {
+			out = append(out, &appv1.Header{Key: option.key, Value: value})
+		}
+	}
 	return out
 }
 
 // resultOf is what an app's outcome means. known is false for a result that does not exist, which is a failure.
 func resultOf(outcome *appv1.Outcome) (result endpoint.Result, known bool) {
 	result.Reason = protocol.ClipReason(outcome.GetReason())
+	if len(outcome.GetOutput()) > 0 || outcome.GetOutputSize() > 0 || outcome.GetOutputContentType() != "" {
+		result.Output = &protocol.Output{ContentType: outcome.GetOutputContentType(), Body: outcome.GetOutput(), Size: outcome.GetOutputSize()}
+	}
 	switch outcome.GetResult() {
 	case appv1.Result_RESULT_CONFIRMED:
-		return endpoint.Result{Outcome: protocol.Confirmed}, true
+		result.Outcome, result.Reason = protocol.Confirmed, ""
 	case appv1.Result_RESULT_NACK:
 		result.Outcome = protocol.Nacked
 	case appv1.Result_RESULT_REJECT:

@@ -137,7 +137,7 @@ func (h *HTTP) where() (*address, error) {
 	return to, err
 }
 
-// forwarded lets the attributes of the event, content type and trace context through; nothing else reaches the app, whichever way.
+// forwarded lets the attributes of the event, content type and trace context through; nothing else but options reaches the app, whichever way.
 // In particular Idempotency-Key must not: Go's transport replays requests that bear it.
 func forwarded(key string) bool {
 	switch key {
@@ -145,6 +145,21 @@ func forwarded(key string) bool {
 		return true
 	}
 	return strings.HasPrefix(key, protocol.HeaderCloudEvent)
+}
+
+// options are the scheduling options that the app is told, under one name however they were
+// submitted. of returns "" for the default.
+var options = [...]struct {
+	key string
+	of  func(headers map[string]string) string
+}{
+	{protocol.HeaderKey, protocol.KeyOf},
+	{protocol.HeaderPriority, func(headers map[string]string) string {
+		if priority := protocol.PriorityOf(headers); priority != protocol.PriorityNormal {
+			return priority.String()
+		}
+		return ""
+	}},
 }
 
 // clampDelay bounds how long an app may put a job off, whichever way it says so.

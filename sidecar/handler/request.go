@@ -62,6 +62,11 @@ func (a *address) appendHead(to []byte, d *protocol.Delivery, source string) (he
 		}
 		to = appendHeader(to, key, textproto.TrimString(value))
 	}
+	for _, option := range options {
+		if value := option.of(headers); value != "" {
+			to = appendHeader(to, option.key, Attribute(value))
+		}
+	}
 	to = appendMissing(to, headers, attributeVersion, "1.0")
 	to = appendMissing(to, headers, attributeID, d.Job.MessageID)
 	to = appendMissing(to, headers, attributeSource, source)

@@ -5,16 +5,19 @@ import (
 	"errors"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
 
-// maxUnread is how many refusals may wait for an app. One that lets so many pile up sends nonsense and does not read.
+// maxUnread is how many refusals, or checkpoints and their replies, may wait for an app. One that lets so many pile up sends nonsense and does not read.
 const maxUnread = 1024
 
 // stream is one stream of one process of the app. All but owner and wire belong to Streams.mu.
@@ -23,18 +26,21 @@ type stream struct {
 	wire  appv1.Worker_WorkServer
 	wake  chan struct{}
 
-	limit    int  // of deliveries; 0 for none
-	greeted  bool // the app has said hello
-	welcomed bool // and was answered
-	retired  bool // takes no more deliveries
-	over     bool
-	end      error // how it ends, once retired and empty
+	limit     int  // of deliveries; 0 for none
+	greeted   bool // the app has said hello
+	canCancel bool // it confirms a cancelled delivery only if the job is done
+	welcomed  bool // and was answered
+	retired   bool // takes no more deliveries
+	over      bool
+	end       error // how it ends, once retired and empty
 
 	last     uint64 // the delivery id that was given last
 	queue    []*attempt
 	sent     map[uint64]*attempt
-	cancels  []uint64
+	cancels  []*appv1.Cancellation
 	refusals []*appv1.Refusal
+	replies  []*appv1.CheckpointReply
+	saving   int // checkpoints without a reply
 }
 
 func (st *stream) load() int  { return len(st.queue) + len(st.sent) }
@@ -149,6 +155,11 @@ func (st *stream) take(frame *appv1.AppFrame) error {
 	if frame.GetEarlierEnded() {
 		s.options.EarlierEnded()
 	}
+	for _, report := range frame.GetReports() {
+		if err := st.report(report); err != nil {
+			return err
+		}
+	}
 	s.mu.Lock()
 	for _, outcome := range frame.GetOutcomes() {
 		st.settle(outcome)
@@ -186,6 +197,10 @@ func (st *stream) settle(outcome *appv1.Outcome) {
 	result, known := resultOf(outcome)
 	if !known {
 		st.refuse(id, appv1.RefusalCode_REFUSAL_CODE_UNKNOWN_RESULT, "the result is not known; the attempt counts as failed")
+	}
+	if a.cancelSent && !st.canCancel && result.Outcome == protocol.Confirmed {
+		// Such an app may answer a cancellation with any result.
+		result = endpoint.Result{Outcome: protocol.Nacked, Reason: reasonCancelled}
 	}
 	delete(st.sent, id)
 	a.settle(result)
@@ -236,20 +251,19 @@ func (st *stream) next() (frame *appv1.SidecarFrame, done bool, err error) {
 		return &appv1.SidecarFrame{Welcome: s.welcome()}, false, nil
 	}
 	cancellations := st.cancellations()
-	if len(st.queue) == 0 && len(cancellations) == 0 && len(st.refusals) == 0 {
-		return nil, st.retired && len(st.sent) == 0, st.end
+	if len(st.queue) == 0 && len(cancellations) == 0 && len(st.refusals) == 0 && len(st.replies) == 0 {
+		return nil, st.retired && len(st.sent) == 0 && st.saving == 0, st.end
 	}
-	frame = &appv1.SidecarFrame{Refusals: st.refusals, Cancellations: cancellations, Deliveries: st.deliveries()}
-	st.refusals = nil
+	frame = &appv1.SidecarFrame{Refusals: st.refusals, Cancellations: cancellations, Deliveries: st.deliveries(), CheckpointReplies: st.replies}
+	st.refusals, st.replies = nil, nil
 	return frame, false, nil
 }
 
 // cancellations takes those whose answer was not faster.
-func (st *stream) cancellations() (out []*appv1.Cancellation) {
-	for _, id := range st.cancels {
-		if st.sent[id] != nil {
-			out = append(out, &appv1.Cancellation{DeliveryId: id, Reason: appv1.CancelReason_CANCEL_REASON_TIMEOUT})
-		}
+func (st *stream) cancellations() []*appv1.Cancellation {
+	out := slices.DeleteFunc(st.cancels, func(c *appv1.Cancellation) bool { return st.sent[c.GetDeliveryId()] == nil })
+	for _, c := range out {
+		st.sent[c.GetDeliveryId()].cancelSent = c.GetReason() == appv1.CancelReason_CANCEL_REASON_REQUESTED
 	}
 	st.cancels = nil
 	return out
@@ -259,6 +273,7 @@ func (s *Streams) welcome() *appv1.Welcome {
 	return &appv1.Welcome{
 		Version: AppVersion, Namespace: s.options.Namespace, Pool: s.options.Pool,
 		Concurrency: uint32(max(s.options.Concurrency(), 0)), MaxFrameBytes: MaxAppFrameBytes,
+		Capabilities: (protocol.CanCancel | protocol.CanKeepResults | protocol.CanCheckpoint).Names(),
 	}
 }
 

@@ -23,11 +23,12 @@ const MaxAppStreams = 64
 
 // Reasons of deliveries that the app did not answer.
 const (
-	reasonNoStream = "no process of the app has a stream open"
-	reasonBroken   = "the stream to the app broke"
-	reasonStopped  = "the sidecar stopped while the handler was running"
-	reasonHung     = "the app did not answer the cancellation"
-	reasonTooLate  = "its time was over before the app could be given it"
+	reasonNoStream  = "no process of the app has a stream open"
+	reasonBroken    = "the stream to the app broke"
+	reasonStopped   = "the sidecar stopped while the handler was running"
+	reasonHung      = "the app did not answer the cancellation"
+	reasonTooLate   = "its time was over before the app could be given it"
+	reasonCancelled = "the handler was told that the job is cancelled"
 )
 
 // StreamsOptions configure Streams.
@@ -144,10 +145,13 @@ type attempt struct {
 	flow     string
 	delivery protocol.Delivery
 	due      time.Time // when its time is over; zero for never
+	control  endpoint.Attempt
 	answer   chan endpoint.Result
 
-	stream *stream // that it waits or was sent on; nil while no stream has room
-	id     uint64  // on that stream, once it was sent; else 0
+	stream      *stream      // that it waits or was sent on; nil while no stream has room
+	id          uint64       // on that stream, once it was sent; else 0
+	cancelSent  bool         // the app was told that the job is cancelled
+	checkpoints *checkpoints // nil until the app sends one
 }
 
 func (a *attempt) settle(result endpoint.Result) { a.answer <- result }
@@ -165,7 +169,7 @@ func (a *attempt) forget() {
 // abandoned attempt keeps its slot until the app has answered.
 func (s *Streams) handle(ctx context.Context, flow string, d protocol.Delivery) endpoint.Result {
 	a := attempts.Get().(*attempt)
-	a.flow, a.delivery = flow, d
+	a.flow, a.delivery, a.control = flow, d, endpoint.AttemptOf(ctx)
 	if limit := s.options.Timeout(); limit > 0 {
 		a.due = s.options.Clock.Now().Add(limit)
 	}
@@ -177,20 +181,30 @@ func (s *Streams) handle(ctx context.Context, flow string, d protocol.Delivery) 
 	}
 	select {
 	case result := <-a.answer:
+		if a.checkpoints != nil && result.Outcome != protocol.Confirmed {
+			a.checkpoints.saved.Wait() // the next attempt needs them, and the outcome would fence them
+		}
 		a.forget()
 		return result
 	case <-ctx.Done():
 	}
-	abandoned := errors.Is(context.Cause(ctx), endpoint.ErrAbandoned)
-	switch {
-	case s.withdraw(a):
+	if s.withdraw(a) {
 		return endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonTooLate}
-	case abandoned:
-		s.cancel(a)
-		return s.awaitAbandoned(a)
-	default:
+	}
+	if a.control.Cancelled() {
+		s.cancel(a, appv1.CancelReason_CANCEL_REASON_REQUESTED)
+		ctx = endpoint.AfterCancel(ctx)
+		select {
+		case result := <-a.answer:
+			return result
+		case <-ctx.Done():
+		}
+	}
+	if !errors.Is(context.Cause(ctx), endpoint.ErrAbandoned) {
 		return endpoint.Result{Outcome: protocol.Nacked, Reason: reasonStopped}
 	}
+	s.cancel(a, appv1.CancelReason_CANCEL_REASON_TIMEOUT)
+	return s.awaitAbandoned(a)
 }
 
 // assign gives an attempt to the stream with the fewest that has room, or lets it wait for one. It is false where there is no stream.
@@ -256,12 +270,12 @@ func (s *Streams) withdraw(a *attempt) bool {
 	return true
 }
 
-// cancel tells the app that the outcome of an attempt does not count any more.
-func (s *Streams) cancel(a *attempt) {
+// cancel tells the app to stop an attempt.
+func (s *Streams) cancel(a *attempt, reason appv1.CancelReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a.stream.sent[a.id] == a {
-		a.stream.cancels = append(a.stream.cancels, a.id)
+		a.stream.cancels = append(a.stream.cancels, &appv1.Cancellation{DeliveryId: a.id, Reason: reason})
 		a.stream.wakeUp()
 	}
 }
@@ -310,6 +324,7 @@ func (s *Streams) greet(st *stream, hello *appv1.Hello) error {
 		return status.Error(codes.Canceled, "the stream ended before its hello was read")
 	}
 	st.greeted = true
+	st.canCancel = protocol.CapabilitiesOf(hello.GetCapabilities()).Has(protocol.CanCancel)
 	st.limit = int(min(hello.GetMaxDeliveries(), protocol.MaxFlowControlWindow))
 	s.open = append(s.open, st)
 	st.wakeUp()

@@ -126,7 +126,8 @@ func TestTheAppSeesTheWholeDelivery(t *testing.T) {
 		Namespace: "shop", Pool: "resize", Concurrency: func() int { return 7 }, Timeout: func() time.Duration { return time.Hour },
 	})
 	app := apptest.Start(t, path)
-	want := &appv1.Welcome{Version: 1, Namespace: "shop", Pool: "resize", Concurrency: 7, MaxFrameBytes: 4 << 20}
+	want := &appv1.Welcome{Version: 1, Namespace: "shop", Pool: "resize", Concurrency: 7, MaxFrameBytes: 12 << 20,
+		Capabilities: []string{"cancel", "results", "checkpoints"}}
 	if diff := cmp.Diff(want, app.Welcome, protocmp.Transform()); diff != "" {
 		t.Errorf("welcome (-want +got):\n%s", diff)
 	}

@@ -1,0 +1,64 @@
+package workpulling
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+var (
+	// ErrCancelRequested is the context.Cause of a handler's context that ended because somebody
+	// cancelled the job.
+	ErrCancelRequested = endpoint.ErrCancelRequested
+	// ErrFenced refuses a checkpoint: the attempt has ended, or another worker may have the job.
+	ErrFenced = errors.New("workpulling: the attempt no longer holds its job")
+)
+
+// SetResult sets the answer of the handler whose context ctx is. If the handler succeeds and the
+// flow keeps results, it is stored with the confirmation; of an oversized one only the size is. If
+// the handler fails, the first KiB is kept with the attempt. body must not be changed afterwards.
+func SetResult(ctx context.Context, contentType string, body []byte) {
+	endpoint.AttemptOf(ctx).SetOutput(protocol.Output{ContentType: contentType, Body: body})
+}
+
+// ReportProgress sets what a look-up shows of the job whose handler has ctx: a percentage from 0 to
+// 100 and a message of up to 256 bytes. It does not wait for the producer, and may be called often.
+func ReportProgress(ctx context.Context, percent float64, message string) {
+	endpoint.AttemptOf(ctx).ReportProgress(protocol.Progress{Percent: percent, Message: message})
+}
+
+// ExtendTimeout gives the handler whose context ctx is at least d from now, and at most a day. It
+// has no effect once ctx has ended.
+func ExtendTimeout(ctx context.Context, d time.Duration) { endpoint.AttemptOf(ctx).ExtendTimeout(d) }
+
+// SaveCheckpoint stores up to 64 KiB that the job's next attempt receives as Delivery.Checkpoint, and
+// returns when they are durable. Empty data removes the checkpoint. After ErrFenced the handler should
+// stop. It may go on after the other errors: ErrUnavailable (no producer has answered for 30 s, or
+// ErrQueueFull), ErrInvalid (too large) and ErrUnsupported (the producer or queue stores none).
+func SaveCheckpoint(ctx context.Context, data []byte) error {
+	err := endpoint.AttemptOf(ctx).SaveCheckpoint(ctx, data)
+	refused, ok := errors.AsType[*endpoint.RefusedError](err)
+	switch {
+	case errors.Is(err, endpoint.ErrAbandoned):
+		return ErrFenced
+	case !ok:
+		return err
+	}
+	switch refused.Code {
+	case protocol.RefusedFenced:
+		return ErrFenced
+	case protocol.RefusedInvalid:
+		err = ErrInvalid
+	case protocol.RefusedUnsupported:
+		err = errors.ErrUnsupported
+	case protocol.RefusedQueueFull:
+		err = fmt.Errorf("%w: %w", ErrUnavailable, ErrQueueFull)
+	default:
+		err = ErrUnavailable
+	}
+	return fmt.Errorf("%w: %s", err, refused.Reason)
+}

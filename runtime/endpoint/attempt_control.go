@@ -1,0 +1,137 @@
+package endpoint
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// ErrCancelRequested is the cause of a handler's context that ended because its job was cancelled.
+// The handler's outcome still counts, so a success stands.
+var ErrCancelRequested = errors.New("endpoint: the job was cancelled")
+
+// Attempt lets a handler speak about the attempt that it runs. Its methods are safe for concurrent
+// use. They do nothing on the zero value or after the handler has returned.
+type Attempt struct{ a *attempt }
+
+// AttemptOf returns the attempt of a handler's context, or the zero value for any other context.
+func AttemptOf(ctx context.Context) Attempt {
+	a, _ := ctx.Value(attemptKey{}).(*attempt)
+	return Attempt{a}
+}
+
+// AfterCancel returns a context that ends like ctx, a handler's, but outlasts a cancellation of the
+// job: it ends when the attempt is abandoned or the worker stops. Call it once ctx has ended.
+func AfterCancel(ctx context.Context) context.Context {
+	if rest := AttemptOf(ctx).rest(); rest != nil {
+		return rest
+	}
+	return ctx
+}
+
+func (t Attempt) rest() *attempt {
+	if t.a == nil {
+		return nil
+	}
+	t.a.mu.Lock()
+	defer t.a.mu.Unlock()
+	return t.a.rest
+}
+
+// Cancelled reports whether the job was cancelled.
+func (t Attempt) Cancelled() bool { return t.rest() != nil }
+
+// OnCancel sets the function that is called when the job is cancelled, or at once if it has been.
+// nil removes it. Unlike watching the context, this allocates nothing. f must not block or use the
+// Attempt, and does not run after OnCancel has replaced it.
+func (t Attempt) OnCancel(f func()) {
+	if t.a == nil {
+		return
+	}
+	t.a.mu.Lock()
+	defer t.a.mu.Unlock()
+	if t.a.onCancel = f; f != nil && t.a.rest != nil {
+		f()
+	}
+}
+
+// SetOutput sets the answer of a handler whose Result has none.
+func (t Attempt) SetOutput(output protocol.Output) {
+	if t.a == nil {
+		return
+	}
+	t.a.mu.Lock()
+	defer t.a.mu.Unlock()
+	t.a.output = &output
+}
+
+// ReportProgress replaces the job's progress. The producer hears of it at most once a second.
+func (t Attempt) ReportProgress(progress protocol.Progress) {
+	if t.a != nil {
+		t.post(delivery.HandlerProgress{Run: t.a.run, Progress: progress})
+	}
+}
+
+// ExtendTimeout moves the attempt's deadline to at least by from now, for a day at most. It has no
+// effect once the attempt is abandoned or the job is cancelled.
+func (t Attempt) ExtendTimeout(by time.Duration) {
+	if t.a != nil {
+		t.post(delivery.ExtendTimeout{Run: t.a.run, By: by})
+	}
+}
+
+func (t Attempt) post(event delivery.ConsumerEvent) {
+	w := t.a.host
+	w.loop.post(func() { w.step(event) })
+}
+
+// SaveCheckpoint replaces the job's checkpoint, which its next attempt receives, and returns when
+// that is durable. Empty data removes it. The error is that of ctx or a *RefusedError, whose code is
+// RefusedFenced, RefusedUnsupported, RefusedQueueFull, RefusedInvalid or RefusedUnavailable. After
+// the last, the checkpoint may have been stored.
+func (t Attempt) SaveCheckpoint(ctx context.Context, data []byte) error {
+	switch {
+	case len(data) > protocol.MaxCheckpointBytes:
+		return checkpointError(protocol.RefusedInvalid)
+	case t.a == nil:
+		return checkpointError(protocol.RefusedFenced)
+	}
+	w, run, answer := t.a.host, t.a.run, make(chan protocol.RefusalCode, 1)
+	data = bytes.Clone(data) // it may still be on its way when ctx ends
+	w.loop.post(func() {
+		w.checkpoints[run] = append(w.checkpoints[run], answer)
+		w.step(delivery.SaveCheckpoint{Run: run, Data: data})
+	})
+	select {
+	case code := <-answer:
+		return checkpointError(code)
+	case <-w.loop.done:
+		return checkpointError(protocol.RefusedUnavailable)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func checkpointError(code protocol.RefusalCode) error {
+	reason := "the producer has not stored the checkpoint in time; it may be restarting"
+	switch code {
+	case "":
+		return nil
+	case protocol.RefusedFenced:
+		reason = "this attempt no longer holds its job; stop working on it"
+	case protocol.RefusedUnsupported:
+		reason = "the flow's producer or queue does not store checkpoints; upgrade it"
+	case protocol.RefusedQueueFull:
+		reason = "the flow's queue has no room for the checkpoint"
+	case protocol.RefusedInvalid:
+		reason = fmt.Sprintf("a checkpoint has at most %d bytes", protocol.MaxCheckpointBytes)
+	default:
+		code = protocol.RefusedUnavailable
+	}
+	return &RefusedError{Code: code, Reason: reason}
+}
