@@ -22,7 +22,8 @@ type batch struct {
 	newer   *watermark // that the queue fell behind this watermark
 }
 
-// settleOp is one write about a stored job: its counters, or its end (place settling).
+// settleOp is one write about a stored job: its counters or its end (place settling), each with
+// the job's unwritten parts.
 type settleOp struct {
 	job *job
 	end bool
@@ -55,6 +56,8 @@ func (op settleOp) current() bool {
 	return op.end == (op.job.place == settling) && (op.end || op.job.dirty)
 }
 
+func (op settleOp) isEnd() bool { return op.end }
+
 // write returns the batch as the queue takes it, and marks the counters in it as written.
 func (b batch) write() queue.Batch {
 	w := queue.Batch{Cursor: b.cursor, Accepts: b.accepts, Workers: b.members}
@@ -66,12 +69,19 @@ func (b batch) write() queue.Batch {
 	}
 	for _, op := range b.settles {
 		j := op.job
+		if j.unwritten != nil {
+			j.unwritten.addTo(&w, op)
+		}
 		switch {
 		case !op.end:
-			w.Attempts = append(w.Attempts, queue.AttemptRecord{
-				JobRef: j.Ref(), Attempts: int(j.Attempts), Uncounted: int(j.Uncounted), LastReason: j.reason,
-			})
+			if j.recounted {
+				w.Attempts = append(w.Attempts, queue.AttemptRecord{
+					JobRef: j.Ref(), Attempts: int(j.Attempts), Uncounted: int(j.Uncounted), LastReason: j.reason,
+				})
+			}
 			j.dirty = false
+		case j.cancel == cancelFinal:
+			w.Cancels = append(w.Cancels, queue.Cancel{JobRef: j.Ref(), Final: true, Audit: j.takeCancelAudit()})
 		case j.dead:
 			w.DeadLetters = append(w.DeadLetters, queue.DeadLetterRequest{JobRef: j.Ref(), Attempts: int(j.Attempts), Reason: j.reason})
 		default:

@@ -3,6 +3,7 @@ package delivery
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -33,6 +34,8 @@ type writeBatcher struct {
 	full         error // why the queue has no room for new jobs; nil once it takes one
 	fullAt       Now   // when it last refused one
 
+	unwrittenBytes int // see unwritten
+
 	settlement settlementState
 	turn       bool // a handshake went last while the two kinds are written apart
 	storeTurn  bool // a store went last while stores and accepts alternate
@@ -40,6 +43,9 @@ type writeBatcher struct {
 
 // maxBatchBytes bounds the payload of one batch; one store always fits.
 const maxBatchBytes = 16 << 20
+
+// maxSettleBytes likewise bounds the results, checkpoints and history of one batch.
+const maxSettleBytes = 8 << 20
 
 func newWriteBatcher(e *env) *writeBatcher {
 	return &writeBatcher{
@@ -51,11 +57,17 @@ func newWriteBatcher(e *env) *writeBatcher {
 func (w *writeBatcher) queueStore(h *handshake)      { w.stores.Push(h) }
 func (w *writeBatcher) queueAccept(ref queue.JobRef) { w.accepts.Push(ref) }
 
-// queueEnd queues the confirm or dead letter of a settling job.
+// queueEnd queues the end of a settling job.
 func (w *writeBatcher) queueEnd(j *job) { w.settles.Push(settleOp{job: j, end: true}) }
 
 // queueCounters queues a write of the job's counters, unless one is queued.
 func (w *writeBatcher) queueCounters(j *job) {
+	j.recounted = true
+	w.queueParts(j)
+}
+
+// queueParts is queueCounters for the job's unwritten parts.
+func (w *writeBatcher) queueParts(j *job) {
 	if !j.dirty {
 		j.dirty = true
 		w.settles.Push(settleOp{job: j})
@@ -83,7 +95,9 @@ func (w *writeBatcher) next() batch {
 func (w *writeBatcher) send(b batch) {
 	b.cursor = w.cursor
 	w.op, w.sent = w.nextOp(), b
-	w.emit(ApplyBatch{Op: w.op, Epoch: w.epoch, Batch: b.write()})
+	write := b.write()
+	write.Callbacks = w.keepsCallbacks() && slices.ContainsFunc(b.settles, settleOp.isEnd)
+	w.emit(ApplyBatch{Op: w.op, Epoch: w.epoch, Batch: write})
 }
 
 // answered returns the batch that a result belongs to, or false if that is not in flight.
@@ -115,6 +129,12 @@ type writeFailure struct {
 // failed schedules the retry of a batch. A mixed batch is split first, so that neither kind of
 // operation suffers for the other.
 func (w *writeBatcher) failed(now Now, b batch, err error) writeFailure {
+	for _, op := range b.settles {
+		op.job.returnCancelAudit()
+	}
+	if !b.handshake() && errors.Is(err, queue.ErrFull) {
+		w.refuseCheckpoints(b)
+	}
 	switch {
 	case b.empty():
 		return writeFailure{}
@@ -166,6 +186,8 @@ func (w *writeBatcher) filterSettlements(keep func(settleOp) bool) {
 		for range ops.Len() {
 			if op := ops.Pop(); keep(op) {
 				ops.Push(op)
+			} else {
+				w.discard(op.job)
 			}
 		}
 	}
@@ -270,10 +292,17 @@ func (w *writeBatcher) takeSettles(room int) []settleOp {
 		return nil
 	}
 	ops := make([]settleOp, 0, n)
-	for w.settles.Len() > 0 && len(ops) < n {
-		if op := w.settles.Pop(); op.current() {
-			ops = append(ops, op)
+	for bytes := 0; w.settles.Len() > 0 && len(ops) < n; w.settles.Pop() {
+		op := w.settles.Front()
+		if !op.current() {
+			continue
 		}
+		if u := op.job.unwritten; u != nil {
+			if bytes += u.bytes; bytes > maxSettleBytes && len(ops) > 0 {
+				break
+			}
+		}
+		ops = append(ops, op)
 	}
 	return ops
 }

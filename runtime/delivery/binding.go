@@ -19,6 +19,11 @@ type binding struct {
 	nonces     []string // a few earlier ones
 	maxPayload int      // as announced
 
+	capabilities protocol.Capabilities
+	reports      map[int64]*runReport // by worker sequence
+	// cancelling is set if a job in slots may be cancelled, cancelsDue if the worker is told in this step.
+	cancelling, cancelsDue bool
+
 	window  int
 	demand  int64 // highest RequestUpTo seen
 	current int64 // last worker sequence given out

@@ -28,6 +28,7 @@ func (s *bindingSet) add(now Now, w *workerConn, p *pod, m protocol.RegisterCons
 		id: s.random.ID(), secret: s.random.ID(),
 		pod: p, conn: w, worker: w.worker, nonce: m.Nonce, window: min(m.Window, s.cfg.MaxWindow), heard: now,
 		heartbeat: s.cfg.Heartbeat, deadline: s.cfg.Deadline, maxPayload: m.MaxPayloadBytes,
+		capabilities: m.Capabilities, reports: map[int64]*runReport{},
 	}
 	b.slots.Reset(1)
 	p.binding, w.binding = b, b
@@ -101,6 +102,7 @@ func (s *bindingSet) adopt(b *binding, j *job) {
 	j.redelivered = true
 	b.demand = max(b.demand, b.current)
 	b.adopted++
+	b.cancelling = b.cancelling || j.cancel != notCancelled
 	if allStarted { // otherwise the started sequence would cover a job that has not started
 		b.started = b.current
 	}
@@ -117,6 +119,7 @@ func (s *bindingSet) unassign(j *job) {
 func (s *bindingSet) release(b *binding, j *job) {
 	seq := j.workerSeq
 	b.slots.Set(seq, nil)
+	delete(b.reports, seq)
 	for b.slots.Len() > 0 && b.slots.Front() == nil {
 		b.slots.Pop()
 	}

@@ -17,7 +17,7 @@ func (r *recovery) claims(now Now, b *binding, claims []protocol.Claim) ([]proto
 	}
 	var held []*job
 	var ended []protocol.ClaimRef
-	var unknown []queue.JobRef
+	unknown := ResolveClaims{PodUID: b.pod.uid, BindingID: b.id}
 	for _, claim := range claims {
 		proven := r.tickets.prove(b.pod.uid, claim)
 		if claim.State == protocol.ClaimLost {
@@ -35,12 +35,12 @@ func (r *recovery) claims(now Now, b *binding, claims []protocol.Claim) ([]proto
 				held = append(held, j)
 			}
 		case claim.State == protocol.ClaimConfirmed && claim.StoreSeq <= r.cursor:
-			unknown = append(unknown, queue.JobRef(claim.Ref()))
+			r.addClaim(&unknown, queue.JobRef(claim.Ref()), claim.Output)
 		}
 	}
-	if len(unknown) > 0 && !b.resolving {
+	if len(unknown.Refs) > 0 && !b.resolving {
 		b.resolving = true
-		r.emit(ResolveClaims{Epoch: r.epoch, PodUID: b.pod.uid, BindingID: b.id, Refs: unknown})
+		r.emit(unknown)
 	}
 	return r.describeAdopted(b, held), ended
 }
@@ -61,7 +61,13 @@ func (r *recovery) describeAdopted(b *binding, held []*job) []protocol.Adopted {
 func (r *recovery) claim(now Now, b *binding, j *job, claim protocol.Claim) {
 	switch claim.State {
 	case protocol.ClaimConfirmed:
-		r.finishClaimed(now, b, j, claim.Reason)
+		if j.place != settling && !r.settler.roomForResult(claim.Output) {
+			// The worker settles an adopted job, and repeats that until its result finds room.
+			if r.resumeClaimed(b, j, j.attempt()); j.binding == b {
+				return
+			}
+		}
+		r.finishClaimed(now, b, j, claim.Reason, claim.Output)
 	case protocol.ClaimRunning:
 		r.resumeClaimed(b, j, claim.Attempt)
 	case protocol.ClaimLost:
@@ -90,13 +96,16 @@ func (r *recovery) resumeClaimed(b *binding, j *job, attempt int) {
 
 // finishClaimed completes a job wherever it is: proof that its handler finished outranks whatever
 // was planned for it since. b is the binding of the worker that has the proof, or nil.
-func (r *recovery) finishClaimed(now Now, b *binding, j *job, reason string) {
+func (r *recovery) finishClaimed(now Now, b *binding, j *job, reason string, answer *protocol.Output) {
 	if j.place == settling {
-		j.finished = j.dead // a dead letter is confirmed once it is written
+		if j.dead && !j.finished { // a dead letter is confirmed once it is written
+			j.finished = true
+			r.settler.keepResult(j, answer)
+		}
 		return
 	}
 	r.claimed++
-	r.settler.finish(now, b, j, reason)
+	r.settler.finish(now, b, j, reason, answer)
 }
 
 // countLost counts a try whose outcome will never be known, as if its worker had been lost.
@@ -120,9 +129,10 @@ func (b *binding) roomToAdopt() bool {
 
 // claimsResolved completes the claimed and unseen jobs whose end the host has found or written.
 func (r *recovery) claimsResolved(now Now, ev ClaimsResolved) {
+	r.settler.resultsOmitted += uint64(ev.ResultsOmitted)
 	for _, ref := range ev.Confirmed {
 		if j := r.jobs.find(ref); j != nil {
-			r.finishClaimed(now, nil, j, "") // it was redriven meanwhile
+			r.finishClaimed(now, nil, j, "", nil) // it was redriven meanwhile
 			continue
 		}
 		if ev.Epoch == r.epoch {
@@ -140,6 +150,8 @@ func (r *recovery) claimsResolved(now Now, ev ClaimsResolved) {
 		case j == nil:
 		case slices.Contains(ev.Dropped, ref): // dropped before the confirm was written
 			r.todo.settled(JobSettled{Ref: ref, DeadLettered: true, Reason: "a person dropped it"})
+		case slices.Contains(ev.Cancelled, ref):
+			r.todo.settled(JobSettled{Ref: ref, Cancelled: true})
 		default:
 			r.settler.completed(ref, j.reason)
 		}

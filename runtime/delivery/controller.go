@@ -149,6 +149,9 @@ func (c *Controller) NextDeadline() (Now, bool) {
 // pump does whatever the events made possible. Each part is cheap when nothing has changed.
 func (c *Controller) pump(now Now) {
 	if c.phase == PhaseRunning {
+		if len(c.barrier.awaited) == 0 {
+			c.settler.endUnclaimed()
+		}
 		c.jobs.releaseDelayed(now)
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)
@@ -214,6 +217,10 @@ func (c *Controller) handle(now Now, ev Event) {
 	case ClaimsResolved:
 		c.recovery.claimsResolved(now, ev)
 		c.streams.tellResolved(ev)
+	case CancelRequested:
+		c.settler.cancel(now, ev, len(c.barrier.awaited) > 0)
+	case RunNowRequested:
+		c.settler.runNow(now, ev)
 	case Redriven:
 		if ev.Epoch == c.epoch { // otherwise a load has seen the job, or what became of it since
 			c.recovery.redriven(now, ev.Row)

@@ -126,6 +126,22 @@ type (
 		Epoch                     queue.Epoch
 		PodUID, BindingID         string
 		Ended, Confirmed, Dropped []queue.JobRef
+		// Cancelled are those of Ended that were cancelled.
+		Cancelled []queue.JobRef
+		// ResultsOmitted counts those of Confirmed whose result was stored without its body.
+		ResultsOmitted int
+	}
+	// CancelRequested asks to cancel stored jobs, with one audit line for all of them. It has no answer
+	// and may be ignored, as during a load: the host repeats it until Controller.Requests shows its effect.
+	CancelRequested struct {
+		Refs  []queue.JobRef
+		Audit string
+	}
+	// RunNowRequested asks to end the delay of a job. The host repeats it in each new session until
+	// Controller.Requests shows that it is durable.
+	RunNowRequested struct {
+		Ref   queue.JobRef
+		Audit string
 	}
 )
 
@@ -151,6 +167,8 @@ func (SetIntake) controllerEvent()          {}
 func (Redriven) controllerEvent()           {}
 func (Dropped) controllerEvent()            {}
 func (ClaimsResolved) controllerEvent()     {}
+func (CancelRequested) controllerEvent()    {}
+func (RunNowRequested) controllerEvent()    {}
 
 // --- actions of the Controller --------------------------------------------------------------------------------------
 
@@ -200,6 +218,10 @@ type (
 		Epoch             queue.Epoch
 		PodUID, BindingID string
 		Refs              []queue.JobRef
+		// Results has the result of each ref if the flow keeps results. It and Callbacks belong into the
+		// batch that confirms.
+		Results   []queue.JobResult
+		Callbacks bool
 	}
 	// Failed ends this incarnation: one per Controller (I-11). The Controller is inert afterwards.
 	Failed struct {

@@ -1,6 +1,9 @@
 package delivery
 
-import "github.com/workpulling/workpulling/runtime/queue"
+import (
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
 
 // Failure describes one failed try of a job.
 type Failure struct {
@@ -59,6 +62,10 @@ type Progress struct {
 	LastFailure Failure
 	// NextTry is when the job's back-off ends, or 0 if it is not in one.
 	NextTry Now
+	// Reported is what the running attempt last reported, at ReportedAt. Both need HasReported.
+	Reported    protocol.Progress
+	ReportedAt  Now
+	HasReported bool
 }
 
 // Progress returns the state of a job, or the zero value if the job is not in memory.
@@ -73,8 +80,11 @@ func (c *Controller) Progress(ref queue.JobRef) Progress {
 	}
 	if j.place == bound {
 		p.Worker, p.Running = j.binding.worker.PodName, j.workerSeq <= j.binding.started
+		if r := j.binding.reports[j.workerSeq]; r != nil {
+			p.Reported, p.ReportedAt, p.HasReported = r.progress, r.progressAt, r.progressed
+		}
 	}
-	if j.Delayed() {
+	if j.Delayed() && j.cancel == notCancelled {
 		p.NextTry = j.Due()
 	}
 	return p

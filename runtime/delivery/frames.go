@@ -18,20 +18,21 @@ func (s *bindingSet) mark(b *binding) {
 func (s *bindingSet) frame(j *job, body protocol.Job) {
 	b := j.binding
 	b.out = append(b.out, protocol.Delivery{
-		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: body,
-		Ticket: s.ticket(b, j),
+		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
+		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(),
 	})
+	s.repeatCancels(b) // a worker ignores the cancellation of a delivery that it has missed
 	s.mark(b)
 }
 
 // flush sends what each binding has gathered in this step: first the settlements that were taken
-// over, then the deliveries.
+// over, then the deliveries, then the cancellations.
 func (s *bindingSet) flush() {
 	for _, b := range s.framed {
 		if b.conn != nil {
 			s.flushBinding(b)
 		}
-		b.framed, b.settle = false, false
+		b.framed, b.settle, b.cancelsDue = false, false, false
 		b.above = b.above[:0]
 		clear(b.out)
 		b.out = b.out[:0]
@@ -53,6 +54,9 @@ func (s *bindingSet) flushBinding(b *binding) {
 		s.toWorker(conn, protocol.SequencedMessage{BindingID: b.id, Deliveries: slices.Clone(rest[:n])})
 		rest = rest[n:]
 	}
+	if b.cancelsDue {
+		s.sendCancels(b)
+	}
 }
 
 func (b *binding) takenAbove() []int64 {
@@ -71,7 +75,7 @@ const maxFrameDeliveries = 1024
 func (s *bindingSet) frameLength(deliveries []protocol.Delivery) int {
 	bytes := 0
 	for i, d := range deliveries {
-		bytes += len(d.Job.Payload)
+		bytes += len(d.Job.Payload) + len(d.Job.Checkpoint)
 		if i > 0 && (bytes > s.cfg.MaxFrameBytes || i == maxFrameDeliveries) {
 			return i
 		}

@@ -12,7 +12,7 @@ type place uint8
 const (
 	nowhere  place = iota // in the backlog, or ended
 	bound                 // held by a binding, unsettled
-	settling              // confirmed or dead-lettered by a settlement, not durable yet
+	settling              // confirmed, dead-lettered or cancelled, not durable yet
 )
 
 // job is one stored job that is not packed. Its payload may or may not be in memory.
@@ -25,13 +25,18 @@ type job struct {
 	sentAt    Now      // of the latest dispatch
 	reason    string
 	history   *failureHistory // nil until a try fails
+	unwritten *unwritten      // nil for most jobs
 
 	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
 	place       place
+	cancel      cancelState
 
 	dispatched  bool // by this process
 	redelivered bool // the current delivery is not the first
-	dirty       bool // its counters wait to be written
+	dirty       bool // its counters or unwritten parts wait for a batch
+	recounted   bool // its counters have changed, and that is not durable yet
+	hasHistory  bool // the queue may have attempts of it
+	expired     bool // settling into the dead letters, because it did not start in time
 	resend      bool // bound, and its payload must be read for a resend
 	dead        bool // settling into the dead letters rather than as confirmed
 	finished    bool // settling into the dead letters, although its handler finished
@@ -42,6 +47,14 @@ type job struct {
 func newJobOf(meta backlog.Meta, body protocol.Job) *job {
 	return &job{Entry: backlog.Entry[*job]{Meta: meta, Body: body}}
 }
+
+// pinned reports whether the job has state that packing would lose.
+func (j *job) pinned() bool {
+	return j.dirty || j.recounted || j.unwritten != nil || j.cancel != notCancelled
+}
+
+// succeeded reports whether a settling job ends as confirmed.
+func (j *job) succeeded() bool { return !j.dead && j.cancel != cancelFinal }
 
 // attempt returns the number of the next or current try. A try that rejected the job is counted,
 // and stays the current one until the dead letter is written.

@@ -45,6 +45,7 @@ func (r *recovery) restore(now Now, rows *PackedRows, deadLetters int64, alone b
 		}
 		return false
 	})
+	r.settler.restoreCancels(now, rows.cancelled)
 	r.resolveUnseen(now)
 }
 
@@ -81,7 +82,7 @@ func (r *recovery) rowGone(now Now, j *job, alone bool) {
 		return
 	}
 	r.settler.abandon(j)
-	if !replaced && !j.dead {
+	if !replaced && j.succeeded() {
 		r.unseen = append(r.unseen, j)
 	}
 }
@@ -93,20 +94,15 @@ func (r *recovery) resolveUnseen(now Now) {
 			r.finishUnseen(now, back)
 		}
 	}
-	if len(r.unseen) == 0 {
-		return
+	if len(r.unseen) > 0 {
+		r.resolveFinished(r.unseen...)
 	}
-	refs := make([]queue.JobRef, len(r.unseen))
-	for i, j := range r.unseen {
-		refs[i] = j.Ref()
-	}
-	r.emit(ResolveClaims{Epoch: r.epoch, Refs: refs})
 }
 
 // finishUnseen confirms a job that is stored again, if it is one of the unseen jobs.
 func (r *recovery) finishUnseen(now Now, j *job) {
 	if finished := r.takeUnseen(j.Ref()); finished != nil {
-		r.finishClaimed(now, nil, j, finished.reason)
+		r.finishClaimed(now, nil, j, finished.reason, finished.answer())
 	}
 }
 
@@ -138,7 +134,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	}
 	r.jobs.deadLetters--
 	j := newJobOf(backlog.MetaOfRow(row), protocol.Job{MessageID: row.MessageID})
-	j.redriven = true
+	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)
 	r.jobs.requeue(j)
 	r.finishUnseen(now, j)

@@ -1,6 +1,10 @@
 package delivery
 
-import "time"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // uncountedFactor times MaxAttempts is how many deliveries may end before the handler started.
 const uncountedFactor = 5
@@ -24,11 +28,15 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 	}
 	s.fetcher.cancelResend(j)
 	switch {
+	case f == kept && j.cancel != notCancelled:
+		s.awaitClaim(now, j)
 	case f == kept:
 		s.jobs.requeue(j)
 	case started:
 		j.reason = "the worker was lost while it ran the job"
 		s.crashed(now, j, p)
+	case j.cancel != notCancelled:
+		s.endCancelled(j)
 	case int(j.Uncounted) < 2*immediateRetries:
 		j.Uncounted++
 		s.jobs.requeue(j)
@@ -40,6 +48,11 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 
 // crashed counts a try that ended with its worker.
 func (s *settler) crashed(now Now, j *job, p *pod) {
+	s.recordAttempt(now, j, p, protocol.Settlement{Outcome: protocol.Nacked})
+	if j.cancel != notCancelled {
+		s.endCancelled(j)
+		return
+	}
 	s.recordFailure(now, j, p)
 	j.history.suspect(lostOnce)
 	defer s.reportFailure(j)
@@ -64,7 +77,7 @@ func (s *settler) countUnstarted(now Now, j *job, wait time.Duration) {
 		return
 	}
 	s.writes.queueCounters(j)
-	s.jobs.delay(j, now+wait)
+	s.retryAfter(now, j, wait)
 }
 
 func (s *settler) jobBackoff(n int) time.Duration {

@@ -16,6 +16,8 @@ type PackedRows struct {
 	// The rows of the jobs that the Controller has in memory keep their id and go to whole.
 	inMemory map[string]struct{}
 	whole    []wholeRow
+	// cancelled are the rows with CancelRequested.
+	cancelled []queue.JobRef
 
 	last int64 // store sequence
 	err  error // about the first row that cannot be right
@@ -48,6 +50,9 @@ func (r *PackedRows) Add(row queue.Row) {
 		r.whole = append(r.whole, wholeRow{backlog.MetaOfRow(row), row.MessageID})
 	default:
 		r.packed.Add(backlog.MetaOfRow(row), row.MessageID)
+	}
+	if row.CancelRequested {
+		r.cancelled = append(r.cancelled, row.JobRef)
 	}
 	r.last = row.StoreSeq
 }

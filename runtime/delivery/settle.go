@@ -18,8 +18,11 @@ type settler struct {
 	fetcher  *fetcher
 
 	settling int // jobs whose end is not durable yet
+	// unclaimed are cancelled jobs that a worker of an earlier session may still claim.
+	unclaimed []*job
 
 	confirmed, deadLettered, nacked, abandoned, handedBack uint64 // see Stats
+	cancelled, expired, resultsOmitted                     uint64 // likewise
 }
 
 // settle takes one settlement. It counts only if sequence, MessageID and attempt all match (B-141).
@@ -37,6 +40,10 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.drop("settlement-repeated") // it is on its way to the queue
 		return
 	}
+	if m.Outcome == protocol.Confirmed && !s.roomForResult(m.Output) {
+		s.drop("result-deferred") // the worker repeats the settlement
+		return
+	}
 	s.bindings.unassign(j)
 	s.fetcher.cancelResend(j)
 	if m.Outcome == protocol.Abandoned {
@@ -44,6 +51,13 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	}
 	if m.Outcome != protocol.HandedBack || m.WorkerSeq <= b.started {
 		j.reason = reasonOf(m)
+	}
+	if m.Outcome != protocol.HandedBack {
+		s.recordAttempt(now, j, b.pod, m)
+	}
+	if j.cancel != notCancelled && m.Outcome != protocol.Confirmed {
+		s.settleCancelled(now, b, j)
+		return
 	}
 	if isFailure(m.Outcome) {
 		s.recordFailure(now, j, b.pod)
@@ -56,7 +70,8 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	s.breakers.judge(now, b.revision, j, m.Outcome)
 	switch m.Outcome {
 	case protocol.Confirmed:
-		s.end(j, false)
+		s.keepResult(j, m.Output)
+s.end(j, false)
 	case protocol.Rejected:
 		j.Attempts++
 		s.end(j, true)
@@ -64,7 +79,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.nacked++
 		s.bindings.release(b, j)
 		if excused {
-			s.jobs.delay(j, now+s.jobBackoff(1))
+			s.retryAfter(now, j, s.jobBackoff(1))
 			return
 		}
 		s.failed(now, j)
@@ -110,8 +125,8 @@ func reasonOf(m protocol.Settlement) string {
 	}
 }
 
-// end queues the job's confirm or dead letter. Its worker may forget the job only when that is
-// written, so that a crash of this process does not run a finished job again.
+// end queues the job's confirm, dead letter or cancellation. Its worker may forget the job only when
+// that is written, so that a crash of this process does not run a finished job again.
 func (s *settler) end(j *job, dead bool) {
 	if j.binding != nil {
 		j.binding.settling++
@@ -130,7 +145,7 @@ func (s *settler) failed(now Now, j *job) {
 		return
 	}
 	s.writes.queueCounters(j)
-	s.jobs.delay(j, now+s.jobBackoff(int(j.Attempts)))
+	s.retryAfter(now, j, s.jobBackoff(int(j.Attempts)))
 }
 
 // postpone grants the wait that a handler asked for; it costs no attempt.
@@ -138,7 +153,7 @@ func (s *settler) postpone(now Now, j *job, asked time.Duration) {
 	if asked <= 0 {
 		asked = s.jobBackoff(1)
 	}
-	s.jobs.delay(j, now+min(asked, protocol.MaxRetryAfter))
+	s.retryAfter(now, j, min(asked, protocol.MaxRetryAfter))
 }
 
 // takeBack requeues a job that was handed back. If its app could not be reached, the job is
@@ -151,7 +166,7 @@ func (s *settler) takeBack(now Now, j *job, started bool) {
 	s.countUnstarted(now, j, s.jobBackoff(1))
 }
 
-// ended finishes a job whose confirm or dead letter is durable.
+// ended finishes a job whose end is durable.
 func (s *settler) ended(now Now, j *job) {
 	if s.jobs.named(j.Body.MessageID) != j {
 		return
@@ -159,14 +174,25 @@ func (s *settler) ended(now Now, j *job) {
 	s.settling--
 	s.bindings.releaseSettling(now, j)
 	s.jobs.forget(j)
-	if !j.dead {
+	s.writes.discard(j)
+	switch {
+	case j.succeeded():
+		if u := j.unwritten; u != nil && u.result != nil && u.result.Omitted != "" {
+			s.resultsOmitted++
+		}
 		s.completed(j.Ref(), j.reason)
 		return
+	case !j.dead:
+		s.cancelled++
+		s.todo.settled(JobSettled{Ref: j.Ref(), Cancelled: true})
+		return
+	case j.expired:
+		s.expired++
 	}
 	s.deadLettered++
 	s.jobs.deadLetters++
 	if j.finished {
-		s.emit(ResolveClaims{Epoch: s.epoch, Refs: []queue.JobRef{j.Ref()}})
+		s.resolveFinished(j)
 	}
 	s.todo.settled(JobSettled{Ref: j.Ref(), DeadLettered: true, Reason: j.reason})
 }
@@ -187,7 +213,7 @@ func (s *settler) abandon(j *job) {
 // finish confirms a live job for which a worker has proven that its handler finished. by is that
 // worker's binding, or nil. A copy at another worker is taken over as if that one had confirmed it,
 // and what that worker says later changes nothing (B-143).
-func (s *settler) finish(now Now, by *binding, j *job, reason string) {
+func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *protocol.Output) {
 	if j.place == bound {
 		s.bindings.unassign(j)
 		s.fetcher.cancelResend(j)
@@ -201,12 +227,28 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string) {
 			s.bindings.unassign(j)
 		}
 	}
+	j.reason = reason
 	if by != nil {
 		s.breakers.judge(now, by.revision, j, protocol.Confirmed)
+		s.recordAttempt(now, j, by.pod, protocol.Settlement{Outcome: protocol.Confirmed})
 	}
-	j.reason = reason
-	s.end(j, false)
+	s.keepResult(j, answer)
+s.end(j, false)
 }
+
+// expire makes a dead letter of a job that did not start in time. The job has left the backlog, and
+// has its id.
+func (s *settler) expire(j *job) {
+	if j.cancel != notCancelled {
+		s.endCancelled(j)
+		return
+	}
+	j.reason, j.expired = reasonExpired, true
+	s.end(j, true)
+}
+
+// reasonExpired is the reason of a dead letter that did not start before its protocol.Schedule.Expires.
+const reasonExpired = "the job expired before it started"
 
 // deadLetterDamaged ends a job whose stored bytes can never be delivered.
 func (s *settler) deadLetterDamaged(now Now, j *job, damaged *queue.DamagedError) {

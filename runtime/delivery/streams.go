@@ -119,6 +119,12 @@ func (ws *workerStreams) workerMessage(now Now, ev WorkerMessage) {
 			b.draining = true
 			ws.bindings.refresh(now, b)
 		}
+	case protocol.JobReport:
+		if m.Validate() != nil {
+			ws.malformed(now, w, "malformed-report")
+		} else if b := ws.authorise(now, w, m.BindingRef); b != nil {
+			ws.settler.report(now, b, m)
+		}
 	case protocol.RegisterConsumer:
 		ws.register(now, w, m)
 	default:

@@ -58,9 +58,7 @@ func (c *Controller) written(now Now, b batch, result queue.Result) {
 		c.stored(now, h, result.Stores[i], b.cursor)
 	}
 	for _, op := range b.settles {
-		if op.end {
-			c.settler.ended(now, op.job)
-		}
+		c.settler.written(now, op)
 	}
 	c.writes.written(b, result)
 	if b.members != nil {

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -44,28 +45,35 @@ func (p *Producer) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsR
 	defer l.mu.Unlock()
 	event = delivery.ClaimsResolved{Epoch: a.Epoch, PodUID: a.PodUID, BindingID: a.BindingID}
 	var found []queue.JobRef
-	for _, ref := range a.Refs {
+	var results []queue.JobResult
+	for i, ref := range a.Refs {
 		state, known, err := p.lookup(ref)
 		if err != nil {
 			return event, false
 		}
 		switch known = known && state.StoreSeq == ref.StoreSeq; {
 		case known && state.Status == queue.StatusDeadLettered:
-			found = append(found, ref)
+			if found = append(found, ref); a.Results != nil {
+				results = append(results, a.Results[i])
+			}
 		case l.tried[triedLetter{a.Epoch, ref}] && (!known || state.Status == queue.StatusConfirmed):
 			event.Confirmed, event.Ended = append(event.Confirmed, ref), append(event.Ended, ref)
 		case !known || state.Status != queue.StatusStored:
 			event.Ended = append(event.Ended, ref)
 			if known && state.Status == queue.StatusDropped {
 				event.Dropped = append(event.Dropped, ref)
+			} else if known && state.Status == queue.StatusCancelled {
+				event.Cancelled = append(event.Cancelled, ref)
 			}
 		}
 	}
 	if len(found) > 0 {
+		batch := queue.Batch{Confirms: found, Results: results, Callbacks: a.Callbacks}
 		err := p.within(func(ctx context.Context) error {
-			_, err := p.options.Queue.Apply(ctx, a.Epoch, queue.Batch{Confirms: found})
+			_, err := p.options.Queue.Apply(ctx, a.Epoch, batch)
 			return err
 		})
+		p.noteOutcomes(&batch)
 		switch {
 		case err == nil:
 			event.Confirmed, event.Ended = append(event.Confirmed, found...), append(event.Ended, found...)
@@ -78,6 +86,11 @@ func (p *Producer) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsR
 	}
 	for _, ref := range a.Refs {
 		delete(l.tried, triedLetter{a.Epoch, ref})
+	}
+	for _, result := range a.Results {
+		if result.Omitted != "" && slices.Contains(event.Confirmed, result.JobRef) {
+			event.ResultsOmitted++
+		}
 	}
 	return event, true
 }

@@ -97,7 +97,10 @@ func (p *Producer) load(a delivery.LoadQueue) {
 			if err != nil {
 				return
 			}
+			p.capabilities.Store(uint32(state.Capabilities))
 			p.epoch.Store(uint64(epoch))
+			p.queueChanged.raise()
+			p.wakeCallbacks()
 			p.lost, p.format = state.Lost, state.Format
 			p.ages = stored
 		}
@@ -112,7 +115,7 @@ func (p *Producer) apply(a delivery.ApplyBatch) {
 	}
 	p.operate(p.operationTimeout(), true, func(ctx context.Context) (delivery.Event, func()) {
 		result, err := p.applyBatch(ctx, a.Epoch, a.Batch)
-		return delivery.Applied{Op: a.Op, Result: result, Err: err}, func() { p.noteAges(result) }
+		return delivery.Applied{Op: a.Op, Result: result, Err: err}, func() { p.noteWrite(&a.Batch, result) }
 	})
 }
 
@@ -122,7 +125,7 @@ func (p *Producer) applyNow() {
 	p.unwritten = nil
 	result, err := p.applyBatch(p.executor.base, a.Epoch, a.Batch)
 	p.executor.writes.Add(-1)
-	p.noteAges(result)
+	p.noteWrite(&a.Batch, result)
 	p.step(delivery.Applied{Op: a.Op, Result: result, Err: err})
 }
 
@@ -132,6 +135,12 @@ func (p *Producer) forgetUnwritten() {
 		p.unwritten = nil
 		p.executor.writes.Add(-1)
 	}
+}
+
+func (p *Producer) noteWrite(batch *queue.Batch, result queue.Result) {
+	p.noteAges(result)
+	p.noteOutcomes(batch)
+	p.queueChanged.raise()
 }
 
 func (p *Producer) noteAges(result queue.Result) {

@@ -54,6 +54,11 @@ type ProducerOptions struct {
 	OnFailed func(delivery.Failed)
 	// OnWaiting is called each time that jobs begin to wait for a worker where none did. It must not block.
 	OnWaiting func()
+	// OnCallbacks is called after each load, and after each write that may have added callbacks. It must
+	// not block.
+	OnCallbacks func()
+	// Results bound the stored results. The zero value keeps none, and removes those that are stored.
+	Results queue.ResultBounds
 	// Authenticator decides about the peers of Register'ed services.
 	Authenticator transport.Authenticator
 	Random        delivery.Random
@@ -105,6 +110,9 @@ type Producer struct {
 	silence   atomic.Int64  // time.Duration, see SetStreamTimeout
 	timeout   atomic.Int64  // time.Duration, see SetOperationTimeout
 	letters   letters
+	results   resultBudget
+
+	capabilities atomic.Uint32 // protocol.Capabilities of the newest load
 
 	tracer         *tracing.Tracer      // nil without tracing
 	unreadFailures chan tracing.Failure // see traceFailures
@@ -135,6 +143,8 @@ type Producer struct {
 	producers     map[delivery.ConnID]*transport.Outbox[protocol.ToProducer]
 	waiters       waiters
 	ages          ages
+	wall          wallClock
+	queueChanged  signal // raised by each write and load
 	submitterConn delivery.ConnID
 	unwritten     *delivery.ApplyBatch  // to be applied at the next rest
 	deciding      map[queue.JobRef]bool // dead letters that a decision is being written about
@@ -161,6 +171,7 @@ func NewProducer(options ProducerOptions) *Producer {
 		failureLog: newFailureLog(options.Log),
 		deciding:   map[queue.JobRef]bool{},
 		letters:    letters{tried: map[triedLetter]bool{}},
+		results:    resultBudget{bounds: options.Results, trim: make(chan struct{}, 1)},
 		tracer:     tracing.New(options.TracerProvider, options.Flow),
 	}
 	p.submitter, p.take = newSubmitter(localHost{p}), p.takeSubmissions
@@ -179,6 +190,7 @@ func (p *Producer) Run(ctx context.Context) error {
 	background.Go(func() { p.compact(maintenance) })
 	background.Go(func() { p.watchOrphans(maintenance) })
 	background.Go(func() { p.watchRoom(maintenance) })
+	background.Go(func() { p.trimResults(maintenance) })
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
@@ -284,6 +296,7 @@ func (p *Producer) tick() {
 // rest does the work that is cheaper for many events at once: the submitter's messages become one
 // step, and on an immediate queue the writes of the last steps become one batch.
 func (p *Producer) rest() {
+	p.checkClock()
 	for p.unwritten != nil || !p.submitted.empty() {
 		if !p.submitted.empty() {
 			p.flushSubmitter()

@@ -34,16 +34,20 @@ type JobProgress struct {
 // ErrUnavailable after Run has ended.
 func (p *Producer) Progress(ctx context.Context, ref queue.JobRef) (JobProgress, error) {
 	var state delivery.Progress
+	var listed delivery.ListedJob
 	if err := p.loop.call(ctx, func() {
 		if p.controller != nil {
 			state = p.controller.Progress(ref)
+			listed, _ = p.controller.Describe(ref)
 		}
 	}); err != nil {
 		return JobProgress{}, err
 	}
-	// The wall clock may have been set since the loop started.
-	start := p.options.Clock.Now().Add(-p.loop.now())
-	progress := JobProgress{Worker: state.Worker, Running: state.Running}
+	start := p.wallStart()
+	progress := JobProgress{Worker: state.Worker, Running: state.Running, Phase: listed.Phase, BlockedBy: listed.BlockedBy}
+	if state.HasReported {
+		progress.Reported = ReportedProgress{Progress: state.Reported, At: start.Add(state.ReportedAt)}
+	}
 	if f := state.LastFailure; f.Attempt > 0 {
 		progress.LastFailure, progress.LastWorker, progress.FailedAt = f.Reason, f.Worker, start.Add(f.At)
 	}

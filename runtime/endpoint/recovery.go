@@ -43,6 +43,7 @@ func (p *Producer) begin() {
 	if p.incarnation == 1 {
 		p.step(delivery.WatermarkSeen{Watermark: p.options.Watermark, Trusted: true})
 	}
+	p.setClock()
 	p.step(delivery.Start{})
 	p.step(p.intake)
 	p.attachSubmitter()

@@ -47,6 +47,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 		return ProducerStats{}, err
 	}
 	stats.Refused = p.refused.Counts()
+	_, stats.Results = p.results.get()
 	stats.Orphans = max(0, p.orphans.Load())
 	return stats, nil
 }

@@ -13,6 +13,7 @@ import (
 type Settled struct {
 	DeadLettered bool
 	Reason       string
+	Cancelled    bool
 }
 
 // waiters are the callers of Wait by job; a sequence alone can be issued twice. Each receives at
@@ -30,7 +31,7 @@ func (w waiters) settle(a delivery.JobSettled) {
 		return
 	}
 	for _, waiter := range w[a.Ref] {
-		waiter <- verdict{settled: Settled{DeadLettered: a.DeadLettered, Reason: a.Reason}}
+		waiter <- verdict{settled: Settled{DeadLettered: a.DeadLettered, Reason: a.Reason, Cancelled: a.Cancelled}}
 	}
 	delete(w, a.Ref)
 }
@@ -54,7 +55,7 @@ func (w waiters) remove(ref queue.JobRef, waiter chan verdict) {
 	w[ref] = left
 }
 
-// Wait returns when the job is settled for good, or is a dead letter, and that is durable. ErrNotFound: the job is not known,
+// Wait returns when the job is confirmed, cancelled or a dead letter, and that is durable. ErrNotFound: the job is not known,
 // or settled so long ago that it is forgotten. ErrUnavailable: this producer stopped or failed before that, so that it will
 // never know; the job is stored all the same.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
@@ -74,6 +75,8 @@ func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) 
 		return Settled{DeadLettered: true, Reason: state.Reason}, nil
 	case state.Status == queue.StatusDropped:
 		return Settled{DeadLettered: true, Reason: "dropped"}, nil
+	case state.Status == queue.StatusCancelled:
+		return Settled{Cancelled: true}, nil
 	}
 	select {
 	case v := <-waiter:

@@ -1,0 +1,205 @@
+package delivery
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// cancelState says how far the cancellation of a job has come. Until cancelFinal a success stands.
+type cancelState uint8
+
+const (
+	notCancelled cancelState = iota
+	cancelAsked              // the request is not durable yet, so no worker is told
+	cancelStored
+	cancelFinal // settling as cancelled
+)
+
+const (
+	day = 24 * time.Hour
+	// never is the delay of a cancelled job that waits for a worker's claim.
+	never = 100 * 365 * day
+	// maxUnclaimed is how many jobs may wait so before further requests are ignored. Each of them is
+	// in memory.
+	maxUnclaimed = 20_000
+)
+
+// auditLine is shared by the jobs of one request, because any of them may succeed before its
+// cancellation is written. The first that is written carries the line.
+type auditLine struct {
+	text    string
+	carrier *job // in the batch in flight, or in one that was written
+}
+
+// takeCancelAudit returns the audit line for a write of the job's cancellation, unless another job
+// carries it.
+func (j *job) takeCancelAudit() string {
+	if j.unwritten == nil || j.unwritten.cancelAudit == nil || j.unwritten.cancelAudit.carrier != nil {
+		return ""
+	}
+	line := j.unwritten.cancelAudit
+	line.carrier = j
+	return line.text
+}
+
+// returnCancelAudit undoes takeCancelAudit after the write has failed.
+func (j *job) returnCancelAudit() {
+	if u := j.unwritten; u != nil && u.cancelAudit != nil && u.cancelAudit.carrier == j {
+		u.cancelAudit.carrier = nil
+	}
+}
+
+// cancel takes a request to cancel jobs. recovering says that workers may still claim reloaded jobs.
+func (s *settler) cancel(now Now, ev CancelRequested, recovering bool) {
+	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanCancel) {
+		return
+	}
+	line, count := &auditLine{text: ev.Audit}, 0
+	for _, ref := range ev.Refs {
+		if recovering && len(s.unclaimed) >= maxUnclaimed {
+			break
+		}
+		j := s.jobs.find(ref)
+		if j == nil || j.place == settling || j.cancel != notCancelled {
+			continue
+		}
+		count++
+		if j.place != bound {
+			s.jobs.withdraw(j)
+		}
+		j.cancel, j.pending().cancelAudit = cancelAsked, line
+		switch {
+		case j.place == bound:
+			s.writes.queueParts(j)
+		case recovering && (j.Reloaded || j.dispatched):
+			s.writes.queueParts(j)
+			s.awaitClaim(now, j)
+		default:
+			s.endCancelled(j)
+		}
+	}
+	if len(ev.Refs) > 1 && ev.Audit != "" {
+		line.text = fmt.Sprintf("%d jobs in bulk: %s", count, ev.Audit)
+	}
+}
+
+// restoreCancels takes the jobs of a load whose rows have CancelRequested.
+func (s *settler) restoreCancels(now Now, refs []queue.JobRef) {
+	for _, ref := range refs {
+		if j := s.jobs.find(ref); j != nil && j.Queued() {
+			s.jobs.withdraw(j)
+			j.cancel = cancelStored
+			s.awaitClaim(now, j)
+		}
+	}
+}
+
+// awaitClaim keeps a cancelled job from dispatch while a worker may still run it, or have finished it.
+func (s *settler) awaitClaim(now Now, j *job) {
+	s.jobs.unload(j)
+	s.jobs.delay(j, now+never)
+	s.unclaimed = append(s.unclaimed, j)
+}
+
+// endUnclaimed ends the cancelled jobs that no worker has claimed. Call it when no worker is awaited.
+func (s *settler) endUnclaimed() {
+	for _, j := range s.unclaimed {
+		if j.Queued() && s.jobs.live(j) {
+			s.jobs.withdraw(j)
+			s.endCancelled(j)
+		}
+	}
+	s.unclaimed = nil
+}
+
+func (s *settler) endCancelled(j *job) {
+	j.cancel = cancelFinal
+	s.end(j, false)
+}
+
+// settleCancelled ends a cancelled job whose attempt did not succeed. The cancellation may be what
+// ended the attempt, so it counts neither against the revision nor against the job.
+func (s *settler) settleCancelled(now Now, b *binding, j *job) {
+	s.breakers.judge(now, b.revision, j, protocol.HandedBack)
+	s.endCancelled(j)
+}
+
+// cancelWritten tells the job's worker, now that the request is durable.
+func (s *settler) cancelWritten(j *job) {
+	j.unwritten.cancelAudit = nil
+	if j.cancel != cancelAsked {
+		return
+	}
+	j.cancel = cancelStored
+	if j.place != bound {
+		return
+	}
+	b := j.binding
+	b.cancelling = true
+	s.bindings.repeatCancels(b)
+	// A worker that cannot cancel can still hand back what it has not started.
+	if !b.capabilities.Has(protocol.CanCancel) && j.workerSeq > b.started && b.conn != nil {
+		s.toWorker(b.conn.conn, handBack(b, int(b.current-j.workerSeq+1)))
+	}
+}
+
+// repeatCancels tells the worker, at the end of this step, which of its jobs are cancelled.
+func (s *bindingSet) repeatCancels(b *binding) {
+	if b.cancelling && b.capabilities.Has(protocol.CanCancel) {
+		b.cancelsDue = true
+		s.mark(b)
+	}
+}
+
+func (s *bindingSet) sendCancels(b *binding) {
+	var seqs []int64
+	for seq := b.slots.First(); seq <= b.current; seq++ {
+		if j := b.find(seq); j != nil && j.place == bound && j.cancel == cancelStored {
+			seqs = append(seqs, seq)
+		}
+	}
+	if b.cancelling = len(seqs) > 0; b.cancelling {
+		s.toWorker(b.conn.conn, protocol.CancelJobs{BindingID: b.id, WorkerSeqs: seqs})
+	}
+}
+
+// runNow ends the delay of a job. A job that is not delayed stays as it is.
+func (s *settler) runNow(now Now, ev RunNowRequested) {
+	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanSchedule) {
+		return
+	}
+	if j := s.jobs.find(ev.Ref); j != nil && j.cancel == notCancelled && s.jobs.runNow(j) {
+		u := j.pending()
+		u.notBefore, u.runNowAudit = s.wall(now), ev.Audit
+		s.writes.queueParts(j)
+	}
+}
+
+// RequestState says how far the requests about a job have come.
+type RequestState struct {
+	// Held is false once the job's end is durable, and for an unknown job.
+	Held bool
+	// CancelStored is set while a cancellation is durable and a worker may still run the job.
+	CancelStored bool
+	// HandlerNotTold is set if that worker has started the job and does not support cancelling.
+	HandlerNotTold bool
+	// Rescheduling is set until the job's earliest start is durable.
+	Rescheduling bool
+}
+
+// Requests returns the effect of CancelRequested and RunNowRequested on a job.
+func (c *Controller) Requests(ref queue.JobRef) RequestState {
+	held, ok := c.Holds(ref)
+	state := RequestState{Held: ok && held == ref}
+	j := c.jobs.named(ref.MessageID)
+	if j == nil || !state.Held {
+		return state
+	}
+	state.CancelStored = j.cancel == cancelStored && j.place != settling
+	state.HandlerNotTold = j.place == bound && j.workerSeq <= j.binding.started && !j.binding.capabilities.Has(protocol.CanCancel)
+	state.Rescheduling = j.unwritten != nil && !j.unwritten.notBefore.IsZero()
+	return state
+}

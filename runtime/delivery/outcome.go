@@ -1,0 +1,106 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// resultLimit returns the size of the largest result that is kept, or 0 if none is.
+func (e *env) resultLimit() int {
+	if !e.capabilities.Has(protocol.CanKeepResults) {
+		return 0
+	}
+	return min(e.cfg.MaxResultBytes, protocol.MaxResultBytes)
+}
+
+func (e *env) keepsResults() bool { return e.resultLimit() > 0 }
+
+func (e *env) keepsCallbacks() bool {
+	return e.cfg.Callbacks && e.capabilities.Has(protocol.CanCallBack)
+}
+
+// resultOf returns what is stored of a successful attempt's answer, which may be nil.
+func (e *env) resultOf(ref queue.JobRef, answer *protocol.Output) queue.JobResult {
+	if answer == nil {
+		return queue.JobResult{JobRef: ref, Omitted: queue.OmittedByWorker}
+	}
+	result := queue.JobResult{JobRef: ref, Output: answer.Clip(protocol.Confirmed, e.cfg.MaxResultBytes)}
+	if result.Size > int64(len(result.Body)) {
+		result.Omitted = queue.OmittedTooLarge
+	}
+	return result
+}
+
+// roomForResult reports whether a result, which may be nil, can be held until it is written.
+func (s *settler) roomForResult(answer *protocol.Output) bool {
+	return answer == nil || s.writes.hasRoom(min(len(answer.Body), s.resultLimit()))
+}
+
+// keepResult holds the answer of a job's success for its confirm, if the flow keeps results.
+func (s *settler) keepResult(j *job, answer *protocol.Output) {
+	if s.keepsResults() {
+		result := s.resultOf(j.Ref(), answer)
+		j.pending().result = &result
+		s.writes.account(j)
+	}
+}
+
+// recordAttempt adds the try that has just ended on p to the job's history. Call it before the try
+// is counted. A plain job's first success is left out, so that it costs no write.
+func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) {
+	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
+	if plain || !s.capabilities.Has(protocol.CanInspect) || s.writes.unwrittenBytes > maxUnwrittenHistory {
+		return
+	}
+	attempt := queue.Attempt{
+		Number: j.attempt(), Duration: min(max(m.Duration, 0), maxAttemptDuration), Outcome: m.Outcome, Reason: j.reason,
+		Worker: p.worker.PodName,
+	}
+	if m.Duration == 0 && j.sentAt > 0 { // the worker did not tell
+		attempt.Duration = now - j.sentAt
+	}
+	attempt.StartedAt = s.wall(now - attempt.Duration)
+	if m.Outcome == protocol.Delayed {
+		attempt.Reason = protocol.ClipReason(m.Reason) // j.reason falls back to that of a failure
+	}
+	if m.Output != nil && m.Outcome != protocol.Confirmed {
+		attempt.Output = m.Output.Clip(m.Outcome, 0)
+	}
+	u := j.pending()
+	if len(u.history) == queue.MaxHistory {
+		u.history, u.sent.history = slices.Delete(u.history, 0, 1), max(0, u.sent.history-1)
+	}
+	u.history, j.hasHistory = append(u.history, attempt), true
+	s.writes.account(j)
+	s.writes.queueParts(j)
+}
+
+// maxAttemptDuration keeps a worker's wrong duration from giving a start that no queue can store.
+const maxAttemptDuration = 365 * day
+
+// answer returns what the handler of a finished job returned, or nil.
+func (j *job) answer() *protocol.Output {
+	if u := j.unwritten; u != nil && u.result != nil && u.result.Omitted != queue.OmittedByWorker {
+		return &u.result.Output
+	}
+	return nil
+}
+
+// addClaim adds a finished job to a request to confirm dead letters.
+func (e *env) addClaim(a *ResolveClaims, ref queue.JobRef, answer *protocol.Output) {
+	a.Epoch, a.Refs, a.Callbacks = e.epoch, append(a.Refs, ref), e.keepsCallbacks()
+	if e.keepsResults() {
+		a.Results = append(a.Results, e.resultOf(ref, answer))
+	}
+}
+
+// resolveFinished asks the host to confirm finished jobs that may be dead letters.
+func (e *env) resolveFinished(jobs ...*job) {
+	var a ResolveClaims
+	for _, j := range jobs {
+		e.addClaim(&a, j.Ref(), j.answer())
+	}
+	e.emit(a)
+}

@@ -1,0 +1,164 @@
+package delivery
+
+import (
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+const (
+	// maxUnwrittenBytes bounds the results and checkpoints that wait for a write. Workers repeat
+	// those that find no room.
+	maxUnwrittenBytes = 64 << 20
+	// maxUnwrittenHistory is the total at which attempts are no longer recorded. It is higher, so that
+	// a burst of results costs no history.
+	maxUnwrittenHistory = maxUnwrittenBytes + 16<<20
+	// attemptOverhead is the memory of a queue.Attempt without its texts.
+	attemptOverhead = 128
+)
+
+// unwritten is what the next write of a job carries besides its counters or its end. Each part stays
+// until a write of it has succeeded, so a failed batch needs no undoing.
+type unwritten struct {
+	history     []queue.Attempt
+	notBefore   time.Time
+	runNowAudit string
+	cancelAudit *auditLine
+	checkpoint  *checkpoint
+	result      *queue.JobResult
+
+	sent  sentParts
+	bytes int // its share of writeBatcher.unwrittenBytes
+}
+
+// sentParts says which parts of an unwritten the latest batch carried.
+type sentParts struct {
+	history     int
+	notBefore   time.Time
+	runNowAudit string
+	checkpoint  *checkpoint
+	cancel      bool
+}
+
+// pending returns the job's unwritten parts, for the caller to add one.
+func (j *job) pending() *unwritten {
+	if j.unwritten == nil {
+		j.unwritten = &unwritten{}
+	}
+	return j.unwritten
+}
+
+func (u *unwritten) size() (n int) {
+	for i := range u.history {
+		a := &u.history[i]
+		n += attemptOverhead + len(a.Reason) + len(a.Output.ContentType) + len(a.Output.Body)
+	}
+	if c := u.checkpoint; c != nil && !c.answered {
+		n += len(c.data)
+	}
+	if u.result != nil {
+		n += len(u.result.Body)
+	}
+	return n
+}
+
+func (u *unwritten) empty() bool {
+	return len(u.history) == 0 && u.notBefore.IsZero() && u.cancelAudit == nil && u.checkpoint == nil && u.result == nil
+}
+
+// addTo puts the unwritten parts of an operation's job into a batch.
+func (u *unwritten) addTo(w *queue.Batch, op settleOp) {
+	j, ref := op.job, op.job.Ref()
+	u.sent = sentParts{history: len(u.history), notBefore: u.notBefore, runNowAudit: u.runNowAudit}
+	for _, attempt := range u.history {
+		w.History = append(w.History, queue.JobAttempt{JobRef: ref, Attempt: attempt})
+	}
+	if !u.notBefore.IsZero() && (!op.end || u.runNowAudit != "") {
+		w.Reschedules = append(w.Reschedules, queue.Reschedule{JobRef: ref, NotBefore: u.notBefore, Audit: u.runNowAudit})
+	}
+	// A dead letter keeps its checkpoint for a redrive.
+	if c := u.checkpoint; c != nil && !c.answered {
+		u.sent.checkpoint = c
+		if !op.end || j.dead {
+			w.Checkpoints = append(w.Checkpoints, queue.Checkpoint{JobRef: ref, Data: c.data})
+		}
+	}
+	if u.result != nil && j.succeeded() {
+		w.Results = append(w.Results, *u.result)
+	}
+	if u.cancelAudit != nil && !op.end {
+		u.sent.cancel = true
+		w.Cancels = append(w.Cancels, queue.Cancel{JobRef: ref, Audit: j.takeCancelAudit()})
+	}
+}
+
+// account updates the total of unwritten bytes after a change of the job's parts.
+func (w *writeBatcher) account(j *job) {
+	u := j.unwritten
+	size := u.size()
+	w.unwrittenBytes += size - u.bytes
+	u.bytes = size
+}
+
+// discard stops counting the unwritten parts of a job that will not be written again.
+func (w *writeBatcher) discard(j *job) {
+	if u := j.unwritten; u != nil {
+		w.unwrittenBytes -= u.bytes
+		u.bytes = 0
+	}
+}
+
+// hasRoom reports whether a result or checkpoint of that size may wait for a write.
+func (w *writeBatcher) hasRoom(size int) bool {
+	return size == 0 || w.unwrittenBytes+size <= maxUnwrittenBytes
+}
+
+// written takes note that an operation is durable.
+func (s *settler) written(now Now, op settleOp) {
+	j := op.job
+	j.recounted = j.recounted && j.dirty
+	if j.unwritten != nil {
+		s.partsWritten(j)
+	}
+	if op.end {
+		s.ended(now, j)
+	}
+}
+
+func (s *settler) partsWritten(j *job) {
+	u := j.unwritten
+	sent := u.sent
+	u.sent = sentParts{}
+	u.history = slices.Delete(u.history, 0, sent.history)
+	if u.runNowAudit == sent.runNowAudit {
+		u.runNowAudit = ""
+	}
+	if u.notBefore.Equal(sent.notBefore) && u.runNowAudit == "" {
+		u.notBefore = time.Time{}
+	}
+	if sent.checkpoint != nil {
+		s.answerCheckpoint(sent.checkpoint, "")
+	}
+	if sent.cancel {
+		s.cancelWritten(j)
+	}
+	// A body that was read before the checkpoint was written has an older one.
+	if c := u.checkpoint; c != nil && c.answered && !j.Loaded() && !slices.Contains(s.fetcher.reading, j) {
+		u.checkpoint = nil
+	}
+	s.writes.account(j)
+	if u.empty() {
+		j.unwritten = nil
+	}
+}
+
+// retryAfter returns a job to the backlog for a wait that survives a restart.
+func (s *settler) retryAfter(now Now, j *job, wait time.Duration) {
+	if s.capabilities.Has(protocol.CanSchedule) {
+		j.pending().notBefore = s.wall(now + wait)
+		s.writes.queueParts(j)
+	}
+	s.jobs.delay(j, now+wait)
+}

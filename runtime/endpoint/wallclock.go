@@ -1,0 +1,45 @@
+package endpoint
+
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+)
+
+const (
+	// clockCheckEvery bounds how often a busy loop compares the wall clock with its own.
+	clockCheckEvery = 20 * time.Millisecond
+	// clockTolerance is how far the two may move apart before the Controller is told.
+	clockTolerance = time.Millisecond
+)
+
+// wallClock is what the Controller knows about the wall clock.
+type wallClock struct {
+	start     time.Time // the wall time at the loop's time 0
+	checkedAt delivery.Now
+}
+
+// checkClock tells the Controller if the wall clock was set, or went on while the machine slept.
+func (p *Producer) checkClock() {
+	if p.loop.last-p.wall.checkedAt < clockCheckEvery {
+		return
+	}
+	p.wall.checkedAt = p.loop.last
+	for range 2 { // one reading is wrong if the thread was preempted between its two clocks
+		if p.wallStart().Sub(p.wall.start).Abs() <= clockTolerance {
+			return
+		}
+	}
+	p.setClock()
+}
+
+func (p *Producer) setClock() {
+	p.wall.start = p.wallStart()
+	p.step(delivery.ClockSet{Wall: p.wall.start.Add(p.loop.last)})
+}
+
+// wallStart returns the loop's time 0 by today's wall clock. One reading gives both clocks.
+func (p *Producer) wallStart() time.Time {
+	now := p.options.Clock.Now()
+	return now.Round(0).Add(-now.Sub(p.loop.start))
+}
