@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,14 @@ type connection struct {
 	to    *address
 	stale bool // belongs to connections
 
+	// jobURL and token form the job URL of the current request.
+	jobURL string
+	token  token
+	// halfClose tells the app that the job is cancelled, unless keepOpen is set. Unlike a full close
+	// it lets the app answer, so that a success can stand and the slot is held until then.
+	halfClose            func()
+	keepOpen, halfClosed atomic.Bool
+
 	peek  func(fd uintptr) bool
 	quiet bool // is what peek has found
 }
@@ -51,7 +60,8 @@ func connect(lifetime context.Context, dialer *net.Dialer, to *address) (*connec
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the app: %w", err)
 	}
-	raw, err := conn.(*net.TCPConn).SyscallConn()
+	tcp := conn.(*net.TCPConn)
+	raw, err := tcp.SyscallConn()
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("connecting to the app: %w", err)
@@ -61,6 +71,12 @@ func connect(lifetime context.Context, dialer *net.Dialer, to *address) (*connec
 	c.peek = func(fd uintptr) bool {
 		c.quiet = posix.SocketIdle(fd)
 		return true // whatever it is: do not wait
+	}
+	c.halfClose = func() {
+		if !c.keepOpen.Load() {
+			c.halfClosed.Store(true)
+			_ = tcp.CloseWrite() // the reader sees a broken connection too
+		}
 	}
 	c.forget = context.AfterFunc(lifetime, func() { conn.Close() })
 	return c, nil
@@ -78,22 +94,28 @@ func (c *connection) usable() bool {
 	return c.raw.Read(c.peek) == nil && c.quiet
 }
 
-// exchangeOrDisconnect is exchange, but closes the connection a grace period after ctx ends. With a
-// grace period of 0 it never does.
+// exchangeOrDisconnect is exchange, but closes the connection a grace period after the attempt is
+// abandoned. With a grace period of 0 it never does.
 func (c *connection) exchangeOrDisconnect(
 	ctx context.Context, grace time.Duration, d *protocol.Delivery, source string,
 ) (result endpoint.Result, reusable bool, err error) {
-	if grace == 0 {
-		return c.exchange(d, source)
+	stop := func() bool { return true }
+	if grace > 0 {
+		stop = context.AfterFunc(ctx, func() {
+			<-endpoint.AfterCancel(ctx).Done()
+			time.AfterFunc(grace, func() { c.Close() })
+		})
 	}
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { c.Close() }) })
-	result, reusable, err = c.exchange(d, source)
-	return result, stop() && reusable, err
+	control := endpoint.AttemptOf(ctx)
+	result, reusable, err = c.exchange(control, d, source)
+	control.OnCancel(nil)
+	return result, stop() && reusable && !c.halfClosed.Load(), err
 }
 
 // exchange posts one delivery and takes the answer. The connection can be used again only if reusable says so; else it has to be closed.
-func (c *connection) exchange(d *protocol.Delivery, source string) (result endpoint.Result, reusable bool, err error) {
-	head, ok := c.to.appendHead(c.buffer[:0], d, source)
+// A cancellation waits until the request is written, because an app might take a cut payload for a whole one.
+func (c *connection) exchange(control endpoint.Attempt, d *protocol.Delivery, source string) (result endpoint.Result, reusable bool, err error) {
+	head, ok := c.appendHead(c.buffer[:0], d, source)
 	c.buffer = head[:0]
 	if !ok {
 		return endpoint.Result{Outcome: protocol.Nacked, Reason: "a header of the job cannot be sent"}, true, nil
@@ -109,14 +131,16 @@ func (c *connection) exchange(d *protocol.Delivery, source string) (result endpo
 		return result, false, err
 	}
 	if len(body) == 0 {
-		return c.answer()
+		control.OnCancel(c.halfClose)
+		return c.answer(d.MaxResultBytes)
 	}
 	written := make(chan error, 1)
 	go func() {
 		_, err := c.Write(body)
+		control.OnCancel(c.halfClose)
 		written <- err
 	}()
-	result, reusable, err = c.answer()
+	result, reusable, err = c.answer(d.MaxResultBytes)
 	select {
 	case failed := <-written:
 		return result, reusable && failed == nil, err
@@ -133,7 +157,7 @@ var posted = &http.Request{Method: http.MethodPost}
 // answer reads an answer to its end. An app may report progress for as long as it works, in the body
 // or with 102 Processing, and only the end shows that it has finished. The handler timeout decides
 // when that has taken too long.
-func (c *connection) answer() (result endpoint.Result, reusable bool, err error) {
+func (c *connection) answer(maxResultBytes int) (result endpoint.Result, reusable bool, err error) {
 	for {
 		c.limit.N = maxAnswerHead
 		answer, err := http.ReadResponse(c.reader, posted) //nolint:bodyclose // read to its end, or the connection is closed
@@ -144,26 +168,53 @@ func (c *connection) answer() (result endpoint.Result, reusable bool, err error)
 			continue
 		}
 		c.limit.N = math.MaxInt64
-		message, whole := readBody(answer)
-		if !whole {
+		// After a half-close, a response that has begun could end early and look complete.
+		c.keepOpen.Store(true)
+		body, size, err := readBody(answer, maxResultBytes)
+		if err != nil {
 			return endpoint.Result{Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true}, false, nil
 		}
 		reusable = !answer.Close && answer.StatusCode >= http.StatusOK && c.reader.Buffered() == 0
-		return outcome(answer, message), reusable, nil
+		if c.halfClosed.Load() && implicitOK(answer, size) {
+			return endpoint.Result{Outcome: protocol.Nacked, Reason: reasonCancelled}, false, nil
+		}
+		return interpret(answer, body, size), reusable, nil
 	}
 }
 
-// readBody consumes the body of an answer, and returns its message if the status is an error.
-func readBody(answer *http.Response) (message string, whole bool) {
-	if answer.StatusCode >= http.StatusBadRequest {
-		start, err := io.ReadAll(io.LimitReader(answer.Body, maxErrorBytes))
-		if err != nil {
-			return "", false
+// implicitOK reports whether an answer is what Go's server sends for a handler that returns without
+// writing, as many do when the context of their request ends.
+func implicitOK(answer *http.Response, size int64) bool {
+	return answer.StatusCode == http.StatusOK && size == 0 && answer.Header.Get("Server") == ""
+}
+
+// readBody consumes the body of an answer. It returns the length, and as much of the start as may be
+// needed of a result or a failure.
+func readBody(answer *http.Response, maxResultBytes int) (start []byte, size int64, err error) {
+	keep := int64(min(maxResultBytes, protocol.MaxResultBytes))
+	if !succeeded(answer) {
+		keep = maxErrorBytes
+	}
+	if keep > 0 {
+		if start, err = io.ReadAll(io.LimitReader(answer.Body, keep)); err != nil {
+			return nil, 0, err
 		}
+	}
+	size, err = io.Copy(io.Discard, answer.Body)
+	return start, size + int64(len(start)), err
+}
+
+// interpret maps an answer that was read to its end. The worker applies the output's limits.
+func interpret(answer *http.Response, start []byte, size int64) endpoint.Result {
+	var message string
+	if answer.StatusCode >= http.StatusBadRequest {
 		message = excerpt(answer.Header.Get("Content-Type"), start)
 	}
-	_, err := io.Copy(io.Discard, answer.Body)
-	return message, err == nil
+	result := outcome(answer, message)
+	if len(start) > 0 {
+		result.Output = &protocol.Output{ContentType: answer.Header.Get("Content-Type"), Body: start, Size: size}
+	}
+	return result
 }
 
 // informs reports whether an answer of this status is followed by another one.

@@ -8,6 +8,8 @@
 //     not one byte of it was written (I-9).
 //   - An abandoned attempt is not cut off: Handle returns when the app answers or its connection breaks, so that the slot stays
 //     taken while the app works. DisconnectAfter opts out of that.
+//   - A cancellation of the job is told, and the answer is awaited: on a stream with a message, over HTTP by half-closing the
+//     request or on the routes of its job URL.
 //   - What no app was sent is no attempt: a failed dial, or a delivery that no stream has taken yet, is handed back. What may have been
 //     sent and was not answered is a failure.
 //   - Payloads and answer bodies never reach a log. A reason may end with one line of an error's

@@ -50,8 +50,10 @@ func (t Target) URL() string {
 
 // Address is the app's host and port.
 func (t Target) Address() string {
-	return net.JoinHostPort(cmp.Or(t.Host, "127.0.0.1"), strconv.Itoa(int(t.Port)))
+	return net.JoinHostPort(t.host(), strconv.Itoa(int(t.Port)))
 }
+
+func (t Target) host() string { return cmp.Or(t.Host, "127.0.0.1") }
 
 // HTTP posts deliveries to the app. It implements endpoint.Handler.
 type HTTP struct {
@@ -60,6 +62,7 @@ type HTTP struct {
 	DisconnectAfter func() time.Duration
 
 	connections *connections
+	reports     *reportServer
 	target      func() Target
 	address     *atomic.Pointer[address] // of the target that was met last
 	// unreachable is told about a failed dial, so that demand stops before the next probe.
@@ -78,6 +81,7 @@ func New(lifetime context.Context, source string, target func() Target, unreacha
 	return &HTTP{
 		DisconnectAfter: func() time.Duration { return 0 },
 		connections:     newConnections(lifetime),
+		reports:         newReportServer(lifetime),
 		target:          target,
 		address:         new(atomic.Pointer[address]),
 		unreachable:     unreachable,
@@ -93,8 +97,8 @@ func (h *HTTP) From(source string) *HTTP {
 	return &other
 }
 
-// Handle posts one delivery and maps the answer to its outcome. ctx ends when the attempt is abandoned;
-// the request goes on for DisconnectAfter.
+// Handle posts one delivery and maps the answer to its outcome. The request outlasts ctx: a
+// cancellation only half-closes it, and after the timeout it goes on for DisconnectAfter.
 func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result {
 	to, err := h.where()
 	if err != nil {
@@ -106,7 +110,13 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 			h.unreachable()
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: "the app does not listen on " + to.dial}
 		}
+		c.keepOpen.Store(false)
+		if c.jobURL, err = h.reports.add(openRequest{ctx: ctx, conn: c, checkpoint: d.Job.Checkpoint}); err != nil {
+			c.Close()
+			return endpoint.Result{Outcome: protocol.HandedBack, Reason: err.Error()}
+		}
 		result, reusable, err := c.exchangeOrDisconnect(ctx, h.DisconnectAfter(), &d, h.source)
+		h.reports.remove(c)
 		if reusable {
 			h.connections.put(c)
 		} else {
@@ -168,10 +178,10 @@ func clampDelay(wait time.Duration) time.Duration { return min(max(wait, time.Se
 // outcome maps an answer that was read to its end; message is the excerpt of its body. An app that
 // has sent its status already can still reject the job in a trailer.
 func outcome(answer *http.Response, message string) endpoint.Result {
-	said := cmp.Or(answer.Trailer.Get(HeaderOutcome), answer.Header.Get(HeaderOutcome))
-	if said == "" && answer.StatusCode >= 200 && answer.StatusCode < 300 {
+	if succeeded(answer) {
 		return endpoint.Result{Outcome: protocol.Confirmed}
 	}
+	said := outcomeHeader(answer)
 	reason := cmp.Or(answer.Trailer.Get(HeaderReason), answer.Header.Get(HeaderReason))
 	if reason == "" {
 		reason = protocol.WithResponse(fmt.Sprintf("the handler answered %d", answer.StatusCode), message)
@@ -188,6 +198,15 @@ func outcome(answer *http.Response, message string) endpoint.Result {
 		}
 	}
 	return endpoint.Result{Outcome: protocol.Nacked, Reason: reason}
+}
+
+// succeeded reports whether an answer is a success, as far as it has been read.
+func succeeded(answer *http.Response) bool {
+	return answer.StatusCode >= 200 && answer.StatusCode < 300 && outcomeHeader(answer) == ""
+}
+
+func outcomeHeader(answer *http.Response) string {
+	return cmp.Or(answer.Trailer.Get(HeaderOutcome), answer.Header.Get(HeaderOutcome))
 }
 
 // retryAfter understands both forms of the header.

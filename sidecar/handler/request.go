@@ -45,8 +45,8 @@ func newAddress(target Target) (*address, error) {
 
 // appendHead adds the head of a request with one delivery: its CloudEvent in binary mode. The submitter's attributes win; what is missing
 // gets a default, source among them. ok is false where a header cannot be sent, which no validated job has.
-func (a *address) appendHead(to []byte, d *protocol.Delivery, source string) (head []byte, ok bool) {
-	to = append(to, a.head...)
+func (c *connection) appendHead(to []byte, d *protocol.Delivery, source string) (head []byte, ok bool) {
+	to = append(to, c.to.head...)
 	to = strconv.AppendInt(to, int64(len(d.Job.Data())), 10)
 	to = append(to, "\r\n"...)
 	headers := d.Job.Headers
@@ -78,7 +78,12 @@ func (a *address) appendHead(to []byte, d *protocol.Delivery, source string) (he
 	to = appendHeader(to, HeaderAttempt, strconv.Itoa(d.Attempt))
 	to = appendHeader(to, HeaderStoreSequence, strconv.FormatInt(d.StoreSeq, 10))
 	to = appendHeader(to, HeaderRedelivered, strconv.FormatBool(d.Redelivered))
-	return append(to, "\r\n"...), true
+	if n := len(d.Job.Checkpoint); n > 0 {
+		to = appendHeader(to, headerCheckpointBytes, strconv.Itoa(n))
+	}
+	to = append(append(to, headerJobURL+": "...), c.jobURL...)
+	to = append(to, c.token[:]...)
+	return append(to, "\r\n\r\n"...), true
 }
 
 func appendMissing(to []byte, headers map[string]string, key, value string) []byte {
