@@ -53,12 +53,13 @@ func (w *worker) session(ctx context.Context, client appv1.WorkerClient) error {
 	if err != nil {
 		return fmt.Errorf("opening a stream: %w", err)
 	}
-	if err := stream.Send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "sample"}, EarlierEnded: true}); err != nil {
+	if err := stream.Send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "sample", Capabilities: []string{"cancel"}}, EarlierEnded: true}); err != nil {
 		return fmt.Errorf("saying hello: %w", err)
 	}
-	outcomes := make(chan *appv1.Outcome)
+	outcomes, reports := make(chan *appv1.Outcome), make(chan *appv1.Report)
+	var jobs sync.Map // *streamJob by delivery id
 	var running, sending sync.WaitGroup
-	sending.Go(func() { send(ctx, lifetime, stream, outcomes) })
+	sending.Go(func() { send(ctx, lifetime, stream, outcomes, reports) })
 	defer sending.Wait()
 	defer end()
 	defer running.Wait()
@@ -75,24 +76,74 @@ func (w *worker) session(ctx context.Context, client appv1.WorkerClient) error {
 			slog.Info("the sidecar said welcome", "pool", welcome.GetPool(), "concurrency", welcome.GetConcurrency())
 		}
 		for _, delivery := range frame.GetDeliveries() {
+			cancelled, cancel := context.WithCancel(lifetime)
+			job := &streamJob{id: delivery.GetId(), cancel: cancel, reports: reports, replies: make(chan *appv1.CheckpointReply, 1), ended: lifetime.Done()}
+			jobs.Store(job.id, job)
 			running.Go(func() {
+				defer cancel()
+				defer jobs.Delete(job.id)
+				a := attempt{cancelled: cancelled.Done(), checkpoint: delivery.GetCheckpoint(), save: job.save}
 				select {
-				case outcomes <- w.answer(context.WithoutCancel(ctx), delivery):
+				case outcomes <- w.answer(context.WithoutCancel(ctx), delivery, a):
 				case <-lifetime.Done():
 				}
 			})
 		}
+		for _, cancellation := range frame.GetCancellations() {
+			if job, ok := jobs.Load(cancellation.GetDeliveryId()); ok {
+				job.(*streamJob).cancel()
+			}
+		}
+		for _, reply := range frame.GetCheckpointReplies() {
+			if job, ok := jobs.Load(reply.GetDeliveryId()); ok {
+				job.(*streamJob).replies <- reply
+			}
+		}
 	}
 }
 
-// send sends outcomes, as many in a frame as there are, and once that the app leaves.
-func send(ctx, lifetime context.Context, stream appv1.Worker_WorkClient, outcomes <-chan *appv1.Outcome) {
+// streamJob connects a running job with its stream.
+type streamJob struct {
+	id      uint64
+	cancel  func()
+	reports chan<- *appv1.Report
+	replies chan *appv1.CheckpointReply
+	ended   <-chan struct{} // the stream
+}
+
+func (j *streamJob) save(percent float64, message string, extend time.Duration, checkpoint []byte) error {
+	select {
+	case <-j.ended:
+		return errFenced
+	case j.reports <- &appv1.Report{
+		DeliveryId: j.id, Progress: &appv1.Progress{Percent: percent, Message: message},
+		ExtendTimeoutMilliseconds: extend.Milliseconds(), Checkpoint: checkpoint,
+	}:
+	}
+	select {
+	case <-j.ended:
+		return errFenced
+	case reply := <-j.replies:
+		switch reply.GetCode() {
+		case "":
+			return nil
+		case "fenced":
+			return errFenced
+		}
+		return errors.New(reply.GetText())
+	}
+}
+
+// send sends reports and outcomes, as many in a frame as there are, and once that the app leaves.
+func send(ctx, lifetime context.Context, stream appv1.Worker_WorkClient, outcomes <-chan *appv1.Outcome, reports <-chan *appv1.Report) {
 	leave := ctx.Done()
 	for {
 		frame := &appv1.AppFrame{}
 		select {
 		case outcome := <-outcomes:
 			frame.Outcomes = append(frame.Outcomes, outcome)
+		case report := <-reports:
+			frame.Reports = append(frame.Reports, report)
 		case <-leave:
 			frame.Leaving, leave = true, nil
 		case <-lifetime.Done():
@@ -113,7 +164,7 @@ func send(ctx, lifetime context.Context, stream appv1.Worker_WorkClient, outcome
 }
 
 // answer does one job.
-func (w *worker) answer(ctx context.Context, d *appv1.Delivery) *appv1.Outcome {
+func (w *worker) answer(ctx context.Context, d *appv1.Delivery, a attempt) *appv1.Outcome {
 	run := Execution{ID: rand.Text(), MessageID: d.GetMessageId(), Worker: w.name, Attempt: int(d.GetAttempt())}
 	for _, header := range d.GetHeaders() {
 		switch header.GetKey() {
@@ -124,7 +175,7 @@ func (w *worker) answer(ctx context.Context, d *appv1.Delivery) *appv1.Outcome {
 		}
 	}
 	outcome := &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED}
-	switch err := w.execute(ctx, run, d.GetPayload()); {
+	switch result, err := w.execute(ctx, run, d.GetPayload(), a); {
 	case errors.Is(err, errNotText):
 		outcome.Result, outcome.Reason = appv1.Result_RESULT_REJECT, err.Error()
 	case errors.Is(err, errStoreUnavailable):
@@ -133,6 +184,8 @@ func (w *worker) answer(ctx context.Context, d *appv1.Delivery) *appv1.Outcome {
 		outcome.RetryAfterMilliseconds = time.Second.Milliseconds()
 	case err != nil:
 		outcome.Result, outcome.Reason = appv1.Result_RESULT_NACK, err.Error()
+	case result != nil:
+		outcome.Output, outcome.OutputContentType = result, "application/json"
 	}
 	return outcome
 }

@@ -21,9 +21,11 @@ import (
 
 // Headers of the handler contract: a job arrives as a CloudEvent in binary mode.
 const (
-	headerMessageID = "Ce-Workpullingmessageid"
-	headerAttempt   = "Ce-Workpullingattempt"
-	headerReason    = "Workpulling-Reason"
+	headerMessageID       = "Ce-Workpullingmessageid"
+	headerAttempt         = "Ce-Workpullingattempt"
+	headerReason          = "Workpulling-Reason"
+	headerJobURL          = "Workpulling-Job-Url"
+	headerCheckpointBytes = "Workpulling-Checkpoint-Bytes"
 )
 
 // socketVariable holds the Unix socket of the sidecar in an app that takes jobs from a stream.
@@ -34,6 +36,9 @@ type worker struct {
 	name string
 	// atLeast makes short jobs long enough to be interrupted.
 	atLeast time.Duration
+	// steps divides atLeast into parts that each end with progress and a checkpoint. Only a job with
+	// steps stops when it is cancelled, and answers with a Result.
+	steps int
 	// failPercent answers 500 to that share of the executions, by chance.
 	failPercent int
 	// hangOn is a document whose handler blocks until stopping is closed; empty for none.
@@ -51,6 +56,7 @@ func work(ctx context.Context, args []string) error {
 	listen := flags.String("listen", ":8080", "address of the handler")
 	store := flags.String("store", "http://effects", "base URL of the store of effects")
 	atLeast := flags.Duration("at-least", 0, "shortest time that a job takes")
+	steps := flags.Int("steps", 0, "work in so many steps with progress and checkpoints, stop when cancelled, and return a result")
 	failPercent := flags.Int("fail-percent", 0, "share of executions that fail on purpose")
 	hangOn := flags.String("hang-on", "", "never finish a document that consists of this text")
 	stream := flags.Bool("stream", false, "take jobs from a stream to the sidecar instead of listening")
@@ -62,7 +68,7 @@ func work(ctx context.Context, args []string) error {
 		return fmt.Errorf("reading the name of this worker: %w", err)
 	}
 	w := &worker{name: name, atLeast: *atLeast, failPercent: *failPercent, store: newStoreClient(*store), started: time.Now()}
-	w.hangOn, w.stopping = *hangOn, ctx.Done()
+	w.hangOn, w.stopping, w.steps = *hangOn, ctx.Done(), *steps
 	if *stream {
 		socket := os.Getenv(socketVariable)
 		if socket == "" {
@@ -109,8 +115,13 @@ func (w *worker) handle(answer http.ResponseWriter, request *http.Request) {
 		http.Error(answer, headerMessageID+" is missing: this app expects jobs of a worker sidecar", http.StatusBadRequest)
 		return
 	}
-	// The work goes on when the caller goes away: what has started is finished and reported.
-	switch err := w.execute(context.WithoutCancel(request.Context()), run, document); {
+	a, err := attemptOf(request)
+	if err != nil {
+		http.Error(answer, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	// A report to the store goes on when the caller goes away.
+	switch result, err := w.execute(context.WithoutCancel(request.Context()), run, document, a); {
 	case errors.Is(err, errNotText):
 		answer.Header().Set(headerReason, err.Error())
 		http.Error(answer, err.Error(), http.StatusUnprocessableEntity)
@@ -121,33 +132,47 @@ func (w *worker) handle(answer http.ResponseWriter, request *http.Request) {
 	case err != nil:
 		answer.Header().Set(headerReason, err.Error())
 		http.Error(answer, err.Error(), http.StatusInternalServerError)
+	case result != nil:
+		answer.Header().Set("Content-Type", "application/json")
+		_, _ = answer.Write(result) // the sidecar treats a cut answer as a failure
 	default:
 		answer.WriteHeader(http.StatusNoContent)
 	}
 }
 
-func (w *worker) execute(ctx context.Context, run Execution, document []byte) error {
+// execute does one job. The result is JSON, or nil for a job without steps.
+func (w *worker) execute(ctx context.Context, run Execution, document []byte, a attempt) (result []byte, err error) {
 	w.first.Do(func() { slog.Info("first job", "waited", time.Since(w.started)) })
 	w.running.Add(1)
 	defer w.running.Add(-1)
 	enough := time.After(w.atLeast)
 	if err := w.store.report(ctx, "start", run); err != nil {
-		return err
+		return nil, err
 	}
 	if w.hangOn != "" && string(document) == w.hangOn {
 		<-w.stopping
-		return errors.New("hung on purpose")
+		return nil, errors.New("hung on purpose")
 	}
 	analysis, err := analyse(document)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if mathrand.IntN(100) < w.failPercent {
-		return errors.New("failed on purpose")
+		return nil, errors.New("failed on purpose")
 	}
-	<-enough
+	if w.steps > 0 {
+		resumedAt, err := w.runSteps(a)
+		if err != nil {
+			return nil, err
+		}
+		if result, err = json.Marshal(Result{analysis, resumedAt}); err != nil {
+			return nil, fmt.Errorf("encoding the result: %w", err)
+		}
+	} else {
+		<-enough
+	}
 	run.Analysis = &analysis
-	return w.store.report(ctx, "finish", run)
+	return result, w.store.report(ctx, "finish", run)
 }
 
 // errStoreUnavailable says that an execution could not be reported; the job must run again.
