@@ -32,7 +32,7 @@ func (t *twin) load() (queue.State, queue.Epoch, []queue.Row, error) {
 	alike("the workers of load", byPod(state.Workers), byPod(otherState.Workers))
 	plain := slices.Clone(rows)
 	for i := range plain {
-		plain[i].StoredAt = time.Time{}
+		plain[i].StoredAt, plain[i].Schedule.NotBefore = time.Time{}, time.Time{} // the reference keeps no times
 	}
 	alike("the rows of load", plain, otherRows)
 	return state, epoch, rows, err
