@@ -1,0 +1,108 @@
+package launcher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
+)
+
+const (
+	// exitReject is EX_DATAERR of sysexits.h.
+	exitReject = 65
+	// maxGrace is the longest time between SIGTERM and SIGKILL.
+	maxGrace = 10 * time.Second
+)
+
+// The causes for stopping a command.
+var (
+	errTimedOut    = errors.New("the job timed out")
+	errCancelled   = errors.New("the job was cancelled")
+	errSidecarLost = errors.New("the stream to the sidecar ended")
+)
+
+func stopCause(reason appv1.CancelReason) error {
+	if reason == appv1.CancelReason_CANCEL_REASON_TIMEOUT {
+		return errTimedOut
+	}
+	return errCancelled
+}
+
+// stopGrace is at most half the job's timeout, because the sidecar treats a handler as hung if it
+// has not answered after its timeout a second time.
+func stopGrace(d *appv1.Delivery) time.Duration {
+	if timeout := d.GetTimeoutMilliseconds(); timeout > 0 {
+		return min(time.Duration(timeout)*time.Millisecond/2, maxGrace)
+	}
+	return maxGrace
+}
+
+// execute runs the command for one delivery.
+func (l *launcher) execute(ctx context.Context, d *appv1.Delivery, environ []string) *appv1.Outcome {
+	prefix := "[" + printable(d.GetMessageId()) + "]"
+	stdout := &resultBuffer{limit: int64(d.GetMaxResultBytes())}
+	stderr := &errorLog{emit: func(line []byte) { l.log.Printf("%s %s", prefix, line) }}
+	state, err := process{
+		argv: l.Argv, environ: environ, stdin: d.GetPayload(), stdout: stdout, stderr: stderr,
+		grace: stopGrace(d), trackGroup: l.TrackGroup,
+	}.run(ctx)
+	stderr.flush()
+
+	outcome := &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_NACK}
+	var reason string
+	switch {
+	case err != nil:
+		reason = startFailure(l.Argv[0], err)
+	case state.Success():
+		outcome.Result = appv1.Result_RESULT_CONFIRMED
+		stdout.fill(outcome)
+		return outcome
+	case ctx.Err() != nil:
+		// The exit code of a stopped command says nothing about the job, so it never rejects.
+		reason = fmt.Sprintf("%v, and %s", context.Cause(ctx), describeExit(state))
+	default:
+		reason = describeExit(state)
+		if state.ExitCode() == exitReject {
+			outcome.Result = appv1.Result_RESULT_REJECT
+		}
+	}
+	l.log.Printf("%s launcher: attempt %d: %s", prefix, d.GetAttempt(), reason)
+	outcome.Reason = protocol.WithResponse(reason, stderr.lastLine())
+	stderr.fill(outcome)
+	return outcome
+}
+
+func describeExit(state *os.ProcessState) string {
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return fmt.Sprintf("the command was ended by signal %d (%v)", int(status.Signal()), status.Signal())
+	}
+	return fmt.Sprintf("the command exited with code %d", state.ExitCode())
+}
+
+// startFailure explains why a program could not be started.
+func startFailure(program string, err error) string {
+	var problem string
+	switch {
+	case errors.Is(err, exec.ErrNotFound):
+		problem = "is not an executable file in PATH"
+	case errors.Is(err, fs.ErrNotExist):
+		problem = "does not exist"
+		if _, err := exec.LookPath(program); err == nil {
+			problem = "needs an interpreter or a dynamic loader that does not exist"
+		}
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EISDIR):
+		problem = "is not executable"
+	case errors.Is(err, syscall.ENOEXEC):
+		problem = "is neither a binary for this machine nor a script that starts with #!"
+	default:
+		problem = "cannot be started: " + printable(err.Error())
+	}
+	return fmt.Sprintf("the program %q %s", program, problem)
+}

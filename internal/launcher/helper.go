@@ -1,0 +1,121 @@
+package launcher
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// HelperName is the name under which commands find the launcher's program in their PATH. A program
+// that calls Run must call Helper when it is started under this name.
+const HelperName = "workpulling-job"
+
+const (
+	envHelperSocket = "WORKPULLING_JOB_SOCKET"
+	envHelperToken  = "WORKPULLING_JOB_TOKEN"
+)
+
+const (
+	verbProgress = "progress"
+	verbExtend   = "extend"
+	verbSave     = "save-checkpoint"
+	verbLoad     = "load-checkpoint"
+)
+
+var errUsage = errors.New(`expected one of:
+  progress PERCENT [MESSAGE]   report progress, from 0 to 100
+  extend DURATION              allow at least that long from now, such as 90 or 5m
+  save-checkpoint              store standard input for later attempts
+  load-checkpoint              print the latest checkpoint, if there is one`)
+
+type helperRequest struct {
+	Token      string
+	Verb       string
+	Percent    float64
+	Message    string
+	Timeout    time.Duration
+	Checkpoint []byte
+}
+
+type helperResponse struct {
+	Error      string
+	Checkpoint []byte
+}
+
+// Helper lets a command report on its job. It returns the exit code: 2 for wrong arguments, and 1
+// for another failure.
+func Helper(args []string) int {
+	request, err := parseHelperArgs(args, os.Stdin)
+	code := 2
+	if err == nil {
+		code, err = 1, callLauncher(request)
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", HelperName, err)
+		return code
+	}
+	return 0
+}
+
+func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err error) {
+	if len(args) == 0 {
+		return request, errUsage
+	}
+	request.Verb, args = args[0], args[1:]
+	switch {
+	case request.Verb == verbProgress && len(args) > 0:
+		request.Percent, err = strconv.ParseFloat(args[0], 64)
+		if valid := request.Percent >= 0 && request.Percent <= 100; err != nil || !valid {
+			return request, fmt.Errorf("%q is not a number from 0 to 100", args[0])
+		}
+		request.Message = fmt.Sprintf("%.*s", protocol.MaxProgressBytes, strings.Join(args[1:], " "))
+	case request.Verb == verbExtend && len(args) == 1:
+		if request.Timeout, err = time.ParseDuration(args[0]); err != nil {
+			request.Timeout, err = time.ParseDuration(args[0] + "s")
+		}
+		if err != nil || request.Timeout < time.Millisecond {
+			return request, fmt.Errorf("%q is not a positive duration such as 90 or 5m", args[0])
+		}
+	case request.Verb == verbSave && len(args) == 0:
+		if request.Checkpoint, err = io.ReadAll(io.LimitReader(stdin, protocol.MaxCheckpointBytes+1)); err != nil {
+			return request, fmt.Errorf("reading the checkpoint: %w", err)
+		}
+		if len(request.Checkpoint) > protocol.MaxCheckpointBytes {
+			return request, fmt.Errorf("a checkpoint can have at most %d bytes", protocol.MaxCheckpointBytes)
+		}
+	case request.Verb != verbLoad || len(args) > 0:
+		return request, errUsage
+	}
+	return request, nil
+}
+
+func callLauncher(request helperRequest) error {
+	if request.Token = os.Getenv(envHelperToken); request.Token == "" {
+		return fmt.Errorf("%s is not set: only the command of a job can use this program", envHelperToken)
+	}
+	conn, err := net.Dial("unix", os.Getenv(envHelperSocket))
+	if err != nil {
+		return fmt.Errorf("connecting to the launcher: %w", err)
+	}
+	defer conn.Close()
+	if err := json.NewEncoder(conn).Encode(request); err != nil {
+		return fmt.Errorf("writing to the launcher: %w", err)
+	}
+	var response helperResponse
+	if err := json.NewDecoder(conn).Decode(&response); err != nil {
+		return fmt.Errorf("reading the launcher's response: %w", err)
+	}
+	if response.Error != "" {
+		return errors.New(response.Error)
+	}
+	_, err = os.Stdout.Write(response.Checkpoint)
+	return err
+}
