@@ -72,6 +72,8 @@ func (p *WorkerPool) HandlerTimeoutSeconds() int32 {
 		return handler.Stream.TimeoutSeconds
 	case handler.HTTP != nil:
 		return handler.HTTP.TimeoutSeconds
+	case handler.Command != nil:
+		return handler.Command.TimeoutSeconds
 	}
 	return 0
 }

@@ -66,6 +66,9 @@ type WorkerPoolList struct {
 // +kubebuilder:validation:XValidation:rule="self.dedup.maxProducers == 0 || self.dedup.maxProducers >= size(self.flows)",message="dedup.maxProducers must be 0 or at least the number of flows: a worker talks to a producer of each"
 // +kubebuilder:validation:XValidation:rule="self.dedup.producerIdleSeconds == 0 || self.dedup.producerIdleSeconds * 100 >= self.resendIntervalMilliseconds",message="dedup.producerIdleSeconds must be 0 or at least 10 times resendIntervalMilliseconds: a producer that still resends must not be forgotten"
 // +kubebuilder:validation:XValidation:rule="!has(self.template.spec.terminationGracePeriodSeconds) || self.template.spec.terminationGracePeriodSeconds >= (has(self.drain.timeoutSeconds) ? self.drain.timeoutSeconds : 1) + 30",message="template.spec.terminationGracePeriodSeconds must be at least drain.timeoutSeconds + 30 (31 if that is absent), or left out: the pool then sets it"
+// +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || size(self.template.spec.containers) <= 1 || self.template.spec.containers.exists(c, c.name == 'app')",message="handler.command needs a container named app if the template has several containers: the command runs there"
+// +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || self.template.spec.containers.all(c, (c.name != 'app' && size(self.template.spec.containers) > 1) || (!has(c.command) && !has(c.args)))",message="the container that runs handler.command must not set command or args: move them to handler.command.argv"
+// +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || self.template.spec.containers.all(c, (c.name != 'app' && size(self.template.spec.containers) > 1) || ((!has(c.startupProbe) || has(c.startupProbe.exec)) && (!has(c.readinessProbe) || has(c.readinessProbe.exec)) && (!has(c.livenessProbe) || has(c.livenessProbe.exec))))",message="the container that runs handler.command can have only exec probes: it runs no server"
 type WorkerPoolSpec struct {
 	// flows are the names of the flows, in the namespace of the pool, that its
 	// workers pull from. Jobs of all flows share the concurrency of a worker in
@@ -169,7 +172,7 @@ type WorkerPoolSpec struct {
 
 	// paused holds every rollout of the pool while it is Enabled. Scaling and the
 	// replacement of lost workers go on, with the template of status.currentRevision
-	// unless flows has changed since.
+	// unless flows has changed since, or handler.command was added or removed.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled
@@ -264,10 +267,11 @@ type WorkerRuntimeSpec struct {
 	UpdatePolicy UpdatePolicy `json:"updatePolicy,omitempty"`
 }
 
-// HandlerSpec is how the sidecar hands a job to the app: by http or by stream.
-// Changing it replaces no worker: jobs that run end the way they began.
+// HandlerSpec is how the sidecar hands a job to the app: by http, by stream or by
+// command. Adding or removing command, or changing its argv, replaces the workers
+// by a rollout. Other changes replace no worker: running jobs end as they began.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.http) != has(self.stream)",message="exactly one handler must be set: http or stream"
+// +kubebuilder:validation:XValidation:rule="[has(self.http), has(self.stream), has(self.command)].exists_one(set, set)",message="exactly one handler must be set: http or stream or command"
 type HandlerSpec struct {
 	// http posts each job to the app as a CloudEvent in binary mode. A 2xx answer
 	// confirms the job.
@@ -281,6 +285,14 @@ type HandlerSpec struct {
 	//
 	// +optional
 	Stream *StreamHandlerSpec `json:"stream,omitempty"`
+
+	// command runs a program for each job, in the template's only container or the
+	// one named app, instead of that container's entrypoint. The payload is standard
+	// input and the result is standard output. Exit code 0 confirms the job, 65
+	// rejects it, and any other fails the attempt.
+	//
+	// +optional
+	Command *CommandHandlerSpec `json:"command,omitempty"`
 
 	// hangPolicy is what happens when a handler has not answered a grace period
 	// after its timeout (the timeout again, at most 60 s). Restart finishes the
@@ -341,6 +353,30 @@ type HTTPHandlerSpec struct {
 type StreamHandlerSpec struct {
 	// timeoutSeconds is how long the app may take for one job. A job that takes
 	// longer has failed and is tried again elsewhere.
+	//
+	// +optional
+	// +kubebuilder:default=60
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=86400
+	TimeoutSeconds int32 `json:"timeoutSeconds,omitempty"`
+}
+
+// CommandHandlerSpec is the program that runs for each job.
+type CommandHandlerSpec struct {
+	// argv is the program and its arguments. No shell interprets them. As in a
+	// container's command, $(NAME) is replaced by the container's variable NAME. A
+	// job's attributes are never substituted: they are in the program's environment.
+	//
+	// +required
+	// +listType=atomic
+	// +kubebuilder:validation:MinItems=1
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:MaxLength=32768
+	// +kubebuilder:validation:XValidation:rule="size(self) == 0 || size(self[0]) > 0",message="the first item must name a program"
+	Argv []string `json:"argv,omitempty"`
+
+	// timeoutSeconds is how long the program may run for one job. Its process group
+	// is then ended, and the attempt has failed.
 	//
 	// +optional
 	// +kubebuilder:default=60

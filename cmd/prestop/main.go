@@ -2,6 +2,9 @@
 // may have no shell and no C library. With -probe it runs the container's readiness probe instead
 // and reports the result to the sidecar.
 //
+// Under the names launcher and workpulling-job it is the programs of internal/launcher. They need
+// the same libraries, so one binary keeps the image and the copy in each pod small.
+//
 // Invariants:
 //   - A drain that does not end, or cannot be begun, is said and does not fail the hook: the app still gets its own hook and SIGTERM.
 //   - It never signals or stops the app.
@@ -12,14 +15,27 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/signal"
+	"path"
+	"syscall"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/appprobe"
+	"github.com/workpulling/workpulling/internal/launcher"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/sidecar/prestop"
 )
 
 func main() {
+	switch path.Base(os.Args[0]) {
+	case path.Base(runtimeconfig.LauncherBin):
+		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+		code := launcher.Main(ctx, runtimeconfig.WorkerSocket, os.Args[1:])
+		stop()
+		os.Exit(code)
+	case launcher.HelperName:
+		os.Exit(launcher.Helper(os.Args[1:]))
+	}
 	timeout := flag.Int("drain-timeout", 30, "seconds to wait for the drain")
 	text := flag.String("hook", "", "the user's own preStop hook, a LifecycleHandler in JSON, to run after the drain")
 	socket := flag.String("socket", runtimeconfig.DrainSocket, "the sidecar's drain socket")

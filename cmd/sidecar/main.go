@@ -3,6 +3,7 @@
 //	sidecar worker                  beside a worker's app: pulls jobs and posts them to it
 //	sidecar producer                beside a producing app, or alone as a gateway: takes jobs in, stores and dispatches them
 //	sidecar install-prestop DIR     copies the prestop program into a volume that it shares with the app, and ends
+//	sidecar install-launcher DIR    does the same, and links the launcher of a command to it
 //	sidecar claim-queue QUEUE-ID    records the flow of a PostgreSQL queue that names none, and ends
 //	sidecar salvage-queue           exports what can be read of the pod's damaged Local queue, and ends
 //	sidecar remove-queue QUEUE-ID   deletes all that PostgreSQL holds of a flow that was deleted, and ends
@@ -18,8 +19,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/signal"
+	"path"
 	"strings"
 	"syscall"
 
@@ -91,11 +94,29 @@ func command() *cobra.Command {
 			Args:  cobra.ExactArgs(1),
 			RunE:  func(_ *cobra.Command, args []string) error { return prestop.Install(args[0]) },
 		},
+		&cobra.Command{
+			Use:   "install-launcher DIR",
+			Short: "Copy the prestop program into a shared volume, and link the launcher to it",
+			Args:  cobra.ExactArgs(1),
+			RunE:  func(_ *cobra.Command, args []string) error { return installLauncher(args[0]) },
+		},
 		salvageQueueCommand(place),
 		removeQueueCommand(place),
 		claimQueueCommand(place),
 	)
 	return root
+}
+
+// installLauncher can be repeated, as the kubelet may run an init container again.
+func installLauncher(dir string) error {
+	if err := prestop.Install(dir); err != nil {
+		return err
+	}
+	err := os.Symlink(path.Base(runtimeconfig.PrestopBin), path.Join(dir, path.Base(runtimeconfig.LauncherBin)))
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
 }
 
 // start gives run its logger, its tracing under the name service, and this process start's

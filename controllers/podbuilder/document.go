@@ -24,8 +24,9 @@ func WorkerDocument(pool *v1alpha1.WorkerPool) runtimeconfig.Worker {
 	if http := pool.Spec.Handler.HTTP; http != nil {
 		doc.HandlerPort, doc.HandlerPath, doc.HandlerTimeoutSec = http.Port, http.Path, int64(http.TimeoutSeconds)
 	}
-	if stream := pool.Spec.Handler.Stream; stream != nil {
-		doc.Handler, doc.HandlerTimeoutSec = runtimeconfig.HandlerStream, int64(stream.TimeoutSeconds)
+	// The launcher of a command opens a stream like any app.
+	if pool.Spec.Handler.Stream != nil || pool.Spec.Handler.Command != nil {
+		doc.Handler, doc.HandlerTimeoutSec = runtimeconfig.HandlerStream, int64(pool.HandlerTimeoutSeconds())
 	}
 	for _, flow := range slices.Sorted(slices.Values(pool.Spec.Flows)) {
 		host := runtimeconfig.ProducerHost(flow, pool.Namespace)

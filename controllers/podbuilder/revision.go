@@ -16,16 +16,22 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// Revision is what the user asks a worker to be: the template and the flows. Nothing else is in it.
+// Revision is what the user asks a worker to be: the template, the flows and the command. Nothing else is in it.
 type Revision struct {
 	Template corev1.PodTemplateSpec `json:"template"`
 	// Flows are sorted, for they are a set.
 	Flows []string `json:"flows"`
+	// Command is handler.command.argv, and empty for the other handlers.
+	Command []string `json:"command,omitempty"`
 }
 
 // RevisionOf is what pool asks for now.
 func RevisionOf(pool *v1alpha1.WorkerPool) Revision {
-	return Revision{Template: pool.Spec.Template, Flows: slices.Sorted(slices.Values(pool.Spec.Flows))}
+	revision := Revision{Template: pool.Spec.Template, Flows: slices.Sorted(slices.Values(pool.Spec.Flows))}
+	if command := pool.Spec.Handler.Command; command != nil {
+		revision.Command = command.Argv
+	}
+	return revision
 }
 
 // WorkerRevision identifies what pool asks a worker to be.

@@ -98,13 +98,13 @@ func asSidecar(c corev1.Container) corev1.Container {
 }
 
 // install copies the prestop program into a volume, because an app's image may have no shell and no program of ours.
-func (r Runtime) install() corev1.Container {
+func (r Runtime) install(subcommand string) corev1.Container {
 	return corev1.Container{
 		Name:            runtimeconfig.ContainerInstall,
 		Image:           r.Image,
 		ImagePullPolicy: corev1.PullIfNotPresent,
 		Command:         []string{binSidecar},
-		Args:            []string{"install-prestop", runtimeconfig.BinDir},
+		Args:            []string{subcommand, runtimeconfig.BinDir},
 		Resources:       *r.Resources.DeepCopy(),
 		SecurityContext: restricted(r.user),
 		VolumeMounts:    []corev1.VolumeMount{{Name: volumeBin, MountPath: runtimeconfig.BinDir}},

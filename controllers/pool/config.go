@@ -24,7 +24,7 @@ func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error)
 	}
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pool.Namespace, Name: runtimeconfig.WorkerConfigName(pool.Name, pool.Spec.Flows...), Labels: podbuilder.WorkerLabels(pool),
+			Namespace: pool.Namespace, Name: podbuilder.ConfigName(pool), Labels: podbuilder.WorkerLabels(pool),
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
 		},
 		Data: map[string]string{"config.json": text},
@@ -33,7 +33,7 @@ func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error)
 
 // sweepConfigs deletes the documents that no worker reads any more.
 func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
-	used := map[string]bool{runtimeconfig.WorkerConfigName(o.pool.Name, o.pool.Spec.Flows...): true}
+	used := map[string]bool{podbuilder.ConfigName(o.pool): true}
 	for _, w := range o.snapshot.Workers {
 		used[podbuilder.ConfigOf(w.pod)] = true
 	}

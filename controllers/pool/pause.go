@@ -15,7 +15,8 @@ import (
 
 // observePause finds the revision that a paused pool stays at: the one that its last rollout ended on. Without it, scaling and waking would
 // roll out what the pause holds back. Where that revision is not recorded, there is only the spec to go by; so too where it has other
-// flows, for producers admit workers by the flows of the spec.
+// flows, for producers admit workers by the flows of the spec, or where only one of the two has a command, for
+// a revision does not record the other handlers.
 func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 	current := o.pool.Status.CurrentRevision
 	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
@@ -34,9 +35,14 @@ func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 			if err := json.Unmarshal(history[i].Data.Raw, &revision); err != nil {
 				return fmt.Errorf("decoding revision %s: %w", history[i].Name, err)
 			}
-			if slices.Equal(revision.Flows, podbuilder.RevisionOf(o.pool).Flows) {
-				o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
-				o.pausedAt.Spec.Template = revision.Template
+			asked := podbuilder.RevisionOf(o.pool)
+			if !slices.Equal(revision.Flows, asked.Flows) || (revision.Command == nil) != (asked.Command == nil) {
+				return nil
+			}
+			o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
+			o.pausedAt.Spec.Template = revision.Template
+			if command := o.pausedAt.Spec.Handler.Command; command != nil {
+				command.Argv = revision.Command
 			}
 			return nil
 		}

@@ -196,6 +196,9 @@ func (o *observation) omission() string {
 	if http := o.pool.Spec.Handler.HTTP; http != nil {
 		return fmt.Sprintf("does not answer on port %d", http.Port)
 	}
+	if o.pool.Spec.Handler.Command != nil {
+		return "does not pass its probes, or its launcher cannot reach the sidecar"
+	}
 	return "opens no stream on the socket that " + runtimeconfig.EnvSocket + " names"
 }
 

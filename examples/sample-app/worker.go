@@ -60,6 +60,7 @@ func work(ctx context.Context, args []string) error {
 	failPercent := flags.Int("fail-percent", 0, "share of executions that fail on purpose")
 	hangOn := flags.String("hang-on", "", "never finish a document that consists of this text")
 	stream := flags.Bool("stream", false, "take jobs from a stream to the sidecar instead of listening")
+	once := flags.Bool("once", false, "handle the one job on standard input, as the command of a pool")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -69,6 +70,9 @@ func work(ctx context.Context, args []string) error {
 	}
 	w := &worker{name: name, atLeast: *atLeast, failPercent: *failPercent, store: newStoreClient(*store), started: time.Now()}
 	w.hangOn, w.stopping, w.steps = *hangOn, ctx.Done(), *steps
+	if *once {
+		return w.runOnce(ctx)
+	}
 	if *stream {
 		socket := os.Getenv(socketVariable)
 		if socket == "" {

@@ -53,11 +53,22 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) Problem {
 		if last := status.LastTerminationState.Terminated; last != nil {
 			exit = fmt.Sprintf("it ended with exit code %d (%s)", last.ExitCode, last.Reason)
 		}
+		if status.Name == runtimeconfig.ContainerInstall && runsCommand(pod) {
+			exit += fmt.Sprintf("; if the runtime image %q predates spec.handler.command, upgrade it to the operator's version", status.Image)
+		}
 		return Problem{v1alpha1.ReasonPodsFailing, fmt.Sprintf(
 			"pod %s: container %s keeps failing: %s; see kubectl logs -n %s %s -c %s --previous",
 			pod.Name, status.Name, exit, pod.Namespace, pod.Name, status.Name)}
 	}
 	return Problem{}
+}
+
+// runsCommand looks at the volumes, because the operator caches pods without their containers.
+func runsCommand(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
+		return strings.HasPrefix(v.Name, runtimeconfig.ReservedPrefix) && v.ConfigMap != nil &&
+			strings.HasSuffix(v.ConfigMap.Name, runtimeconfig.CommandConfigSuffix)
+	})
 }
 
 var (

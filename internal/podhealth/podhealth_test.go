@@ -56,6 +56,22 @@ func TestDiagnose(t *testing.T) {
 	}
 }
 
+func TestARuntimeWithoutTheLauncherIsNamed(t *testing.T) {
+	for config, wantHint := range map[string]bool{"a-worker.b" + runtimeconfig.CommandConfigSuffix: true, "a-worker.b": false, "a-worker.command": false} {
+		pod := &corev1.Pod{}
+		pod.Spec.Volumes = []corev1.Volume{{Name: "workpulling-config", VolumeSource: corev1.VolumeSource{
+			ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: config}},
+		}}}
+		pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{
+			Name: runtimeconfig.ContainerInstall, Image: "runtime:1",
+			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}},
+		}}
+		if got := Diagnose(pod).Message; strings.Contains(got, `"runtime:1" predates spec.handler.command`) != wantHint {
+			t.Errorf("%s: %s", config, got)
+		}
+	}
+}
+
 func TestAFailedPullNamesTheImageOnceAndThePullSecrets(t *testing.T) {
 	image := "r.example/w@sha256:" + strings.Repeat("ab", 32)
 	said := strings.ReplaceAll(`Back-off pulling image "X": ErrImagePull: failed to pull and unpack image "X": failed to resolve reference "X": no basic auth credentials`, "X", image)

@@ -14,7 +14,7 @@ type Edit struct {
 
 // Replacing are the fields whose edit replaces workers, or the producer: what the user's own containers are made of, and which flows they
 // pull from. Below them there is no edit here.
-var Replacing = []string{"template", "flows", "producer.template"}
+var Replacing = []string{"template", "flows", "handler.command", "producer.template"}
 
 // Pool are the edits of a WorkerPool.
 var Pool = []Edit{

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/launcher"
 )
 
 const (
@@ -32,6 +33,9 @@ const (
 // Main runs the command line in os.Args and exits the process if it fails. version is the release
 // that the linker set, or empty.
 func Main(version string) {
+	if filepath.Base(os.Args[0]) == launcher.HelperName {
+		os.Exit(launcher.Helper(os.Args[1:]))
+	}
 	err := command(version).ExecuteContext(untilSignal())
 	if err == nil {
 		return
@@ -76,7 +80,7 @@ func command(version string) *cobra.Command {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
-	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand())
+	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl workpulling"}
 		prefixExamples(root)
@@ -102,6 +106,23 @@ func guardCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 			return standalone.Guard(cmd.InOrStdin())
+		},
+	}
+}
+
+// launcherCommand is the app that `run` starts for a pool whose handler is a command.
+func launcherCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:                "launcher PROGRAM [ARGUMENT...]",
+		Short:              "Run a program for each job of a worker",
+		Hidden:             true,
+		DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, argv []string) error {
+			self, err := os.Executable()
+			if err != nil {
+				return fmt.Errorf("finding this program: %w", err)
+			}
+			return standalone.Launch(cmd.Context(), []string{self, "guard"}, argv)
 		},
 	}
 }

@@ -162,7 +162,7 @@ func (f *runFlags) options(cmd *cobra.Command) (o standalone.Options, err error)
 	if err != nil {
 		return o, fmt.Errorf("finding this program: %w", err)
 	}
-	o.Guard = []string{self, "guard"}
+	o.Guard, o.Launcher = []string{self, "guard"}, []string{self, "launcher"}
 	return o, nil
 }
 

@@ -26,6 +26,8 @@ type appPlan struct {
 	// command has its variables unexpanded; shell is there instead where a person gave one.
 	command []string
 	shell   string
+	// launcher runs the command once for each job. It is nil where the command is the app itself.
+	launcher []string
 	// dir is where the app runs; empty is the current directory.
 	dir string
 	// extra are variables of the command line.
@@ -84,9 +86,9 @@ func (p *appPlan) checkProgram() error {
 // argv is the command with its variables.
 func (p *appPlan) argv(e *environment) []string {
 	if p.shell != "" {
-		return []string{"/bin/sh", "-c", p.shell}
+		return slices.Concat(p.launcher, []string{"/bin/sh", "-c", p.shell})
 	}
-	return e.expandAll(p.command)
+	return slices.Concat(p.launcher, e.expandAll(p.command))
 }
 
 // expandAll returns command with its variables replaced.

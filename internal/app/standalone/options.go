@@ -46,6 +46,8 @@ type Options struct {
 	SkipProbes bool
 	// Guard is the program, with its arguments, that runs Guard on its standard input.
 	Guard []string
+	// Launcher is the program, with its arguments, that runs Launch with the arguments that follow.
+	Launcher []string
 	// Environ is the environment that apps inherit, as os.Environ gives it.
 	Environ []string
 	// Screen shows progress and the output of apps.

@@ -124,6 +124,9 @@ func newPoolPlan(pool manifest.Pool, flows map[string]manifest.Flow, o Options) 
 			pool.Name, p.port, p.replicas, pool.Name))
 	}
 	p.container = appContainer(pool)
+	if command := pool.Spec.Handler.Command; command != nil {
+		p.container.Command, p.launcher = command.Argv, o.Launcher
+	}
 	errs = append(errs, p.findCommand())
 	return p, errors.Join(errs...)
 }
@@ -180,7 +183,9 @@ func grace(template corev1.PodTemplateSpec, drainSeconds int32, o Options) time.
 }
 
 // streams says that the app opens a stream to its worker instead of listening.
-func (p *poolPlan) streams() bool { return p.Spec.Handler.Stream != nil }
+func (p *poolPlan) streams() bool {
+	return p.Spec.Handler.Stream != nil || p.Spec.Handler.Command != nil
+}
 
 // drain is how long a worker may take to finish what it runs.
 func (p *poolPlan) drain() time.Duration {

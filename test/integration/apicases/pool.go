@@ -61,6 +61,24 @@ var poolCases = []Case{
 		Name: "two handlers", Base: Pool, Object: []string{`spec: {handler: {http: {}, stream: {}}}`},
 		Refused: "exactly one handler must be set: http or stream",
 	},
+	{Name: "a command", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [wc, "", -w]}}}`}},
+	{Name: "a command and a stream", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [wc]}, stream: {}}}`}, Refused: "exactly one handler"},
+	{Name: "a command without argv", Base: Pool, Object: []string{`spec: {handler: {command: {argv: []}}}`}, Refused: "spec.handler.command.argv"},
+	{Name: "a command without a program", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [""]}}}`}, Refused: "must name a program"},
+	{
+		Name: "a command beside a server", Base: Pool,
+		Object: []string{commandIn(`{name: model, image: m, args: [serve], readinessProbe: {tcpSocket: {port: 80}}}, ` +
+			`{name: app, image: a, readinessProbe: {exec: {command: [ls]}}}`)},
+	},
+	{
+		Name: "a command in one of two containers", Base: Pool, Object: []string{commandIn(`{name: one, image: a}, {name: two, image: a}`)},
+		Refused: "needs a container named app",
+	},
+	{Name: "a command in a container with args", Base: Pool, Object: []string{commandIn(`{name: one, image: a, args: [-l]}`)}, Refused: "must not set command or args"},
+	{
+		Name: "a command in a container with an HTTP probe", Base: Pool,
+		Object: []string{commandIn(`{name: one, image: a, livenessProbe: {httpGet: {port: 80}}}`)}, Refused: "only exec probes",
+	},
 	{Name: "a handler path with a query", Base: Pool, Object: []string{`spec: {handler: {http: {path: "/jobs?kind=orders"}}}`}},
 	{Name: "a handler path without a slash", Base: Pool, Object: []string{`spec: {handler: {http: {path: jobs}}}`}, Refused: "spec.handler.http.path"},
 	{Name: "a handler path with a blank", Base: Pool, Object: []string{`spec: {handler: {http: {path: "/a job"}}}`}, Refused: "spec.handler.http.path"},
@@ -121,3 +139,8 @@ func flowNames(n int) (names []any) {
 }
 
 func addToTemplate(field string) string { return "spec: {template: {spec: {" + field + "}}}" }
+
+// commandIn is the spec of a pool that runs a command and has these containers.
+func commandIn(containers string) string {
+	return `spec: {handler: {command: {argv: [wc]}}, template: {spec: {containers: [` + containers + `]}}}`
+}

@@ -13,6 +13,9 @@ type Range struct {
 	AtMin, AtMax string
 }
 
+// withCommand gives the handler command its required field.
+const withCommand = `spec: {handler: {command: {argv: [wc]}}}`
+
 // Ranges are all integer fields of both specs.
 var Ranges = []Range{
 	{Base: Flow, Path: "spec.producer.retryIntervalMilliseconds", Min: 50, Max: 60000},
@@ -53,6 +56,7 @@ var Ranges = []Range{
 	{Base: Pool, Path: "spec.handler.http.port", Min: 1, Max: 65535},
 	{Base: Pool, Path: "spec.handler.http.timeoutSeconds", Min: 1, Max: 86400},
 	{Base: Pool, Path: "spec.handler.stream.timeoutSeconds", Min: 1, Max: 86400},
+	{Base: Pool, Path: "spec.handler.command.timeoutSeconds", Min: 1, Max: 86400, AtMin: withCommand, AtMax: withCommand},
 	{Base: Pool, Path: "spec.drain.timeoutSeconds", Min: 1, Max: 86400},
 }
 

@@ -161,6 +161,40 @@ spec:
                     port: 8080
                 description: handler is how the sidecar hands a job to the app.
                 properties:
+                  command:
+                    description: |-
+                      command runs a program for each job, in the template's only container or the
+                      one named app, instead of that container's entrypoint. The payload is standard
+                      input and the result is standard output. Exit code 0 confirms the job, 65
+                      rejects it, and any other fails the attempt.
+                    properties:
+                      argv:
+                        description: |-
+                          argv is the program and its arguments. No shell interprets them. As in a
+                          container's command, $(NAME) is replaced by the container's variable NAME. A
+                          job's attributes are never substituted: they are in the program's environment.
+                        items:
+                          maxLength: 32768
+                          type: string
+                        maxItems: 256
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: atomic
+                        x-kubernetes-validations:
+                        - message: the first item must name a program
+                          rule: size(self) == 0 || size(self[0]) > 0
+                      timeoutSeconds:
+                        default: 60
+                        description: |-
+                          timeoutSeconds is how long the program may run for one job. Its process group
+                          is then ended, and the attempt has failed.
+                        format: int32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                    required:
+                    - argv
+                    type: object
                   hangPolicy:
                     description: |-
                       hangPolicy is what happens when a handler has not answered a grace period
@@ -224,14 +258,15 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'exactly one handler must be set: http or stream'
-                  rule: has(self.http) != has(self.stream)
+                - message: 'exactly one handler must be set: http or stream or command'
+                  rule: '[has(self.http), has(self.stream), has(self.command)].exists_one(set,
+                    set)'
               paused:
                 default: Disabled
                 description: |-
                   paused holds every rollout of the pool while it is Enabled. Scaling and the
                   replacement of lost workers go on, with the template of status.currentRevision
-                  unless flows has changed since.
+                  unless flows has changed since, or handler.command was added or removed.
                 enum:
                 - Enabled
                 - Disabled
@@ -3642,6 +3677,21 @@ spec:
               rule: '!has(self.template.spec.terminationGracePeriodSeconds) || self.template.spec.terminationGracePeriodSeconds
                 >= (has(self.drain.timeoutSeconds) ? self.drain.timeoutSeconds : 1)
                 + 30'
+            - message: 'handler.command needs a container named app if the template
+                has several containers: the command runs there'
+              rule: '!has(self.handler.command) || size(self.template.spec.containers)
+                <= 1 || self.template.spec.containers.exists(c, c.name == ''app'')'
+            - message: 'the container that runs handler.command must not set command
+                or args: move them to handler.command.argv'
+              rule: '!has(self.handler.command) || self.template.spec.containers.all(c,
+                (c.name != ''app'' && size(self.template.spec.containers) > 1) ||
+                (!has(c.command) && !has(c.args)))'
+            - message: 'the container that runs handler.command can have only exec
+                probes: it runs no server'
+              rule: '!has(self.handler.command) || self.template.spec.containers.all(c,
+                (c.name != ''app'' && size(self.template.spec.containers) > 1) ||
+                ((!has(c.startupProbe) || has(c.startupProbe.exec)) && (!has(c.readinessProbe)
+                || has(c.readinessProbe.exec)) && (!has(c.livenessProbe) || has(c.livenessProbe.exec))))'
           status:
             default:
               observedGeneration: -1

@@ -31,12 +31,13 @@ func Same(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) (bool, error
 	return podbuilder.SameRevision(asked, to.Data.Raw)
 }
 
-// UndoPatch is the JSON patch that gives pool the template, the flows and the change cause of a revision, as long as nobody has written the
+// UndoPatch is the JSON patch that gives pool the template, the flows, the command and the change cause of a revision, as long as nobody has written the
 // pool since it was read.
 func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte, error) {
 	var held struct {
 		Template json.RawMessage `json:"template"`
 		Flows    json.RawMessage `json:"flows"`
+		Command  []string        `json:"command"`
 	}
 	if err := json.Unmarshal(to.Data.Raw, &held); err != nil || held.Template == nil || held.Flows == nil {
 		return nil, fmt.Errorf("ControllerRevision %s holds no template and flows: %w", to.Name, err)
@@ -45,6 +46,14 @@ func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte
 		{"replace", "/metadata/resourceVersion", pool.ResourceVersion},
 		{"replace", "/spec/template", held.Template},
 		{"replace", "/spec/flows", held.Flows},
+	}
+	switch handler := pool.Spec.Handler; {
+	case held.Command != nil:
+		command := &v1alpha1.CommandHandlerSpec{Argv: held.Command, TimeoutSeconds: pool.HandlerTimeoutSeconds()}
+		patch = append(patch, operation{"add", "/spec/handler", v1alpha1.HandlerSpec{Command: command, HangPolicy: handler.HangPolicy}})
+	case handler.Command != nil:
+		return nil, fmt.Errorf("revision %d used an http or stream handler, whose settings a revision does not record: apply the earlier manifest instead",
+			to.Revision)
 	}
 	const path = "/metadata/annotations/kubernetes.io~1change-cause"
 	_, has := pool.Annotations[v1alpha1.AnnotationChangeCause]

@@ -206,6 +206,19 @@ func TestUndoPatchHasThePrecondition(t *testing.T) {
 	}
 }
 
+func TestUndoRestoresTheCommand(t *testing.T) {
+	pool, to := state(nil), revision(t, 1, "app:1", "")
+	pool.Spec.Handler = v1alpha1.HandlerSpec{Command: &v1alpha1.CommandHandlerSpec{Argv: []string{"new"}, TimeoutSeconds: 7}, HangPolicy: v1alpha1.HangWait}
+	if _, err := UndoPatch(pool, to); err == nil || !strings.Contains(err.Error(), "apply the earlier manifest") {
+		t.Errorf("going back to a revision without a command: %v", err)
+	}
+	to.Data.Raw = []byte(`{"template":{},"flows":["orders"],"command":["old"]}`)
+	const want = `"path":"/spec/handler","value":{"command":{"argv":["old"],"timeoutSeconds":7},"hangPolicy":"Wait"}`
+	if patch, err := UndoPatch(pool, to); err != nil || !strings.Contains(string(patch), want) {
+		t.Errorf("patch %s, %v", patch, err)
+	}
+}
+
 func TestRestart(t *testing.T) {
 	c, _ := site(t, nil)
 	if _, err := c.Restart(t.Context(), "packers"); err != nil {
