@@ -55,10 +55,10 @@ func (r *recovery) restoreRow(j *job, row wholeRow, alone bool) {
 	case j == nil || j.Seq != row.Seq:
 		j = newJobOf(row.Meta, protocol.Job{MessageID: row.id})
 	case !alone && (j.place != settling || j.dead):
-		// The job may have been redriven under the other writer, so its failures no longer count. Its
-		// payload still holds, and so does a success.
+		// The job may have been redriven under the other writer, so its failures no longer count, and
+		// it may have a newer checkpoint. A success still holds.
 		old := j
-		j = newJobOf(row.Meta, old.Body)
+		j = newJobOf(row.Meta, protocol.Job{MessageID: row.id})
 		j.dispatched, j.last = old.dispatched, old.last
 	}
 	j.Size, j.Attempts, j.Uncounted = row.Size, max(j.Attempts, row.Attempts), max(j.Uncounted, row.Uncounted)

@@ -25,7 +25,7 @@ func (p *Producer) checkClock() {
 		return
 	}
 	p.wall.checkedAt = p.loop.last
-	for range 2 { // one reading is wrong if the thread was preempted between its two clocks
+	for range 2 { // a reading is wrong if the thread was preempted between the two clocks
 		if p.wallStart().Sub(p.wall.start).Abs() <= clockTolerance {
 			return
 		}
@@ -38,8 +38,5 @@ func (p *Producer) setClock() {
 	p.step(delivery.ClockSet{Wall: p.wall.start.Add(p.loop.last)})
 }
 
-// wallStart returns the loop's time 0 by today's wall clock. One reading gives both clocks.
-func (p *Producer) wallStart() time.Time {
-	now := p.options.Clock.Now()
-	return now.Round(0).Add(-now.Sub(p.loop.start))
-}
+// wallStart returns the loop's time 0 by today's wall clock.
+func (p *Producer) wallStart() time.Time { return p.options.Clock.Now().Round(0).Add(-p.loop.now()) }

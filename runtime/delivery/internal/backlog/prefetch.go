@@ -76,7 +76,7 @@ func (b *Backlog[J]) StartRead() {
 func (b *Backlog[J]) FinishRead(j J, body protocol.Job) {
 	e := j.entry()
 	b.unlink(e)
-	e.Body.Headers, e.Body.Payload, e.urgent = body.Headers, body.Payload, false
+	e.Body.Headers, e.Body.Payload, e.Body.Checkpoint, e.urgent = body.Headers, body.Payload, body.Checkpoint, false
 	b.insert(e)
 }
 
