@@ -31,6 +31,9 @@ const (
 	conClaimsEnded
 	conMalformed
 	conNonsense
+	conCancel
+	conReport
+	conCheckpointAck
 	conOperations
 )
 
@@ -234,6 +237,10 @@ func (w *fuzzedConsumer) said(a ToController) {
 		if m.BindingID == f.binding {
 			f.demand = m.RequestUpTo
 		}
+	case protocol.JobReport:
+		if _, runs := w.running[m.MessageID]; !runs || m.Validate() != nil {
+			w.t.Fatalf("it reports %+v", m)
+		}
 	case protocol.Ack:
 		for _, s := range m.Settlements {
 			if err := s.Validate(); err != nil {
@@ -288,6 +295,9 @@ func (w *fuzzedConsumer) check() {
 	for _, c := range w.group.flows {
 		if n := c.sub.entries.Len(); n > 2*protocol.MaxFlowControlWindow {
 			w.t.Fatalf("I-12: %d sequences are marked", n)
+		}
+		if len(c.checkpoints) > c.runs || c.sub.outputBytes < 0 || c.sub.outputBytes > 2*c.sub.held {
+			w.t.Fatalf("I-12: %d checkpoints and %d bytes of outputs are held", len(c.checkpoints), c.sub.outputBytes)
 		}
 		for _, p := range w.group.dedup.of(c.flow) {
 			if n := len(p.confirmed.jobs); n > 2*(w.window+w.slots) {
@@ -347,6 +357,13 @@ func (w *fuzzedConsumer) act() {
 		w.endClaims(f)
 	case conMalformed:
 		w.step(Malformed{Conn: f.conn})
+	case conCancel:
+		w.hear(f, protocol.CancelJobs{BindingID: f.binding, WorkerSeqs: []int64{s.number(), f.next - 1 - int64(s.below(4))}})
+	case conReport:
+		run := RunID(1 + s.below(8))
+		w.step([]ConsumerEvent{HandlerProgress{Run: run}, ExtendTimeout{Run: run, By: s.pause()}, SaveCheckpoint{Run: run}}[s.below(3)])
+	case conCheckpointAck:
+		w.hear(f, protocol.CheckpointAck{BindingID: f.binding, CheckpointID: uint64(s.below(4))})
 	default:
 		w.nonsense(f)
 	}
@@ -390,7 +407,7 @@ func (w *fuzzedConsumer) register(f *fuzzedFlow) {
 	}
 	m := protocol.RegistrationAck{
 		Session: "s", Nonce: f.nonce, BindingID: f.binding, Secret: "secret", NextSeq: 1, Window: min(w.window, 1+s.below(8)),
-		Heartbeat: 2 * time.Second, Deadline: 10 * time.Second,
+		Heartbeat: 2 * time.Second, Deadline: 10 * time.Second, Capabilities: protocol.AllCapabilities,
 	}
 	if epoch := s.below(4); epoch > 0 {
 		m.Epoch, m.Queue = uint64(epoch), s.text("q0", "q0", "q0", "q1")
@@ -423,7 +440,8 @@ func (w *fuzzedConsumer) deliver(f *fuzzedFlow) {
 	for i := range count {
 		d := protocol.Delivery{
 			WorkerSeq: f.next, StoreSeq: seq + int64(i), Attempt: 1 + s.below(3), Ticket: protocol.Ticket{byte(seq) + byte(i), 1},
-			Job: protocol.Job{MessageID: fmt.Sprint("j", (first+i)%5), Payload: []byte{1}},
+			Job:            protocol.Job{MessageID: fmt.Sprint("j", (first+i)%5), Payload: []byte{1}},
+			MaxResultBytes: first, StartWithin: time.Duration(first/4) * time.Second,
 		}
 		f.next++
 		f.sent = append(f.sent, d)
@@ -445,7 +463,7 @@ func (w *fuzzedConsumer) finish() {
 			w.succeeded[job] = true
 		}
 	}
-	w.step(HandlerDone{Run: run, Outcome: outcome, Reason: "r", RetryAfter: s.pause()})
+	w.step(HandlerDone{Run: run, Outcome: outcome, Reason: "r", RetryAfter: s.pause(), Output: &protocol.Output{Body: []byte("ok")}})
 }
 
 // nonsense is what no honest controller or host says.

@@ -21,6 +21,8 @@ type groupRig struct {
 	running      map[string]StartHandler // by MessageID
 	order        []string                // flow/MessageID in the order of their starts
 	cancels      int
+	notified     []RunID                // of a cancellation
+	answers      []protocol.RefusalCode // to checkpoints
 	drained      int
 	orphansEnded []string
 	warnings     []ProducersEvicted
@@ -29,17 +31,18 @@ type groupRig struct {
 
 // flowRig is the controller of one flow.
 type flowRig struct {
-	conn    ConnID
-	binding string
-	queue   string // the identity of the flow's data
-	epoch   uint64
-	window  int
-	sent    int64
-	demand  int64
-	nonce   string
-	acks    []protocol.Settlement
-	drains  int
-	said    []protocol.FromWorker
+	conn         ConnID
+	binding      string
+	queue        string // the identity of the flow's data
+	epoch        uint64
+	window       int
+	sent         int64
+	demand       int64
+	nonce        string
+	acks         []protocol.Settlement
+	drains       int
+	said         []protocol.FromWorker
+	capabilities protocol.Capabilities
 }
 
 func newGroupRig(t *testing.T, edit func(*ConsumerConfig), flows ...string) *groupRig {
@@ -72,12 +75,12 @@ func (r *groupRig) connect(flow string) {
 	r.step(Connected{Conn: r.conns, Flow: flow})
 }
 
-func (r *groupRig) bind(flow, binding string, next int64) {
+func (r *groupRig) bind(flow, binding string, next int64, adopted ...protocol.Adopted) {
 	f := r.flows[flow]
 	f.binding, f.sent, f.demand = binding, next-1, 0
 	r.hear(flow, protocol.RegistrationAck{
 		Session: flow + "-session", Queue: f.queue, Epoch: f.epoch, Nonce: f.nonce, BindingID: binding, Secret: "secret", NextSeq: next, Window: f.window,
-		Heartbeat: 2 * time.Second, Deadline: 10 * time.Second,
+		Heartbeat: 2 * time.Second, Deadline: 10 * time.Second, Capabilities: f.capabilities, Adopted: adopted,
 	})
 }
 
@@ -111,6 +114,10 @@ func (r *groupRig) step(ev ConsumerEvent) {
 			r.order = append(r.order, a.Flow+"/"+id)
 		case CancelHandler:
 			r.cancels++
+		case NotifyCancelled:
+			r.notified = append(r.notified, a.Run)
+		case CheckpointAnswered:
+			r.answers = append(r.answers, a.Code)
 		case Reconnect:
 			r.again = append(r.again, a.Conn)
 		case ProducersEvicted:

@@ -71,7 +71,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	switch m.Outcome {
 	case protocol.Confirmed:
 		s.keepResult(j, m.Output)
-s.end(j, false)
+		s.end(j, false)
 	case protocol.Rejected:
 		j.Attempts++
 		s.end(j, true)
@@ -233,7 +233,7 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 		s.recordAttempt(now, j, by.pod, protocol.Settlement{Outcome: protocol.Confirmed})
 	}
 	s.keepResult(j, answer)
-s.end(j, false)
+	s.end(j, false)
 }
 
 // expire makes a dead letter of a job that did not start in time. The job has left the backlog, and
