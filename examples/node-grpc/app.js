@@ -84,7 +84,7 @@ async function work() {
 
   stream = client.Work();
   // Nothing of an earlier stream runs: the end of this function waits for that.
-  stream.write({ hello: { version: 1, max_deliveries: jobs, app: "words" }, earlier_ended: true });
+  stream.write({ hello: { version: 1, max_deliveries: jobs, app: "words", capabilities: ["cancel"] }, earlier_ended: true });
   try {
     for await (const frame of stream) {
       wait = firstWait;
@@ -95,7 +95,7 @@ async function work() {
       for (const refusal of frame.refusals) {
         console.error(`the outcome of delivery ${refusal.delivery_id} was refused: ${refusal.text}`);
       }
-      // frame.cancellations are deliveries that took too long. They are answered when they end, as all others.
+      // frame.cancellations are deliveries that took too long or were cancelled. They are answered when they end, as all others.
     }
   } finally {
     await Promise.all(running);

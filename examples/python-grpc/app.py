@@ -75,7 +75,7 @@ def answer(delivery, outgoing):
 def frames(outgoing):
     """What the app sends: hello, and then each outcome that is ready. None in the queue asks to leave."""
     # Nothing of an earlier stream runs: work() waits for that.
-    yield AppFrame(hello=Hello(version=1, max_deliveries=JOBS, app="words"), earlier_ended=True)
+    yield AppFrame(hello=Hello(version=1, max_deliveries=JOBS, app="words", capabilities=["cancel"]), earlier_ended=True)
     while True:
         ready = [outgoing.get()]
         while not outgoing.empty():
@@ -117,7 +117,7 @@ class Worker:
                         pool.submit(answer, delivery, outgoing)
                     for refusal in frame.refusals:
                         print(f"the outcome of delivery {refusal.delivery_id} was refused: {refusal.text}", file=sys.stderr, flush=True)
-                    # frame.cancellations are deliveries that took too long. A thread cannot be stopped; its answer comes late.
+                    # frame.cancellations are deliveries that took too long or were cancelled. A thread cannot be stopped; its answer comes late.
         finally:
             self.outgoing = None
             outgoing.put(None)  # ends the thread that waits for outcomes
