@@ -8,6 +8,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -60,6 +62,17 @@ func FuzzExcerpt(f *testing.F) {
 		got := excerpt(contentType, []byte(body))
 		if !utf8.ValidString(got) || utf8.RuneCountInString(got) > maxExcerptRunes || strings.ContainsFunc(got, unicode.IsControl) {
 			t.Errorf("excerpt %q", got)
+		}
+	})
+}
+
+// FuzzProgress checks that an accepted report keeps its ranges.
+func FuzzProgress(f *testing.F) {
+	f.Add(`{"percent":40,"message":"a","extendTimeoutSeconds":1e3}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		report, err := parseProgress(strings.NewReader(body))
+		if p, s := ptr.Deref(report.Percent, 0), report.ExtendTimeoutSeconds; err == nil && !(p >= 0 && p <= 100 && s >= 0 && s <= 86400) {
+			t.Errorf("accepted %v percent and %v seconds", p, s)
 		}
 	})
 }
