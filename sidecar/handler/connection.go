@@ -170,8 +170,8 @@ func (c *connection) answer(maxResultBytes int) (result endpoint.Result, reusabl
 		c.limit.N = math.MaxInt64
 		// After a half-close, a response that has begun could end early and look complete.
 		c.keepOpen.Store(true)
-		body, size, err := readBody(answer, maxResultBytes)
-		if err != nil {
+		body, size, whole := readBody(answer, maxResultBytes)
+		if !whole {
 			return endpoint.Result{Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true}, false, nil
 		}
 		reusable = !answer.Close && answer.StatusCode >= http.StatusOK && c.reader.Buffered() == 0
@@ -190,18 +190,19 @@ func implicitOK(answer *http.Response, size int64) bool {
 
 // readBody consumes the body of an answer. It returns the length, and as much of the start as may be
 // needed of a result or a failure.
-func readBody(answer *http.Response, maxResultBytes int) (start []byte, size int64, err error) {
+func readBody(answer *http.Response, maxResultBytes int) (start []byte, size int64, whole bool) {
 	keep := int64(min(maxResultBytes, protocol.MaxResultBytes))
 	if !succeeded(answer) {
 		keep = maxErrorBytes
 	}
+	var err error
 	if keep > 0 {
 		if start, err = io.ReadAll(io.LimitReader(answer.Body, keep)); err != nil {
-			return nil, 0, err
+			return nil, 0, false
 		}
 	}
 	size, err = io.Copy(io.Discard, answer.Body)
-	return start, size + int64(len(start)), err
+	return start, size + int64(len(start)), err == nil
 }
 
 // interpret maps an answer that was read to its end. The worker applies the output's limits.
