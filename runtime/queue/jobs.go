@@ -75,7 +75,8 @@ type JobInfo struct {
 	Status string
 	// Reason is why the last attempt failed, or why the job is a dead letter.
 	Reason string
-	// Since is when the job became a dead letter, or when its deduplication window started.
+	// Since is when the job became a dead letter, or when its deduplication window started. A queue
+	// may leave it zero for a confirmed job.
 	Since time.Time
 }
 
@@ -96,7 +97,7 @@ type JobScan struct {
 	Status, Key string
 	// After is the sequence to continue after.
 	After int64
-	// Limit is the most jobs to return.
+	// Limit is the most jobs to return, at least 1.
 	Limit int
 }
 

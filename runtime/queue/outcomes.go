@@ -28,6 +28,8 @@ const (
 	// OmittedByWorker is a success without an answer: the worker does not support results, or it
 	// received the job before the flow kept them.
 	OmittedByWorker Omission = "not-returned"
+	// OmittedDamaged is reported by a queue whose copy of the body fails its checksum.
+	OmittedDamaged Omission = "damaged"
 )
 
 // StoredResult is a JobResult as a queue holds it.

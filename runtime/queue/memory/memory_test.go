@@ -36,6 +36,18 @@ func TestContractWhenIDsShareOneHash(t *testing.T) {
 	}})
 }
 
+// The suite and whole flows ask nothing of a back-end that it does not announce.
+func TestQueueWithoutCapabilities(t *testing.T) {
+	basic := queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
+		return queuetest.Place{Open: func(flow string) (queue.WorkQueue, error) {
+			q, err := backend.New(t, options).Open(flow)
+			return queuetest.WithoutCapabilities(q), err
+		}}
+	}}
+	t.Run("Contract", func(t *testing.T) { queuetest.Run(t, basic) })
+	t.Run("Flow", func(t *testing.T) { flowtest.Run(t, basic) })
+}
+
 func TestFlow(t *testing.T) { flowtest.Run(t, backend) }
 
 // A process that ended lost its unsettled jobs; the next one says how many, and so do all that follow.

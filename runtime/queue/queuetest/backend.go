@@ -94,9 +94,16 @@ func Run(t *testing.T, b Backend) {
 		{"Load", loads},
 		{"Isolation", isolations},
 		{"Identity", identities},
+		{"Schedules", schedules},
+		{"Cancels", cancels},
+		{"Checkpoints", checkpoints},
+		{"Inspection", inspections},
+		{"Results", results},
+		{"Callbacks", callbacks},
+		{"Combinations", combinations},
 	}
 	if !b.Volatile { // these groups are about stored bytes
-		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots})
+		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots}, group{"FeatureSnapshots", featureSnapshots})
 	}
 	for _, group := range groups {
 		t.Run(group.name, func(t *testing.T) {

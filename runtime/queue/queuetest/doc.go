@@ -3,6 +3,7 @@
 //
 // Invariants:
 //   - The suite knows the contract alone; its model shares no code with any back-end.
+//   - A scenario for an optional feature runs only if Load announces its capability.
 //   - It waits for conditions, never for time: the clock that ages tombstones is its own.
 //   - A failure of the randomised part prints the seed and the shrunken sequence of steps (see pgregory.net/rapid).
 //

@@ -16,6 +16,11 @@ type model struct {
 	cursor  int64
 	jobs    map[string]modelJob
 	workers []protocol.Incarnation
+
+	results      []queue.StoredResult // oldest first
+	callbacks    []queue.Callback
+	lastCallback int64
+	named        []string // the ids that the current batch has named, in order
 }
 
 type modelJob struct {
@@ -29,6 +34,12 @@ type modelJob struct {
 	reason    string
 	deadSince time.Time
 	ages      time.Time // start of the window; zero while it does not run
+
+	schedule        protocol.Schedule
+	submitter       string
+	cancelRequested bool
+	checkpoint      string
+	history         []queue.Attempt
 }
 
 // state is the job as Lookup reports it.
@@ -44,13 +55,18 @@ func (j modelJob) state() queue.JobState {
 }
 
 func (j modelJob) settled() bool {
-	return j.status == queue.StatusConfirmed || j.status == queue.StatusDropped
+	return j.status == queue.StatusConfirmed || j.status == queue.StatusDropped || j.status == queue.StatusCancelled
 }
 
 // apply returns what the store must answer; on an error the model is as before.
 func (m *model) apply(b queue.Batch, now time.Time) (queue.Result, error) {
-	next := model{cursor: m.cursor, jobs: maps.Clone(m.jobs), workers: m.workers}
+	next := *m
+	next.jobs, next.named = maps.Clone(m.jobs), nil
 	result, err := next.run(b, now)
+	if b.Callbacks {
+		next.callBack(m.jobs, now)
+	}
+	next.named = nil
 	if err == nil {
 		*m = next
 	}
@@ -62,18 +78,24 @@ func (m *model) run(b queue.Batch, now time.Time) (queue.Result, error) {
 	start := m.cursor
 	for _, r := range b.Stores {
 		known, ok := m.jobs[r.Job.MessageID]
+		m.named = append(m.named, r.Job.MessageID)
 		if !ok {
 			if b.Cursor != start {
 				return queue.Result{}, queue.ErrConflict
 			}
 			m.cursor++
-			m.jobs[r.Job.MessageID] = modelJob{seq: m.cursor, digest: r.Digest, payload: string(r.Job.Payload), status: queue.StatusStored}
+			j := modelJob{seq: m.cursor, digest: r.Digest, payload: string(r.Job.Payload), status: queue.StatusStored, submitter: r.Submitter}
+			if r.Schedule != nil {
+				j.schedule = *r.Schedule
+			}
+			m.jobs[r.Job.MessageID] = j
 			result.Stores = append(result.Stores, queue.StoreResult{StoreSeq: m.cursor, Verdict: protocol.StoredNew})
 			continue
 		}
 		verdict := map[string]protocol.StoreVerdict{
 			queue.StatusStored: protocol.AlreadyStored, queue.StatusConfirmed: protocol.AlreadyConfirmed,
 			queue.StatusDeadLettered: protocol.AlreadyDeadLettered, queue.StatusDropped: protocol.AlreadyDeadLettered,
+			queue.StatusCancelled: protocol.AlreadyDeadLettered,
 		}[known.status]
 		if known.digest != r.Digest {
 			verdict = protocol.BodyMismatch
@@ -99,19 +121,31 @@ func (m *model) run(b queue.Batch, now time.Time) (queue.Result, error) {
 			return queue.Result{}, err
 		}
 	}
+	if err := m.annotate(b); err != nil {
+		return queue.Result{}, err
+	}
 	for _, r := range b.DeadLetters {
 		if err := m.with(r.JobRef, func(j *modelJob) {
 			if j.status == queue.StatusStored {
 				j.status, j.deadSince, j.attempts, j.reason = queue.StatusDeadLettered, now, max(j.attempts, r.Attempts), cmp.Or(r.Reason, j.reason)
+				j.cancelRequested = false
 			}
 		}); err != nil {
 			return queue.Result{}, err
 		}
 	}
 	for _, r := range b.Confirms {
-		if err := m.with(r, func(j *modelJob) { j.settle(queue.StatusConfirmed, now) }); err != nil {
+		if err := m.with(r, func(j *modelJob) {
+			if !j.settled() {
+				m.keepResult(b, r, j.submitter, now)
+			}
+			j.settle(queue.StatusConfirmed, now)
+		}); err != nil {
 			return queue.Result{}, err
 		}
+	}
+	if err := m.cancel(b, now); err != nil {
+		return queue.Result{}, err
 	}
 	if b.Workers != nil {
 		m.workers = b.Workers
@@ -124,7 +158,8 @@ func (j *modelJob) settle(status string, now time.Time) {
 	if j.settled() {
 		return
 	}
-	j.status, j.payload = status, ""
+	j.status, j.payload, j.checkpoint, j.cancelRequested = status, "", "", false
+	j.schedule.NotBefore, j.schedule.Expires = time.Time{}, time.Time{}
 	if j.accepted {
 		j.ages = now
 	}
@@ -132,6 +167,7 @@ func (j *modelJob) settle(status string, now time.Time) {
 
 // with applies an operation to a pair that is held, ignores one that may have been compacted and refuses one that never was.
 func (m *model) with(r queue.JobRef, operation func(*modelJob)) error {
+	m.named = append(m.named, r.MessageID)
 	if j, ok := m.jobs[r.MessageID]; ok && j.seq <= r.StoreSeq {
 		if j.seq != r.StoreSeq {
 			return queue.ErrConflict
@@ -157,6 +193,7 @@ func (m *model) redrive(r queue.JobRef) error {
 		return queue.ErrNotFound
 	}
 	j.status, j.attempts, j.uncounted, j.reason = queue.StatusStored, 0, 0, ""
+	j.schedule.NotBefore, j.schedule.Expires = time.Time{}, time.Time{}
 	m.jobs[r.MessageID] = j
 	return nil
 }

@@ -26,11 +26,14 @@ func testModel(t *testing.T, b Backend) {
 			"redrive":     w.redrive,
 			"drop":        w.drop,
 			"compact":     w.compact,
+			"tidy":        w.tidy,
+			"inspect":     w.inspectAll,
 			"advance":     w.advance,
 			"restart":     w.restart,
 			"fail a load": w.failLoad,
 			"":            w.check,
 		})
+		w.inspectAll(rt)
 	})
 }
 
@@ -103,6 +106,7 @@ func (w *walk) batch(rt *rapid.T) queue.Batch {
 	if rapid.IntRange(0, 9).Draw(rt, "workers") == 0 {
 		b.Workers = append([]protocol.Incarnation{}, rapid.SliceOfNDistinct(rapid.SampledFrom(walkWorkers), 0, 3, rapid.ID).Draw(rt, "which")...)
 	}
+	w.addFeatures(rt, &b)
 	return b
 }
 
@@ -179,7 +183,8 @@ func (w *walk) restart(rt *rapid.T) {
 	for _, row := range w.reopen() {
 		got = append(got, row.JobRef)
 		j := w.model.jobs[row.MessageID]
-		if row.Attempts != j.attempts || row.Uncounted != j.uncounted || row.Accepted != j.accepted || row.PayloadBytes != len(j.payload) {
+		if row.Attempts != j.attempts || row.Uncounted != j.uncounted || row.Accepted != j.accepted || row.PayloadBytes != len(j.payload) ||
+			row.Schedule != j.schedule || row.CancelRequested != j.cancelRequested {
 			rt.Fatalf("row %+v, want %+v", row, j)
 		}
 	}
@@ -223,7 +228,7 @@ func (w *walk) check(rt *rapid.T) {
 	}
 	for seq, job := range w.jobsBySequence() {
 		j, ok := w.model.jobs[job.MessageID]
-		if job.MessageID != "" && (!ok || j.seq != seq || j.payload != string(job.Payload)) {
+		if job.MessageID != "" && (!ok || j.seq != seq || j.payload != string(job.Payload) || j.checkpoint != string(job.Checkpoint)) {
 			rt.Fatalf("reading sequence %d: %q, want %+v", seq, job.MessageID, j)
 		}
 		if job.MessageID == "" && w.unsettledAt(seq) {
@@ -241,6 +246,7 @@ func (w *walk) check(rt *rapid.T) {
 		j := w.model.jobs[l.MessageID]
 		want := queue.DeadLetter{
 			JobRef: ref(l.MessageID, j.seq), PayloadBytes: len(j.payload), Attempts: j.attempts, Reason: j.reason, Since: j.deadSince,
+			Key: j.schedule.Key,
 		}
 		if l != want {
 			rt.Fatalf("dead letter %+v, want %+v", l, want)

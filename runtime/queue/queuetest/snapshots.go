@@ -3,6 +3,7 @@ package queuetest
 import (
 	"bytes"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -113,6 +114,10 @@ type contents struct {
 	Cursor  int64
 	Audit   []queue.AuditLine
 	Records []queue.Record
+
+	Results      []queue.StoredResult
+	Callbacks    []queue.Callback
+	LastCallback int64
 }
 
 // storeEveryState returns the ids of one job in each state.
@@ -154,9 +159,33 @@ func (f *fixture) export(meanwhile func()) (c contents) {
 				meanwhile()
 			}
 		}
-		return nil
+		c.LastCallback = s.LastCallback
+		return errors.Join(collect(s.Results, &c.Results), collect(s.Callbacks, &c.Callbacks))
 	}), nil)
 	return c
+}
+
+func collect[T any](values iter.Seq2[T, error], into *[]T) error {
+	if values == nil {
+		return nil
+	}
+	for value, err := range values {
+		if err != nil {
+			return err
+		}
+		*into = append(*into, value)
+	}
+	return nil
+}
+
+func stream[T any](values []T) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for _, value := range values {
+			if !yield(value, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (f *fixture) restore(c contents, beforeCommit func() error) error {
@@ -164,13 +193,10 @@ func (f *fixture) restore(c contents, beforeCommit func() error) error {
 	if !ok {
 		f.t.Skip("this back-end does not import")
 	}
-	err := importer.Import(f.Context(), queue.Snapshot{Cursor: c.Cursor, Audit: c.Audit, Records: func(yield func(queue.Record, error) bool) {
-		for _, r := range c.Records {
-			if !yield(r, nil) {
-				return
-			}
-		}
-	}}, beforeCommit)
+	err := importer.Import(f.Context(), queue.Snapshot{
+		Cursor: c.Cursor, Audit: c.Audit, Records: stream(c.Records),
+		Results: stream(c.Results), Callbacks: stream(c.Callbacks), LastCallback: c.LastCallback,
+	}, beforeCommit)
 	if err == nil {
 		f.cursor = c.Cursor
 	}

@@ -1,0 +1,134 @@
+package queuetest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// useDefaults writes what every flow writes: submitters, back-offs and history.
+func (f *fixture) useDefaults() {
+	a, b := f.storeWith("retried", "ann", protocol.Schedule{}), f.storeWith("succeeded", "bob", protocol.Schedule{})
+	f.apply(queue.Batch{
+		Attempts: []queue.AttemptRecord{{JobRef: a, Attempts: 1}}, Reschedules: []queue.Reschedule{{JobRef: a, NotBefore: f.in(time.Minute)}},
+		History: []queue.JobAttempt{f.attemptOf(a, 1), f.attemptOf(b, 1), f.attemptOf(b, 2)}, Confirms: []queue.JobRef{b}, Accepts: []queue.JobRef{b},
+	})
+}
+
+// features each store a job with the id, and use one feature that the first release would ignore.
+var features = []struct {
+	name string
+	use  func(f *fixture, id string)
+}{
+	{"a delay", func(f *fixture, id string) { f.storeWith(id, "ann", protocol.Schedule{NotBefore: f.in(time.Hour)}) }},
+	{"every option", func(f *fixture, id string) { f.storeWith(id, "ann", f.everyOption()) }},
+	{"a settled key", func(f *fixture, id string) { f.confirm(f.storeWith(id, "ann", f.everyOption())) }},
+	{"a request to cancel", func(f *fixture, id string) { f.apply(cancelOf(f.store(id)[0], false)) }},
+	{"a cancellation", func(f *fixture, id string) { f.apply(cancelOf(f.storeWith(id, "ann", protocol.Schedule{}), true)) }},
+	{"a checkpoint", func(f *fixture, id string) {
+		f.apply(queue.Batch{Checkpoints: []queue.Checkpoint{checkpointOf(f.store(id)[0], "half")}})
+	}},
+	{"a result", func(f *fixture, id string) {
+		f.confirmWith(resultOf(f.storeWith(id, "ann", protocol.Schedule{}), "42"))
+	}},
+	{"a callback", func(f *fixture, id string) { f.apply(queue.Batch{Confirms: f.store(id), Callbacks: true}) }},
+}
+
+var featureSnapshots = needing(protocol.AllCapabilities, []scenario{
+	{"only a feature that a flow opts into raises the format, also by an import", func(f *fixture) {
+		if _, ok := f.q.(queue.Versioned); !ok {
+			f.t.Skip("the format of this back-end does not change")
+		}
+		base := f.state.Format
+		check := func(what string, g *fixture, raised bool) {
+			format := as[queue.Versioned](g).CurrentFormat()
+			f.equal(what+" raises the format above that of large payloads", []bool{format > base, format > base+1}, []bool{raised, raised})
+			restored := g.emptyQueue()
+			restored.fails("importing", restored.restore(g.export(nil), nil), nil)
+			g.reopen()
+			restored.load()
+			f.equal("formats after "+what, []uint64{g.state.Format, restored.state.Format}, []uint64{format, format})
+		}
+		f.useDefaults()
+		check("the default", f, false)
+		for _, feature := range features {
+			g := f.emptyQueue()
+			feature.use(g, "a")
+			check(feature.name, g, true)
+		}
+		features[0].use(f, "delayed")
+		f.storeSized("large", protocol.BasePayloadBytes+1)
+		f.reopen()
+		f.equal("a large payload lowers the format", f.state.Format <= base+1, false)
+	}},
+	{"an export carries every feature", func(f *fixture) {
+		ids := f.useEveryFeature()
+		all := func(f *fixture) (all []any) {
+			for _, id := range ids {
+				all = append(all, f.inspect(id), f.result(id))
+			}
+			_, totals := f.trim(keepAll, 1)
+			return append(all, f.snapshot(ids...), f.callbacks(), totals, f.state.DeadKeys, f.export(nil))
+		}
+		rows, g := f.load(), f.emptyQueue()
+		g.fails("importing", g.restore(f.export(nil), nil), nil)
+		g.equal("rows", g.load(), rows)
+		g.twice(func() { g.equal("contents", all(g), all(f)) })
+		for _, each := range []*fixture{f, g} {
+			each.trim(queue.ResultBounds{}, 1)
+			each.apply(queue.Batch{Confirms: []queue.JobRef{rows[0].JobRef}, Results: []queue.JobResult{resultOf(rows[0].JobRef, "x")}, Callbacks: true})
+			each.clock.Advance(window)
+			each.compact(100)
+		}
+		g.equal("contents after the same work", all(g), all(f))
+	}},
+	{"results and callbacks are exported as of the same moment", func(f *fixture) {
+		f.useEveryFeature()
+		want := f.export(nil)
+		f.equal("export", f.export(func() {
+			f.trim(queue.ResultBounds{}, 100)
+			f.removeCallbacks(1)
+			f.apply(queue.Batch{History: []queue.JobAttempt{f.attemptOf(ref("dead", f.cursor), 3)}, Confirms: f.store("late"), Callbacks: true})
+		}), want)
+	}},
+	{"an import refuses results and callbacks that no queue can hold", func(f *fixture) {
+		f.useEveryFeature()
+		for what, spoil := range map[string]func(c *contents){
+			"two results of one id":     func(c *contents) { c.Results[1].MessageID = c.Results[0].MessageID },
+			"a result above the cursor": func(c *contents) { c.Results[0].StoreSeq = c.Cursor + 1 },
+			"callbacks out of order":    func(c *contents) { slices.Reverse(c.Callbacks) },
+			"a callback above the last": func(c *contents) { c.LastCallback = 1 },
+			"an unknown priority":       func(c *contents) { c.Records[0].Schedule.Priority = 9 },
+		} {
+			exported, g := f.export(nil), f.emptyQueue()
+			spoil(&exported)
+			g.fails(what, g.restore(exported, nil), protocol.ErrInvalid)
+			g.equal(what, g.export(nil), contents{})
+		}
+	}},
+})
+
+// useEveryFeature returns the ids that it used. It leaves two results, of which the older has lost
+// its id, and two callbacks, whose successor was delivered.
+func (f *fixture) useEveryFeature() []string {
+	f.useDefaults()
+	forgotten := f.storeWith("forgotten", "ann", protocol.Schedule{})
+	f.apply(queue.Batch{Confirms: []queue.JobRef{forgotten}, Results: []queue.JobResult{resultOf(forgotten, "old")}, Callbacks: true})
+	f.accept(forgotten)
+	f.clock.Advance(window)
+	f.compact(100)
+	ids := []string{"retried", "forgotten", "dead"}
+	for _, feature := range features {
+		feature.use(f, feature.name)
+		ids = append(ids, feature.name)
+	}
+	dead := f.storeWith("dead", "bob", f.everyOption())
+	f.apply(queue.Batch{
+		History:     []queue.JobAttempt{f.attemptOf(dead, 1), f.attemptOf(dead, 2), f.attemptOf(ref("a callback", dead.StoreSeq-1), 1)},
+		Checkpoints: []queue.Checkpoint{checkpointOf(dead, "x")}, DeadLetters: []queue.DeadLetterRequest{{JobRef: dead}}, Callbacks: true,
+	})
+	f.removeCallbacks(3)
+	return ids
+}

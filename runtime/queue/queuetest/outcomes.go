@@ -1,0 +1,143 @@
+package queuetest
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+func resultOf(r queue.JobRef, body string) queue.JobResult {
+	return queue.JobResult{JobRef: r, Output: protocol.Output{ContentType: "text/plain", Body: append([]byte(nil), body...), Size: int64(len(body))}}
+}
+
+func (f *fixture) confirmWith(results ...queue.JobResult) {
+	f.Helper()
+	b := queue.Batch{Results: results}
+	for _, r := range results {
+		b.Confirms = append(b.Confirms, r.JobRef)
+	}
+	f.apply(b)
+}
+
+var keepAll = queue.ResultBounds{MaxAge: 1000 * time.Hour, MaxBytes: 1 << 40}
+
+func (f *fixture) resultsAre(count, bodies int64) {
+	f.Helper()
+	removed, left := f.trim(keepAll, 100)
+	f.equal("removed and left", []any{removed, left}, []any{0, queue.ResultTotals{Results: count, Bytes: count*queue.ResultOverhead + bodies}})
+}
+
+var results = needing(protocol.CanKeepResults, []scenario{
+	{"a result is stored only by the batch that confirms its job", func(f *fixture) {
+		a, refs := f.storeWith("a", "ann", protocol.Schedule{}), f.store("running", "earlier", "dead")
+		f.confirm(refs[1])
+		f.bury("poison", refs[2])
+		f.reopen()
+		first := resultOf(a, "first")
+		f.apply(queue.Batch{
+			Confirms: []queue.JobRef{a, refs[1], refs[2]},
+			Results:  []queue.JobResult{first, resultOf(refs[0], "x"), resultOf(refs[1], "x"), resultOf(refs[2], "late")},
+		})
+		want := queue.StoredResult{JobResult: resultOf(a, "first"), Submitter: "ann", StoredAt: f.clock.Now()}
+		clear(first.Body)
+		clear(f.result("a").Body)
+		f.clock.Advance(time.Second)
+		f.confirmWith(resultOf(a, "second"))
+		f.twice(func() {
+			f.equal("results", []queue.StoredResult{f.result("a"), f.result("running"), f.result("earlier")}, []queue.StoredResult{want, {}, {}})
+			f.equal("result of a dead letter", string(f.result("dead").Body), "late")
+			f.resultsAre(2, 9)
+		})
+	}},
+	{"a result outlives its id until the next job of that id has one", func(f *fixture) {
+		refs := f.store("a", "b")
+		f.confirmWith(resultOf(refs[0], "old"), resultOf(refs[1], "b"))
+		f.forget(refs...)
+		again := f.store("a")[0]
+		f.twice(func() { f.equal("result", f.result("a").JobResult, resultOf(refs[0], "old")) })
+		f.confirmWith(resultOf(again, "newer"))
+		f.twice(func() { f.resultsAre(2, 6) })
+		f.trim(queue.ResultBounds{}, 1)
+		f.equal("results", []queue.JobResult{f.result("a").JobResult, f.result("b").JobResult}, []queue.JobResult{resultOf(again, "newer"), {}})
+	}},
+	{"the largest, an empty and an omitted result come back as they were", func(f *fixture) {
+		refs := f.store("large", "empty", "omitted", "too large")
+		large := resultOf(refs[0], strings.Repeat("x", protocol.MaxResultBytes))
+		omitted := queue.JobResult{JobRef: refs[2], Output: protocol.Output{Size: 1 << 33}, Omitted: queue.OmittedTooLarge}
+		f.confirmWith(large, resultOf(refs[1], ""), omitted)
+		_, err := f.q.Apply(f.Context(), f.epoch, queue.Batch{Confirms: refs[3:], Results: []queue.JobResult{resultOf(refs[3], string(large.Body)+"x")}})
+		f.fails("storing more", err, protocol.ErrInvalid)
+		f.twice(func() {
+			f.equal("large", bytes.Equal(f.result("large").Body, large.Body), true)
+			f.equal("others", []queue.JobResult{f.result("empty").JobResult, f.result("omitted").JobResult}, []queue.JobResult{resultOf(refs[1], ""), omitted})
+		})
+	}},
+	{"trimming takes the oldest results, by age and by bytes, up to its limit", func(f *fixture) {
+		refs := f.store(numbered("r", 5)...)
+		for _, i := range []int{4, 0, 3, 1, 2} {
+			f.confirmWith(resultOf(refs[i], "12345678"))
+			f.clock.Advance(time.Second)
+		}
+		const each = queue.ResultOverhead + 8
+		for _, step := range []struct {
+			bounds        queue.ResultBounds
+			limit, remove int
+			gone          string
+		}{
+			{queue.ResultBounds{}, 0, 0, "none"},
+			{queue.ResultBounds{MaxAge: 5*time.Second + 1, MaxBytes: 5 * each}, 9, 0, "none"},
+			{queue.ResultBounds{MaxAge: 5 * time.Second, MaxBytes: 5 * each}, 9, 1, "r-5"},
+			{queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 4*each - 1}, 9, 1, "r-1"},
+			{queue.ResultBounds{}, 2, 2, "r-2"},
+		} {
+			removed, left := f.trim(step.bounds, step.limit)
+			f.equal("removed", removed, step.remove)
+			f.equal("result of "+step.gone, f.result(step.gone), queue.StoredResult{})
+			f.reopen()
+			f.resultsAre(left.Results, 8*left.Results)
+		}
+		f.resultsAre(1, 8)
+		f.equal("newest", f.result("r-3").JobRef, refs[2])
+	}},
+})
+
+var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSchedule, []scenario{
+	{"each outcome has one callback, which outlives its job", func(f *fixture) {
+		keyed, refs := f.storeWith("keyed", "ann", protocol.Schedule{Key: "k"}), f.store("dead", "cancelled", "requested", "silent")
+		f.confirm(refs[3])
+		f.repeated(queue.Batch{
+			Attempts: []queue.AttemptRecord{{JobRef: keyed, Attempts: 1, LastReason: "500"}}, Confirms: []queue.JobRef{keyed, refs[3]},
+			DeadLetters: []queue.DeadLetterRequest{{JobRef: refs[0], Attempts: 3, Reason: "poison"}},
+			Cancels:     []queue.Cancel{{JobRef: refs[1], Final: true}, {JobRef: refs[2]}}, Callbacks: true,
+		})
+		f.apply(queue.Batch{Accepts: refs, Confirms: refs[:1], Callbacks: true})
+		now := f.clock.Now()
+		f.forget(keyed, refs[0], refs[1], refs[3])
+		f.twice(func() {
+			f.equal("callbacks", f.callbacks(), []queue.Callback{
+				{Number: 1, JobRef: keyed, Status: queue.StatusConfirmed, Attempts: 1, Key: "k", At: now},
+				{Number: 2, JobRef: refs[0], Status: queue.StatusDeadLettered, Attempts: 3, Reason: "poison", At: now},
+				{Number: 3, JobRef: refs[1], Status: queue.StatusCancelled, At: now},
+				{Number: 4, JobRef: refs[0], Status: queue.StatusConfirmed, Attempts: 3, At: now},
+			})
+		})
+	}},
+	{"callbacks are listed in pages and removed in any order, and no number returns", func(f *fixture) {
+		f.apply(queue.Batch{Confirms: f.store(numbered("c", 5)...), Callbacks: true})
+		all := f.callbacks()
+		f.twice(func() {
+			f.removeCallbacks(5, 2, 2, 0, -1, 99)
+			page, pending, err := as[queue.CallbackKeeper](f).ListCallbacks(f.Context(), 1, 1)
+			f.equal("page", []any{page, pending, err}, []any{all[2:3], int64(3), nil})
+		})
+		f.removeCallbacks()
+		f.removeCallbacks(1, 3, 4)
+		f.reopen()
+		f.equal("callbacks", len(f.callbacks()), 0)
+		f.apply(queue.Batch{Confirms: f.store("next"), Callbacks: true})
+		f.equal("number", f.callbacks()[0].Number, int64(6))
+	}},
+})

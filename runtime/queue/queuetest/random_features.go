@@ -1,0 +1,123 @@
+package queuetest
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+var (
+	walkKeys     = []string{"", "k", "kk"}
+	walkStatuses = []string{"", queue.StatusStored, queue.StatusDeadLettered, queue.StatusConfirmed, queue.StatusDropped, queue.StatusCancelled}
+)
+
+func pick[T any](rt *rapid.T, what string, values ...T) T {
+	return rapid.SampledFrom(values).Draw(rt, what)
+}
+
+// addFeatures adds the parts that the back-end announces to a batch.
+func (w *walk) addFeatures(rt *rapid.T, b *queue.Batch) {
+	refs := func(capability protocol.Capabilities, what string) []queue.JobRef {
+		if !w.can(capability) || rapid.Bool().Draw(rt, "no "+what) {
+			return nil
+		}
+		return drawRefs(rt, &w.model, what)
+	}
+	moment := func() time.Time { return pick(rt, "time", time.Time{}, w.in(0), w.in(time.Hour)) }
+	for i := range b.Stores {
+		if w.can(protocol.CanInspect) {
+			b.Stores[i].Submitter = pick(rt, "submitter", "", "ann", "bob")
+		}
+		if w.can(protocol.CanSchedule) && rapid.Bool().Draw(rt, "scheduled") {
+			b.Stores[i].Schedule = &protocol.Schedule{
+				NotBefore: moment(), Expires: moment(), Key: pick(rt, "key", walkKeys...), Priority: pick[protocol.Priority](rt, "priority", 0, 1, 2),
+			}
+		}
+	}
+	for _, r := range refs(protocol.CanInspect, "history") {
+		b.History = append(b.History, w.attemptOf(r, rapid.IntRange(1, 12).Draw(rt, "number")))
+	}
+	for _, r := range refs(protocol.CanSchedule, "reschedules") {
+		b.Reschedules = append(b.Reschedules, queue.Reschedule{JobRef: r, NotBefore: moment()})
+	}
+	for _, r := range refs(protocol.CanCheckpoint, "checkpoints") {
+		b.Checkpoints = append(b.Checkpoints, checkpointOf(r, pick(rt, "checkpoint", "", "one", "second")))
+	}
+	for _, r := range refs(protocol.CanCancel, "cancels") {
+		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: r, Final: rapid.Bool().Draw(rt, "final")})
+	}
+	if w.can(protocol.CanKeepResults) && rapid.Bool().Draw(rt, "results") {
+		body := pick(rt, "body", "", "answer")
+		for _, r := range b.Confirms {
+			b.Results = append(b.Results, resultOf(r, body))
+		}
+	}
+	b.Callbacks = w.can(protocol.CanCallBack) && rapid.Bool().Draw(rt, "callbacks")
+}
+
+// tidy trims results and removes callbacks.
+func (w *walk) tidy(rt *rapid.T) {
+	if w.can(protocol.CanKeepResults) {
+		bounds := queue.ResultBounds{MaxAge: pick(rt, "age", time.Second, window), MaxBytes: pick[int64](rt, "bytes", 0, 1030, 1<<20)}
+		limit := rapid.IntRange(0, 3).Draw(rt, "limit")
+		removed, left := w.trim(bounds, limit)
+		wantRemoved, wantLeft := w.model.trim(bounds, limit, w.clock.Now())
+		w.alike(rt, "trimming", []any{removed, left}, []any{wantRemoved, wantLeft})
+	}
+	if w.can(protocol.CanCallBack) {
+		numbers := rapid.SliceOfN(rapid.Int64Range(0, w.model.lastCallback+1), 0, 3).Draw(rt, "delivered")
+		w.removeCallbacks(numbers...)
+		w.model.callbacks = slices.DeleteFunc(w.model.callbacks, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
+	}
+}
+
+// inspectAll compares what the optional interfaces show. It is a step of its own, because it takes
+// many round trips.
+func (w *walk) inspectAll(rt *rapid.T) {
+	if w.can(protocol.CanInspect) {
+		w.checkDetails(rt)
+	}
+	if w.can(protocol.CanKeepResults) {
+		want := map[string]queue.StoredResult{}
+		for _, r := range w.model.results {
+			want[r.MessageID] = r
+		}
+		for _, id := range walkIDs {
+			w.alike(rt, "result of "+id, w.result(id), want[id])
+		}
+	}
+	if w.can(protocol.CanCallBack) {
+		w.alike(rt, "callbacks", w.callbacks(), append([]queue.Callback(nil), w.model.callbacks...))
+	}
+}
+
+func (w *walk) checkDetails(rt *rapid.T) {
+	scan := queue.JobScan{Status: pick(rt, "status", walkStatuses...), Key: pick(rt, "key", walkKeys...), Limit: pick(rt, "limit", 1, 3, 20)}
+	var matching []int64
+	for _, id := range slices.Sorted(maps.Keys(w.model.jobs)) {
+		j, got := w.model.jobs[id], w.inspect(id)
+		if j.status == queue.StatusConfirmed || j.status == queue.StatusDropped {
+			got.Submitter = j.submitter // it may be forgotten
+		}
+		w.alike(rt, "details of "+id,
+			[]any{got.Status, got.Accepted, got.Schedule, got.CancelRequested, got.Submitter, got.History, got.CheckpointBytes},
+			[]any{j.status, j.accepted, j.schedule, j.cancelRequested, j.submitter, j.history, len(j.checkpoint)})
+		if (scan.Status == "" || scan.Status == j.status) && (scan.Key == "" || scan.Key == j.schedule.Key) {
+			matching = append(matching, j.seq)
+		}
+	}
+	slices.Sort(matching)
+	w.alike(rt, "scan", w.scan(scan), matching)
+}
+
+func (w *walk) alike(rt *rapid.T, what string, got, want any) {
+	if diff := cmp.Diff(want, got); diff != "" {
+		rt.Fatalf("%s: (-want +got)\n%s", what, diff)
+	}
+}
