@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# setup.sh go|race|cluster|verify|postgres|prometheus|registry|nginx|buildah|bench|apps… makes sure
+# setup.sh go|race|cluster|verify|postgres|prometheus|registry|nginx|buildah|bench|apps|browser|brokers… makes sure
 # that the programs a step needs are there. As root on Debian it installs what is missing; elsewhere it names it.
 set -euo pipefail
 
@@ -87,6 +87,13 @@ for need in "$@"; do
 		# The benchmark starts servers of its own; those that the packages would start by themselves are not wanted.
 		want rabbitmq-server rabbitmq-server
 		want redis-server redis-server
+		no_services=true
+		;;
+	browser)
+		want chromium chromium fonts-dejavu-core
+		;;
+	brokers)
+		want rabbitmq-server rabbitmq-server
 		no_services=true
 		;;
 	apps)

@@ -20,6 +20,8 @@ func comparisons() (all []report.Comparison) {
 	flood("direct-local", "jetstream-file-always")
 	flood("direct-local", "jetstream-file")
 	flood("direct-postgres", "river")
+	flood("direct-memory-keys", "direct-memory")
+	flood("direct-local-keys", "direct-local")
 	add("full", "/flood/256B/4w", "sidecars-grpc-memory", "jetstream-memory", report.Throughput, report.CPU)
 	flood("sidecars-grpc-local", "rabbitmq-quorum")
 	flood("sidecars-http-local", "rabbitmq-quorum")

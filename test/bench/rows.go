@@ -23,7 +23,7 @@ var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sid
 var crowded = []string{"direct-memory", "direct-local"}
 
 // unbounded are the systems whose backlog is bounded by what the stage says.
-var unbounded = []string{"direct-memory", "direct-local", "direct-postgres"}
+var unbounded = []string{"direct-memory", "direct-local", "direct-postgres", "direct-local-distinct-keys", "direct-local-scheduled"}
 
 // paced are the systems whose latency is measured, and single those whose lone submissions are.
 var (

@@ -2,6 +2,7 @@ package ours
 
 import (
 	"context"
+	"strings"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/test/bench/internal/postgresserver"
@@ -11,14 +12,20 @@ import (
 // Direct is a producing app and workers that link the Go API, in processes of their own over loopback gRPC.
 type Direct struct {
 	Backend Backend
+	Mix     Mix
 	program *program
 }
 
 // Name implements trial.System.
-func (d *Direct) Name() string { return "direct-" + string(d.Backend) }
+func (d *Direct) Name() string {
+	return strings.TrimSuffix("direct-"+string(d.Backend)+"-"+string(d.Mix), "-")
+}
 
 // Settings implements trial.System.
 func (d *Direct) Settings() string {
+	if d.Mix != "" {
+		return "like direct-" + string(d.Backend) + "; " + d.Mix.settings()
+	}
 	switch d.Backend {
 	case Memory:
 		return "Go API, producer and workers in two processes, gRPC over loopback with TLS 1.3; " + d.Backend.settings()
@@ -69,7 +76,7 @@ func (d *Direct) Serve(ctx context.Context, s *trial.Stage, role string) (func()
 	d.program, err = runProducer(ctx, workpulling.ProducerOptions{
 		Queue: d.Backend.queueOf(s, url), Listen: "127.0.0.1:0", SharedSecret: s.Path(secretDir),
 		BacklogJobs: max(1_000_000, 2*s.Backlog), BacklogBytes: max(1<<30, 2*int64(s.Backlog)*int64(s.PayloadBytes)),
-		DeduplicationWindow: s.Deduplication,
+		DeduplicationWindow: s.Deduplication, Keys: workpulling.KeyOptions{StrictOrder: d.Mix == DistinctKeys},
 	})
 	if err != nil {
 		return nil, err
@@ -78,7 +85,10 @@ func (d *Direct) Serve(ctx context.Context, s *trial.Stage, role string) (func()
 }
 
 // Produce implements trial.System.
-func (d *Direct) Produce(context.Context, *trial.Stage) (trial.Submitter, error) {
+func (d *Direct) Produce(_ context.Context, s *trial.Stage) (trial.Submitter, error) {
+	if d.Mix != "" {
+		d.program.options = d.Mix.options(s)
+	}
 	return d.program, nil
 }
 

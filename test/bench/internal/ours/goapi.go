@@ -15,6 +15,8 @@ import (
 type program struct {
 	*workpulling.Producer
 	stop func() error
+	// options gives each job its scheduling options; nil for none.
+	options func(number uint64) workpulling.JobOptions
 }
 
 // runProducer runs a producer until stop is called.
@@ -26,7 +28,7 @@ func runProducer(ctx context.Context, options workpulling.ProducerOptions) (*pro
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan error, 1)
 	go func() { ended <- producer.Run(ctx) }()
-	return &program{producer, sync.OnceValue(func() error {
+	return &program{Producer: producer, stop: sync.OnceValue(func() error {
 		cancel()
 		return <-ended
 	})}, nil
@@ -43,6 +45,9 @@ func (p *program) Submit(ctx context.Context, jobs []trial.Job) error {
 	batch := make([]workpulling.Job, len(jobs))
 	for i, j := range jobs {
 		batch[i] = workpulling.Job{ID: j.ID(), Payload: j.Payload}
+		if p.options != nil {
+			batch[i].Options = p.options(j.Number)
+		}
 	}
 	for len(batch) > 0 {
 		var again []workpulling.Job
