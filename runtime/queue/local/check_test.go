@@ -65,6 +65,11 @@ func (t *table) check() error {
 	}); err != nil {
 		return err
 	}
+	for _, k := range jobKinds {
+		if stale, _ := t.staleAttachments(k, 1); len(stale) > 0 {
+			return fmt.Errorf("%s holds %v of ended jobs", attachmentBuckets[k], stale)
+		}
+	}
 	if entries != 0 || jobs != 0 || aging != 0 {
 		return fmt.Errorf("more entries than ids: %d, than jobs: %d, than windows: %d", entries, jobs, aging)
 	}

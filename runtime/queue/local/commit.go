@@ -26,18 +26,21 @@ func (q *Queue) write(ctx context.Context, epoch queue.Epoch, bytes int, do oper
 // commit writes a group as a whole. If that fails, each operation is a group of its own, so that a large store does not take a small
 // confirm down with it.
 //
-// What finds no room is tried once more when the tree is up to date: jobs that are over give their space back only then.
+// What finds no room is tried once more when the tree is up to date: jobs that are over give their space back only then. A result is
+// omitted only in that last try.
 func (q *Queue) commit(group []*operation) (errs []error, failure error) {
-	errs, failure = q.try(group)
+	drained := !q.pending()
+	errs, failure = q.try(group, drained)
 	full := func(err error) bool { return errors.Is(err, queue.ErrFull) }
-	if failure != nil || !slices.ContainsFunc(errs, full) || !q.pending() || q.drain() != nil {
+	if failure != nil || drained && !q.pending() || !slices.ContainsFunc(errs, full) {
 		return errs, failure
 	}
+	_ = q.drain() // without it the last try has less room
 	for i := range group {
 		if !full(errs[i]) {
 			continue
 		}
-		again, failure := q.try(group[i : i+1])
+		again, failure := q.try(group[i:i+1], true)
 		if errs[i] = failure; failure == nil {
 			errs[i] = again[0]
 		}
@@ -45,9 +48,9 @@ func (q *Queue) commit(group []*operation) (errs []error, failure error) {
 	return errs, nil
 }
 
-func (q *Queue) try(group []*operation) (errs []error, failure error) {
+func (q *Queue) try(group []*operation, drained bool) (errs []error, failure error) {
 	failure = q.update(func(d *draft) {
-		d.shared = len(group) > 1
+		d.shared, d.drained = len(group) > 1, drained
 		errs = groupcommit.Each(group, func(op *operation) error { return run(op, d, q.clock()) })
 	})
 	return errs, failure
@@ -149,14 +152,14 @@ func (q *Queue) room() int64 {
 
 // sync appends changes to the journal, and to the layer when they are synced there.
 func (q *Queue) sync(c *changes) error {
-	if err := q.raiseFormatFor(c.rows); err != nil {
+	if err := q.raiseFormatFor(c); err != nil {
 		return err
 	}
 	q.record = appendChanges(newRecord(q.record), c)
 	if !q.journal.holds(q.record) {
 		return q.bypass(c)
 	}
-	if !q.journal.fits(q.record) || len(q.active.rows) >= q.mostRows {
+	if !q.journal.fits(q.record) || len(q.active.rows)+len(q.active.attachments) >= q.mostRows {
 		if err := q.freeze(); err != nil {
 			return err
 		}
@@ -196,7 +199,7 @@ func (q *Queue) bypass(c *changes) error {
 	}
 	q.doubtful = true
 	if _, err := q.transact(func(t *table) error {
-		if err := t.write(l.sorted(), l.state.cursor); err != nil {
+		if err := t.write(l.sorted(), l.sortedAttachments(), l.state.cursor); err != nil {
 			return err
 		}
 		return t.writeRest(l)
@@ -205,7 +208,7 @@ func (q *Queue) bypass(c *changes) error {
 		q.doubtful = unread != nil || shown != before
 		return errors.Join(err, unread)
 	}
-	q.doubtful, q.active.state = false, c.state
+	q.doubtful, q.active.state, q.active.before = false, c.state, c.state.outcomes
 	return nil
 }
 
@@ -265,7 +268,7 @@ func look[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (
 				if err != nil {
 					return err
 				}
-				a.value, err = reader(&view{layers: q.layers(), tree: func() (*table, error) { unlock(); return t, nil }})
+				a.value, err = reader(&view{layers: q.layers(), held: t, tree: func() (*table, error) { unlock(); return t, nil }})
 				return err
 			})
 		})

@@ -24,6 +24,7 @@ type draft struct {
 	space   *space
 	room    int64 // bytes that the changes may still take of the space that the tree has
 	changed bool
+	drained bool // writing the layers to the tree would free no more space
 }
 
 // put adds a row. An operation looks at nothing any more when it puts its first.
@@ -205,6 +206,9 @@ func (d *draft) take(changes []ledger.Change, jobs [][]byte) error {
 	for _, change := range changes {
 		if change.Job >= 0 {
 			bytes += len(jobs[change.Job])
+			if d := change.After.Details; d != nil {
+				bytes += len(d.Submitter) + len(d.Schedule.Key)
+			}
 			count++
 		}
 	}
@@ -216,13 +220,38 @@ func (d *draft) take(changes []ledger.Change, jobs [][]byte) error {
 
 // makeRoom sets apart what new jobs of so many bytes need.
 func (d *draft) makeRoom(bytes, count int) error {
-	cost := costOf(bytes, count)
-	if missing := cost + d.reserve() + int64(count)*reservePerJob - d.room; missing > 0 {
+	if err := d.ensureRoom(costOf(bytes, count) + int64(count)*d.state.reservePerJob()); err != nil {
+		return err
+	}
+	d.spend(costOf(bytes, count))
+	return nil
+}
+
+// ensureRoom takes space from the volume until so many bytes are free beside the reserve.
+func (d *draft) ensureRoom(bytes int64) error {
+	if missing := bytes + d.reserve() - d.room; missing > 0 {
 		taken, err := d.space.grow(missing)
 		if err != nil {
 			return noRoom(err)
 		}
 		d.room += taken
+	}
+	return nil
+}
+
+// makeRoomFor sets bytes apart, and leaves the reserve alone.
+func (d *draft) makeRoomFor(cost int64) error {
+	err := d.ensureRoom(cost)
+	if err == nil {
+		d.spend(cost)
+	}
+	return err
+}
+
+// useReserve is makeRoomFor for the record of an outcome, which may take all but the last of the reserve.
+func (d *draft) useReserve(cost int64) error {
+	if err := d.ensureRoom(cost); err != nil && d.room-cost < reserveLast {
+		return err
 	}
 	d.spend(cost)
 	return nil

@@ -77,7 +77,14 @@ func SpoilRow(tx *bolt.Tx, seq int64, spoil func([]byte) []byte) error {
 
 // SpoilPart rewrites a raw part of a job; nil deletes it.
 func SpoilPart(tx *bolt.Tx, seq int64, part int, spoil func([]byte) []byte) error {
-	return spoilRecord(tx.Bucket(bucketJobs), partKey(seq, part), spoil)
+	return spoilRecord(tx.Bucket(bucketJobs), partKey(seqKey(seq), part), spoil)
+}
+
+// SpoilBucket flips a bit in the first record of a bucket.
+func SpoilBucket(tx *bolt.Tx, name string) error {
+	b := tx.Bucket([]byte(name))
+	key, _ := b.Cursor().First()
+	return spoilRecord(b, bytes.Clone(key), func(record []byte) []byte { record[len(record)/2] ^= 1; return record })
 }
 
 // SpoilSecret rewrites the raw secret.
@@ -148,4 +155,16 @@ func FillAudit(t testing.TB, q *Queue, lines int) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// LayeredBytes is the size of the attachments that are held in memory.
+func LayeredBytes(q *Queue) (bytes int) {
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	for _, l := range q.layers() {
+		for _, value := range l.attachments {
+			bytes += len(value)
+		}
+	}
+	return bytes
 }

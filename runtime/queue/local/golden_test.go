@@ -2,15 +2,29 @@ package local
 
 import (
 	"encoding/hex"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
+
+var allFields = cmp.Exporter(func(reflect.Type) bool { return true })
+
+// golden returns the bytes that want spells.
+func golden(t *testing.T, name string, got []byte, want string) []byte {
+	t.Helper()
+	if hex.EncodeToString(got) != want {
+		t.Errorf("%s is stored as %x, want %s", name, got, want)
+	}
+	stored, _ := hex.DecodeString(want)
+	return stored
+}
 
 // Volumes in the field hold these bytes. A difference is a new format, not a reason to edit them.
 func TestStoredBytesStay(t *testing.T) {
@@ -28,36 +42,95 @@ func TestStoredBytesStay(t *testing.T) {
 		secret:  &queue.Secret{3, 4},
 		cost:    4096,
 	}
-	golden := func(name string, got []byte, want string) []byte {
-		if hex.EncodeToString(got) != want {
-			t.Errorf("%s is stored as %x, want %s", name, got, want)
-		}
-		stored, _ := hex.DecodeString(want)
-		return stored
-	}
 
-	stored := golden("the job", encodeParts(ref.StoreSeq, encodeJob(job))[0],
+	stored := golden(t, "the job", encodeParts(seqKey(ref.StoreSeq), encodeJob(job))[0],
 		"010269640301610131017a0002c3a90132626f6479462152b6")
-	fields, err := decodeParts(ref.StoreSeq, func([]byte) []byte { return stored })
+	fields, err := decodeParts(seqKey(ref.StoreSeq), func([]byte) []byte { return stored })
 	if got, _ := decodeJob(fields); err != nil || !cmp.Equal(job, got) {
 		t.Errorf("the job is read as %+v, error %v", got, err)
 	}
 
-	stored = golden("the entry", encodeEntry(entry),
+	stored = golden(t, "the entry", encodeEntry(entry),
 		"010117979cfe362a000580000000000000008201010401020000000000000000000000000000000000000000"+
 			"0000000000000000000002696403776879b690abe0")
 	if got, err := decodeEntry(seqKey(ref.StoreSeq), stored); err != nil || !cmp.Equal(entry, got) {
 		t.Errorf("the entry is read as %+v, error %v", got, err)
 	}
 
-	stored = golden("the journal's group", appendChanges(nil, group),
+	stored = golden(t, "the journal's group", appendChanges(nil, group),
 		"0000000000000007000000000000012c00000000000000020000000000000001056f776e657280200102ac02"+
 			"010117979cfe362a000580000000000000008201010401020000000000000000000000000000000000000000"+
 			"0000000000000000000002696403776879140269640301610131017a0002c3a90132626f6479010917979cfe"+
 			"362a0005000000000000012c0464726f70026964047465787420030400000000000000000000000000000000"+
 			"00000000000000000000000000000203706f6404626f6f74")
 	got, err := decodeChanges(stored)
-	if diff := cmp.Diff(group, got, cmp.AllowUnexported(changes{}, state{}, row{})); err != nil || diff != "" {
+	if diff := cmp.Diff(group, got, allFields); err != nil || diff != "" {
 		t.Errorf("the journal's group is read with error %v and difference %s", err, diff)
 	}
+}
+
+func groupWithJobFeatures() *changes {
+	at, ref := time.Unix(1_700_000_000, 5).UTC(), queue.JobRef{MessageID: "id", StoreSeq: 300}
+	details := &ledger.Details{
+		Schedule: protocol.Schedule{NotBefore: at, Expires: at.Add(1), Priority: protocol.PriorityLow, Key: "key"}, Submitter: "ann", CancelRequested: true,
+	}
+	output := protocol.Output{ContentType: "a/b", Body: []byte("out"), Size: 3}
+	attempt := queue.Attempt{Number: 2, StartedAt: at, Duration: 7, Worker: "pod", Outcome: protocol.Nacked, Reason: "why", Output: output}
+	group := &changes{state: state{epoch: 7, cursor: 302, stored: 3}}
+	for i, d := range []*ledger.Details{details, details, nil} {
+		group.rows = append(group.rows, row{Entry: ledger.Entry{
+			JobRef: queue.JobRef{MessageID: "id", StoreSeq: 300 + int64(i)}, Status: ledger.Stored, Attempts: 2, PayloadBytes: 4, Details: d,
+		}})
+	}
+	group.state.callbacks = series{floor: 4, last: 6, count: 1}
+	group.attachments = append(
+		group.state.newResult(queue.StoredResult{JobResult: queue.JobResult{JobRef: ref, Output: output}, Submitter: "ann", StoredAt: at}),
+		attachment{kindHistory.key(300), ledger.AppendAttempt(nil, attempt)},
+		attachment{kindCheckpoint.key(300), []byte("half")},
+		attachment{kindCallback.key(6), ledger.AppendCallback(nil, &queue.Callback{Number: 6, JobRef: ref, Status: "confirmed", Key: "key", At: at})},
+		attachment{kindCallback.key(4), nil})
+	return group
+}
+
+// These bytes came with format 4, and must stay too.
+func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
+	group := groupWithJobFeatures()
+	entry := group.rows[0].Entry
+
+	stored := golden(t, "the entry", encodeEntry(entry), "@entry")
+	if got, err := decodeEntry(seqKey(entry.StoreSeq), stored); err != nil || !cmp.Equal(entry, got) {
+		t.Errorf("the entry is read as %+v, error %v", got, err)
+	}
+
+	stored = golden(t, "the state", encodeState(keyState, group.state), "@state")
+	if got, err := decodeState(keyState, stored); err != nil || got != group.state {
+		t.Errorf("the state is read as %+v, error %v", got, err)
+	}
+
+	prefix := kindDetails.key(entry.StoreSeq).prefix()
+	details := &ledger.Details{Submitter: "ann", Schedule: protocol.Schedule{NotBefore: entry.Details.Schedule.NotBefore}}
+	golden(t, "the attachment", append(partKey(prefix, 0), encodeParts(prefix, encodeAttachedDetails(&entry, details))[0]...), "@attachment")
+	if want := [kinds]string{"", "details", "history", "checkpoints", "results", "result-bodies", "callbacks", "result-ids"}; attachmentBuckets != want {
+		t.Errorf("the buckets are %q, want %q", attachmentBuckets, want)
+	}
+
+	stored = golden(t, "the group", appendChanges(nil, group), "@group")
+	got, err := decodeChanges(stored)
+	if diff := cmp.Diff(group, got, allFields); err != nil || diff != "" {
+		t.Errorf("the group is read with error %v and difference %s", err, diff)
+	}
+}
+
+func FuzzDecodeChanges(f *testing.F) {
+	f.Add(appendChanges(nil, groupWithJobFeatures()))
+	f.Fuzz(func(t *testing.T, fields []byte) {
+		first, err := decodeChanges(fields)
+		if err != nil {
+			return
+		}
+		again, err := decodeChanges(appendChanges(nil, first))
+		if diff := cmp.Diff(first, again, allFields, cmpopts.EquateEmpty()); err != nil || diff != "" {
+			t.Errorf("error %v (-first +again):\n%s", err, diff)
+		}
+	})
 }

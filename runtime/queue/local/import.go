@@ -97,6 +97,7 @@ func (q *Queue) replaceTree(ctx context.Context, staged *stagedTree) error {
 	q.db, staged.db = staged.db, q.db
 	q.space, staged.space = staged.space, q.space
 	q.active = newLayer(staged.state)
+	q.swept = true
 	q.format.Store(staged.format)
 	return syncDir(dir)
 }
@@ -147,7 +148,17 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 		return err
 	}
 	st.state = state{cursor: s.Cursor, stored: totals.Stored, dead: totals.Dead}
-	if err := st.update(func(t *table) error { return t.writeRest(&layer{audit: s.Audit, state: st.state}) }); err != nil {
+	st.state.callbacks.last = s.LastCallback
+	extended, err := ledger.ImportOutcomes(ctx, s, st.writeResults, st.writeCallbacks)
+	if err != nil {
+		return err
+	}
+	if err := st.update(func(t *table) error {
+		if extended || totals.Extended {
+			t.raiseFormat(FormatJobFeatures)
+		}
+		return t.writeRest(&layer{audit: s.Audit, state: st.state})
+	}); err != nil {
 		return err
 	}
 	if err := st.space.measure(st.db); err != nil {
@@ -169,8 +180,34 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			if _, err := t.writeEntry(&r); err != nil {
 				return err
 			}
+			t.addAttachment(attachment{kindCheckpoint.key(r.StoreSeq), imported.Job.Checkpoint})
+			t.addAttachment(attachment{kindHistory.key(r.StoreSeq), ledger.AppendHistory(nil, imported.History)})
 		}
 		return ids.add(refs)
+	})
+}
+
+func (st *stagedTree) writeResults(results []queue.StoredResult) error {
+	return st.update(func(t *table) error {
+		for _, r := range results {
+			if known, _ := t.attachment(resultIDKey(r.MessageID)); known != nil {
+				return fmt.Errorf("%w: message %q has two results", protocol.ErrInvalid, r.MessageID)
+			}
+			for _, a := range st.state.newResult(r) {
+				t.addAttachment(a)
+			}
+		}
+		return nil
+	})
+}
+
+func (st *stagedTree) writeCallbacks(callbacks []queue.Callback) error {
+	return st.update(func(t *table) error {
+		for i := range callbacks {
+			t.addAttachment(attachment{kindCallback.key(callbacks[i].Number), ledger.AppendCallback(nil, &callbacks[i])})
+		}
+		st.state.callbacks.count += int64(len(callbacks))
+		return nil
 	})
 }
 
@@ -197,10 +234,10 @@ func (st *stagedTree) writeIDs(ctx context.Context, ids *idSorter) (err error) {
 }
 
 // copyMeta gives the staged tree the identity, secret and journal position of the current one. It
-// keeps its own format, which depends on the imported payloads.
+// keeps its own format, which depends on the imported jobs.
 func (st *stagedTree) copyMeta(current *bolt.Tx) error {
 	return st.update(func(t *table) error {
-		st.format = t.format()
+		st.format = t.format
 		err := current.Bucket(bucketMeta).ForEach(func(key, value []byte) error {
 			if bytes.Equal(key, keyFormat) {
 				return nil
@@ -208,6 +245,7 @@ func (st *stagedTree) copyMeta(current *bolt.Tx) error {
 			return t.meta.Put(key, value)
 		})
 		t.put(t.meta, keyState, encodeState(keyState, st.state))
+		t.markSwept()
 		return err
 	})
 }

@@ -15,17 +15,19 @@ import (
 
 // layer is what a generation of the journal changes: it lies over the tree until it is written there.
 type layer struct {
-	rows    map[int64]*row
-	ids     map[string]*row // the newest of each id, which may be gone
-	free    []row           // where the next rows go
-	state   state           // after all changes
-	secret  *queue.Secret   // nil: as below
-	workers []protocol.Incarnation
-	audit   []queue.AuditLine
-	groups  int       // whose changes these are
-	cost    int64     // bounds the space that the changes need in the tree
-	oldest  time.Time // no window in here started earlier; zero without any
-	swept   []byte    // no window of the tree up to this key is to be found any more
+	rows        map[int64]*row
+	ids         map[string]*row // the newest of each id, which may be gone
+	free        []row           // where the next rows go
+	attachments map[attachmentKey][]byte
+	before      outcomes      // before all changes
+	state       state         // after all changes
+	secret      *queue.Secret // nil: as below
+	workers     []protocol.Incarnation
+	audit       []queue.AuditLine
+	groups      int       // whose changes these are
+	cost        int64     // bounds the space that the changes need in the tree
+	oldest      time.Time // no window in here started earlier; zero without any
+	swept       []byte    // no window of the tree up to this key is to be found any more
 }
 
 // row is an entry after a change, as a whole.
@@ -37,7 +39,7 @@ type row struct {
 }
 
 func newLayer(s state) *layer {
-	return &layer{rows: map[int64]*row{}, ids: map[string]*row{}, state: s}
+	return &layer{rows: map[int64]*row{}, ids: map[string]*row{}, state: s, before: s.outcomes}
 }
 
 // put adds a row, over one that may be there.
@@ -95,12 +97,18 @@ type changes struct {
 	audit   []queue.AuditLine
 	cost    int64
 	swept   []byte
+
+	attachments []attachment
+	extended    bool // they need FormatJobFeatures
 }
 
 // add puts the changes into the layer.
 func (l *layer) add(c *changes) {
 	for i := range c.rows {
 		l.put(c.rows[i])
+	}
+	for _, a := range c.attachments {
+		l.attach(a)
 	}
 	l.groups++
 	l.state, l.cost = c.state, l.cost+c.cost
@@ -127,9 +135,16 @@ const (
 func appendChanges(b []byte, c *changes) []byte {
 	b = appendState(b, c.state)
 	b = binary.AppendUvarint(b, uint64(c.cost))
-	b = binary.AppendUvarint(b, uint64(len(c.rows)))
+	count := len(c.rows)
+	if c.needsExtension() {
+		count++
+	}
+	b = binary.AppendUvarint(b, uint64(count))
 	for i := range c.rows {
 		b = appendRow(b, &c.rows[i])
+	}
+	if count > len(c.rows) {
+		b = appendExtension(b, c)
 	}
 	b = binary.AppendUvarint(b, uint64(len(c.audit)))
 	for _, line := range c.audit {
@@ -189,7 +204,7 @@ func decodeChanges(fields []byte) (*changes, error) {
 			c.workers = append(c.workers, protocol.Incarnation{PodUID: r.Text(), BootNonce: r.Text()})
 		}
 	}
-	if r.Failed || len(r.Rest) > 0 || !c.state.valid() {
+	if r.Failed || len(r.Rest) > 0 || !c.state.valid() || !c.takeExtension() {
 		return nil, fmt.Errorf("%w: changes of a group", errRecord)
 	}
 	return c, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
@@ -19,11 +20,30 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	if err := q.committer.Hold(ctx); err != nil {
 		return queue.State{}, 0, err
 	}
-	if err := q.visitAll(ctx, visit); err != nil {
+	var deadKeys []queue.DeadKey
+	err := q.visitAll(ctx, visit)
+	if err == nil && q.format.Load() >= FormatJobFeatures {
+		deadKeys, err = look(ctx, q, (*view).deadKeys)
+	}
+	if err != nil {
 		q.committer.Release()
 		return queue.State{}, 0, err
 	}
-	return q.own(ctx, owner)
+	state, epoch, err := q.own(ctx, owner)
+	if err == nil {
+		state.Capabilities, state.DeadKeys = protocol.AllCapabilities, deadKeys
+	}
+	return state, epoch, err
+}
+
+func (v *view) deadKeys() (keys []queue.DeadKey, err error) {
+	err = v.scan(dead, v.changedFor(dead), 0, func(e ledger.Entry) (bool, error) {
+		if key, ok := e.DeadKey(); ok {
+			keys = append(keys, key)
+		}
+		return true, nil
+	})
+	return keys, err
 }
 
 // visitAll visits the rows of the layers and of the tree, which is read a chunk at a time. Nobody adds to the layers meanwhile, and what the

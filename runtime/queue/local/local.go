@@ -36,8 +36,11 @@ const (
 	// that it does not know with queue.ErrUnsupportedFormat and leaves the data as they are.
 	Format = 2
 	// FormatLargePayloads is the format of a queue that has stored a payload above
-	// protocol.BasePayloadBytes, and the newest that this build reads.
+	// protocol.BasePayloadBytes.
 	FormatLargePayloads = 3
+	// FormatJobFeatures is the format of a queue that has stored a job with options, a cancellation, a
+	// checkpoint, a result or a callback, and the newest that this build reads.
+	FormatJobFeatures = 4
 	// oldestFormat had no journal. Opening makes the data those of this format.
 	oldestFormat = 1
 
@@ -95,6 +98,7 @@ type Queue struct {
 	settling  *settling // nil if nothing is frozen
 	mostRows  int
 	perRow    int64 // bytes that a row touched in the last piece; the settling's
+	swept     bool  // the tree holds no attachment of an ended job
 	doubtful  bool  // a group that went to the tree at once failed, and may show there
 
 	mu     sync.RWMutex // guards which layers there are and what they hold; only the holder of the committer adds to the active one
@@ -108,14 +112,17 @@ type Queue struct {
 	treeSync func() error // and the last sync of the tree's here
 }
 
-var (
-	_ queue.WorkQueue     = (*Queue)(nil)
-	_ queue.Deduplicating = (*Queue)(nil)
-	_ queue.OrphanKeeper  = (*Queue)(nil)
-	_ queue.Auditor       = (*Queue)(nil)
-	_ queue.Versioned     = (*Queue)(nil)
-	_ queue.Roomy         = (*Queue)(nil)
-)
+var _ interface {
+	queue.WorkQueue
+	queue.Deduplicating
+	queue.OrphanKeeper
+	queue.Auditor
+	queue.Versioned
+	queue.Roomy
+	queue.Inspector
+	queue.ResultKeeper
+	queue.CallbackKeeper
+} = (*Queue)(nil)
 
 // Open opens or creates the queue of one flow. Its errors wrap ErrLocked, ErrOtherFlow, queue.ErrUnsupportedFormat or
 // queue.ErrConflict (a damaged file); all others are the system's own.
@@ -172,7 +179,7 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 		t, err := openTable(tx)
 		if err == nil {
 			q.active = newLayer(t.state)
-			q.format.Store(t.format())
+			q.format.Store(t.format)
 			named = t.meta.Get(keyName) != nil
 			shape, mark, err = t.journal()
 		}
@@ -195,6 +202,9 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 		return err
 	}
 	q.space.hold(reserve(q.active.state) - q.room())
+	if err := q.sweep(); err != nil {
+		return fmt.Errorf("removing what an earlier release left behind: %w", err)
+	}
 	if !named && !flow.IsZero() {
 		// On a full volume the record waits for the next Open: the jobs must still be worked off.
 		if _, err := q.transact(func(t *table) error { return t.putFlowName(flow) }); err != nil && !outOfSpace(err) {

@@ -54,14 +54,22 @@ func keySeq(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key))
 }
 
-const flagAccepted = 1
+// The flags of an entry. Only the tree of FormatJobFeatures has flagDetails.
+const (
+	flagAccepted = 1 << iota
+	flagDetails
+)
 
 func encodeEntry(e ledger.Entry) []byte {
 	b := make([]byte, 0, 96+len(e.MessageID)+len(e.Reason))
-	return seal(seqKey(e.StoreSeq), appendEntry(b, e))
+	if b = appendEntry(b, e); e.Details != nil {
+		b[1] |= flagDetails
+		b = appendDetails(b, e.Details)
+	}
+	return seal(seqKey(e.StoreSeq), b)
 }
 
-// appendEntry encodes all of an entry but its sequence.
+// appendEntry encodes all of an entry but its sequence and its details.
 func appendEntry(b []byte, e ledger.Entry) []byte {
 	flags := byte(0)
 	if e.Accepted {
@@ -89,7 +97,7 @@ func decodeEntry(key, record []byte) (ledger.Entry, error) {
 	switch {
 	case r.Failed || len(r.Rest) > 0:
 		return ledger.Entry{}, fmt.Errorf("%w: fields", errRecord)
-	case e.StoreSeq < 1 || e.MessageID == "" || e.Status < ledger.Stored || e.Status > ledger.Dropped:
+	case e.StoreSeq < 1 || e.MessageID == "" || e.Status < ledger.Stored || e.Status > ledger.Cancelled:
 		return ledger.Entry{}, fmt.Errorf("%w: sequence %d, status %d", errRecord, e.StoreSeq, e.Status)
 	case e.Settled() != (e.PayloadBytes == 0):
 		return ledger.Entry{}, fmt.Errorf("%w: %s with %d bytes of payload", errRecord, e.Status, e.PayloadBytes)
@@ -97,7 +105,7 @@ func decodeEntry(key, record []byte) (ledger.Entry, error) {
 	return e, nil
 }
 
-// entry reads what appendEntry wrote.
+// entry reads what appendEntry or encodeEntry wrote.
 func (r *reader) entry() ledger.Entry {
 	e := ledger.Entry{Status: ledger.Status(r.Byte())}
 	flags := r.Byte()
@@ -106,7 +114,10 @@ func (r *reader) entry() ledger.Entry {
 	e.Attempts, e.Uncounted, e.PayloadBytes = r.Count(), r.Count(), r.Count()
 	copy(e.Digest[:], r.Bytes(len(e.Digest)))
 	e.MessageID, e.Reason = r.Text(), r.Text()
-	r.Failed = r.Failed || flags&^flagAccepted != 0
+	if flags&flagDetails != 0 {
+		e.Details = r.details()
+	}
+	r.Failed = r.Failed || flags&^(flagAccepted|flagDetails) != 0
 	return e
 }
 
@@ -141,13 +152,13 @@ func decodeJob(fields []byte) (protocol.Job, error) {
 	return job, nil
 }
 
-// partKey is where a part of a job lives.
-func partKey(seq int64, part int) []byte {
-	return binary.BigEndian.AppendUint16(seqKey(seq), uint16(part))
+// partKey is where a part of a job or of an attachment lives. The prefix of a job is its seqKey.
+func partKey(prefix []byte, part int) []byte {
+	return binary.BigEndian.AppendUint16(append(make([]byte, 0, len(prefix)+2), prefix...), uint16(part))
 }
 
-// encodeParts cuts the fields of a job into sealed records; the first says how many there are.
-func encodeParts(seq int64, fields []byte) [][]byte {
+// encodeParts cuts fields into sealed records; the first says how many there are.
+func encodeParts(prefix, fields []byte) [][]byte {
 	count := (len(fields) + partBytes - 1) / partBytes
 	parts := make([][]byte, 0, count)
 	for chunk := range slices.Chunk(fields, partBytes) {
@@ -155,16 +166,16 @@ func encodeParts(seq int64, fields []byte) [][]byte {
 		if len(parts) == 0 {
 			b = binary.AppendUvarint(b, uint64(count))
 		}
-		parts = append(parts, seal(partKey(seq, len(parts)), append(b, chunk...)))
+		parts = append(parts, seal(partKey(prefix, len(parts)), append(b, chunk...)))
 	}
 	return parts
 }
 
-// decodeParts is the reverse; get finds a record, nil if there is none. Without a first part there is no job and no error.
-func decodeParts(seq int64, get func(key []byte) []byte) (fields []byte, err error) {
+// decodeParts is the reverse; get finds a record, nil if there is none. Without a first part there is no value and no error.
+func decodeParts(prefix []byte, get func(key []byte) []byte) (fields []byte, err error) {
 	count := 1
 	for part := 0; part < count; part++ {
-		key := partKey(seq, part)
+		key := partKey(prefix, part)
 		record := get(key)
 		if record == nil && part == 0 {
 			return nil, nil
@@ -196,6 +207,7 @@ type state struct {
 	stored int64 // entries of status Stored
 	dead   int64 // entries of status DeadLettered
 	owner  string
+	outcomes
 }
 
 // valid tells whether the counters can be those of any queue.
@@ -203,8 +215,15 @@ func (s state) valid() bool {
 	return s.cursor >= 0 && s.stored >= 0 && s.dead >= 0 && s.stored+s.dead <= s.cursor
 }
 
-func encodeState(key []byte, s state) []byte { return seal(key, appendState(nil, s)) }
+func encodeState(key []byte, s state) []byte {
+	b := appendState(nil, s)
+	if s.outcomes != (outcomes{}) {
+		b = appendOutcomes(b, s.outcomes)
+	}
+	return seal(key, b)
+}
 
+// appendState encodes all of a state but its outcomes.
 func appendState(b []byte, s state) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(s.epoch))
 	for _, n := range [...]int64{s.cursor, s.stored, s.dead} {
@@ -224,6 +243,9 @@ func decodeState(key, record []byte) (state, error) {
 	}
 	r := newReader(fields)
 	s := r.state()
+	if len(r.Rest) > 0 {
+		s.outcomes = r.outcomes()
+	}
 	if r.Failed || len(r.Rest) > 0 || !s.valid() {
 		return state{}, fmt.Errorf("%w: fields", errRecord)
 	}

@@ -39,10 +39,10 @@ func jobs() []protocol.Job {
 // roundTrip encodes a job into its records and back.
 func roundTrip(seq int64, job protocol.Job) (protocol.Job, error) {
 	records := map[string][]byte{}
-	for part, record := range encodeParts(seq, encodeJob(job)) {
-		records[string(partKey(seq, part))] = record
+	for part, record := range encodeParts(seqKey(seq), encodeJob(job)) {
+		records[string(partKey(seqKey(seq), part))] = record
 	}
-	fields, err := decodeParts(seq, func(key []byte) []byte { return records[string(key)] })
+	fields, err := decodeParts(seqKey(seq), func(key []byte) []byte { return records[string(key)] })
 	if err != nil {
 		return protocol.Job{}, err
 	}
@@ -118,7 +118,7 @@ func FuzzDecode(f *testing.F) {
 				t.Errorf("entry %+v became %+v, error %v", e, again, err)
 			}
 		}
-		_, _ = decodeParts(seq, func(key []byte) []byte { return seal(key, bytes.Clone(fields)) })
+		_, _ = decodeParts(seqKey(seq), func(key []byte) []byte { return seal(key, bytes.Clone(fields)) })
 		if job, err := decodeJob(fields); err == nil {
 			again, err := roundTrip(seq, job)
 			if diff := cmp.Diff(job, again); err != nil || diff != "" {

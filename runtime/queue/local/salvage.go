@@ -73,6 +73,7 @@ type salvage struct {
 	entries     map[int64]*ledger.Entry // nil for an id that the journal says is forgotten
 	journalJobs map[queue.JobRef][]byte
 	unverified  map[queue.JobRef][]byte // jobs of groups that fail their checksum
+	journal     layer                   // the attachments of the groups that the tree lacks
 	audit       map[uint64]queue.AuditLine
 	state       state
 	modified    time.Time // of the newer file
@@ -110,14 +111,14 @@ func (s *salvage) mergeTree(size int64) {
 	if t.validMetas == 1 {
 		s.reportf("One of the two headers of %s is damaged: its last write is lost, unless %s still has it.", fileName, journalName)
 	}
-	if t.format > FormatLargePayloads {
+	if t.format > FormatJobFeatures {
 		s.reportf("%s has the unknown format %d. If a newer release wrote it, salvage it with that release.", fileName, t.format)
 	}
 	s.entries, s.audit, s.state = t.live.entries, t.live.audit, *cmp.Or(t.live.state, t.loose.state, &state{})
 	maps.Copy(s.audit, t.loose.audit)
 	names := map[bucket][]byte{rows: bucketRows, dead: bucketDead, tombs: bucketTombs}
 	for seq, e := range t.loose.entries {
-		_, hasJob := t.live.parts[partID(partKey(seq, 0))]
+		_, hasJob := t.live.parts[partID(partKey(seqKey(seq), 0))]
 		switch {
 		case s.entries[seq] != nil, t.intact[string(names[bucketOf(e.Status)])]:
 		case t.intact[string(bucketIDs)] && t.ids[seq] == "": // forgotten since
@@ -126,6 +127,7 @@ func (s *salvage) mergeTree(size int64) {
 			s.entries[seq] = e
 		}
 	}
+	s.mergeTreeAttachments()
 }
 
 // journalSeed returns the seed of sound groups, and the number of the last group that the tree has.
@@ -190,6 +192,9 @@ func (s *salvage) mergeJournal(groups []journalGroup, size int64) {
 			}
 		}
 		last, s.state = g.number, g.changes.state
+		for _, a := range g.changes.attachments {
+			s.journal.attach(a)
+		}
 		for _, line := range g.changes.audit {
 			s.audit[line.Number] = line
 		}
@@ -204,12 +209,13 @@ func (s *salvage) mergeJournal(groups []journalGroup, size int64) {
 func (s *salvage) mergeDamagedGroup(c *changes, next bool) {
 	for i := range c.rows {
 		r := &c.rows[i]
-		if job, err := decodeJob(r.job); err != nil || job.MessageID != r.MessageID {
+		job, err := decodeJob(r.job)
+		if err != nil || job.MessageID != r.MessageID {
 			continue
 		}
 		s.unverified[r.JobRef] = r.job
 		if _, known := s.entries[r.StoreSeq]; next && !known && r.StoreSeq > s.state.cursor && r.StoreSeq <= c.state.cursor {
-			s.entries[r.StoreSeq] = &ledger.Entry{JobRef: r.JobRef, Digest: r.Digest, Status: ledger.Stored, Accepted: true, StoredAt: s.modified}
+			s.entries[r.StoreSeq] = s.pendingEntry(r.StoreSeq, r.Digest, job)
 		}
 	}
 }
@@ -244,7 +250,7 @@ func (s *salvage) rebuildEntries() {
 		delete(missing, seq)
 	}
 	for _, seq := range slices.Sorted(maps.Keys(missing)) {
-		_, hasJob := t.live.parts[partID(partKey(seq, 0))]
+		_, hasJob := t.live.parts[partID(partKey(seqKey(seq), 0))]
 		switch job := s.job(queue.JobRef{MessageID: t.ids[seq], StoreSeq: seq}); {
 		case !hasJob && t.intact[string(bucketJobs)]:
 			s.reportf("Job %d (id %q) had finished, but its id is lost: a repeated submission would run.", seq, t.ids[seq])
@@ -252,19 +258,28 @@ func (s *salvage) rebuildEntries() {
 			s.reportf("Job %d (id %q) is lost, unless it had finished.", seq, t.ids[seq])
 		default:
 			s.reportf("Job %d (id %q) has lost its state and attempts, and is pending.", seq, job.MessageID)
-			s.entries[seq] = &ledger.Entry{
-				JobRef: queue.JobRef{MessageID: job.MessageID, StoreSeq: seq}, Digest: s.Digest(job),
-				Status: ledger.Stored, Accepted: true, StoredAt: s.modified,
-			}
+			s.entries[seq] = s.pendingEntry(seq, s.Digest(job), job)
 		}
 	}
+}
+
+// pendingEntry stands in for a lost entry. The options come from the job's headers, so a delay starts
+// again.
+func (s *salvage) pendingEntry(seq int64, digest queue.Digest, job protocol.Job) *ledger.Entry {
+	e := &ledger.Entry{
+		JobRef: queue.JobRef{MessageID: job.MessageID, StoreSeq: seq}, Digest: digest, Status: ledger.Stored, Accepted: true, StoredAt: s.modified,
+	}
+	if schedule, _ := protocol.ParseSchedule(job.Headers, s.modified); schedule != nil {
+		e.Details = ledger.NewDetails(ledger.Details{Schedule: *schedule})
+	}
+	return e
 }
 
 // job returns an empty job if no sound copy is left. The id of ref may be unknown.
 func (s *salvage) job(ref queue.JobRef) protocol.Job {
 	fields := s.journalJobs[ref]
 	if fields == nil {
-		fields, _ = decodeParts(ref.StoreSeq, s.tree.part)
+		fields, _ = decodeParts(seqKey(ref.StoreSeq), s.tree.part)
 	}
 	if job, err := decodeJob(fields); err == nil && (ref.MessageID == "" || job.MessageID == ref.MessageID) {
 		return job
@@ -307,7 +322,7 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 					}
 				}
 			}
-			if err := ctx.Err(); !yield(e.Record(job), err) || err != nil {
+			if err := ctx.Err(); !yield(attachmentReader(s.attachment).record(e, job), err) || err != nil {
 				return
 			}
 		}
@@ -318,5 +333,7 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 			s.reportf("The queue counted %d unfinished jobs; %d of them were not found.", want, want-unfinished)
 		}
 	}
-	return queue.Snapshot{Cursor: cursor, Audit: audit[max(len(audit)-queue.MaxAuditLines, 0):], Records: records}
+	snapshot := queue.Snapshot{Cursor: cursor, Audit: audit[max(len(audit)-queue.MaxAuditLines, 0):], Records: records}
+	s.addOutcomes(ctx, &snapshot)
+	return snapshot
 }

@@ -26,12 +26,13 @@ const (
 
 // treeRecords are the records of a tree whose checksums are right.
 type treeRecords struct {
-	entries map[int64]*ledger.Entry
-	parts   map[partID]fileRange
-	audit   map[uint64]queue.AuditLine
-	state   *state
-	shape   *journalShape
-	mark    journalMark
+	entries  map[int64]*ledger.Entry
+	parts    map[partID]fileRange
+	attached map[string]fileRange // the parts of attachments
+	audit    map[uint64]queue.AuditLine
+	state    *state
+	shape    *journalShape
+	mark     journalMark
 }
 
 type partID [10]byte
@@ -39,18 +40,23 @@ type partID [10]byte
 type fileRange struct{ offset, length int64 }
 
 func newTreeRecords() treeRecords {
-	return treeRecords{entries: map[int64]*ledger.Entry{}, parts: map[partID]fileRange{}, audit: map[uint64]queue.AuditLine{}}
+	return treeRecords{
+		entries: map[int64]*ledger.Entry{}, parts: map[partID]fileRange{}, attached: map[string]fileRange{}, audit: map[uint64]queue.AuditLine{},
+	}
 }
 
 // add recognises a record by its key and checksum, and returns false if that is wrong. Of several
 // versions it keeps the most advanced.
 func (r *treeRecords) add(key, value []byte, offset int64) bool {
-	if _, err := unseal(key, value); err != nil {
+	fields, err := unseal(key, value)
+	if err != nil {
 		return false
 	}
-	switch {
+	switch _, attached := parseAttachmentKey(key); {
 	case len(key) == len(partID{}):
 		r.parts[partID(key)] = fileRange{offset, int64(len(value))}
+	case attached && len(fields) > 0: // a worker's record has no fields
+		r.attached[string(key)] = fileRange{offset, int64(len(value))}
 	case bytes.Equal(key, keyState):
 		if s, err := decodeState(key, value); err == nil && (r.state == nil || s.cursor > r.state.cursor) {
 			r.state = &s
@@ -117,6 +123,11 @@ func (s *treeScanner) damagedBuckets() (names []string) {
 	for _, name := range buckets {
 		if !s.intact[string(name)] {
 			names = append(names, string(name))
+		}
+	}
+	for _, name := range attachmentBuckets[1:] {
+		if intact, found := s.intact[name]; found && !intact {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -223,7 +234,10 @@ func (s *treeScanner) carve(p page, offset int64, mayHoldBuckets bool) {
 
 // part returns the record under a part key, or nil. A job never changes, so any copy will do.
 func (s *treeScanner) part(key []byte) []byte {
-	at := cmp.Or(s.live.parts[partID(key)], s.loose.parts[partID(key)])
+	return s.readRange(cmp.Or(s.live.parts[partID(key)], s.loose.parts[partID(key)]))
+}
+
+func (s *treeScanner) readRange(at fileRange) []byte {
 	record := make([]byte, at.length)
 	if _, err := s.file.ReadAt(record, at.offset); err != nil || at.length == 0 {
 		return nil

@@ -4,11 +4,12 @@ import "fmt"
 
 // settling is the work of writing a frozen layer to the tree, beside the committer.
 type settling struct {
-	layer *layer
-	mark  journalMark // the end of its generation
-	rest  []*row      // what is not written yet
-	done  chan struct{}
-	err   error // valid when done is closed
+	layer       *layer
+	mark        journalMark  // the end of its generation
+	rest        []*row       // what is not written yet
+	attachments []attachment // and what follows the rows
+	done        chan struct{}
+	err         error // valid when done is closed
 }
 
 // freeze makes the active layer the one that is written to the tree, and opens the next. It waits for the one before. The caller holds the
@@ -26,7 +27,7 @@ func (q *Queue) freeze() error {
 
 // settle starts to write the frozen layer, whose generation ends at a mark.
 func (q *Queue) settle(mark journalMark) {
-	q.settling = &settling{layer: q.frozen, mark: mark, rest: q.frozen.sorted()}
+	q.settling = &settling{layer: q.frozen, mark: mark, rest: q.frozen.sorted(), attachments: q.frozen.sortedAttachments()}
 	q.resume()
 }
 
@@ -81,12 +82,13 @@ const (
 // writePieces writes a layer in transactions of a size that the space allows. The last one says that the tree is at the mark. Between them
 // the tree contradicts itself, but nobody meets that: the layer lies over it until the end, also after a crash.
 func (q *Queue) writePieces(work *settling) error {
-	limit := max(len(work.rest), 1)
+	limit := max(len(work.rest)+len(work.attachments), 1)
 	for {
-		n := min(q.piece(work.layer), limit, len(work.rest))
-		last := n == len(work.rest)
+		left := len(work.rest) + len(work.attachments)
+		n := min(q.piece(work.layer), limit, left)
+		rows, last := min(n, len(work.rest)), n == left
 		bytes, err := q.transact(func(t *table) error {
-			if err := t.write(work.rest[:n], work.layer.state.cursor); err != nil || !last {
+			if err := t.write(work.rest[:rows], work.attachments[:n-rows], work.layer.state.cursor); err != nil || !last {
 				return err
 			}
 			return t.finish(work.layer, q.journal.journalShape, work.mark)
@@ -103,8 +105,8 @@ func (q *Queue) writePieces(work *settling) error {
 			q.perRow = max(bytes/int64(n), 64)
 		}
 		q.mu.Lock()
-		work.layer.cost -= work.layer.cost * int64(n) / int64(max(len(work.rest), 1))
-		if work.rest = work.rest[n:]; last {
+		work.layer.cost -= work.layer.cost * int64(n) / int64(max(left, 1))
+		if work.rest, work.attachments = work.rest[rows:], work.attachments[n-rows:]; last {
 			q.frozen = nil
 		}
 		q.mu.Unlock()
@@ -136,6 +138,9 @@ func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
 	t, err := openTable(tx)
 	if err != nil {
 		return 0, err
+	}
+	if q.swept {
+		t.markSwept()
 	}
 	if err := write(t); err != nil {
 		return 0, err

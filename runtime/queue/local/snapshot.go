@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,17 +32,34 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 	if err := guarded(func() error { return s.open(q) }); err != nil {
 		return err
 	}
-	return read(queue.Snapshot{Cursor: s.state.cursor, Audit: s.audit, Records: func(yield func(queue.Record, error) bool) {
+	return read(queue.Snapshot{
+		Cursor: s.state.cursor, Audit: s.audit, LastCallback: s.state.callbacks.last,
+		Records: readAll(ctx, s, s.nextRecord), Results: readAll(ctx, s, s.nextResult), Callbacks: readAll(ctx, s, s.nextCallback),
+	})
+}
+
+// readAll yields the values of next, which returns false at the end.
+func readAll[T any](ctx context.Context, s *snapshot, next func(*T) (bool, error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
 		for {
-			record, ok, err := s.next(ctx)
-			if !ok && err == nil || !yield(record, err) || err != nil {
+			var value T
+			var ok bool
+			err := guarded(func() (err error) {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				if err = errors.Join(s.closed, ctx.Err()); err == nil {
+					ok, err = next(&value)
+				}
+				return err
+			})
+			if !ok && err == nil || !yield(value, err) || err != nil {
 				return
 			}
 		}
-	}})
+	}
 }
 
-// snapshot is a read transaction of the tree and a copy of the layers' rows at the same moment.
+// snapshot is a read transaction of the tree and a copy of the layers at the same moment.
 type snapshot struct {
 	mu     sync.Mutex // held while tx is used, but never while the caller handles a record
 	tx     *bolt.Tx
@@ -51,16 +69,11 @@ type snapshot struct {
 	changed []row
 	state   state
 	audit   []queue.AuditLine
-	scans   [dead + 1]bucketScan
+	view    *view // has only the attachments of the layers
+	entries *mergedScan
 	pages   pageBudget
-}
 
-// bucketScan reads the entries of one bucket, one ahead. head has sequence 0 at the end.
-type bucketScan struct {
-	next  func() (ledger.Entry, error, bool)
-	stop  func()
-	head  ledger.Entry
-	taken int64
+	result, callback int64 // the numbers that were read last
 }
 
 func (s *snapshot) open(q *Queue) (err error) {
@@ -85,46 +98,64 @@ func (s *snapshot) open(q *Queue) (err error) {
 	if s.audit, err = v.auditAfter(0, queue.MaxAuditLines); err != nil {
 		return err
 	}
-	v.layers = nil // the writer changes them from now on
-	for b := range s.scans {
-		scan := &s.scans[b]
-		scan.next, scan.stop = iter.Pull2(func(yield func(ledger.Entry, error) bool) {
-			if err := guarded(func() error {
-				return v.scan(bucket(b), s.changed, 0, func(e ledger.Entry) (bool, error) { return yield(e, nil), nil })
-			}); err != nil {
-				yield(ledger.Entry{}, err)
-			}
-		})
-		if scan.head, err, _ = scan.next(); err != nil {
-			return err
-		}
+	copied := &layer{attachments: map[attachmentKey][]byte{}, before: v.layers[len(v.layers)-1].before}
+	for _, l := range slices.Backward(v.layers) {
+		maps.Copy(copied.attachments, l.attachments)
 	}
-	return nil
+	v.layers, s.view = []*layer{copied}, v // the writer changes the others from now on
+	s.entries, err = v.merge([]bucket{rows, tombs, dead}, s.changed, 0)
+	return err
 }
 
-// next returns the record with the lowest sequence of all buckets, and false at the end.
-func (s *snapshot) next(ctx context.Context) (_ queue.Record, ok bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := errors.Join(s.closed, ctx.Err()); err != nil {
-		return queue.Record{}, false, err
+func (s *snapshot) nextRecord(record *queue.Record) (bool, error) {
+	e, err := s.entries.next()
+	if err != nil {
+		return false, err
 	}
-	var lowest *bucketScan
-	for b := range s.scans {
-		if seq := s.scans[b].head.StoreSeq; seq > 0 && (lowest == nil || seq < lowest.head.StoreSeq) {
-			lowest = &s.scans[b]
+	if e.StoreSeq == 0 {
+		return false, ledger.CheckTotals(s.entries[rows].taken, s.entries[dead].taken, s.state.stored, s.state.dead)
+	}
+	*record = attachmentReader(s.view.attachment).record(&e, s.job(e))
+	s.pages.spend(s.tx, e.PayloadBytes+len(record.Checkpoint))
+	return true, nil
+}
+
+func (read attachmentReader) record(e *ledger.Entry, job protocol.Job) queue.Record {
+	job.Checkpoint = read.checkpoint(e)
+	record := e.Record(job)
+	record.History = read.history(e.StoreSeq)
+	return record
+}
+
+// nextResult skips what ReadResult would not find.
+func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
+	for read := attachmentReader(s.view.attachment); ; {
+		n, err := s.view.next(kindResult, &s.state.outcomes, s.result)
+		if n == 0 {
+			return false, err
+		}
+		s.result = n
+		head, headErr := read.resultHead(n)
+		indexed, err := read.resultNumber(head.MessageID)
+		if err = errors.Join(headErr, err); err != nil {
+			return false, err
+		}
+		if s.pages.spend(s.tx, head.bodyBytes); indexed == n {
+			*result, err = read.result(n, head)
+			return true, err
 		}
 	}
-	if lowest == nil {
-		return queue.Record{}, false, ledger.CheckTotals(s.scans[rows].taken, s.scans[dead].taken, s.state.stored, s.state.dead)
+}
+
+func (s *snapshot) nextCallback(callback *queue.Callback) (bool, error) {
+	n, err := s.view.next(kindCallback, &s.state.outcomes, s.callback)
+	if n == 0 {
+		return false, err
 	}
-	e := lowest.head
-	lowest.taken++
-	if lowest.head, err, _ = lowest.next(); err != nil {
-		return queue.Record{}, false, err
-	}
-	s.pages.spend(s.tx, e.PayloadBytes)
-	return e.Record(s.job(e)), true, nil
+	s.pages.spend(s.tx, 0)
+	s.callback = n
+	*callback, err = attachmentReader(s.view.attachment).callback(n)
+	return true, err
 }
 
 // job returns an empty job if the entry is settled or its bytes are damaged.
@@ -150,10 +181,8 @@ func (s *snapshot) close(cause error) {
 		return
 	}
 	s.closed = cause
-	for _, scan := range &s.scans {
-		if scan.stop != nil {
-			scan.stop()
-		}
+	if s.entries != nil {
+		s.entries.stop()
 	}
 	_ = s.tx.Rollback()
 }

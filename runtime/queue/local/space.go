@@ -19,6 +19,11 @@ const (
 	// reservePerJob stays as well for each unsettled job: its tombstone is written long before the pages that it leaves can be
 	// used again.
 	reservePerJob = 256
+	// reservePerOutcome is added to that in a queue with results or callbacks, which a full volume
+	// has to record too.
+	reservePerOutcome = 512
+	// reserveLast is the part of the reserve that they leave, so that they can be removed again.
+	reserveLast = reserveBytes / 4
 	// reserveText is the part of the reserve that texts for people may use. Beyond it they are cut short: nothing depends on them.
 	reserveText = reserveBytes / 2
 	// shortText is what remains of them then, in bytes.
@@ -133,7 +138,17 @@ func (s *space) extend(bytes int64) error {
 }
 
 // reserve is how many bytes must stay behind a store.
-func reserve(s state) int64 { return reserveBytes + (s.stored+s.dead)*reservePerJob }
+func reserve(s state) int64 { return reserveBytes + (s.stored+s.dead)*s.reservePerJob() }
+
+func (s *state) reservePerJob() int64 {
+	if s.outcomes == (outcomes{}) {
+		return reservePerJob
+	}
+	return reservePerJob + reservePerOutcome
+}
+
+// attachmentCost bounds what the tree grows by for an attachment of so many bytes.
+func attachmentCost(bytes int) int64 { return int64(bytes)*7/6 + costPerJob/2 }
 
 // costOf bounds what the tree grows by for new jobs of so many bytes: two records of a job to a page, and its entry, its id and their
 // keys, on pages that may be half full.

@@ -69,7 +69,7 @@ func TestATransactionTellsWhatItTook(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer q.Close()
-	took, err := q.transact(func(tree *table) error { return tree.jobs.Put(partKey(1, 0), make([]byte, payload)) })
+	took, err := q.transact(func(tree *table) error { return tree.jobs.Put(partKey(seqKey(1), 0), make([]byte, payload)) })
 	if err != nil || took < payload || took > 2*payload {
 		t.Errorf("%d bytes took %d, error %v", payload, took, err)
 	}

@@ -18,7 +18,7 @@ import (
 // The buckets of the tree. Entries live in one of three by status, so that a Load reads no tombstones and a report of dead
 // letters no rows. All keys but those of ids sort by sequence or time, so that writes go to the end.
 var (
-	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret
+	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret, swept
 	bucketIDs   = []byte("ids")   // message id → sequence
 	bucketRows  = []byte("rows")  // sequence → entry, stored
 	bucketDead  = []byte("dead")  // sequence → entry, dead-lettered
@@ -39,6 +39,7 @@ var (
 	keyState   = []byte("state")
 	keyJournal = []byte("journal")
 	keySecret  = []byte("secret")
+	keySwept   = []byte("swept")
 )
 
 // bucket is one of those that hold entries.
@@ -97,9 +98,9 @@ func identify(tx *bolt.Tx, flow string) (uint64, error) {
 		return 0, fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
 	}
 	format := binary.BigEndian.Uint64(meta.Get(keyFormat))
-	if format < oldestFormat || format > FormatLargePayloads {
+	if format < oldestFormat || format > FormatJobFeatures {
 		return 0, fmt.Errorf("%w: the data have format %d, this build reads %d to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, format, oldestFormat, FormatLargePayloads)
+			queue.ErrUnsupportedFormat, format, oldestFormat, FormatJobFeatures)
 	}
 	if owner := meta.Get(keyFlow); string(owner) != flow {
 		return 0, fmt.Errorf("%w: it holds the jobs of %q, not of %q", ErrOtherFlow, owner, flow)
@@ -120,6 +121,13 @@ type table struct {
 	meta, ids, rows, dead, tombs, jobs, aging, audit *bolt.Bucket
 	workers                                          *bolt.Bucket // nil to a reader of a file that has none yet
 
+	attached [kinds]struct {
+		*bolt.Bucket
+		opened bool
+	}
+	details detailsCache
+
+	format  uint64
 	state   state
 	failure error // the first write that the engine refused; the whole transaction is void then
 }
@@ -134,7 +142,7 @@ func openTable(tx *bolt.Tx) (*table, error) {
 			(*b).FillPercent = appendFill
 		}
 	}
-	t.workers = tx.Bucket(bucketWorkers)
+	t.workers, t.format = tx.Bucket(bucketWorkers), uint64(keySeq(t.meta.Get(keyFormat)))
 	var err error
 	if t.state, err = decodeState(keyState, t.meta.Get(keyState)); err != nil {
 		return nil, fmt.Errorf("%w: state: %w", queue.ErrConflict, err)
@@ -183,6 +191,7 @@ func (t *table) decode(b bucket, key, record []byte) (ledger.Entry, error) {
 	if bucketOf(e.Status) != b || e.StoreSeq > t.state.cursor {
 		return e, fmt.Errorf("%w: sequence %d, %s, is out of place; the cursor is %d", queue.ErrConflict, e.StoreSeq, e.Status, t.state.cursor)
 	}
+	t.details.complete(&e, t.attachment)
 	return e, nil
 }
 
@@ -199,7 +208,7 @@ func (t *table) bucket(b bucket) *bolt.Bucket {
 
 // job reads the bytes of a sequence; a job without id means that there are none.
 func (t *table) job(seq int64) (protocol.Job, error) {
-	fields, err := decodeParts(seq, t.jobs.Get)
+	fields, err := decodeParts(seqKey(seq), t.jobs.Get)
 	if err == nil && fields == nil {
 		if key := seqKey(seq); t.rows.Get(key) == nil && t.dead.Get(key) == nil {
 			return protocol.Job{}, nil
@@ -219,7 +228,7 @@ func (t *table) job(seq int64) (protocol.Job, error) {
 
 // write brings the tree to what the rows say, whatever it knew of them before. The ids go in their order: so each page of their index is
 // met once, and its keys are added one behind the other.
-func (t *table) write(changed []*row, cursor int64) error {
+func (t *table) write(changed []*row, attachments []attachment, cursor int64) error {
 	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the layer
 	t.put(t.meta, keyState, encodeState(keyState, t.state))
 	var added []*row
@@ -236,7 +245,7 @@ func (t *table) write(changed []*row, cursor int64) error {
 	for _, r := range added {
 		t.put(t.ids, []byte(r.MessageID), seqKey(r.StoreSeq))
 	}
-	return t.failure
+	return t.writeAttachments(attachments)
 }
 
 // writeEntry writes one row but for its id, unless that is forgotten. It returns whether the tree knew the entry.
@@ -251,19 +260,22 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 	if known && (r.gone || bucketOf(before.Status) != bucketOf(r.Status)) {
 		t.delete(t.bucket(bucketOf(before.Status)), key)
 	}
+	for _, k := range jobKinds {
+		if known && k.lastsFor(&row{Entry: before}) && !k.lastsFor(r) {
+			t.deleteAttachment(k.key(r.StoreSeq))
+		}
+	}
 	if !r.gone {
-		t.put(t.bucket(bucketOf(r.Status)), key, encodeEntry(r.Entry))
+		t.putEntry(&r.Entry, &before)
 	}
 	switch over := r.over(); {
 	case !known && !over:
 		if r.large() {
-			t.raiseFormat()
+			t.raiseFormat(FormatLargePayloads)
 		}
-		for part, record := range encodeParts(r.StoreSeq, r.job) {
-			t.put(t.jobs, partKey(r.StoreSeq, part), record)
-		}
+		t.putParts(t.jobs, key, r.job)
 	case known && over && !before.Settled():
-		t.deleteJob(before)
+		t.deleteParts(t.jobs, key, before.PayloadBytes)
 	}
 	aged, ages := known && before.Aging(), r.Aging() && !r.gone
 	if aged && !ages {
@@ -277,14 +289,41 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 	return known, nil
 }
 
-// deleteJob deletes the parts of a job, also those behind a part that a damaged job lacks.
-func (t *table) deleteJob(e ledger.Entry) {
-	for part := 0; ; part++ {
-		key := partKey(e.StoreSeq, part)
-		if t.jobs.Get(key) == nil && part*partBytes >= e.PayloadBytes {
+// putEntry writes an entry with its details. before is empty if the tree did not know the entry.
+func (t *table) putEntry(e, before *ledger.Entry) {
+	own, attached := t.splitDetails(*e)
+	t.put(t.bucket(bucketOf(e.Status)), seqKey(e.StoreSeq), encodeEntry(own))
+	key := kindDetails.key(e.StoreSeq)
+	if before.StoreSeq > 0 && !e.Settled() {
+		if attached != nil && attached.Schedule.IsZero() && *attached == before.Details.Value() {
 			return
 		}
-		t.delete(t.jobs, key)
+		t.deleteAttachment(key)
+	}
+	if attached != nil {
+		t.addAttachment(attachment{key, encodeAttachedDetails(e, attached)})
+	}
+}
+
+func (t *table) putParts(b *bolt.Bucket, prefix, fields []byte) {
+	for part, record := range encodeParts(prefix, fields) {
+		t.put(b, partKey(prefix, part), record)
+	}
+}
+
+// deleteParts deletes the parts of a value. Within leastBytes it goes on behind a part that a damaged
+// value lacks.
+func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, leastBytes int) {
+	for part := 0; ; part++ {
+		key := partKey(prefix, part)
+		record := b.Get(key)
+		if record == nil && part*partBytes >= leastBytes {
+			return
+		}
+		t.delete(b, key)
+		if record != nil && len(record) < partBytes && (part+1)*partBytes >= leastBytes { // only the last part is short
+			return
+		}
 	}
 }
 

@@ -13,6 +13,13 @@ import (
 type view struct {
 	layers []*layer
 	tree   func() (*table, error)
+	held   *table // what tree returns, in the view of look
+}
+
+// holding returns a view of look that can go back to the layers after reading the tree. It keeps the
+// writer waiting meanwhile, so it is for reading a few small records.
+func (v *view) holding() *view {
+	return &view{layers: v.layers, tree: func() (*table, error) { return v.held, nil }}
 }
 
 // row is the newest that the layers say about a sequence, or nil.
@@ -54,8 +61,12 @@ func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 // jobs are those of some sequences; one without id means that there is none.
 func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 	held, elsewhere := make([][]byte, len(seqs)), make([]bool, len(seqs))
+	checkpoints := map[int][]byte{}
 	for i, seq := range seqs {
 		held[i], elsewhere[i] = v.job(seq)
+		if checkpoint, ok := v.layered(kindCheckpoint.key(seq)); ok {
+			checkpoints[i] = slices.Clone(checkpoint)
+		}
 	}
 	t, err := v.tree()
 	if err != nil {
@@ -72,6 +83,11 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 		if err != nil {
 			return nil, err
 		}
+		if checkpoint, ok := checkpoints[i]; ok && jobs[i].MessageID != "" {
+			jobs[i].Checkpoint = checkpoint
+		} else if jobs[i].MessageID != "" {
+			jobs[i].Checkpoint, _ = t.attachment(kindCheckpoint.key(seq)) // without a damaged one, the job starts again
+		}
 	}
 	return jobs, nil
 }
@@ -87,14 +103,14 @@ func (v *view) job(seq int64) (job []byte, elsewhere bool) {
 }
 
 // changed are copies of the rows of all layers, the newest of each sequence, ascending.
-func (v *view) changed() []row { return v.pick(func(*row) bool { return true }) }
+func (v *view) changed() []row { return v.pick(math.MaxInt, func(*row) bool { return true }) }
 
 // changedFor are those of them that say something about one bucket: a row that came with a layer is in no other bucket of the tree.
 func (v *view) changedFor(b bucket) []row {
-	return v.pick(func(r *row) bool { return !r.fresh || bucketOf(r.Status) == b })
+	return v.pick(math.MaxInt, func(r *row) bool { return !r.fresh || bucketOf(r.Status) == b })
 }
 
-func (v *view) pick(matters func(*row) bool) []row {
+func (v *view) pick(limit int, matters func(*row) bool) []row {
 	var newest []*row
 	for _, l := range v.layers {
 		for seq, r := range l.rows {
@@ -104,6 +120,7 @@ func (v *view) pick(matters func(*row) bool) []row {
 		}
 	}
 	slices.SortFunc(newest, func(a, b *row) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
+	newest = newest[:min(len(newest), limit)]
 	copies := make([]row, len(newest))
 	for i, r := range newest {
 		copies[i] = *r

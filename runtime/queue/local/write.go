@@ -14,7 +14,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	if err != nil {
 		return queue.Result{}, err
 	}
-	jobs, size := make([][]byte, len(batch.Stores)), 0
+	jobs, size := make([][]byte, len(batch.Stores)), checked.Bytes()
 	for i, request := range batch.Stores {
 		jobs[i] = encodeJob(request.Job)
 		size += len(jobs[i])
@@ -28,6 +28,10 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		if err := d.take(plan.Changes, jobs); err != nil {
 			return err
 		}
+		if err := d.applyAttachments(&plan); err != nil {
+			return err
+		}
+		d.extended = d.extended || plan.Extended
 		for _, change := range plan.Changes {
 			var job []byte
 			if change.Job >= 0 {

@@ -1,0 +1,183 @@
+package local
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	bolt "go.etcd.io/bbolt"
+)
+
+// attachment is a value that is kept beside the entries, in buckets that the first release ignores.
+// A nil value removes it. Values are replaced and never changed, so readers may share them.
+type attachment struct {
+	attachmentKey
+	value []byte
+}
+
+type attachmentKey struct {
+	kind   kind
+	number int64
+	id     string // only for kindResultID
+}
+
+// kind says what an attachment holds. The values are stored.
+type kind byte
+
+const (
+	// These are numbered by the job's sequence.
+	kindDetails kind = iota + 1
+	kindHistory
+	kindCheckpoint
+	// These are numbered in the order of the outcomes.
+	kindResult
+	kindResultBody
+	kindCallback
+	// kindResultID maps a message id to the number of its result.
+	kindResultID
+
+	kinds
+)
+
+var attachmentBuckets = [kinds]string{
+	kindDetails: "details", kindHistory: "history", kindCheckpoint: "checkpoints",
+	kindResult: "results", kindResultBody: "result-bodies", kindCallback: "callbacks", kindResultID: "result-ids",
+}
+
+// jobKinds are the attachments that end with their job.
+var jobKinds = [...]kind{kindDetails, kindHistory, kindCheckpoint}
+
+// lastsFor reports whether a job in the row's state still has attachments of one of the jobKinds.
+func (k kind) lastsFor(r *row) bool { return !r.over() || k == kindHistory && !r.gone }
+
+func (k kind) key(number int64) attachmentKey { return attachmentKey{kind: k, number: number} }
+
+func resultIDKey(id string) attachmentKey { return attachmentKey{kind: kindResultID, id: id} }
+
+// attachmentKeyBytes is the length of a prefix without an id.
+const attachmentKeyBytes = 1 + 8
+
+// prefix starts the keys of the attachment's parts. The kind lets Salvage recognise a loose record.
+func (k attachmentKey) prefix() []byte {
+	b := append(make([]byte, 0, attachmentKeyBytes+len(k.id)), byte(k.kind))
+	return append(binary.BigEndian.AppendUint64(b, uint64(k.number)), k.id...)
+}
+
+// parseAttachmentKey is the reverse of prefix.
+func parseAttachmentKey(prefix []byte) (attachmentKey, bool) {
+	if len(prefix) < attachmentKeyBytes || prefix[0] == 0 || kind(prefix[0]) >= kinds {
+		return attachmentKey{}, false
+	}
+	return attachmentKey{kind(prefix[0]), keySeq(prefix[1:attachmentKeyBytes]), string(prefix[attachmentKeyBytes:])}, true
+}
+
+// attachmentReader returns nil for an absent attachment, and an error that wraps errRecord for a
+// damaged one.
+type attachmentReader func(attachmentKey) ([]byte, error)
+
+func (l *layer) attach(a attachment) {
+	if l.attachments == nil {
+		l.attachments = map[attachmentKey][]byte{}
+	}
+	l.attachments[a.attachmentKey] = a.value
+}
+
+// sortedAttachments returns what the tree has to learn, without those of jobs that have ended since.
+func (l *layer) sortedAttachments() []attachment {
+	var sorted []attachment
+	for key, value := range l.attachments {
+		if r := l.rows[key.number]; r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
+			sorted = append(sorted, attachment{key, value})
+		}
+	}
+	slices.SortFunc(sorted, func(a, b attachment) int {
+		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.number, b.number), strings.Compare(a.id, b.id))
+	})
+	return sorted
+}
+
+// layered returns the newest value that the layers have, and false if only the tree can know.
+func (v *view) layered(key attachmentKey) ([]byte, bool) {
+	for _, l := range v.layers {
+		if value, ok := l.attachments[key]; ok {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
+// attachment is an attachmentReader.
+func (v *view) attachment(key attachmentKey) ([]byte, error) {
+	if value, ok := v.layered(key); ok {
+		return value, nil
+	}
+	t, err := v.tree()
+	if err != nil {
+		return nil, err
+	}
+	return t.attachment(key)
+}
+
+// attachmentBucket returns nil if no attachment of the kind was ever written.
+func (t *table) attachmentBucket(k kind) *bolt.Bucket {
+	b := &t.attached[k]
+	if !b.opened {
+		b.Bucket, b.opened = t.meta.Tx().Bucket([]byte(attachmentBuckets[k])), true
+		if b.Bucket != nil && k != kindResultID {
+			b.FillPercent = appendFill
+		}
+	}
+	return b.Bucket
+}
+
+// attachment is an attachmentReader.
+func (t *table) attachment(key attachmentKey) ([]byte, error) {
+	b := t.attachmentBucket(key.kind)
+	if b == nil {
+		return nil, nil
+	}
+	return decodeParts(key.prefix(), b.Get)
+}
+
+func (t *table) writeAttachments(attachments []attachment) error {
+	for _, a := range attachments {
+		t.deleteAttachment(a.attachmentKey)
+		t.addAttachment(a)
+	}
+	return t.failure
+}
+
+// addAttachment writes an attachment that the tree does not have.
+func (t *table) addAttachment(a attachment) {
+	if len(a.value) == 0 {
+		return
+	}
+	if t.attachmentBucket(a.kind) == nil {
+		if _, err := t.meta.Tx().CreateBucket([]byte(attachmentBuckets[a.kind])); err != nil {
+			t.wrote(err)
+			return
+		}
+		t.attached[a.kind].opened = false
+	}
+	t.putParts(t.attachmentBucket(a.kind), a.prefix(), a.value)
+}
+
+func (t *table) deleteAttachment(key attachmentKey) {
+	if b := t.attachmentBucket(key.kind); b != nil {
+		t.deleteParts(b, key.prefix(), 0)
+	}
+}
+
+// nextAttachment returns the lowest number of a kind that is at least from, or 0.
+func (t *table) nextAttachment(k kind, from int64) int64 {
+	b := t.attachmentBucket(k)
+	if b == nil {
+		return 0
+	}
+	found, _ := b.Cursor().Seek(k.key(from).prefix())
+	if key, _ := parseAttachmentKey(found); key.number >= from {
+		return key.number
+	}
+	return 0
+}

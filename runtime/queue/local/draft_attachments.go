@@ -1,0 +1,136 @@
+package local
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+)
+
+// atomically keeps what change attaches and counts only if it succeeds.
+func (d *draft) atomically(change func() error) error {
+	n, before := len(d.attachments), d.state.outcomes
+	d.layers = slices.Concat([]*layer{{}}, d.layers)
+	err := change()
+	if d.layers = d.layers[1:]; err != nil {
+		d.attachments, d.state.outcomes = d.attachments[:n], before
+		return err
+	}
+	for _, a := range d.attachments[n:] {
+		d.own.attach(a)
+		d.changed = true
+	}
+	return nil
+}
+
+// attach must be called through atomically.
+func (d *draft) attach(attachments ...attachment) {
+	for _, a := range attachments {
+		d.layers[0].attach(a)
+	}
+	d.attachments = append(d.attachments, attachments...)
+}
+
+// applyAttachments adds the parts of a plan that are no entries. An error changes nothing.
+func (d *draft) applyAttachments(plan *ledger.Plan) error {
+	if len(plan.Checkpoints)+len(plan.Callbacks)+len(plan.Results)+len(plan.History)+len(plan.Audit) == 0 {
+		return nil
+	}
+	return d.atomically(func() error {
+		// What a full volume can do without comes last. Only the first audit line can fail.
+		for _, step := range [...]func(*ledger.Plan) error{d.addCheckpoints, d.addCallbacks, d.addResults, d.addHistory, d.addAudit} {
+			if err := step(plan); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (d *draft) addCheckpoints(plan *ledger.Plan) error {
+	for _, c := range plan.Checkpoints {
+		if len(c.Data) > 0 {
+			if err := d.makeRoomFor(attachmentCost(len(c.Data))); err != nil {
+				return err
+			}
+		}
+		d.attach(attachment{kindCheckpoint.key(c.StoreSeq), c.Data})
+	}
+	return nil
+}
+
+// addCallbacks refuses a batch only if its callbacks would take the space that is needed to remove
+// the earlier ones.
+func (d *draft) addCallbacks(plan *ledger.Plan) error {
+	removable := d.state.callbacks.count > 0
+	for _, c := range plan.Callbacks {
+		c.Number, c.Reason = d.state.callbacks.add(), d.afford(c.Reason)
+		value := ledger.AppendCallback(nil, &c)
+		if err := d.useReserve(attachmentCost(len(value))); err != nil && removable {
+			return err
+		}
+		d.attach(attachment{kindCallback.key(c.Number), value})
+	}
+	return nil
+}
+
+// addResults returns ErrFull for a result without room, unless the tree has given back all that it can.
+func (d *draft) addResults(plan *ledger.Plan) error {
+	for _, r := range plan.Results {
+		if len(r.Body) > 0 {
+			if err := d.makeRoomFor(attachmentCost(len(r.Body))); err != nil && !d.drained {
+				return err
+			} else if err != nil {
+				r.Body, r.Omitted = nil, queue.OmittedQueueFull
+			}
+		}
+		if err := d.removeResultOf(r.MessageID); err != nil {
+			return err
+		}
+		if err := d.useReserve(attachmentCost(3*len(r.MessageID) + len(r.Submitter) + len(r.ContentType))); err == nil {
+			d.attach(d.state.newResult(r)...)
+		} else if !d.drained {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *draft) removeResultOf(id string) error {
+	read := attachmentReader(d.attachment)
+	n, err := read.resultNumber(id)
+	if n == 0 {
+		return err
+	}
+	head, err := read.resultHead(n)
+	if head.MessageID == "" { // a damaged one is left to TrimResults
+		return err
+	}
+	return d.removeResult(n, head)
+}
+
+func (d *draft) addHistory(plan *ledger.Plan) error {
+	for _, a := range plan.History {
+		key := kindHistory.key(a.StoreSeq)
+		before, err := d.attachment(key)
+		if err != nil && !errors.Is(err, errRecord) {
+			return err
+		}
+		history, _ := ledger.DecodeHistory(before)
+		after := ledger.AppendHistory(nil, ledger.MergeHistory(history, a.Attempt))
+		if !slices.Equal(before, after) && d.makeRoomFor(attachmentCost(len(after))) == nil {
+			d.attach(attachment{key, after})
+		}
+	}
+	return nil
+}
+
+func (d *draft) addAudit(plan *ledger.Plan) error {
+	for _, line := range plan.Audit {
+		if err := d.note(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}

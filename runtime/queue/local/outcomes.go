@@ -1,0 +1,283 @@
+package local
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+)
+
+// series describes attachments that are numbered in the order of their arrival.
+type series struct {
+	floor int64 // no number up to here is left
+	last  int64
+	count int64
+}
+
+func (s *series) add() int64 {
+	s.last++
+	s.count++
+	return s.last
+}
+
+// outcomes is the part of the state that counts results and callbacks.
+type outcomes struct {
+	results, callbacks series
+	resultBytes        int64 // as in queue.ResultTotals
+}
+
+func (o *outcomes) fields() [7]*int64 {
+	return [...]*int64{
+		&o.results.floor, &o.results.last, &o.results.count, &o.resultBytes, &o.callbacks.floor, &o.callbacks.last, &o.callbacks.count,
+	}
+}
+
+func (o *outcomes) series(k kind) series {
+	if k == kindCallback {
+		return o.callbacks
+	}
+	return o.results
+}
+
+func (o *outcomes) resultTotals() queue.ResultTotals {
+	return queue.ResultTotals{Results: o.results.count, Bytes: o.resultBytes}
+}
+
+func appendOutcomes(b []byte, o outcomes) []byte {
+	for _, n := range o.fields() {
+		b = binary.AppendUvarint(b, uint64(*n))
+	}
+	return b
+}
+
+func (r *reader) outcomes() (o outcomes) {
+	for _, n := range o.fields() {
+		*n = int64(r.Count())
+	}
+	return o
+}
+
+// next returns the lowest number above after that a result or a callback has, or 0.
+func (v *view) next(k kind, o *outcomes, after int64) (int64, error) {
+	t, err := v.tree()
+	if err != nil {
+		return 0, err
+	}
+	// Up to lastInTree the tree leads past the gaps. The higher numbers are few, because they were
+	// issued in the layers.
+	s, lastInTree := o.series(k), v.layers[len(v.layers)-1].before.series(k).last
+	for n := max(min(after, s.last), s.floor) + 1; n <= s.last; n++ {
+		found := int64(0)
+		if n <= lastInTree {
+			if found = t.nextAttachment(k, n); found == 0 || found > lastInTree {
+				n = lastInTree
+				continue
+			}
+			n = found
+		}
+		value, layered := v.layered(k.key(n))
+		if value != nil || !layered && (found > 0 || t.nextAttachment(k, n) == n) {
+			return n, nil
+		}
+	}
+	return 0, nil
+}
+
+// resultHead is a result without its body, so that trimming reads no bodies.
+type resultHead struct {
+	queue.StoredResult
+	bodyBytes int
+}
+
+// newResult counts a result as the newest and returns its attachments.
+func (o *outcomes) newResult(r queue.StoredResult) []attachment {
+	n, body := o.results.add(), r.Body
+	o.resultBytes += ledger.ResultBytes(&r)
+	r.Body = nil
+	attachments := []attachment{
+		{kindResult.key(n), ledger.AppendResult(binary.AppendUvarint(nil, uint64(len(body))), &r)},
+		{resultIDKey(r.MessageID), seqKey(n)},
+	}
+	if len(body) > 0 {
+		attachments = append(attachments, attachment{kindResultBody.key(n), body})
+	}
+	return attachments
+}
+
+// sound treats a damaged attachment as absent.
+func (read attachmentReader) sound(key attachmentKey) ([]byte, error) {
+	value, err := read(key)
+	if errors.Is(err, errRecord) {
+		return nil, nil
+	}
+	return value, err
+}
+
+// resultNumber returns 0 if the id has no result.
+func (read attachmentReader) resultNumber(id string) (int64, error) {
+	value, err := read.sound(resultIDKey(id))
+	return keySeq(value), err
+}
+
+// resultHead returns a head without an id if it is absent or damaged.
+func (read attachmentReader) resultHead(n int64) (resultHead, error) {
+	value, err := read.sound(kindResult.key(n))
+	r := newReader(value)
+	head := resultHead{bodyBytes: r.Count()}
+	head.StoredResult, _ = ledger.DecodeResult(r.Rest)
+	return head, err
+}
+
+// result completes a head.
+func (read attachmentReader) result(n int64, head resultHead) (queue.StoredResult, error) {
+	if head.bodyBytes == 0 {
+		return head.StoredResult, nil
+	}
+	body, err := read.sound(kindResultBody.key(n))
+	if len(body) == head.bodyBytes {
+		head.Body = bytes.Clone(body)
+	} else {
+		head.Omitted = queue.OmittedDamaged
+	}
+	return head.StoredResult, err
+}
+
+func (read attachmentReader) callback(n int64) (queue.Callback, error) {
+	value, err := read(kindCallback.key(n))
+	if errors.Is(err, errRecord) {
+		return queue.Callback{}, fmt.Errorf("%w: callback %d: %w", queue.ErrConflict, n, err)
+	} else if err != nil {
+		return queue.Callback{}, err
+	}
+	return ledger.DecodeCallback(value)
+}
+
+// ReadResult implements queue.ResultKeeper.
+func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
+	result, err := look(ctx, q, func(v *view) (queue.StoredResult, error) {
+		read := attachmentReader(v.holding().attachment)
+		n, err := read.resultNumber(messageID)
+		if n == 0 {
+			return queue.StoredResult{}, err
+		}
+		head, err := read.resultHead(n)
+		if err != nil {
+			return queue.StoredResult{}, err
+		}
+		return attachmentReader(v.attachment).result(n, head)
+	})
+	return result, result.MessageID != "", err
+}
+
+// TrimResults implements queue.ResultKeeper.
+func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
+	var removed int
+	var left queue.ResultTotals
+	err := q.write(ctx, epoch, 0, func(d *draft, now time.Time) error {
+		return d.atomically(func() (err error) {
+			removed, err = d.trimResults(bounds, min(limit, mostRows), now)
+			left = d.state.resultTotals()
+			return err
+		})
+	})
+	if err != nil {
+		return 0, queue.ResultTotals{}, err
+	}
+	return removed, left, nil
+}
+
+func (d *draft) trimResults(bounds queue.ResultBounds, limit int, now time.Time) (removed int, _ error) {
+	for o := &d.state.outcomes; removed < limit; removed++ {
+		n, err := d.next(kindResult, o, 0)
+		if n == 0 {
+			return removed, err
+		}
+		head, err := attachmentReader(d.attachment).resultHead(n)
+		if err != nil || head.MessageID != "" && !ledger.ResultOutside(head.StoredAt, o.resultTotals(), bounds, now) {
+			return removed, err
+		}
+		if err := d.removeResult(n, head); err != nil {
+			return removed, err
+		}
+		o.results.floor = n
+	}
+	return removed, nil
+}
+
+func (d *draft) removeResult(n int64, head resultHead) error {
+	read := attachmentReader(d.attachment)
+	if head.MessageID == "" {
+		body, err := read.sound(kindResultBody.key(n))
+		if err != nil {
+			return err
+		}
+		head.bodyBytes = len(body)
+	} else if indexed, err := read.resultNumber(head.MessageID); err != nil {
+		return err
+	} else if indexed <= n { // else damage to the index has let a newer result in beside this one
+		d.attach(attachment{attachmentKey: resultIDKey(head.MessageID)})
+	}
+	d.attach(attachment{attachmentKey: kindResult.key(n)}, attachment{attachmentKey: kindResultBody.key(n)})
+	o := &d.state.outcomes
+	o.resultBytes = max(o.resultBytes-queue.ResultOverhead-int64(head.bodyBytes), 0)
+	if o.results.count = max(o.results.count-1, 0); o.results.count == 0 {
+		o.resultBytes = 0 // in case damage has hidden a size
+	}
+	return nil
+}
+
+// ListCallbacks implements queue.CallbackKeeper.
+func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	var pending int64
+	callbacks, err := look(ctx, q, func(v *view) (callbacks []queue.Callback, err error) {
+		v = v.holding()
+		o := &v.layers[0].state.outcomes
+		for pending = o.callbacks.count; len(callbacks) < limit; {
+			if after, err = v.next(kindCallback, o, after); after == 0 {
+				break
+			}
+			callback, err := attachmentReader(v.attachment).callback(after)
+			if err != nil {
+				return nil, err
+			}
+			callbacks = append(callbacks, callback)
+		}
+		return callbacks, err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return callbacks, pending, nil
+}
+
+// RemoveCallbacks implements queue.CallbackKeeper.
+func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
+	numbers = slices.Clone(numbers)
+	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error {
+		return d.atomically(func() error { return d.removeCallbacks(numbers) })
+	})
+}
+
+func (d *draft) removeCallbacks(numbers []int64) error {
+	o := &d.state.outcomes
+	for _, n := range numbers {
+		switch value, err := d.attachment(kindCallback.key(n)); {
+		case value != nil || errors.Is(err, errRecord):
+			d.attach(attachment{attachmentKey: kindCallback.key(n)})
+			o.callbacks.count--
+		case err != nil:
+			return err
+		}
+	}
+	oldest, err := d.next(kindCallback, o, 0)
+	if o.callbacks.floor = o.callbacks.last; oldest > 0 {
+		o.callbacks.floor = oldest - 1
+	}
+	return err
+}
