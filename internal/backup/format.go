@@ -3,12 +3,14 @@
 // Invariants:
 //   - Memory use depends on the largest job, not on the number of jobs.
 //   - The checksum is written only after the whole snapshot was read without an error.
-//   - The records of an export end without an error only if its checksum is right.
+//   - The last values of an export, be they jobs, results or callbacks, end without an error only if
+//     its checksum is right.
 package backup
 
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -21,6 +23,9 @@ const MediaType = "application/vnd.workpulling.export"
 const (
 	formatName    = "workpulling-queue-export"
 	formatVersion = 1
+	// featureJobs stands for the members and lines that came with job options and results. The header
+	// is written before the jobs are known, so every export names it.
+	featureJobs = "job-features"
 
 	// maxLineBytes has room for the largest payload in base64 and all other members.
 	maxLineBytes = protocol.MaxPayloadBytes/3*4 + 1<<20
@@ -40,19 +45,32 @@ type Origin struct {
 type header struct {
 	Format  string `json:"format"`
 	Version int    `json:"version"`
-	// Requires names features that a reader must not ignore. This release knows none.
+	// Requires names features that a reader must not ignore.
 	Requires []string `json:"requires,omitempty"`
 	Origin
-	Cursor int64 `json:"cursor"`
+	Cursor       int64 `json:"cursor"`
+	LastCallback int64 `json:"lastCallback,omitzero"`
 }
 
 // line is any later line. Exactly one member is set.
 type line struct {
-	Audit *auditLine `json:"audit,omitzero"`
-	Job   *jobLine   `json:"job,omitzero"`
-	End   *endLine   `json:"end,omitzero"`
+	Audit    *auditLine    `json:"audit,omitzero"`
+	Job      *jobLine      `json:"job,omitzero"`
+	Result   *resultLine   `json:"result,omitzero"`
+	Callback *callbackLine `json:"callback,omitzero"`
+	End      *endLine      `json:"end,omitzero"`
 	// Error takes the place of End if the queue could not be read.
 	Error string `json:"error,omitzero"`
+}
+
+// section returns the position of the line's member in the order of an export, and how many are set.
+func (l *line) section() (position, members int) {
+	for i, set := range [...]bool{l.Audit != nil, l.Job != nil, l.Result != nil, l.Callback != nil, l.End != nil} {
+		if set {
+			position, members = i, members+1
+		}
+	}
+	return position, members
 }
 
 type auditLine struct {
@@ -62,21 +80,6 @@ type auditLine struct {
 	Sequence int64     `json:"sequence"`
 	ID       string    `json:"id"`
 	Text     string    `json:"text,omitzero"`
-}
-
-type jobLine struct {
-	Sequence     int64             `json:"sequence"`
-	ID           string            `json:"id"`
-	State        string            `json:"state"`
-	Acknowledged bool              `json:"acknowledged,omitzero"`
-	Attempts     int               `json:"attempts,omitzero"`
-	Uncounted    int               `json:"uncounted,omitzero"`
-	Reason       string            `json:"reason,omitzero"`
-	StoredAt     time.Time         `json:"storedAt"`
-	Since        time.Time         `json:"since,omitzero"`
-	Digest       []byte            `json:"digest"`
-	Headers      map[string]string `json:"headers,omitempty"`
-	Payload      []byte            `json:"payload,omitempty"`
 }
 
 type endLine struct {
@@ -90,18 +93,39 @@ type Counts struct {
 	RememberedIDs int64 `json:"rememberedIds"`
 	// Damaged counts the dead letters whose payload is lost.
 	Damaged int64 `json:"damaged"`
+	Results int64 `json:"results,omitzero"`
+	// DamagedResults counts the results whose body is lost.
+	DamagedResults int64 `json:"damagedResults,omitzero"`
+	Callbacks      int64 `json:"callbacks,omitzero"`
 }
 
 func (c Counts) String() string {
 	text := fmt.Sprintf("%d pending, %d dead-lettered, %d remembered", c.Pending, c.DeadLetters, c.RememberedIDs)
+	if c.Results+c.Callbacks > 0 {
+		text += fmt.Sprintf(", %d results, %d undelivered callbacks", c.Results, c.Callbacks)
+	}
+	if c.DamagedResults > 0 {
+		text += fmt.Sprintf("; the bodies of %d of the results are lost to damage", c.DamagedResults)
+	}
 	if c.Damaged > 0 {
 		text += fmt.Sprintf("; the payloads of %d of the dead letters are lost to damage", c.Damaged)
 	}
 	return text
 }
 
-// Add counts one record.
-func (c *Counts) Add(r *queue.Record) {
+// Track returns a snapshot that is counted as it is read.
+func (c *Counts) Track(s queue.Snapshot) queue.Snapshot {
+	s.Records = Observe(s.Records, c.add)
+	s.Results = Observe(s.Results, func(r *queue.StoredResult) {
+		if c.Results++; r.Omitted == queue.OmittedDamaged {
+			c.DamagedResults++
+		}
+	})
+	s.Callbacks = Observe(s.Callbacks, func(*queue.Callback) { c.Callbacks++ })
+	return s
+}
+
+func (c *Counts) add(r *queue.Record) {
 	switch {
 	case r.Settled():
 		c.RememberedIDs++
@@ -115,28 +139,48 @@ func (c *Counts) Add(r *queue.Record) {
 	}
 }
 
-// Observe returns a snapshot that shows each record to visit as it is read.
-func Observe(s queue.Snapshot, visit func(*queue.Record)) queue.Snapshot {
-	records := s.Records
-	s.Records = func(yield func(queue.Record, error) bool) {
-		for r, err := range records {
+// Observe shows each value to visit as it is read. values may be nil.
+func Observe[T any](values iter.Seq2[T, error], visit func(*T)) iter.Seq2[T, error] {
+	if values == nil {
+		return nil
+	}
+	return func(yield func(T, error) bool) {
+		for value, err := range values {
 			if err == nil {
-				visit(&r)
+				visit(&value)
 			}
-			if !yield(r, err) {
+			if !yield(value, err) {
 				return
 			}
 		}
 	}
-	return s
 }
 
-// Verify reads a snapshot to its end and returns its error, if any.
-func Verify(s queue.Snapshot) error {
-	for _, err := range s.Records {
+// each calls do for every value until the first error. values may be nil.
+func each[T any](values iter.Seq2[T, error], do func(*T) error) error {
+	if values == nil {
+		return nil
+	}
+	for value, err := range values {
 		if err != nil {
+			return err
+		}
+		if err := do(&value); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func ignore[T any](*T) error { return nil }
+
+// Verify reads a snapshot to its end and returns its error, if any.
+func Verify(s queue.Snapshot) error {
+	if err := each(s.Records, ignore); err != nil {
+		return err
+	}
+	if err := each(s.Results, ignore); err != nil {
+		return err
+	}
+	return each(s.Callbacks, ignore)
 }

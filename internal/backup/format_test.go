@@ -7,6 +7,8 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,19 +21,26 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// golden must be read by every later release. Never change it; add a file for a new version.
-//
-//go:embed testdata/v1.ndjson
-var golden string
+// These files must be read by every later release. Never change them; add one for a new feature.
+var (
+	//go:embed testdata/v1.ndjson
+	firstGolden string
+	//go:embed testdata/v1-job-features.ndjson
+	golden string
+)
 
 type contents struct {
 	Origin  Origin
 	Cursor  int64
 	Audit   []queue.AuditLine
 	Records []queue.Record
+
+	Results      []queue.StoredResult
+	Callbacks    []queue.Callback
+	LastCallback int64
 }
 
-func goldenContents() contents {
+func firstGoldenContents() contents {
 	stored := time.Date(2026, 1, 2, 3, 4, 5, 678, time.UTC)
 	later := stored.Add(time.Hour)
 	ref := func(id string, seq int64) queue.JobRef { return queue.JobRef{MessageID: id, StoreSeq: seq} }
@@ -54,29 +63,69 @@ func goldenContents() contents {
 	}
 }
 
+func goldenContents() contents {
+	c := firstGoldenContents()
+	at, job := c.Origin.CreatedAt, &c.Records[0]
+	job.Submitter, job.CancelRequested, job.Checkpoint = "shop/alice", true, []byte("frame 7")
+	job.Schedule = protocol.Schedule{NotBefore: at, Expires: at.Add(time.Hour), Priority: protocol.PriorityLow, Key: "tenant"}
+	job.History = []queue.Attempt{{
+		Number: 2, StartedAt: at, Duration: time.Second, Worker: "pod", Outcome: protocol.Nacked, Reason: "503",
+		Output: protocol.Output{ContentType: "text/plain", Body: []byte("bu"), Size: 4},
+	}}
+	c.Records[4].Status = queue.StatusCancelled
+	c.Results = []queue.StoredResult{
+		{Submitter: "shop/bob", StoredAt: at, JobResult: queue.JobResult{
+			JobRef: queue.JobRef{MessageID: "done", StoreSeq: 6}, Output: protocol.Output{ContentType: "image/png", Body: []byte{0, 255}, Size: 2},
+		}},
+		{StoredAt: at, JobResult: queue.JobResult{
+			JobRef: queue.JobRef{MessageID: "large", StoreSeq: 1}, Output: protocol.Output{Size: 1 << 30}, Omitted: queue.OmittedTooLarge,
+		}},
+	}
+	c.LastCallback, c.Callbacks = 4, []queue.Callback{
+		{Number: 3, JobRef: c.Records[1].JobRef, Status: queue.StatusDeadLettered, Attempts: 5, Reason: "400", Key: "tenant", At: at},
+	}
+	return c
+}
+
 func readAll(text string) (contents, error) {
 	origin, s, err := Read(strings.NewReader(text))
 	if err != nil {
 		return contents{}, err
 	}
-	c := contents{Origin: origin, Cursor: s.Cursor, Audit: s.Audit}
-	err = Verify(Observe(s, func(r *queue.Record) { c.Records = append(c.Records, *r) }))
+	c := contents{Origin: origin, Cursor: s.Cursor, Audit: s.Audit, LastCallback: s.LastCallback}
+	s.Records, s.Results, s.Callbacks = collect(s.Records, &c.Records), collect(s.Results, &c.Results), collect(s.Callbacks, &c.Callbacks)
+	err = Verify(s)
 	return c, err
 }
 
-// write ends the records with failure, unless that is nil.
-func (c contents) write(failure error) (string, error) {
-	var out strings.Builder
-	err := Write(&out, c.Origin, queue.Snapshot{Cursor: c.Cursor, Audit: c.Audit, Records: func(yield func(queue.Record, error) bool) {
-		for _, r := range c.Records {
-			if !yield(r, nil) {
+func collect[T any](values iter.Seq2[T, error], into *[]T) iter.Seq2[T, error] {
+	return Observe(values, func(value *T) { *into = append(*into, *value) })
+}
+
+// all ends the values with failure, unless that is nil.
+func all[T any](values []T, failure error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for _, value := range values {
+			if !yield(value, nil) {
 				return
 			}
 		}
 		if failure != nil {
-			yield(queue.Record{}, failure)
+			yield(*new(T), failure)
 		}
-	}})
+	}
+}
+
+func (c contents) snapshot(failure error) queue.Snapshot {
+	return queue.Snapshot{
+		Cursor: c.Cursor, Audit: c.Audit, LastCallback: c.LastCallback,
+		Records: all(c.Records, nil), Results: all(c.Results, nil), Callbacks: all(c.Callbacks, failure),
+	}
+}
+
+func (c contents) write(failure error) (string, error) {
+	var out strings.Builder
+	err := Write(&out, c.Origin, c.snapshot(failure))
 	return out.String(), err
 }
 
@@ -100,6 +149,23 @@ func TestWriteProducesTheGoldenFile(t *testing.T) {
 	got, err := goldenContents().write(nil)
 	if diff := cmp.Diff(golden, got); err != nil || diff != "" {
 		t.Errorf("error %v (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestReadAcceptsAnExportWithoutJobFeatures(t *testing.T) {
+	got, err := readAll(firstGolden)
+	if diff := cmp.Diff(firstGoldenContents(), got); err != nil || diff != "" {
+		t.Errorf("error %v (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestCountsIncludeResultsAndCallbacks(t *testing.T) {
+	var got Counts
+	c := goldenContents()
+	c.Results[1].Omitted = queue.OmittedDamaged
+	want := Counts{Pending: 1, DeadLetters: 2, RememberedIDs: 2, Damaged: 1, Results: 2, DamagedResults: 1, Callbacks: 1}
+	if err := Verify(got.Track(c.snapshot(nil))); err != nil || got != want {
+		t.Errorf("error %v, counts %s, want %s", err, got, want)
 	}
 }
 
@@ -128,19 +194,23 @@ func TestReadNamesTheCauseOfARefusal(t *testing.T) {
 		"it is empty":                           "",
 		"line 1: not a queue export":            "kind: WorkPullingFlow",
 		"version 2 needs a newer release":       edited(`"version":1`, `"version":2`),
-		`"priority" need a newer release`:       edited(`"version":1`, `"version":1,"requires":["priority"]`),
-		"line 8: cut off in the middle":         golden[:len(golden)-10],
-		"line 8: cut off before the checksum":   golden[:strings.LastIndex(golden, "{\"end")],
+		`"priority" need a newer release`:       edited(`"requires":[`, `"requires":["priority",`),
+		"line 11: cut off in the middle":        golden[:len(golden)-10],
+		"line 11: cut off before the checksum":  golden[:strings.LastIndex(golden, "{\"end")],
 		"cannot be read to its end":             gzipped(golden)[:300],
 		"checksum does not match":               strings.Replace(golden, "aGVsbG8=", "aGFsbG8=", 1),
-		"line 9: unexpected data":               golden + golden,
+		"line 12: unexpected data":              golden + golden,
 		"line 4: invalid: sequence 2 must be":   edited(`"sequence":3`, `"sequence":2`),
 		"at most the cursor 7":                  edited(`"cursor":9`, `"cursor":7`),
 		`unknown state "paused"`:                edited(`"stored"`, `"paused"`),
 		"the payload is empty":                  edited(`"payload"`, `"other"`),
 		`"/job/payload" has a wrong value`:      edited("aGVsbG8=", "!"),
 		"since is missing or out of range":      edited(`"storedAt":"2026`, `"storedAt":"9026`),
-		"exactly one of audit, job and end":     edited(`{"job"`, `{"result"`),
+		"exactly one of audit, job, result":     edited(`{"job"`, `{"other"`),
+		"line 9: out of order":                  edited(`{"result":{"sequence":1`, `{"job":{"sequence":9`),
+		`"/job/priority" has a wrong value`:     edited(`"low"`, `"urgent"`),
+		"must be above 0 and at most 2":         edited(`"lastCallback":4`, `"lastCallback":2`),
+		"below that of its body":                edited(`"size":2`, `"size":1`),
 		"longer than the limit":                 strings.Repeat("x", maxLineBytes+1),
 		`the export failed here: "disk on fire`: failed,
 	} {
@@ -168,6 +238,10 @@ func TestLargestJobFitsInALine(t *testing.T) {
 	c.Records[0].Payload = make([]byte, protocol.MaxPayloadBytes)
 	c.Records[0].Headers = map[string]string{"a": strings.Repeat("\t", protocol.MaxHeaderBytes-1)}
 	c.Records[0].Reason = strings.Repeat("\x01", protocol.MaxReasonBytes)
+	c.Records[0].Checkpoint = make([]byte, protocol.MaxCheckpointBytes)
+	c.Records[0].History[0].Reason = c.Records[0].Reason
+	c.Records[0].History[0].Output.Body = make([]byte, protocol.MaxFailureOutputBytes)
+	c.Records[0].History = slices.Repeat(c.Records[0].History, queue.MaxHistory)
 	text, err := c.write(nil)
 	got, readErr := readAll(text)
 	if err != nil || readErr != nil || !cmp.Equal(c, got, cmp.Comparer(bytes.Equal)) {
@@ -177,6 +251,7 @@ func TestLargestJobFitsInALine(t *testing.T) {
 
 func FuzzRead(f *testing.F) {
 	f.Add(golden)
+	f.Add(firstGolden)
 	f.Add(gzipped(golden))
 	f.Fuzz(func(t *testing.T, input string) {
 		for _, text := range []string{input, resealed(input)} {

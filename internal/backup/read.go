@@ -11,7 +11,9 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"iter"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -22,8 +24,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Read reads the start of an export; the snapshot's records read the rest. Nothing that it returns
-// can be trusted until the records have ended without an error.
+// Read reads the start of an export; the snapshot's records, results and callbacks read the rest.
+// Nothing that it returns can be trusted until all three have ended without an error.
 func Read(in io.Reader) (Origin, queue.Snapshot, error) {
 	text, err := decodeText(in)
 	if err != nil {
@@ -38,12 +40,10 @@ func Read(in io.Reader) (Origin, queue.Snapshot, error) {
 	if err != nil {
 		return Origin{}, queue.Snapshot{}, err
 	}
-	records := func(yield func(queue.Record, error) bool) {
-		if err := r.readJobs(yield); err != nil {
-			yield(queue.Record{}, err)
-		}
-	}
-	return r.header.Origin, queue.Snapshot{Cursor: r.header.Cursor, Audit: audit, Records: records}, nil
+	return r.header.Origin, queue.Snapshot{
+		Cursor: r.header.Cursor, Audit: audit, LastCallback: r.header.LastCallback,
+		Records: section(r, r.job), Results: section(r, r.result), Callbacks: section(r, r.callback),
+	}, nil
 }
 
 // decodeText undoes gzip, and the byte order mark or UTF-16 that Windows programs add.
@@ -82,6 +82,11 @@ type reader struct {
 	number  int // of the current line
 	text    []byte
 	current line
+	section int // of the current line
+
+	lastJob, lastCallback int64
+	failure               error // ends every later section too
+	ended                 bool  // the checksum is verified
 }
 
 func (r *reader) invalid(format string, args ...any) error {
@@ -119,7 +124,8 @@ func (r *reader) readHeader() error {
 		return fmt.Errorf("%w: it is empty", ErrInvalid)
 	}
 	h := &r.header
-	switch err := json.Unmarshal(r.text, h); {
+	err := json.Unmarshal(r.text, h)
+	switch h.Requires = slices.DeleteFunc(h.Requires, func(name string) bool { return name == featureJobs }); {
 	case h.Format != formatName:
 		return r.invalid(`not a queue export, which has one JSON object per line and starts with {"format":%q`, formatName)
 	case h.Version > formatVersion:
@@ -128,8 +134,8 @@ func (r *reader) readHeader() error {
 		return r.invalid("the features %.200q need a newer release", strings.Join(h.Requires, ", "))
 	case err != nil:
 		return r.malformed(err)
-	case h.Version < 1 || h.Cursor < 0 || h.Cursor > protocol.MaxSequence:
-		return r.invalid("the version or the cursor is out of range")
+	case h.Version < 1 || min(h.Cursor, h.LastCallback) < 0 || max(h.Cursor, h.LastCallback) > protocol.MaxSequence:
+		return r.invalid("the version, the cursor or the last callback is out of range")
 	}
 	return nil
 }
@@ -158,9 +164,14 @@ func (r *reader) next() error {
 	if r.current.Error != "" {
 		return r.invalid("the export failed here: %.1000q", r.current.Error)
 	}
-	if l := r.current; l.Audit != nil && l.Job != nil || (l.Audit != nil || l.Job != nil) == (l.End != nil) {
-		return r.invalid("damaged: expected exactly one of audit, job and end")
+	section, members := r.current.section()
+	if members != 1 {
+		return r.invalid("damaged: expected exactly one of audit, job, result, callback and end")
 	}
+	if section < r.section {
+		return r.invalid("out of order: audit lines come first, then jobs, results and callbacks")
+	}
+	r.section = section
 	return nil
 }
 
@@ -188,34 +199,64 @@ func (r *reader) readAudit() (lines []queue.AuditLine, _ error) {
 	}
 }
 
-func (r *reader) readJobs(yield func(queue.Record, error) bool) error {
-	for previous := int64(0); r.current.Job != nil; {
-		j := r.current.Job
-		if len(j.Digest) != len(queue.Digest{}) {
-			return r.invalid("the digest has %d bytes instead of %d", len(j.Digest), len(queue.Digest{}))
+// section yields what read makes of the next lines, until it returns false. The section that meets the
+// end of the export verifies it.
+func section[T any](r *reader, read func() (T, bool, error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for r.failure == nil {
+			switch value, ok, err := read(); {
+			case err != nil:
+				r.failure = r.invalid("%v", err)
+			case ok && !yield(value, nil):
+				return
+			case ok:
+				r.failure = r.next()
+			default:
+				if r.failure = r.readEnd(); r.failure == nil {
+					return
+				}
+			}
 		}
-		record := queue.Record{
-			JobRef: queue.JobRef{MessageID: j.ID, StoreSeq: j.Sequence}, Status: j.State, Accepted: j.Acknowledged,
-			Attempts: j.Attempts, Uncounted: j.Uncounted, Reason: j.Reason, StoredAt: j.StoredAt, Since: j.Since,
-			Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
-		}
-		if err := record.Validate(previous, r.header.Cursor); err != nil {
-			return r.invalid("%v", err)
-		}
-		if previous = j.Sequence; !yield(record, nil) {
-			return nil
-		}
-		if err := r.next(); err != nil {
-			return err
-		}
+		var none T
+		yield(none, r.failure)
 	}
-	return r.readEnd()
 }
 
-func (r *reader) readEnd() error {
-	if r.current.End == nil {
-		return r.invalid("audit lines must come before the jobs")
+func (r *reader) job() (record queue.Record, ok bool, err error) {
+	if r.current.Job == nil {
+		return record, false, nil
 	}
+	if record, err = r.current.Job.record(); err == nil {
+		err = record.Validate(r.lastJob, r.header.Cursor)
+	}
+	r.lastJob = record.StoreSeq
+	return record, true, err
+}
+
+func (r *reader) result() (result queue.StoredResult, ok bool, err error) {
+	if r.current.Result == nil {
+		return result, false, nil
+	}
+	result = r.current.Result.result()
+	return result, true, result.Validate(r.header.Cursor)
+}
+
+func (r *reader) callback() (callback queue.Callback, ok bool, err error) {
+	if r.current.Callback == nil {
+		return callback, false, nil
+	}
+	callback = r.current.Callback.callback()
+	err = callback.Validate(r.lastCallback, r.header.LastCallback, r.header.Cursor)
+	r.lastCallback = callback.Number
+	return callback, true, err
+}
+
+// readEnd does nothing before the last line, or if that is verified.
+func (r *reader) readEnd() error {
+	if r.current.End == nil || r.ended {
+		return nil
+	}
+	r.ended = true
 	if r.current.End.SHA256 != hex.EncodeToString(r.sum.Sum(nil)) {
 		return fmt.Errorf("%w: the checksum does not match, so the file was damaged, edited or reformatted; use another copy", ErrInvalid)
 	}

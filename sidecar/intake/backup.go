@@ -69,7 +69,7 @@ func (i *Intake) exportQueue(w http.ResponseWriter, r *http.Request, by transpor
 		w.Header().Set("Content-Type", backup.MediaType)
 		w.Header().Set("Cache-Control", "no-store")
 		origin := backup.Origin{Flow: i.options.Name, CreatedAt: time.Now()} //nolint:forbidigo // a date for people
-		return backup.Write(w, origin, backup.Observe(s, counts.Add))
+		return backup.Write(w, origin, counts.Track(s))
 	})
 	switch {
 	case err == nil:
@@ -90,7 +90,7 @@ func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by transpor
 		return err
 	}
 	var counts backup.Counts
-	if err := i.options.Backup.Import(r.Context(), backup.Observe(snapshot, counts.Add)); err != nil {
+	if err := i.options.Backup.Import(r.Context(), counts.Track(snapshot)); err != nil {
 		return err
 	}
 	i.options.Log.Info("The queue was imported", "by", by.Subject, "jobs", counts.String())

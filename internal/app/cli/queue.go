@@ -133,6 +133,8 @@ func checkCommand() *cobra.Command {
 			err := backup.Verify(progress.track(s))
 			if err == nil && progress.counts.Damaged > 0 {
 				err = fmt.Errorf("the queue has damaged jobs: %s; drop them and submit them again under new ids", progress.counts)
+			} else if err == nil && progress.counts.DamagedResults > 0 {
+				err = fmt.Errorf("the queue has damaged results, which go when their retention ends: %s", progress.counts)
 			}
 			return err
 		}

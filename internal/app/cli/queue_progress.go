@@ -46,18 +46,33 @@ func (p *progress) track(s queue.Snapshot) queue.Snapshot {
 	}
 	var first, records int64
 	shown := p.now()
-	return backup.Observe(s, func(r *queue.Record) {
-		p.counts.Add(r)
+	due := func() bool {
+		now := p.now()
+		if p.quiet || now.Sub(shown) < interval {
+			return false
+		}
+		shown = now
+		return true
+	}
+	s = p.counts.Track(s)
+	s.Records = backup.Observe(s.Records, func(r *queue.Record) {
 		first, records = cmp.Or(first, r.StoreSeq), records+1
 		if r.Damaged() && p.counts.Damaged <= p.nameDamaged {
 			p.println(fmt.Sprintf("Job %d (id %q) is damaged: it is a dead letter without a payload.", r.StoreSeq, r.MessageID))
 		}
-		if now := p.now(); !p.quiet && now.Sub(shown) >= interval {
-			shown = now
+		if due() {
 			done := float64(r.StoreSeq-first+1) / float64(s.Cursor-first+1)
 			fmt.Fprintf(p.out, format, fmt.Sprintf("%s: %d jobs (%.0f%%)", p.action, records, 100*done))
 		}
 	})
+	outcomes := func() {
+		if due() {
+			fmt.Fprintf(p.out, format, fmt.Sprintf("%s: %d results, %d callbacks", p.action, p.counts.Results, p.counts.Callbacks))
+		}
+	}
+	s.Results = backup.Observe(s.Results, func(*queue.StoredResult) { outcomes() })
+	s.Callbacks = backup.Observe(s.Callbacks, func(*queue.Callback) { outcomes() })
+	return s
 }
 
 func (p *progress) clear() {

@@ -1,0 +1,158 @@
+package backup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+type jobLine struct {
+	Sequence     int64             `json:"sequence"`
+	ID           string            `json:"id"`
+	State        string            `json:"state"`
+	Acknowledged bool              `json:"acknowledged,omitzero"`
+	Attempts     int               `json:"attempts,omitzero"`
+	Uncounted    int               `json:"uncounted,omitzero"`
+	Reason       string            `json:"reason,omitzero"`
+	StoredAt     time.Time         `json:"storedAt"`
+	Since        time.Time         `json:"since,omitzero"`
+	Digest       []byte            `json:"digest"`
+	Headers      map[string]string `json:"headers,omitempty"`
+	Payload      []byte            `json:"payload,omitempty"`
+
+	Submitter       string          `json:"submitter,omitzero"`
+	NotBefore       time.Time       `json:"notBefore,omitzero"`
+	Expires         time.Time       `json:"expires,omitzero"`
+	Priority        priority        `json:"priority,omitzero"`
+	Key             string          `json:"key,omitzero"`
+	CancelRequested bool            `json:"cancelRequested,omitzero"`
+	Checkpoint      []byte          `json:"checkpoint,omitempty"`
+	History         []attemptMember `json:"history,omitempty"`
+}
+
+func newJobLine(r *queue.Record) *jobLine {
+	j := &jobLine{
+		Sequence: r.StoreSeq, ID: r.MessageID, State: r.Status, Acknowledged: r.Accepted,
+		Attempts: r.Attempts, Uncounted: r.Uncounted, Reason: r.Reason, StoredAt: r.StoredAt.UTC(), Since: r.Since.UTC(),
+		Digest: r.Digest[:], Headers: r.Headers, Payload: r.Payload,
+		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
+		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
+	}
+	for _, a := range r.History {
+		j.History = append(j.History, attemptMember{
+			Number: a.Number, StartedAt: a.StartedAt.UTC(), Nanoseconds: int64(a.Duration), Worker: a.Worker,
+			Outcome: outcome(a.Outcome), Reason: a.Reason, outputMembers: outputMembers(a.Output),
+		})
+	}
+	return j
+}
+
+func (j *jobLine) record() (queue.Record, error) {
+	if len(j.Digest) != len(queue.Digest{}) {
+		return queue.Record{}, fmt.Errorf("the digest has %d bytes instead of %d", len(j.Digest), len(queue.Digest{}))
+	}
+	r := queue.Record{
+		JobRef: queue.JobRef{MessageID: j.ID, StoreSeq: j.Sequence}, Status: j.State, Accepted: j.Acknowledged,
+		Attempts: j.Attempts, Uncounted: j.Uncounted, Reason: j.Reason, StoredAt: j.StoredAt, Since: j.Since,
+		Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
+		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key},
+		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
+	}
+	for _, a := range j.History {
+		r.History = append(r.History, queue.Attempt{
+			Number: a.Number, StartedAt: a.StartedAt, Duration: time.Duration(a.Nanoseconds), Worker: a.Worker,
+			Outcome: protocol.Outcome(a.Outcome), Reason: a.Reason, Output: protocol.Output(a.outputMembers),
+		})
+	}
+	return r, nil
+}
+
+type attemptMember struct {
+	Number      int       `json:"number"`
+	StartedAt   time.Time `json:"startedAt,omitzero"`
+	Nanoseconds int64     `json:"nanoseconds,omitzero"`
+	Worker      string    `json:"worker,omitzero"`
+	Outcome     outcome   `json:"outcome,omitzero"`
+	Reason      string    `json:"reason,omitzero"`
+	outputMembers
+}
+
+type outputMembers struct {
+	ContentType string `json:"contentType,omitzero"`
+	Body        []byte `json:"body,omitempty"`
+	Size        int64  `json:"size,omitzero"`
+}
+
+type resultLine struct {
+	Sequence  int64          `json:"sequence"`
+	ID        string         `json:"id"`
+	Submitter string         `json:"submitter,omitzero"`
+	StoredAt  time.Time      `json:"storedAt"`
+	Omitted   queue.Omission `json:"omitted,omitzero"`
+	outputMembers
+}
+
+func newResultLine(r *queue.StoredResult) *resultLine {
+	return &resultLine{
+		Sequence: r.StoreSeq, ID: r.MessageID, Submitter: r.Submitter, StoredAt: r.StoredAt.UTC(), Omitted: r.Omitted,
+		outputMembers: outputMembers(r.Output),
+	}
+}
+
+func (l *resultLine) result() queue.StoredResult {
+	return queue.StoredResult{Submitter: l.Submitter, StoredAt: l.StoredAt, JobResult: queue.JobResult{
+		JobRef: queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence}, Output: protocol.Output(l.outputMembers), Omitted: l.Omitted,
+	}}
+}
+
+type callbackLine struct {
+	Number   int64     `json:"number"`
+	Sequence int64     `json:"sequence"`
+	ID       string    `json:"id"`
+	State    string    `json:"state"`
+	Attempts int       `json:"attempts,omitzero"`
+	Reason   string    `json:"reason,omitzero"`
+	Key      string    `json:"key,omitzero"`
+	At       time.Time `json:"at"`
+}
+
+func newCallbackLine(c *queue.Callback) *callbackLine {
+	return &callbackLine{
+		Number: c.Number, Sequence: c.StoreSeq, ID: c.MessageID, State: c.Status, Attempts: c.Attempts, Reason: c.Reason, Key: c.Key, At: c.At.UTC(),
+	}
+}
+
+func (l *callbackLine) callback() queue.Callback {
+	return queue.Callback{
+		Number: l.Number, JobRef: queue.JobRef{MessageID: l.ID, StoreSeq: l.Sequence},
+		Status: l.State, Attempts: l.Attempts, Reason: l.Reason, Key: l.Key, At: l.At,
+	}
+}
+
+// priority and outcome are written by name.
+type (
+	priority protocol.Priority
+	outcome  protocol.Outcome
+)
+
+func (p priority) MarshalText() ([]byte, error) { return []byte(protocol.Priority(p).String()), nil }
+func (o outcome) MarshalText() ([]byte, error)  { return []byte(protocol.Outcome(o).String()), nil }
+
+func (p *priority) UnmarshalText(name []byte) error {
+	for *p = 0; *p <= priority(protocol.PriorityLow); *p++ {
+		if protocol.Priority(*p).String() == string(name) {
+			return nil
+		}
+	}
+	return ErrInvalid
+}
+
+// UnmarshalText takes an unknown name for no outcome, because history is only information.
+func (o *outcome) UnmarshalText(name []byte) error {
+	for *o = outcome(protocol.Inadmissible); *o > 0 && protocol.Outcome(*o).String() != string(name); {
+		*o--
+	}
+	return nil
+}
