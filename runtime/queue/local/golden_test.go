@@ -97,24 +97,39 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 	group := groupWithJobFeatures()
 	entry := group.rows[0].Entry
 
-	stored := golden(t, "the entry", encodeEntry(entry), "@entry")
+	stored := golden(t, "the entry", encodeEntry(entry),
+		"010280000000000000008000000000000000020004000000000000000000000000000000000000000000000000000000"+
+			"00000000000269640019036b657903616e6e1e17979cfe362a000517979cfe362a00069e335dd2")
 	if got, err := decodeEntry(seqKey(entry.StoreSeq), stored); err != nil || !cmp.Equal(entry, got) {
 		t.Errorf("the entry is read as %+v, error %v", got, err)
 	}
 
-	stored = golden(t, "the state", encodeState(keyState, group.state), "@state")
+	stored = golden(t, "the state", encodeState(keyState, group.state),
+		"0000000000000007000000000000012e000000000000000300000000000000000000010183040406012ead2a56")
 	if got, err := decodeState(keyState, stored); err != nil || got != group.state {
 		t.Errorf("the state is read as %+v, error %v", got, err)
 	}
 
 	prefix := kindDetails.key(entry.StoreSeq).prefix()
 	details := &ledger.Details{Submitter: "ann", Schedule: protocol.Schedule{NotBefore: entry.Details.Schedule.NotBefore}}
-	golden(t, "the attachment", append(partKey(prefix, 0), encodeParts(prefix, encodeAttachedDetails(&entry, details))[0]...), "@attachment")
+	golden(t, "the attachment", append(partKey(prefix, 0), encodeParts(prefix, encodeAttachedDetails(&entry, details))[0]...),
+		"01000000000000012c00000102000003616e6e0817979cfe362a0005f78d78bc")
 	if want := [kinds]string{"", "details", "history", "checkpoints", "results", "result-bodies", "callbacks", "result-ids"}; attachmentBuckets != want {
 		t.Errorf("the buckets are %q, want %q", attachmentBuckets, want)
 	}
 
-	stored = golden(t, "the group", appendChanges(nil, group), "@group")
+	stored = golden(t, "the group", appendChanges(nil, group),
+		"0000000000000007000000000000012e0000000000000003000000000000000000000400ac0201008000000000000000"+
+			"800000000000000002000400000000000000000000000000000000000000000000000000000000000000000269640000"+
+			"ad0201008000000000000000800000000000000002000400000000000000000000000000000000000000000000000000"+
+			"000000000000000269640000ae0201008000000000000000800000000000000002000400000000000000000000000000"+
+			"000000000000000000000000000000000000000269640003ffffffffffffffff7f000080000000000000008000000000"+
+			"0000000000000000000000000000000000000000000000000000000000000000000000000000010000d6010001018304"+
+			"0406010119036b657903616e6e1e17979cfe362a000517979cfe362a00060200090400000000000000011903026964ac"+
+			"0217979cfe362a000503616e6e0003612f6203000b070000000000000000696408000000000000000109050000000000"+
+			"000001036f75740902000000000000012c1c0217979cfe362a0005070203706f640377687903612f6203036f75740903"+
+			"000000000000012c0468616c66090600000000000000061e06026964ac0217979cfe362a000509636f6e6669726d6564"+
+			"0000036b65790906000000000000000400000000")
 	got, err := decodeChanges(stored)
 	if diff := cmp.Diff(group, got, allFields); err != nil || diff != "" {
 		t.Errorf("the group is read with error %v and difference %s", err, diff)
