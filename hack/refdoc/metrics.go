@@ -58,6 +58,7 @@ func registerProducer(r registry) {
 	}))
 	telemetry.NewAnswers(r).Count(201)
 	telemetry.RegisterMember(r, func() bool { return true }, func() uint64 { return 0 })
+	telemetry.RegisterCallbacks(r, func() (pending int64, failure string) { return 0, "" })
 	telemetry.RegisterVolume(r, func() bool { return false })
 	telemetry.RegisterVolumeSpace(r, func() (size, available uint64, err error) { return 1, 1, nil })
 	telemetry.RegisterCertificate(r, served{}, func() (transport.Bundle, error) { return transport.Bundle{}, nil })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/callback"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -62,6 +63,7 @@ type member struct {
 	waiting chan struct{}
 
 	term   atomic.Pointer[leaderTerm]
+	sender atomic.Pointer[callback.Sender] // of the latest term
 	view   atomic.Pointer[view]
 	fenced atomic.Uint64
 	turns  fencedTurns // that ended so

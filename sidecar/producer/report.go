@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -157,6 +158,12 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		return nil, err
 	default:
 		out = report(document, hash, m.self.PodUID, stats)
+		callbacks := m.callbackStatus()
+		out.PendingCallbacks, out.CallbackMessage = callbacks.Pending, callbacks.Failure
+		if document.CallbackURL != "" {
+			// An outcome that is being written has left the other counts, and must delay a deletion too.
+			out.PendingCallbacks += int64(stats.DirtyConfirms)
+		}
 	}
 	if out.QueueAvailable {
 		out.QueueMessage = m.queue.caution()
@@ -179,6 +186,7 @@ func standbyReport(document runtimeconfig.Producer, hash, podUID string, v view)
 	out := &protocolv1.FlowStats{
 		Namespace: document.Namespace, Flow: document.Flow, FlowUid: document.FlowUID, PodUid: podUID,
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.trouble == "", QueueMessage: v.trouble, ConfigHash: hash,
+		Capabilities: protocol.AllCapabilities.Names(), // the only shared queue, PostgreSQL, has them all
 	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing
@@ -208,7 +216,11 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 		AcceptedTotal: s.Accepted, ConfirmedTotal: s.Confirmed, RedeliveredTotal: s.Redelivered, LostVolatileTotal: uint64(max(s.LostVolatile, 0)),
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, ConfigHash: hash, RecoverNonce: document.RecoverNonce, OrphanedJobs: s.Orphans,
-		Watermark: s.Watermark, StallMessage: s.Stall,
+		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: s.Capabilities.Names(),
+		Jobs: &protocolv1.JobCounts{
+			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
+			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
+		},
 	}
 	if s.QueueFull && s.Phase == delivery.PhaseRunning {
 		out.QueueCode = runtimeconfig.QueueFull
@@ -218,7 +230,7 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 		out.Workers = append(out.Workers, &protocolv1.BoundWorker{
 			PodUid: b.Worker.PodUID, PodName: b.Worker.PodName, Pool: b.Worker.Pool,
 			InFlight: int32(b.InFlight), Started: int32(b.Started), Draining: b.Draining,
-			Revision: b.Worker.Revision, RestartWanted: b.RestartWanted,
+			Revision: b.Worker.Revision, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
 		})
 	}
 	for _, r := range s.Paused {

@@ -46,7 +46,9 @@ func New(options Options) (*Sidecar, error) {
 	}
 	s.registry.MustRegister(telemetry.NewProducer(s.member.stats), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return &Sidecar{s}, nil
+	made := &Sidecar{s}
+	telemetry.RegisterCallbacks(s.registry, made.Callbacks)
+	return made, nil
 }
 
 // Run runs a producer sidecar until ctx ends, and then stops it in order. When the flow adopts

@@ -38,6 +38,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			Log:              s.Log.WithName("controller"),
 			OperationTimeout: seconds(document.OperationTimeoutSec),
 			Intake:           intakeOf(document),
+			Results:          resultBounds(document),
 			HandOver:         m.shared,
 			Watermark:        m.watermark.latest,
 			Halted:           halted,
@@ -45,6 +46,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 				s.failed(f)
 				failed(f)
 			},
+			OnCallbacks:    s.newSender(document).Wake,
 			OnWaiting:      m.noteWaiting,
 			Authenticator:  authenticator,
 			TracerProvider: s.TracerProvider,
@@ -91,6 +93,8 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	document := s.wanted.Load().Value
 	p.SetStreamTimeout(seconds(document.StreamTimeoutSec))
 	p.SetOperationTimeout(seconds(document.OperationTimeoutSec))
+	p.SetResultBounds(resultBounds(document))
+	s.member.sender.Load().SetURL(document.CallbackURL)
 	p.Reconfigure(controllerConfig(document))
 	p.SetIntake(intakeOf(document))
 }

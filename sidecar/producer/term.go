@@ -46,6 +46,7 @@ func (m *member) lead(ctx context.Context) {
 	}()
 	var saving sync.WaitGroup
 	saving.Go(func() { m.watermark.follow(ctx, term.producer, done) })
+	saving.Go(func() { m.sendCallbacks(ctx, term.producer) })
 	lost := m.shared && m.keep(ctx, term, failed)
 	if m.shared {
 		leave()

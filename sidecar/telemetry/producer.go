@@ -27,6 +27,7 @@ type Producer struct {
 	stalled, suspended, maxJobs, maxBytes, regressed, timedOut                                                    *prometheus.Desc
 	awaited, adopted, claimed                                                                                     *prometheus.Desc
 	accepted, confirmed, deadLettered, redelivered, nacked, handedBack, dropped, refused                          *prometheus.Desc
+	jobs, wantedSlots, blockedKeys, cancelled, expired, results, resultBytes, resultsOmitted                      *prometheus.Desc
 }
 
 // NewProducer returns a collector that reads stats, which may fail: the figures are then left out of the scrape.
@@ -45,7 +46,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		maxBytes:     desc("backlog_max_bytes", "The flow's spec.backlog.maxBytes."),
 		stalled:      desc("stalled", "1 while workers are bound but cannot take the stored jobs, as in the condition DeliveryStalled."),
 		suspended:    desc("suspended", "1 while the flow is suspended."),
-		delayed:      desc("delayed_jobs", "Stored jobs that wait for a back-off."),
+		delayed:      desc("delayed_jobs", "Stored jobs that wait for a back-off or for their start time."),
 		inFlight:     desc("in_flight_jobs", "Jobs that workers hold."),
 		deadLetters:  desc("dead_letters", "Jobs kept for a person to decide on."),
 		oldest:       desc("oldest_backlog_age_seconds", "How long the oldest job in the backlog has waited."),
@@ -83,6 +84,15 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		claimed:      desc("claimed_outcomes_total", "Jobs that were settled by the claim of a worker that had ended them."),
 		dropped:      desc("dropped_messages_total", "Messages refused or ignored, by reason.", "reason"),
 		refused:      desc("refused_identities_total", "Peers and callers refused, by reason.", "reason"),
+
+		jobs:           desc("jobs", "Unfinished jobs by state: scheduled, blocked, runnable or running.", "state"),
+		wantedSlots:    desc("wanted_slots", "Handler slots for the running jobs and for those that could start within spec.wakeAheadSeconds."),
+		blockedKeys:    desc("blocked_keys", "Strictly ordered keys whose jobs wait behind a dead letter."),
+		cancelled:      desc("cancelled_jobs_total", "Jobs that ended as cancelled."),
+		expired:        desc("expired_jobs_total", "Jobs that became dead letters because they had not started in time."),
+		results:        desc("results", "Stored results."),
+		resultBytes:    desc("result_bytes", "Size of the stored results, as spec.results.maxBytes counts it."),
+		resultsOmitted: desc("omitted_results_total", "Confirmed jobs whose result was too large or was not returned by the worker."),
 	}
 	p.all = all
 	return p
@@ -122,6 +132,14 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	gauge(p.suspended, flag(!s.Intake.Dispatch))
 	gauge(p.delayed, float64(s.DelayedJobs))
 	gauge(p.inFlight, float64(s.InFlight))
+	gauge(p.jobs, float64(s.Jobs.Scheduled), string(delivery.JobScheduled))
+	gauge(p.jobs, float64(s.Jobs.Blocked), string(delivery.JobBlocked))
+	gauge(p.jobs, float64(s.Jobs.Runnable), string(delivery.JobRunnable))
+	gauge(p.jobs, float64(s.Jobs.Running), string(delivery.JobRunning))
+	gauge(p.wantedSlots, float64(s.WantedSlots))
+	gauge(p.blockedKeys, float64(s.BlockedKeys))
+	gauge(p.results, float64(s.Results.Results))
+	gauge(p.resultBytes, float64(s.Results.Bytes))
 	gauge(p.deadLetters, float64(s.DeadLetters))
 	gauge(p.oldest, s.OldestBacklogAge.Seconds())
 	gauge(p.freeDemand, float64(s.FreeDemand))
@@ -142,6 +160,9 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	count(p.accepted, s.Accepted)
 	count(p.confirmed, s.Confirmed)
 	count(p.deadLettered, s.DeadLettered)
+	count(p.cancelled, s.Cancelled)
+	count(p.expired, s.Expired)
+	count(p.resultsOmitted, s.ResultsOmitted)
 	count(p.redelivered, s.Redelivered)
 	count(p.nacked, s.Nacked)
 	count(p.timedOut, s.Abandoned)

@@ -1,0 +1,47 @@
+package producer
+
+import (
+	"context"
+	"os"
+	"strings"
+
+	"github.com/workpulling/workpulling/internal/callback"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+)
+
+// envCallbackToken holds the callback's bearer token. Users set it in spec.runtime.env.
+const envCallbackToken = "CALLBACK_TOKEN"
+
+// Callbacks returns how many outcomes the flow's callback has not delivered, and why if it fails.
+// Call it after Stats: it then counts the outcome of every job whose end Stats showed as durable.
+func (s *Sidecar) Callbacks() (pending int64, failure string) {
+	status := s.parts.member.callbackStatus()
+	return status.Pending, status.Failure
+}
+
+// newSender makes the callback sender of the term that begins.
+func (s *sidecar) newSender(document runtimeconfig.Producer) *callback.Sender {
+	sender := callback.New(callback.Options{
+		Namespace: document.Namespace, Flow: document.Flow, Log: s.Log.WithName("callback"),
+		Token: strings.TrimSpace(os.Getenv(envCallbackToken)), // a Secret made from a file ends with a newline
+	})
+	sender.SetURL(document.CallbackURL)
+	s.member.sender.Store(sender)
+	return sender
+}
+
+// sendCallbacks delivers the outcomes of a term until ctx ends.
+func (m *member) sendCallbacks(ctx context.Context, p *endpoint.Producer) {
+	if sender := m.sender.Load(); sender != nil {
+		sender.Run(ctx, p)
+	}
+}
+
+// callbackStatus is the zero value while this member stands by.
+func (m *member) callbackStatus() callback.Status {
+	if sender := m.sender.Load(); sender != nil && m.producer() != nil {
+		return sender.Status()
+	}
+	return callback.Status{}
+}
