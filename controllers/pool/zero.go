@@ -55,9 +55,10 @@ type zeroFlow struct {
 	Unknown string
 	// Suspended says that its jobs go to no worker.
 	Suspended bool
-	Waiting   int64
-	InFlight  int64
-	// Quiet is for how long it has held nothing, and nothing has come or gone.
+	// Waiting counts the jobs that a worker could start now or shortly.
+	Waiting  int64
+	InFlight int64
+	// Quiet is for how long it has had no job for a worker.
 	Quiet time.Duration
 }
 

@@ -68,7 +68,7 @@ func (s pullSource) zero(live flowstats.Snapshot, now time.Time) zeroFlow {
 		return f
 	}
 	f.Suspended = s.flow.IsSuspended() || live.Stats.State == runtimeconfig.StateSuspended
-	f.Waiting, f.InFlight = live.Stats.BacklogJobs, live.Stats.InFlight
+	f.Waiting, f.InFlight = flowstats.Startable(live.Stats), live.Stats.InFlight
 	if !live.QuietSince.IsZero() {
 		f.Quiet = now.Sub(live.QuietSince)
 	}

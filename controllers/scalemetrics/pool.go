@@ -49,7 +49,7 @@ func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
 
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
 func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
-	sum, living := Numbers{UID: pool.UID}, int64(0)
+	sum, slots := Numbers{UID: pool.UID}, int64(0)
 	var why []string
 	exists, unheard := false, true
 	for _, source := range sources(pool) {
@@ -65,12 +65,15 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 		}
 		if h.givesOut() && takes(pool, h.flow) {
 			of := h.numbers()
-			sum.Backlog += ceil(of.Backlog, takers[source])
+			waiting, startable := ceil(of.Backlog, takers[source]), ceil(h.startable(), takers[source])
+			sum.Backlog += waiting
+			sum.Deferred += max(waiting-startable, 0)
+			slots += startable
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
 		}
-		held, going := inFlight(h, pool.Name)
+		held, needed := inFlight(h, pool.Name)
 		sum.InFlight += held
-		living += held - going
+		slots += needed
 	}
 	switch {
 	case !exists:
@@ -78,13 +81,15 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 	case len(why) > 0:
 		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
 	}
-	sum.Desired = ceil(sum.Backlog+living, max(int64(pool.Spec.Concurrency), 1))
+	sum.Desired = ceil(slots, max(int64(pool.Spec.Concurrency), 1))
 	return sum
 }
 
-// inFlight counts the jobs of a flow that workers of a pool hold, and those among them that draining workers run. What these have not started
-// they hand back.
-func inFlight(h heard, pool string) (held, going int64) {
+// inFlight counts the jobs of a flow that workers of a pool hold, and the slots that the
+// pool's replicas need for them. A draining worker is no replica: it finishes what it has started,
+// and hands the rest back.
+func inFlight(h heard, pool string) (held, slots int64) {
+	var going int64
 	for _, worker := range h.report.GetWorkers() {
 		if worker.Pool != pool {
 			continue
@@ -95,7 +100,16 @@ func inFlight(h heard, pool string) (held, going int64) {
 			going += min(bounded(int64(worker.Started)), n)
 		}
 	}
-	return held, going
+	jobs := h.report.GetJobs()
+	if jobs == nil {
+		return held, held - going
+	}
+	// A job that ends on a draining worker lets a blocked one start, for which a replica must be there.
+	if h.givesOut() {
+		going -= min(going, bounded(jobs.Blocked))
+	}
+	// Workers can hold more jobs than the limits let run, for example just after a limit was lowered.
+	return held, min(held-going, bounded(jobs.WantedSlots))
 }
 
 // sources are the flows that a pool names, each once, in order.

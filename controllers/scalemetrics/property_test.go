@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -97,6 +98,20 @@ func TestProperties(t *testing.T) {
 			if flow := got[flowOf(name)]; takers[name] > 0 && only == takers[name] && (parts[name] < flow.Backlog || parts[name] >= flow.Backlog+only) {
 				t.Fatalf("the %d pools of flow %s have %d of the %d that wait", only, name, parts[name], flow.Backlog)
 			}
+		}
+	})
+}
+
+// A flow without scheduled or blocked jobs wants a slot for each job, and is scaled as in the first release.
+func TestWantedSlotsChangeNothingForPlainFlows(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := drawWorld(t)
+		before := s.world.Snapshot()
+		for _, report := range s.reports {
+			wanting(report.Stats.BacklogJobs+report.Stats.InFlight, 0)(&report)
+		}
+		if diff := cmp.Diff(before, s.world.Snapshot()); diff != "" {
+			t.Fatalf("(-without +with wanted slots):\n%s", diff)
 		}
 	})
 }

@@ -47,9 +47,13 @@ func listen(flow *v1alpha1.WorkPullingFlow, report flowstats.Snapshot, now time.
 func (h heard) numbers() Numbers {
 	return Numbers{
 		UID: h.flow.UID, Unknown: h.unknown, Unheard: h.unheard,
-		Backlog: bounded(h.report.GetBacklogJobs()), InFlight: bounded(h.report.GetInFlight()), OldestAge: bounded(h.report.GetOldestBacklogAgeSeconds()),
+		Deferred: max(bounded(h.report.GetBacklogJobs())-h.startable(), 0),
+		Backlog:  bounded(h.report.GetBacklogJobs()), InFlight: bounded(h.report.GetInFlight()), OldestAge: bounded(h.report.GetOldestBacklogAgeSeconds()),
 	}
 }
+
+// startable is how many slots the flow wants for jobs that no worker holds.
+func (h heard) startable() int64 { return bounded(flowstats.Startable(h.report)) }
 
 // givesOut says whether jobs that wait can get to a worker.
 func (h heard) givesOut() bool { return h.report.GetState() != runtimeconfig.StateSuspended }

@@ -109,6 +109,37 @@ func TestNumbers(t *testing.T) {
 			newStage().reported("orders", 0, append(holding("packers", 2, 1, 1), draining(holding("packers", 2, 3, 1))...)).pool("packers", 1, orders), poolOf("packers"),
 			Numbers{InFlight: 8, Desired: 6}, // 2 run, and 4 will be handed back
 		},
+		"a million jobs on three ordered keys need three slots": {
+			newStage().reported("orders", 999_999, holding("packers", 1, 1, 1), wanting(3, 999_997)).pool("packers", 1, orders), poolOf("packers"),
+			Numbers{Backlog: 999_999, Deferred: 999_997, InFlight: 1, OldestAge: 7, Desired: 3},
+		},
+		"jobs for tomorrow need no worker": {
+			newStage().reported("orders", 50, nil, wanting(0, 0)).pool("packers", 1, orders), poolOf("packers"), Numbers{Backlog: 50, Deferred: 50, OldestAge: 7},
+		},
+		"and are deferred in their flow": {
+			newStage().reported("orders", 50, nil, wanting(2, 0)), flowOf("orders"), Numbers{Backlog: 50, Deferred: 48, OldestAge: 7},
+		},
+		"pools keep their own running jobs and share the other wanted slots": {
+			newStage().reported("orders", 100, append(holding("packers", 1, 1, 1), holding("others", 5, 1, 1)...), wanting(10, 96)).
+				pool("packers", 1, orders).pool("others", 1, orders), poolOf("packers"),
+			Numbers{Backlog: 50, Deferred: 48, InFlight: 1, OldestAge: 7, Desired: 3},
+		},
+		"a pool adds the wanted slots of one flow to the backlog of an older producer": {
+			newStage().reported("orders", 100, nil, wanting(3, 97)).reported("returns", 4, nil).pool("packers", 2, both), poolOf("packers"),
+			Numbers{Backlog: 104, Deferred: 97, OldestAge: 7, Desired: 4},
+		},
+		"jobs that workers hold beyond a limit need no slot": {
+			newStage().reported("orders", 0, holding("packers", 2, 10, 1), wanting(2, 18)).pool("packers", 1, orders), poolOf("packers"),
+			Numbers{InFlight: 20, Desired: 2},
+		},
+		"a rollout keeps the slots of ordered keys": {
+			newStage().reported("orders", 100, draining(holding("packers", 3, 1, 1)), wanting(3, 100)).pool("packers", 1, orders), poolOf("packers"),
+			Numbers{Backlog: 100, Deferred: 100, InFlight: 3, OldestAge: 7, Desired: 3},
+		},
+		"a suspended flow wants no further slot": {
+			newStage().reported("orders", 100, holding("packers", 1, 1, 1), wanting(3, 98), state(runtimeconfig.StateSuspended)).pool("packers", 1, orders),
+			poolOf("packers"), Numbers{InFlight: 1, Desired: 1},
+		},
 		"nonsense is bounded": {
 			newStage().reported("orders", 1<<62, []*protocolv1.BoundWorker{{Pool: "packers", InFlight: -5}}, func(s *flowstats.Snapshot) { s.Stats.InFlight = -5 }).
 				reported("returns", 1<<62, nil).pool("packers", 0, both), poolOf("packers"),

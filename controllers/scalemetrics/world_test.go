@@ -89,6 +89,13 @@ func draining(workers []*protocolv1.BoundWorker) []*protocolv1.BoundWorker {
 	return workers
 }
 
+// wanting makes the report that of a producer which knows what its keys and limits allow.
+func wanting(slots, blocked int64) func(*flowstats.Snapshot) {
+	return func(s *flowstats.Snapshot) {
+		s.Stats.Jobs = &protocolv1.JobCounts{WantedSlots: slots, Blocked: blocked}
+	}
+}
+
 func state(name string) func(*flowstats.Snapshot) {
 	return func(s *flowstats.Snapshot) { s.Stats.State = name }
 }

@@ -12,6 +12,8 @@ type Numbers struct {
 	UID types.UID
 	// Backlog, InFlight, OldestAge (in seconds) and Desired are the metrics of these names; all are 0 where they are not known.
 	Backlog, InFlight, OldestAge, Desired int64
+	// Deferred is the part of Backlog that no worker could start now or shortly.
+	Deferred int64
 	// Unknown is why the numbers are not known; empty where they are.
 	Unknown string
 	// Unheard says of numbers that are not known that no report has come since this operator leads, so that what the leader before it knew may
@@ -39,6 +41,8 @@ func (n Numbers) Value(subject Subject, metric Metric) (int64, error) {
 	switch {
 	case metric == Backlog:
 		return n.Backlog, nil
+	case metric == Deferred:
+		return n.Deferred, nil
 	case metric == InFlight:
 		return n.InFlight, nil
 	case metric == OldestAge:

@@ -8,12 +8,15 @@ type Metric string
 const (
 	// Backlog is how many jobs wait, those that are delayed for another attempt included.
 	Backlog Metric = "backlog"
+	// Deferred is how many jobs of Backlog are scheduled for later, or held back by keys or limits.
+	// It decides KEDA's activity, and is not served as a metric.
+	Deferred Metric = "deferred"
 	// InFlight is how many jobs workers hold.
 	InFlight Metric = "in_flight"
 	// OldestAge is how long the oldest waiting job has waited, in whole seconds.
 	OldestAge Metric = "oldest_age_seconds"
-	// Desired is how many workers of a pool would run all jobs at once: waiting and in flight over the slots of a worker, rounded up. What
-	// draining workers run is not among them: those are no replicas any more. A flow has none.
+	// Desired is how many workers of a pool have a slot for every job that runs or could start, rounded up.
+	// What draining workers run is not among them: those are no replicas any more. A flow has none.
 	Desired Metric = "desired"
 )
 

@@ -24,6 +24,12 @@ func TestQuietSince(t *testing.T) {
 		"what cannot tell": {change: func(s *protocolv1.FlowStats) { s.FreeDemand, s.ConfigHash = 7, "x" }, want: 10 * time.Second},
 		"a job waits":      {change: func(s *protocolv1.FlowStats) { s.BacklogJobs = 1 }, busy: true},
 		"a job runs":       {change: func(s *protocolv1.FlowStats) { s.InFlight = 1 }, busy: true},
+		"jobs arrive for tomorrow": {want: 10 * time.Second, change: func(s *protocolv1.FlowStats) {
+			s.AcceptedTotal, s.BacklogJobs, s.Jobs = 5, 5, &protocolv1.JobCounts{Scheduled: 5}
+		}},
+		"a scheduled job is nearly due": {busy: true, change: func(s *protocolv1.FlowStats) {
+			s.BacklogJobs, s.Jobs = 5, &protocolv1.JobCounts{Scheduled: 5, WantedSlots: 1}
+		}},
 		"one came and went between reports": {change: func(s *protocolv1.FlowStats) {
 			s.AcceptedTotal, s.ConfirmedTotal = 1, 1
 		}},
@@ -107,5 +113,22 @@ func TestOnWaiting(t *testing.T) {
 	registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: 1})
 	if told != 4 {
 		t.Errorf("told %d times after the producer was silent on an open stream, want 4", told)
+	}
+}
+
+func TestPoolsAreToldAtOnceWhenAScheduledJobWantsAWorker(t *testing.T) {
+	flow := types.NamespacedName{Namespace: "media", Name: "thumbnails"}
+	registry := NewRegistry(clocktesting.NewFakeClock(time.Now()), time.Hour)
+	var woken, published int
+	registry.OnWaiting(func(types.NamespacedName) { woken++ })
+	registry.OnPublish(func(types.NamespacedName) { published++ })
+	for i, step := range []struct {
+		wanted           int64
+		woken, published int
+	}{{0, 0, 1}, {1, 1, 2}, {2, 1, 2}, {0, 1, 3}} {
+		registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: 5, Jobs: &protocolv1.JobCounts{Scheduled: 5, WantedSlots: step.wanted}})
+		if woken != step.woken || published != step.published {
+			t.Errorf("after report %d: woken %d times and published %d times, want %+v", i, woken, published, step)
+		}
 	}
 }

@@ -29,8 +29,8 @@ type Snapshot struct {
 	Connected bool
 	// At is when the report came in.
 	At time.Time
-	// QuietSince is since when, by all reports that came in, the flow has held no job and none has come or gone, also between two reports.
-	// Zero while it holds one.
+	// QuietSince is since when, by all reports that came in, the flow has had no job for a worker, also between two reports.
+	// Zero while it has one. Jobs that are scheduled for later or blocked do not count.
 	QuietSince time.Time
 }
 
@@ -133,12 +133,14 @@ func (r *Registry) Accept(flow types.NamespacedName, stats *protocolv1.FlowStats
 func quietSince(before Snapshot, next *protocolv1.FlowStats, now time.Time) time.Time {
 	last := before.Stats
 	switch {
-	case !empty(next):
+	case !idle(next):
 		return time.Time{}
 	case last == nil || before.QuietSince.IsZero() || last.FlowUid != next.FlowUid || last.PodUid != next.PodUid ||
 		last.Session != next.Session || last.Epoch != next.Epoch || last.State != next.State:
 		return now // nothing tells what was between the two
-	case last.AcceptedTotal != next.AcceptedTotal || last.ConfirmedTotal != next.ConfirmedTotal ||
+	case last.AcceptedTotal != next.AcceptedTotal && next.BacklogJobs == 0: // otherwise the new jobs may be for later
+		return now
+	case last.ConfirmedTotal != next.ConfirmedTotal ||
 		last.RedeliveredTotal != next.RedeliveredTotal || last.DeadLetters != next.DeadLetters:
 		return now
 	}
@@ -229,7 +231,7 @@ func (r *Registry) update(flow types.NamespacedName, change func(*entry)) {
 }
 
 // waits says whether jobs are known to wait for a worker, if the snapshot is fresh: what an older one said nobody has acted on.
-func waits(s Snapshot) bool { return s.Connected && s.Stats.GetBacklogJobs() > 0 }
+func waits(s Snapshot) bool { return s.Connected && Startable(s.Stats) > 0 }
 
 // publish takes the live snapshot over where it is time or urgent, and says whether it did.
 func (r *Registry) publish(e *entry, now time.Time) bool {
@@ -292,6 +294,9 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
 	v.Watermark = ""
+	if v.Jobs != nil {
+		v.Jobs.WantedSlots = min(Startable(stats), 1)
+	}
 	for _, p := range v.PausedRevisions {
 		p.Failures, p.Reason = 0, ""
 	}
@@ -324,14 +329,18 @@ func urgent(a, b Snapshot) bool {
 	return x.PodUid != y.PodUid || x.State != y.State || x.FailureStage != y.FailureStage || x.FailureReason != y.FailureReason ||
 		x.QueueAvailable != y.QueueAvailable || x.QueueCode != y.QueueCode || x.BacklogFull != y.BacklogFull || x.ConfigHash != y.ConfigHash || !sameFenced(x, y) ||
 		(x.StallMessage == "") != (y.StallMessage == "") || len(x.StrandedQueues) != len(y.StrandedQueues) || wantsRestart(x) != wantsRestart(y) ||
-		(x.DeadLetters == 0) != (y.DeadLetters == 0) || empty(x) != empty(y) || !slices.Equal(podUIDs(x), podUIDs(y))
+		(x.DeadLetters == 0) != (y.DeadLetters == 0) || empty(x) != empty(y) || !slices.Equal(podUIDs(x), podUIDs(y)) ||
+		idle(x) != idle(y) || (x.Jobs.GetBlockedKeys() == 0) != (y.Jobs.GetBlockedKeys() == 0) ||
+		(x.CallbackMessage == "") != (y.CallbackMessage == "")
 }
 
 func wantsRestart(s *protocolv1.FlowStats) bool {
 	return slices.ContainsFunc(s.Workers, (*protocolv1.BoundWorker).GetRestartWanted)
 }
 
-func empty(s *protocolv1.FlowStats) bool { return s.BacklogJobs == 0 && s.InFlight == 0 }
+func empty(s *protocolv1.FlowStats) bool {
+	return s.BacklogJobs == 0 && s.InFlight == 0 && s.PendingCallbacks == 0
+}
 
 func podUIDs(s *protocolv1.FlowStats) []string {
 	uids := make([]string, 0, len(s.Workers))

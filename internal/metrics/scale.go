@@ -34,8 +34,8 @@ func RegisterScaleMetrics(registry crmetrics.RegistererGatherer, look func() aut
 	add(autoscale.Pool, autoscale.Backlog, "pool_backlog_jobs", "The part of a pool in the jobs that wait in its flows and can be given out.")
 	add(autoscale.Pool, autoscale.InFlight, "pool_in_flight_jobs", "Jobs that the workers of a pool hold.")
 	add(autoscale.Pool, autoscale.OldestAge, "pool_oldest_age_seconds", "How long the oldest job that waits for a pool has waited.")
-	add(autoscale.Pool, autoscale.Desired, "pool_desired_workers", "Workers of a pool that would run all of its jobs at once: those that wait and those in flight, "+
-		"over spec.concurrency, rounded up.")
+	add(autoscale.Pool, autoscale.Desired, "pool_desired_workers", "Workers that a pool needs for the jobs that run or could start: "+
+		"their number over spec.concurrency, rounded up.")
 	registry.MustRegister(collector)
 }
 

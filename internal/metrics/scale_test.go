@@ -60,7 +60,7 @@ func TestScaleMetrics(t *testing.T) {
 		t.Errorf("there are\n%s", got)
 	}
 	text := `
-# HELP workpulling_operator_scale_pool_desired_workers Workers of a pool that would run all of its jobs at once: those that wait and those in flight, over spec.concurrency, rounded up. Absent while that is not known.
+# HELP workpulling_operator_scale_pool_desired_workers Workers that a pool needs for the jobs that run or could start: their number over spec.concurrency, rounded up. Absent while that is not known.
 # TYPE workpulling_operator_scale_pool_desired_workers gauge
 workpulling_operator_scale_pool_desired_workers{namespace="shop",pool="idle"} 0
 workpulling_operator_scale_pool_desired_workers{namespace="shop",pool="packers"} 4

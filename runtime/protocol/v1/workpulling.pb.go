@@ -4672,7 +4672,9 @@ type ScaleNumbers struct {
 	Unknown string `protobuf:"bytes,9,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	// unheard says of numbers that are not known that this leader has had no report yet since it leads. What the leader before it said may
 	// still hold.
-	Unheard       bool `protobuf:"varint,10,opt,name=unheard,proto3" json:"unheard,omitempty"`
+	Unheard bool `protobuf:"varint,10,opt,name=unheard,proto3" json:"unheard,omitempty"`
+	// deferred is the part of backlog that no worker could start now or shortly.
+	Deferred      int64 `protobuf:"varint,11,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4775,6 +4777,13 @@ func (x *ScaleNumbers) GetUnheard() bool {
 		return x.Unheard
 	}
 	return false
+}
+
+func (x *ScaleNumbers) GetDeferred() int64 {
+	if x != nil {
+		return x.Deferred
+	}
+	return 0
 }
 
 var File_protocol_v1_workpulling_proto protoreflect.FileDescriptor
@@ -5175,7 +5184,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x128\n" +
 	"\bsubjects\x18\x03 \x03(\v2\x1c.workpulling.v1.ScaleNumbersR\bsubjects\x120\n" +
-	"\x04gone\x18\x04 \x03(\v2\x1c.workpulling.v1.ScaleNumbersR\x04gone\"\x99\x02\n" +
+	"\x04gone\x18\x04 \x03(\v2\x1c.workpulling.v1.ScaleNumbersR\x04gone\"\xb5\x02\n" +
 	"\fScaleNumbers\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -5187,7 +5196,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\adesired\x18\b \x01(\x03R\adesired\x12\x18\n" +
 	"\aunknown\x18\t \x01(\tR\aunknown\x12\x18\n" +
 	"\aunheard\x18\n" +
-	" \x01(\bR\aunheard*\xdc\x01\n" +
+	" \x01(\bR\aunheard\x12\x1a\n" +
+	"\bdeferred\x18\v \x01(\x03R\bdeferred*\xdc\x01\n" +
 	"\fStoreVerdict\x12\x1d\n" +
 	"\x19STORE_VERDICT_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18STORE_VERDICT_STORED_NEW\x10\x01\x12 \n" +

@@ -104,7 +104,8 @@ func (s *scaler) GetMetrics(_ context.Context, request *pb.GetMetricsRequest) (*
 	return &pb.GetMetricsResponse{MetricValues: []*pb.MetricValue{{MetricName: t.name(), Value: value, ValueFloat: float64(value)}}}, nil
 }
 
-// active says whether more jobs wait than the trigger puts up with, or any is in flight: a worker that runs the last job is needed.
+// active says whether more jobs wait than the trigger puts up with and one of them could start,
+// or any is in flight: a worker that runs the last job is needed.
 func (s *scaler) active(t trigger) (bool, error) {
 	inFlight, err := s.source.Value(t.subject, autoscale.InFlight)
 	if err != nil {
@@ -114,7 +115,12 @@ func (s *scaler) active(t trigger) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return inFlight > 0 || float64(waiting) > t.activation, nil
+	deferred, err := s.source.Value(t.subject, autoscale.Deferred)
+	if err != nil {
+		return false, err
+	}
+	// The threshold applies to all waiting jobs: the few that ordered keys let start might never reach it.
+	return inFlight > 0 || float64(waiting) > t.activation && waiting > deferred, nil
 }
 
 func triggerOf(ref *pb.ScaledObjectRef) (trigger, error) {

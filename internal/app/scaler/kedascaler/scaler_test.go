@@ -100,6 +100,8 @@ func TestIsActive(t *testing.T) {
 		"a job is in flight":      {autoscale.Numbers{InFlight: 1}, ref("pool", "packers", "metric", "backlog"), true, codes.OK, ""},
 		"fewer than the least":    {autoscale.Numbers{Backlog: 10}, ref("pool", "packers", "activationValue", "10"), false, codes.OK, ""},
 		"more than the least":     {autoscale.Numbers{Backlog: 11}, ref("pool", "packers", "activationValue", "10"), true, codes.OK, ""},
+		"all are due tomorrow":    {autoscale.Numbers{Backlog: 9, Deferred: 9}, ref("flow", "orders"), false, codes.OK, ""},
+		"many on one ordered key": {autoscale.Numbers{Backlog: 11, Deferred: 10}, ref("pool", "packers", "activationValue", "10"), true, codes.OK, ""},
 		"in flight below it":      {autoscale.Numbers{InFlight: 1}, ref("pool", "packers", "activationValue", "10"), true, codes.OK, ""},
 		"unknown":                 {autoscale.Numbers{Unknown: "flow orders: loads"}, ref("pool", "packers"), false, codes.Unavailable, "flow orders: loads"},
 		"no such pool":            {autoscale.Numbers{}, ref("pool", "painters"), false, codes.Unavailable, "no such pool"},

@@ -56,12 +56,13 @@ func encode(s autoscale.Subject, n autoscale.Numbers) *protocolv1.ScaleNumbers {
 	return &protocolv1.ScaleNumbers{
 		Kind: string(s.Kind), Namespace: s.Namespace, Name: s.Name, Uid: string(n.UID),
 		Backlog: n.Backlog, InFlight: n.InFlight, OldestAgeSeconds: n.OldestAge, Desired: n.Desired, Unknown: n.Unknown, Unheard: n.Unheard,
+		Deferred: n.Deferred,
 	}
 }
 
 func decode(m *protocolv1.ScaleNumbers) (autoscale.Subject, autoscale.Numbers) {
 	return autoscale.Subject{Kind: autoscale.Kind(m.Kind), Namespace: m.Namespace, Name: m.Name}, autoscale.Numbers{
 		UID: types.UID(m.Uid), Backlog: m.Backlog, InFlight: m.InFlight, OldestAge: m.OldestAgeSeconds, Desired: m.Desired,
-		Unknown: m.Unknown, Unheard: m.Unheard,
+		Unknown: m.Unknown, Unheard: m.Unheard, Deferred: m.Deferred,
 	}
 }
