@@ -40,6 +40,20 @@ const (
 	ConditionHasStrandedJobs = "HasStrandedJobs"
 )
 
+// Condition types of a flow (present only while its spec needs them)
+const (
+	// ConditionFeaturesSupported is False when a pod runs an older runtime that
+	// ignores spec.keys, limits, results, callback or wakeAheadSeconds. The message
+	// holds the command that updates the pods.
+	ConditionFeaturesSupported = "FeaturesSupported"
+	// ConditionHasBlockedKeys is True when the jobs of a strictly ordered key wait
+	// behind a dead letter.
+	ConditionHasBlockedKeys = "HasBlockedKeys"
+	// ConditionCallbackFailing is True when spec.callback.url does not accept
+	// outcomes. Jobs still run, and their outcomes are kept.
+	ConditionCallbackFailing = "CallbackFailing"
+)
+
 // Condition types of flows and pools for kstatus (present only while True)
 const (
 	// ConditionReconciling is True while the object has not reached its spec and can
@@ -338,6 +352,39 @@ const (
 	// ReasonJobsDeadLettered: jobs exhausted their attempts or were rejected. List
 	// them, then re-drive or drop each.
 	ReasonJobsDeadLettered = "JobsDeadLettered"
+)
+
+// Reasons of FeaturesSupported
+const (
+	// ReasonFeaturesSupported: the producers and the bound workers support the spec.
+	ReasonFeaturesSupported = "FeaturesSupported"
+	// ReasonProducerOutdated: the producer ignores fields of the spec. Ready is False
+	// with this reason, although jobs are still stored and run.
+	ReasonProducerOutdated = "ProducerOutdated"
+	// ReasonStandbyOutdated: a standby would ignore fields of the spec after a
+	// takeover. Also a reason of Ready, which stays True.
+	ReasonStandbyOutdated = "StandbyOutdated"
+	// ReasonWorkersOutdated: some workers return no results, so their jobs are
+	// confirmed without one. Also a reason of Ready, which stays True.
+	ReasonWorkersOutdated = "WorkersOutdated"
+)
+
+// Reasons of HasBlockedKeys
+const (
+	// ReasonNoBlockedKeys: no job waits behind a dead letter.
+	ReasonNoBlockedKeys = "NoBlockedKeys"
+	// ReasonKeysBlocked: re-drive or drop the dead letters of those keys, or set
+	// spec.keys.deadLetterPolicy to Skip. Also a reason of Ready, which stays True.
+	ReasonKeysBlocked = "KeysBlocked"
+)
+
+// Reasons of CallbackFailing
+const (
+	// ReasonNoCallbackFailure: the producer reports no failing callback.
+	ReasonNoCallbackFailure = "NoCallbackFailure"
+	// ReasonCallbackFailed: the message holds the error. The producer keeps trying.
+	// Also a reason of Ready, which stays True.
+	ReasonCallbackFailed = "CallbackFailed"
 )
 
 // Reasons of FlowAccepted

@@ -10,6 +10,7 @@ import (
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // ending is what the deletion of a flow waits for.
@@ -36,9 +37,10 @@ func intakeOf(o *observation) runtimeconfig.Intake {
 }
 
 // held are the jobs that the last report knows of, dead letters included: those are a person's to drop, not ours.
+// A job also counts until the callback has delivered its outcome.
 func (o *observation) held() int64 {
 	s := o.stats.Stats
-	return s.GetBacklogJobs() + s.GetInFlight() + s.GetDeadLetters()
+	return s.GetBacklogJobs() + s.GetInFlight() + s.GetDeadLetters() + s.GetPendingCallbacks()
 }
 
 // endingOf decides whether a deleted flow may go. configHash is that of the document which closes the intake.
@@ -89,25 +91,46 @@ func (o *observation) whatIsHeld() string {
 	unconfirmed := s.GetBacklogJobs() + s.GetInFlight()
 	var parts []string
 	if unconfirmed > 0 {
-		parts = append(parts, fmt.Sprintf("%d jobs are not confirmed", unconfirmed))
+		parts = append(parts, fmt.Sprintf("%d jobs are not confirmed", unconfirmed)+deferredNote(s.GetJobs()))
 	}
 	if n := s.GetDeadLetters(); n > 0 {
 		parts = append(parts, fmt.Sprintf("%d dead letters wait", n))
 	}
+	if n := s.GetPendingCallbacks(); n > 0 {
+		parts = append(parts, fmt.Sprintf("%d callbacks are not delivered", n))
+	}
 	text := strings.Join(parts, " and ") + "; "
 	switch {
+	case unconfirmed == 0 && s.GetCallbackMessage() != "":
+		return text + s.GetCallbackMessage() + "; repair the receiver, or remove spec.callback"
+	case unconfirmed == 0 && s.GetDeadLetters() == 0:
+		return text + "wait until the receiver has accepted them"
 	case unconfirmed == 0:
 		return text + "re-drive or drop each"
 	case o.flow.IsSuspended():
 		return text + "the flow is suspended, set spec.suspend to Disabled so that they are worked off"
-	case s.GetBacklogJobs() > 0 && len(s.GetWorkers()) == 0:
+	case flowstats.Startable(s) > 0 && len(s.GetWorkers()) == 0:
 		return text + "no worker is bound, add one"
+	case s.GetJobs().GetBlockedKeys() > 0:
+		return text + "re-drive or drop the dead letters that block their keys"
+	case s.GetJobs().GetScheduled() == unconfirmed:
+		return text + "wait until they are due, run them now or cancel them"
+	case s.GetJobs().GetBlocked() > 0 && s.GetJobs().GetRunnable() == 0:
+		return text + "wait, relax spec.keys or spec.limits, or cancel them"
 	case s.GetStallMessage() != "":
 		return text + s.GetStallMessage() + "; repair the workers"
 	case s.GetDeadLetters() > 0:
 		return text + "wait until the workers have done the jobs, and re-drive or drop each dead letter"
 	}
 	return text + "wait until the workers have done them"
+}
+
+// deferredNote counts the jobs that more workers would not start. It is empty if there are none.
+func deferredNote(jobs *protocolv1.JobCounts) string {
+	if jobs.GetScheduled()+jobs.GetBlocked() == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d scheduled for later, %d blocked by keys or limits)", jobs.Scheduled, jobs.Blocked)
 }
 
 // neverStored says whether it is certain that the queue holds nothing because no producer has ever opened it.

@@ -77,6 +77,28 @@ func TestEnding(t *testing.T) {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, InFlight: 1, DeadLetters: 2}),
 			wantText: "1 jobs are not confirmed and 2 dead letters wait; wait until the workers have done the jobs, and re-drive or drop each dead letter, or drop",
 		},
+		"scheduled jobs and a pool that sleeps": {
+			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3}}),
+			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now or cancel them",
+		},
+		"limited jobs": {
+			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Blocked: 3}}),
+			wantText: "3 blocked by keys or limits); wait, relax spec.keys or spec.limits",
+		},
+		"jobs behind a dead letter": {
+			o: deleted(nil).reporting(&protocolv1.FlowStats{
+				State: "Draining", BacklogJobs: 3, DeadLetters: 1, Jobs: &protocolv1.JobCounts{Blocked: 3, BlockedKeys: 1},
+			}),
+			wantText: "re-drive or drop the dead letters that block their keys",
+		},
+		"callbacks under way": {
+			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, PendingCallbacks: 2}),
+			wantText: "2 callbacks are not delivered; wait until the receiver has accepted them",
+		},
+		"callbacks that fail": {
+			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, PendingCallbacks: 2, CallbackMessage: "503"}),
+			wantText: "2 callbacks are not delivered; 503; repair the receiver, or remove spec.callback",
+		},
 		"suspended with jobs": {
 			o: deleted(func(f *v1alpha1.WorkPullingFlow) { f.Spec.Suspend = v1alpha1.SwitchEnabled }).
 				reporting(&protocolv1.FlowStats{State: "Suspended", ConfigHash: closed, BacklogJobs: 1}),

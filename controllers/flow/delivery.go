@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -188,7 +189,7 @@ func (o *observation) hasDeadLetters() conditions.Condition {
 	case o.stats.Stats == nil:
 		return o.unreported(kind)
 	case n > 0:
-		return conditions.True(kind, v1alpha1.ReasonJobsDeadLettered, fmt.Sprintf("%d jobs exhausted their attempts, were rejected or are damaged; re-drive or drop each", n))
+		return conditions.True(kind, v1alpha1.ReasonJobsDeadLettered, fmt.Sprintf("%d jobs exhausted their attempts, were rejected, expired or are damaged; re-drive or drop each", n))
 	}
 	return conditions.False(kind, v1alpha1.ReasonNoDeadLetters, "")
 }
@@ -200,7 +201,7 @@ func (o *observation) deliveryStalled() conditions.Condition {
 		return o.unreported(kind)
 	case s.StallMessage != "":
 		return conditions.True(kind, v1alpha1.ReasonJobsStalled, s.StallMessage)
-	case s.BacklogJobs > 0 && o.allPaused(): // older producers send no message
+	case flowstats.Startable(s) > 0 && o.allPaused(): // older producers send no message
 		return conditions.True(kind, v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions))
 	}
 	return conditions.False(kind, v1alpha1.ReasonNotStalled, "")

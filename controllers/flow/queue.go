@@ -9,6 +9,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -45,6 +46,9 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint())
 	case !s.QueueAvailable:
 		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "operations of the queue fail: "+s.QueueMessage+o.databaseHint())
+	case s.BacklogFull && s.BacklogJobs > 0 && flowstats.Startable(s) == 0:
+		return conditions.True(kind, v1alpha1.ReasonBacklogFull,
+			"the backlog is full of scheduled or blocked jobs and submitters are asked to come back; raise spec.backlog")
 	case s.BacklogFull:
 		return conditions.True(kind, v1alpha1.ReasonBacklogFull, "the backlog is full and submitters are asked to come back; add workers or raise spec.backlog")
 	case a.resizeRefused.Reason != "":

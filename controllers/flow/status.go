@@ -19,9 +19,11 @@ var (
 	announced = []string{
 		v1alpha1.ConditionReady, v1alpha1.ConditionQueueAvailable, v1alpha1.ConditionDeliveryFailed, v1alpha1.ConditionHasDeadLetters,
 		v1alpha1.ConditionIntakeAuthenticated, v1alpha1.ConditionDeliveryStalled, v1alpha1.ConditionHasStrandedJobs,
+		v1alpha1.ConditionFeaturesSupported, v1alpha1.ConditionHasBlockedKeys, v1alpha1.ConditionCallbackFailing,
 	}
 	inverted = []string{
 		v1alpha1.ConditionDeliveryFailed, v1alpha1.ConditionHasDeadLetters, v1alpha1.ConditionDeliveryStalled, v1alpha1.ConditionHasStrandedJobs,
+		v1alpha1.ConditionHasBlockedKeys, v1alpha1.ConditionCallbackFailing,
 	}
 )
 
@@ -45,15 +47,23 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 	changed := conditions.Set(&status.Conditions, o.flow.Generation,
 		ready, producer, queue, workers, tokens, o.intakeAuthenticated(p), failed, o.hasDeadLetters(),
 		o.deliveryStalled(), o.hasStrandedJobs())
+	features, unused := o.featureConditions()
+	changed = append(changed, conditions.Set(&status.Conditions, o.flow.Generation, features...)...)
+	for _, kind := range unused {
+		meta.RemoveStatusCondition(&status.Conditions, kind)
+	}
 	conditions.SetProgress(&status.Conditions, o.flow.Generation, o.progress(p, ready, failed))
 	o.rememberFailure(&status, changed)
 	o.rememberWatermark(&status)
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool { return firstWord(t) || firstAllClear(t) })
 }
 
-// firstAllClear matches a new flow's first report of no stall and no stranded jobs.
+// firstAllClear matches a new flow's first report that nothing is wrong.
 func firstAllClear(t conditions.Transition) bool {
-	return t.FromReason == v1alpha1.ReasonProducerSilent && (t.Reason == v1alpha1.ReasonNotStalled || t.Reason == v1alpha1.ReasonNoStrandedJobs)
+	return t.FromReason == v1alpha1.ReasonProducerSilent && slices.Contains([]string{
+		v1alpha1.ReasonNotStalled, v1alpha1.ReasonNoStrandedJobs,
+		v1alpha1.ReasonFeaturesSupported, v1alpha1.ReasonNoBlockedKeys, v1alpha1.ReasonNoCallbackFailure,
+	}, t.Reason)
 }
 
 // join makes one message of those that are not empty.
@@ -67,10 +77,17 @@ func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	if !o.stats.Connected {
 		if o.silent {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
+			status.Jobs = nil
 		}
 		return
 	}
 	status.Backlog, status.InFlight = ptr.To(s.BacklogJobs), ptr.To(s.InFlight)
+	status.Jobs = nil
+	if jobs := s.Jobs; jobs != nil {
+		status.Jobs = &v1alpha1.JobsStatus{
+			Scheduled: ptr.To(jobs.Scheduled), Blocked: ptr.To(jobs.Blocked), Runnable: ptr.To(jobs.Runnable), Running: ptr.To(jobs.Running),
+		}
+	}
 	status.Workers = ptr.To(int32(len(s.Workers)))
 	status.DeadLetters, status.OrphanedJobs = ptr.To(s.DeadLetters), ptr.To(s.OrphanedJobs)
 	if o.flow.Spec.Queue.Type != v1alpha1.QueueMemory {
@@ -100,6 +117,7 @@ func (o *observation) rememberWatermark(status *v1alpha1.WorkPullingFlowStatus) 
 func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.Condition) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
 	stalled, stranded := o.deliveryStalled(), o.hasStrandedJobs()
+	features, blocked, callback := o.featuresSupported(), o.hasBlockedKeys(), o.callbackFailing()
 	switch {
 	case o.flow.DeletionTimestamp != nil && o.flow.Spec.DeletionPolicy == v1alpha1.DeletionRefuse:
 		return conditions.False(kind, v1alpha1.ReasonDeletionRefused, p.ending.wait)
@@ -125,6 +143,8 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 	case tokens.Status == metav1.ConditionFalse:
 		tokens.Type = kind
 		return tokens
+	case features.Reason == v1alpha1.ReasonProducerOutdated:
+		return conditions.False(kind, features.Reason, features.Message)
 	case o.flow.IsSuspended():
 		return conditions.True(kind, v1alpha1.ReasonServing, "suspending: "+notTaken+", and goes on until then")
 	case stalled.Status == metav1.ConditionTrue:
@@ -133,6 +153,12 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 		return conditions.True(kind, stranded.Reason, stranded.Message)
 	case queue.Reason == v1alpha1.ReasonBacklogFull, queue.Reason == v1alpha1.ReasonQueueStartedEmpty:
 		return conditions.True(kind, queue.Reason, queue.Message)
+	case features.Status == metav1.ConditionFalse:
+		return conditions.True(kind, features.Reason, features.Message)
+	case blocked.Status == metav1.ConditionTrue:
+		return conditions.True(kind, blocked.Reason, blocked.Message)
+	case callback.Status == metav1.ConditionTrue:
+		return conditions.True(kind, callback.Reason, callback.Message)
 	case !o.taken(p):
 		return conditions.True(kind, v1alpha1.ReasonServing, notTaken)
 	}

@@ -1,0 +1,139 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// feature is a field of the spec that the first release ignores, with the capabilities it needs.
+type feature struct {
+	field             string
+	producer, workers protocol.Capabilities
+}
+
+// featuresOf returns the features that a spec uses.
+func featuresOf(spec *v1alpha1.WorkPullingFlowSpec) (used []feature) {
+	add := func(set bool, f feature) {
+		if set {
+			used = append(used, f)
+		}
+	}
+	add(spec.Keys != nil, feature{field: "spec.keys", producer: protocol.CanSchedule})
+	add(spec.Limits != nil, feature{field: "spec.limits", producer: protocol.CanSchedule})
+	add(spec.WakeAheadSeconds > 0, feature{field: "spec.wakeAheadSeconds", producer: protocol.CanSchedule})
+	add(spec.Results != nil, feature{field: "spec.results", producer: protocol.CanKeepResults, workers: protocol.CanKeepResults})
+	add(spec.Callback != nil, feature{field: "spec.callback", producer: protocol.CanCallBack})
+	return used
+}
+
+// featureConditions returns the conditions that the spec calls for, and the types of the others.
+// A flow that uses no such feature keeps the conditions that it had in the first release.
+func (o *observation) featureConditions() (present []conditions.Condition, absent []string) {
+	add := func(needed bool, c conditions.Condition) {
+		if needed {
+			present = append(present, c)
+		} else {
+			absent = append(absent, c.Type)
+		}
+	}
+	spec := &o.flow.Spec
+	add(len(featuresOf(spec)) > 0, o.featuresSupported())
+	add(spec.Keys != nil && spec.Keys.Ordering == v1alpha1.OrderingStrict, o.hasBlockedKeys())
+	add(spec.Callback != nil, o.callbackFailing())
+	return present, absent
+}
+
+func (o *observation) featuresSupported() conditions.Condition {
+	const kind = v1alpha1.ConditionFeaturesSupported
+	used, s := featuresOf(&o.flow.Spec), o.stats.Stats
+	switch {
+	case len(used) == 0:
+		return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
+	case !flowstats.Loaded(s): // the capabilities include the queue's, which a load tells
+		return o.unreported(kind)
+	}
+	ofProducer := func(f feature) protocol.Capabilities { return f.producer }
+	if fields := ignored(used, s.Capabilities, ofProducer); fields != "" {
+		return conditions.False(kind, v1alpha1.ReasonProducerOutdated,
+			"the producer runs an older runtime that ignores "+fields+"; "+o.producerUpdate())
+	}
+	for _, standby := range o.stats.Standbys {
+		if fields := ignored(used, standby.Capabilities, ofProducer); fields != "" {
+			return conditions.False(kind, v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
+				"standby %s runs an older runtime that would ignore %s after a takeover; %s", standby.PodName, fields, o.producerUpdate()))
+		}
+	}
+	var pools []string
+	var fields string
+	for _, w := range s.Workers {
+		if missing := ignored(used, w.Capabilities, func(f feature) protocol.Capabilities { return f.workers }); missing != "" {
+			pools, fields = append(pools, w.Pool), missing
+		}
+	}
+	if len(pools) > 0 {
+		return conditions.False(kind, v1alpha1.ReasonWorkersOutdated, fmt.Sprintf(
+			"workers run an older runtime that ignores %s; to replace them, run: %s",
+			fields, o.updateNow("wpool", slices.Compact(slices.Sorted(slices.Values(pools)))...)))
+	}
+	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
+}
+
+// ignored names the fields that need more than the announced capabilities. Empty means none.
+func ignored(used []feature, announced []string, needs func(feature) protocol.Capabilities) string {
+	has := protocol.CapabilitiesOf(announced)
+	var fields []string
+	for _, f := range used {
+		if !has.Has(needs(f)) {
+			fields = append(fields, f.field)
+		}
+	}
+	return strings.Join(fields, ", ")
+}
+
+// producerUpdate says how the producer pods get the operator's current runtime.
+func (o *observation) producerUpdate() string {
+	switch {
+	case o.flow.Spec.Runtime.UpdatePolicy == v1alpha1.UpdateRolling:
+		return "its pod is replaced as soon as the operator has a newer runtime image"
+	case o.flow.Spec.Queue.Type == v1alpha1.QueueMemory:
+		return "to replace its pod, which loses the jobs in its Memory queue, run: " + o.updateNow("wpf", o.flow.Name)
+	}
+	return "to replace its pod, run: " + o.updateNow("wpf", o.flow.Name)
+}
+
+// updateNow is the command that gives the pods of flows or pools the current runtime.
+func (o *observation) updateNow(resource string, names ...string) string {
+	return fmt.Sprintf(`kubectl patch -n %s %s %s --type merge -p '{"spec":{"runtime":{"updatePolicy":"Rolling"}}}'`,
+		o.flow.Namespace, resource, strings.Join(names, " "))
+}
+
+func (o *observation) hasBlockedKeys() conditions.Condition {
+	const kind = v1alpha1.ConditionHasBlockedKeys
+	switch n := o.stats.Stats.GetJobs().GetBlockedKeys(); {
+	case !flowstats.Loaded(o.stats.Stats):
+		return o.unreported(kind)
+	case n > 0:
+		return conditions.True(kind, v1alpha1.ReasonKeysBlocked, fmt.Sprintf(
+			"the jobs of %d keys wait behind a dead letter; GET /v1/flows/%s/keys names them; "+
+				"re-drive or drop those dead letters, or set spec.keys.deadLetterPolicy to Skip", n, o.flow.Name))
+	}
+	return conditions.False(kind, v1alpha1.ReasonNoBlockedKeys, "")
+}
+
+func (o *observation) callbackFailing() conditions.Condition {
+	const kind = v1alpha1.ConditionCallbackFailing
+	switch s := o.stats.Stats; {
+	case !flowstats.Loaded(s):
+		return o.unreported(kind)
+	case s.CallbackMessage != "":
+		return conditions.True(kind, v1alpha1.ReasonCallbackFailed, s.CallbackMessage+
+			"; outcomes are kept and sent again; repair the receiver or correct spec.callback.url")
+	}
+	return conditions.False(kind, v1alpha1.ReasonNoCallbackFailure, "")
+}
