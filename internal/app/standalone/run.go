@@ -219,6 +219,7 @@ func (r *run) statuses(ctx context.Context) []Status {
 		status := Status{Time: now, Flow: flow.Name, State: stateLoading}
 		if stats, err := r.producers[flow.Name].Stats(ctx); err == nil {
 			status = statusOf(flow.Name, now, stats)
+			status.PendingCallbacks, status.CallbackFailure = r.producers[flow.Name].Callbacks()
 		} else if err := r.producers[flow.Name].QueueError(); err != nil {
 			status.Message = err.Error()
 		}

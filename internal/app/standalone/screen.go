@@ -119,13 +119,13 @@ func (s *Screen) show(statuses []Status) {
 	}
 }
 
-// announce prints the whole line of a flow that has just failed, stalled or lost its queue. A live
-// line is cut before its cause, and a quiet screen has none.
+// announce prints the whole line of a flow that has just failed, stalled, or lost its queue or its
+// callback. A live line is cut before its cause, and a quiet screen has none.
 func (s *Screen) announce(statuses []Status) {
 	before := s.troubles
 	s.troubles = map[string]string{}
 	for _, status := range statuses {
-		if status.Message == "" && status.Stall == "" {
+		if status.Message == "" && status.Stall == "" && status.CallbackFailure == "" {
 			continue
 		}
 		if s.troubles[status.Flow] = label(status); before[status.Flow] != label(status) {
@@ -160,18 +160,30 @@ func clip(text string, width int) string {
 
 // line is the status of one flow for people.
 func line(s Status) string {
-	text := fmt.Sprintf("%s: %s, %d stored, %d in flight, %d confirmed, %d dead letters, %.0f jobs/s, %d of %d workers ready",
-		s.Flow, label(s), s.Stored, s.InFlight, s.Confirmed, s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
+	text := fmt.Sprintf("%s: %s, %d stored", s.Flow, label(s), s.Stored)
+	if deferred := nonZero("%d scheduled", s.Scheduled) + nonZero("%d blocked", s.Blocked); deferred != "" {
+		text += " (" + strings.TrimPrefix(deferred, ", ") + ")"
+	}
+	text += fmt.Sprintf(", %d in flight, %d confirmed%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
+		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
+	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
 	if s.Lost > 0 && s.State != stateFailed { // a failure's message names what was lost
 		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
 	}
-	if s.Message != "" {
-		text += ": " + printable(s.Message)
-	}
-	if s.Stall != "" {
-		text += ": " + printable(s.Stall)
+	for _, trouble := range []string{s.Message, s.Stall, s.CallbackFailure} {
+		if trouble != "" {
+			text += ": " + printable(trouble)
+		}
 	}
 	return text
+}
+
+// nonZero formats a count that most flows do not have, after a comma. It is empty for 0.
+func nonZero[T int | int64 | uint64](format string, n T) string {
+	if n == 0 {
+		return ""
+	}
+	return ", " + fmt.Sprintf(format, n)
 }
 
 // maxLine is the longest line of an app that is kept together.

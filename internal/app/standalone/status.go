@@ -17,8 +17,19 @@ type Status struct {
 	// Stored are jobs that no worker holds, InFlight those that one does.
 	Stored   int `json:"stored"`
 	InFlight int `json:"inFlight"`
-	// Confirmed counts from the start of this run.
+	// Scheduled, Blocked, Runnable and Running count each job of Stored and InFlight once.
+	Scheduled int `json:"scheduled"`
+	Blocked   int `json:"blocked"`
+	Runnable  int `json:"runnable"`
+	Running   int `json:"running"`
+	// BlockedKeys are the ordered keys whose jobs wait behind a dead letter.
+	BlockedKeys int `json:"blockedKeys"`
+	// PendingCallbacks are outcomes that the callback has not delivered. CallbackFailure says why not.
+	PendingCallbacks int64  `json:"pendingCallbacks"`
+	CallbackFailure  string `json:"callbackFailure,omitempty"`
+	// Confirmed and Cancelled count from the start of this run.
 	Confirmed   uint64 `json:"confirmed"`
+	Cancelled   uint64 `json:"cancelled"`
 	DeadLetters int64  `json:"deadLetters"`
 	// Lost are the jobs that a Memory queue has forgotten at the ends of earlier runs, or that a
 	// durable queue lost when it went back to an earlier state.
@@ -39,6 +50,8 @@ type Status struct {
 
 	cursor int64 // of the store: it moves with each new job
 	quiet  bool  // nothing is on its way to the queue
+	// wantedSlots is above 0 while a job runs, or could start when the limits next allow it.
+	wantedSlots int
 }
 
 const (
@@ -54,7 +67,9 @@ func statusOf(flow string, now time.Time, stats endpoint.ProducerStats) Status {
 		Time: now, Flow: flow, State: string(stats.Phase), Message: stats.QueueMessage, QueueFormat: stats.QueueFormat,
 		Stored: stats.BacklogJobs + stats.DelayedJobs, InFlight: stats.InFlight,
 		Confirmed: stats.Confirmed, DeadLetters: stats.DeadLetters, Lost: stats.LostVolatile, Redelivered: stats.Redelivered,
-		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0,
+		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
+		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
+		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots,
 	}
 	if stats.QueueFull && s.State == stateRunning {
 		s.Message += "; new jobs are refused until there is room, stored ones go on"
@@ -79,9 +94,11 @@ func statusOf(flow string, now time.Time, stats endpoint.ProducerStats) Status {
 	return s
 }
 
-// empty says that every job that was accepted is settled, or is a dead letter.
-func (s Status) empty() bool {
-	return s.State == stateRunning && s.quiet && s.Stored == 0 && s.InFlight == 0
+// done says that nothing is left to do without a person: every job is settled and its callback
+// delivered, or it is a dead letter or waits behind one. Scheduled and limited jobs are waited for.
+func (s Status) done() bool {
+	behindDeadLetters := s.BlockedKeys > 0 && s.Blocked == s.Stored && s.wantedSlots == 0
+	return s.State == stateRunning && s.quiet && (s.Stored == 0 || behindDeadLetters) && s.InFlight == 0 && s.PendingCallbacks == 0
 }
 
 // pace measures the rate of a counter over the last paceWindow.
@@ -116,13 +133,13 @@ type stillness struct {
 	cursors map[string]int64
 }
 
-// after says whether all flows have been empty or halted for patience, without a new job.
+// after says whether all flows have been done or halted for patience, without a new job.
 func (s *stillness) after(patience time.Duration, now time.Time, statuses []Status) bool {
 	cursors, still := map[string]int64{}, true
 	for _, status := range statuses {
 		cursors[status.Flow] = status.cursor
 		known, ok := s.cursors[status.Flow]
-		still = still && (status.empty() || status.State == stateFailed) && ok && known == status.cursor
+		still = still && (status.done() || status.State == stateFailed) && ok && known == status.cursor
 	}
 	s.cursors = cursors
 	if !still {
