@@ -28,7 +28,8 @@ spec:
               {{- else }}A target of the job workpulling-producer, such as workpulling run, is down.{{ end }}
             description: No job is stored or delivered, or Prometheus cannot reach the producer.
             runbook: docs/runbooks/WorkpullingProducerDown.md
-        # A job in flight is progress, however long it runs.
+        # A job in flight is progress, however long it runs. Here and below, jobs that are scheduled or blocked raise no
+        # alert. "unless … runnable == 0" leaves the rules in force for older producers, which lack that metric.
         - alert: WorkpullingFlowStalled
           expr: |
             group by (namespace, flow) (
@@ -40,6 +41,7 @@ spec:
                 and workpulling_flow_bound_workers > 0
                 and workpulling_flow_in_flight_jobs == 0
                 unless increase(workpulling_flow_confirmed_jobs_total[5m]) > 0
+                unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
               )
             )
             unless on (namespace, flow) workpulling_flow_suspended == 1
@@ -56,6 +58,7 @@ spec:
               workpulling_flow_backlog_jobs - workpulling_flow_delayed_jobs > 0
               and workpulling_flow_bound_workers == 0
             )
+            unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
             unless on (namespace, flow) workpulling_flow_suspended == 1
           for: 10m
           labels:
@@ -70,6 +73,7 @@ spec:
             max by (namespace, flow) (workpulling_flow_oldest_backlog_age_seconds) > 1800
             unless max by (namespace, flow) (workpulling_flow_oldest_backlog_age_seconds)
               <= max by (namespace, flow) (workpulling_worker_handler_timeout_seconds)
+            unless on (namespace, flow) workpulling_flow_jobs{state="runnable"} == 0
             unless on (namespace, flow) workpulling_flow_suspended == 1
           for: 15m
           labels:
@@ -136,6 +140,26 @@ spec:
             summary: Flow {{ $labels.namespace }}/{{ $labels.flow }} has dead letters.
             description: '{{ $value | humanize }} jobs will not run until they are redriven.'
             runbook: docs/runbooks/WorkpullingDeadLetters.md
+        - alert: WorkpullingKeysBlocked
+          expr: |
+            max by (namespace, flow) (workpulling_flow_blocked_keys) > 0
+            unless on (namespace, flow) workpulling_flow_suspended == 1
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: Jobs of flow {{ $labels.namespace }}/{{ $labels.flow }} wait behind dead letters.
+            description: '{{ $value | humanize }} ordered keys run no job until their dead letter is redriven or dropped.'
+            runbook: docs/runbooks/WorkpullingKeysBlocked.md
+        - alert: WorkpullingCallbackFailing
+          expr: max by (namespace, flow) (workpulling_flow_pending_callbacks and workpulling_flow_callback_failing == 1)
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: The callback of flow {{ $labels.namespace }}/{{ $labels.flow }} is failing.
+            description: '{{ $value | humanize }} outcomes wait in the queue. Jobs still run.'
+            runbook: docs/runbooks/WorkpullingCallbackFailing.md
         # A loss comes with a restart, so its series often begins above 0, which increase() does not see. The
         # operator's series is compared across its replicas, because a new leader repeats the total.
         - alert: WorkpullingJobsLost

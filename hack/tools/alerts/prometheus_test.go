@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -67,11 +68,14 @@ var flows = map[string]flow{
 	"long":      {spec: memory, app: "never", handler: "http: {port: 8080, timeoutSeconds: 86400}", jobs: 200},
 	"asleep":    {spec: memory},
 	"suspended": {spec: "queue: {type: Local}" + fiveJobs + suspend, jobs: 5, before: true},
+	"limited":   {spec: memory + `, limits: {startsPerSecond: "0.001"}`, app: "200", jobs: 5},
 
 	"unserved": {spec: memory + fiveJobs, jobs: 5, fires: []string{"NoWorkers", "BacklogOld", "QueueNearlyFull"}},
 	"deaf":     {spec: memory, app: "wrong-port", jobs: 1, fires: []string{"FlowStalled"}},
 	"failing":  {spec: memory, app: "500", jobs: 30, fires: []string{"HandlersFailing"}},
 	"rejected": {spec: memory, app: "422", jobs: 1, fires: []string{"DeadLetters"}},
+	"ordered":  {spec: memory + ", keys: {ordering: Strict}", app: "422", jobs: 2, fires: []string{"KeysBlocked"}},
+	"unheard":  {spec: memory + `, callback: {url: "http://RECEIVER/"}`, app: "200", jobs: 1, fires: []string{"CallbackFailing"}},
 	"hung": {
 		spec: memory, app: "never", handler: "hangPolicy: Wait, http: {port: 8080, timeoutSeconds: 1}", jobs: 3,
 		fires: []string{"HandlersHung", "FlowStalled"},
@@ -179,8 +183,11 @@ func manifests(t *testing.T, before bool) string {
 	t.Helper()
 	self, err := os.Executable()
 	must(t, err)
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(receiver.Close)
 	var text strings.Builder
 	for name, f := range flows {
+		f.spec = strings.Replace(f.spec, "http://RECEIVER", receiver.URL, 1)
 		if before {
 			f.spec, f.app = strings.TrimSuffix(f.spec, suspend), ""
 		}
@@ -277,6 +284,9 @@ func submit(t *testing.T, address, flow string, key int) bool {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/flows/"+flow+"/jobs", strings.NewReader("payload"))
 	must(t, err)
 	request.Header.Set("Idempotency-Key", strconv.Itoa(key))
+	if flow == "ordered" {
+		request.Header.Set("Workpulling-Key", "tenant")
+	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return false

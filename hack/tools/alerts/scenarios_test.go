@@ -35,6 +35,9 @@ var (
 	waiting = series{"flow_backlog_jobs": "9", "flow_oldest_backlog_age_seconds": "0+60x180"}
 )
 
+// runnable is absent from idle, as it is from a producer of the first release.
+const runnable = `flow_jobs,state="runnable"`
+
 // scenarios last three hours. fires names every alert that fires in that time, without "Workpulling",
 // and ends says that none is left at the end.
 var scenarios = map[string]struct {
@@ -57,6 +60,17 @@ var scenarios = map[string]struct {
 	"counters reset": {series: idle.with(series{
 		"flow_confirmed_jobs_total": "9000+100x60 0+100x120", "flow_nacked_jobs_total": "900+1x60 0+1x120", "flow_timed_out_jobs_total": "50x60 0x120",
 	})},
+
+	"asleep until tomorrow":     {series: asleep.with(series{"flow_backlog_jobs": "9", "flow_delayed_jobs": "9", runnable: "0"})},
+	"asleep under a rate limit": {series: asleep.with(waiting).with(series{runnable: "0"})},
+	"idle under a rate limit":   {series: idle.with(waiting).with(series{runnable: "0"})},
+	"ordered keys":              {series: idle.with(waiting).with(series{"flow_in_flight_jobs": "3", runnable: "0"})},
+	"callbacks under way":       {series: idle.with(series{"flow_pending_callbacks": "5", "flow_callback_failing": "0x9 1x4 0x170"})},
+
+	"runnable jobs, no workers":   {series: asleep.with(waiting).with(series{runnable: "1"}), fires: "NoWorkers BacklogOld"},
+	"runnable jobs, idle workers": {series: idle.with(waiting).with(series{runnable: "1"}), fires: "FlowStalled BacklogOld"},
+	"blocked key":                 {series: idle.with(waiting).with(series{runnable: "0", "flow_dead_letters": "1", "flow_blocked_keys": "1"}), fires: "DeadLetters KeysBlocked"},
+	"callback fails":              {series: idle.with(series{"flow_pending_callbacks": "5", "flow_callback_failing": "1x60 0x120"}), fires: "CallbackFailing", ends: true},
 
 	"producer unreachable": {series: series{`up,job="workpulling-producer"`: "0"}, fires: "ProducerDown"},
 	"only standbys":        {series: series{"flow_member_active": "0"}, fires: "ProducerDown"},
