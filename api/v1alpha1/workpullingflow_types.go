@@ -150,7 +150,7 @@ type WorkPullingFlowSpec struct {
 	// until it has accepted them, and no job waits for it.
 	//
 	// +optional
-	Callback *CallbackSpec `json:"callback,omitempty"`
+	Callback CallbackSpec `json:"callback,omitzero"`
 
 	// wakeAheadSeconds is how long before its start time a scheduled job asks
 	// autoscalers for a worker. Set it to the time that a new worker needs to become

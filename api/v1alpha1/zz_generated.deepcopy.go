@@ -738,11 +738,7 @@ func (in *WorkPullingFlowSpec) DeepCopyInto(out *WorkPullingFlowSpec) {
 		*out = new(ResultsSpec)
 		**out = **in
 	}
-	if in.Callback != nil {
-		in, out := &in.Callback, &out.Callback
-		*out = new(CallbackSpec)
-		**out = **in
-	}
+	out.Callback = in.Callback
 	out.Liveness = in.Liveness
 	if in.AllowedServiceAccounts != nil {
 		in, out := &in.AllowedServiceAccounts, &out.AllowedServiceAccounts

@@ -28,7 +28,7 @@ func featuresOf(spec *v1alpha1.WorkPullingFlowSpec) (used []feature) {
 	add(spec.Limits != nil, feature{field: "spec.limits", producer: protocol.CanSchedule})
 	add(spec.WakeAheadSeconds > 0, feature{field: "spec.wakeAheadSeconds", producer: protocol.CanSchedule})
 	add(spec.Results != nil, feature{field: "spec.results", producer: protocol.CanKeepResults, workers: protocol.CanKeepResults})
-	add(spec.Callback != nil, feature{field: "spec.callback", producer: protocol.CanCallBack})
+	add(spec.Callback.URL != "", feature{field: "spec.callback", producer: protocol.CanCallBack})
 	return used
 }
 
@@ -45,7 +45,7 @@ func (o *observation) featureConditions() (present []conditions.Condition, absen
 	spec := &o.flow.Spec
 	add(len(featuresOf(spec)) > 0, o.featuresSupported())
 	add(spec.Keys != nil && spec.Keys.Ordering == v1alpha1.OrderingStrict, o.hasBlockedKeys())
-	add(spec.Callback != nil, o.callbackFailing())
+	add(spec.Callback.URL != "", o.callbackFailing())
 	return present, absent
 }
 

@@ -17,7 +17,7 @@ import (
 func withFeatures() *observation {
 	o := serving()
 	o.flow.Spec.Keys = &v1alpha1.KeysSpec{Ordering: v1alpha1.OrderingStrict}
-	o.flow.Spec.Results, o.flow.Spec.Callback = &v1alpha1.ResultsSpec{}, &v1alpha1.CallbackSpec{URL: "http://shop.test/"}
+	o.flow.Spec.Results, o.flow.Spec.Callback = &v1alpha1.ResultsSpec{}, v1alpha1.CallbackSpec{URL: "http://shop.test/"}
 	s := o.stats.Stats
 	s.Jobs, s.Capabilities, s.Workers[0].Capabilities = &protocolv1.JobCounts{}, protocol.AllCapabilities.Names(), protocol.AllCapabilities.Names()
 	return o
@@ -86,7 +86,7 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			edit: func(o *observation) {
 				firstRelease(o)
 				o.flow.Status, _ = makeStatus(o, plan{}, applied{})
-				o.flow.Spec.Keys, o.flow.Spec.Results, o.flow.Spec.Callback = nil, nil, nil
+				o.flow.Spec.Keys, o.flow.Spec.Results, o.flow.Spec.Callback.URL = nil, nil, ""
 			},
 			want: map[string]string{"Ready": "True/Serving", "Stalled": "", "FeaturesSupported": "", "HasBlockedKeys": "", "CallbackFailing": ""},
 		},

@@ -37,6 +37,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		RecoverNonce:           spec.RecoverNonce,
 		TrustNamespace:         flow.TrustsNamespace(),
 		AllowedServiceAccounts: allowed,
+		CallbackURL:            spec.Callback.URL,
 		WakeAheadSec:           int64(spec.WakeAheadSeconds),
 	}
 	if keys := spec.Keys; keys != nil {
@@ -53,9 +54,6 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	if results := spec.Results; results != nil {
 		doc.ResultRetentionSec = int64(results.RetentionSeconds)
 		doc.ResultsMaxBytes, doc.MaxResultBytes = results.MaxBytes, results.MaxResultBytes
-	}
-	if spec.Callback != nil {
-		doc.CallbackURL = spec.Callback.URL
 	}
 	return doc
 }

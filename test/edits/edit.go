@@ -51,7 +51,7 @@ var Flow = []Edit{
 	{Field: "allowedServiceAccounts", Patch: `{"spec":{"allowedServiceAccounts":["documents-worker","another"]}}`},
 	{Field: "backlog.maxBytes", Patch: `{"spec":{"backlog":{"maxBytes":134217728}}}`},
 	{Field: "backlog.maxJobs", Patch: `{"spec":{"backlog":{"maxJobs":2000}}}`},
-	{Field: "callback.url", Patch: `{"spec":{"callback":{"url":"http://127.0.0.1:1/outcomes"}}}`, Undo: `{"spec":{"callback":null}}`},
+	{Field: "callback.url", Patch: `{"spec":{"callback":{"url":"http://effects/outcomes"}}}`, Undo: `{"spec":{"callback":null}}`},
 	{Field: "deduplicationWindowSeconds", Patch: `{"spec":{"deduplicationWindowSeconds":3700}}`},
 	{Field: "deletionPolicy", Patch: `{"spec":{"deletionPolicy":"Discard"}}`},
 	{Field: "dispatch", Patch: `{"spec":{"dispatch":"LeastOutstanding"}}`},
