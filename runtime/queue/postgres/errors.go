@@ -47,6 +47,8 @@ const (
 	moved         = "22012" // of the division by zero in statements.turn: it rests on what is not so
 	duplicate     = "23505" // an id that was taken for new
 	dataCorrupted = "XX001"
+	lockTimeout   = "55P03"
+	deadlock      = "40P01"
 	denied        = "42501"
 	diskFull      = "53100"
 	readOnly      = "25006" // by a setting, such as providers choose when the disk is full
@@ -60,6 +62,8 @@ func codeOf(err error) string {
 	}
 	return ""
 }
+
+var errFlowGone = fmt.Errorf("%w: the flow's row is gone", queue.ErrConflict)
 
 // errStandby says the same of a server that has to be promoted first. It would also answer reads, with what it has heard so far.
 var errStandby = fmt.Errorf("%w: the server is a standby", queue.ErrFull)

@@ -19,26 +19,40 @@ func Place(ctx context.Context, q *Queue, err error) error { return q.explain(ct
 // JobPath are the statements that every job passes through, by name, with arguments of the right types.
 func JobPath(q *Queue) map[string]Statement {
 	seqs, set, ids := []int64{1, 2, 3}, ranges{{1, 3}}, [][]byte{[]byte("a"), []byte("b")}
+	sql := q.statements()
 	return map[string]Statement{
-		"lock":         {q.sql.lock, []any{q.flow}},
-		"promise":      {q.sql.promise, nil},
-		"by id":        {q.sql.byID, []any{q.flow, ids}},
-		"by sequence":  {q.sql.bySeq, []any{q.flow, seqs}},
-		"lookup":       {q.sql.lookup, []any{q.flow, ids[0]}},
-		"delete jobs":  {q.sql.deleteJobs, []any{q.flow, set}},
-		"delete ids":   {q.sql.deleteIDs, []any{q.flow, set}},
-		"expired":      {q.sql.expired, []any{q.flow, int64(0), 100}},
-		"settled":      {q.sql.settled, []any{q.flow, int64(0), 100}},
-		"forget":       {q.sql.forget, []any{q.flow, int64(1), int64(1)}},
-		"forget some":  {q.sql.forgetSome, []any{q.flow, int64(1), int64(1), set, int64(3)}},
-		"read jobs":    {q.sql.readJobs, []any{q.flow, seqs}},
-		"dead letters": {q.sql.deadLetters, []any{q.flow, int64(0), 100}},
-		"update jobs":  {q.sql.updateJobs, []any{q.flow, seqs, []int16{1, 1, 1}, []bool{true, true, true}, seqs, seqs, seqs, seqs, [][]byte{{1}, {2}, {3}}}},
-		"update ids":   {q.sql.updateIDs, []any{q.flow, seqs, []int16{3, 3, 3}, []bool{true, true, true}, seqs, seqs, seqs, seqs}},
-		"rows":         {q.sql.rows, []any{q.flow}},
-		"workers":      {q.sql.workers, []any{q.flow}},
-		"audit":        {q.sql.audit, []any{q.flow, int64(0), 100}},
-		"turn":         {q.sql.turn, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format}},
+		"lock":             {sql.lock, []any{q.flow}},
+		"promise":          {sql.promise, nil},
+		"by id":            {sql.byID, []any{q.flow, ids}},
+		"by sequence":      {sql.bySeq, []any{q.flow, seqs}},
+		"lookup":           {sql.lookup, []any{q.flow, ids[0]}},
+		"delete jobs":      {sql.deleteJobs, []any{q.flow, set}},
+		"delete ids":       {sql.deleteIDs, []any{q.flow, set}},
+		"expired":          {sql.expired, []any{q.flow, int64(0), 100}},
+		"settled":          {sql.settled, []any{q.flow, int64(0), 100}},
+		"forget":           {sql.forget, []any{q.flow, int64(1), int64(1)}},
+		"forget some":      {sql.forgetSome, []any{q.flow, int64(1), int64(1), set, int64(3)}},
+		"read jobs":        {sql.readJobs, []any{q.flow, seqs}},
+		"dead letters":     {sql.deadLetters, []any{q.flow, int64(0), 100}},
+		"update jobs":      {sql.updateJobs, []any{q.flow, seqs, []int16{1, 1, 1}, []bool{true, true, true}, seqs, seqs, seqs, seqs, [][]byte{{1}, {2}, {3}}, ids}},
+		"update ids":       {sql.updateIDs, []any{q.flow, seqs, []int16{3, 3, 3}, []bool{true, true, true}, seqs, seqs, seqs, seqs, ids}},
+		"checkpoints":      {sql.setCheckpoints, []any{q.flow, seqs, ids}},
+		"history":          {sql.addAttempts, []any{q.flow, seqs[:2], ids, attemptKeyBytes, 10}},
+		"inspect":          {sql.inspect, []any{q.flow, ids[0]}},
+		"describe":         {sql.describe, []any{q.flow, seqs}},
+		"scan ids":         {sql.scanIDs, []any{q.flow, int64(0), int16(0), []byte{}, 3, 50_000}},
+		"scan jobs":        {sql.scanJobs, []any{q.flow, int64(0), int16(1), []byte{}, 3, 50_000}},
+		"scan dead":        {sql.scanDead, []any{q.flow, int64(0), int16(2), []byte{}, 3, 50_000}},
+		"replace results":  {sql.replaceResults, []any{q.flow, ids, 2, 100}},
+		"read result":      {sql.readResult, []any{q.flow, ids[0]}},
+		"oldest results":   {sql.oldestResults, []any{q.flow, 100}},
+		"trim results":     {sql.trimResults, []any{q.flow, int64(3), int64(1)}},
+		"callbacks":        {sql.callbacks, []any{q.flow, int64(0), 100}},
+		"remove callbacks": {sql.removeCallbacks, []any{q.flow, seqs}},
+		"rows":             {sql.rows, []any{q.flow}},
+		"workers":          {sql.workers, []any{q.flow}},
+		"audit":            {sql.audit, []any{q.flow, int64(0), 100}},
+		"turn":             {sql.turn, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format}},
 	}
 }
 
@@ -98,7 +112,7 @@ func Edit(ctx context.Context, q *Queue, seq int64, assignment string) error {
 	if _, err := q.pool.Exec(ctx, `UPDATE workpulling.jobs SET `+assignment+` WHERE flow = $1 AND seq = $2`, q.flow, seq); err != nil {
 		return err
 	}
-	rows, err := q.pool.Query(ctx, `SELECT `+entryOfJob+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
+	rows, err := q.pool.Query(ctx, `SELECT `+choose(entryOfJob, true)+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
 	if err != nil {
 		return err
 	}
@@ -166,3 +180,13 @@ func Remembered(q *Queue) int { return q.remembered }
 
 // MostAccepted bounds the spans in the flow's row.
 const MostAccepted = mostAccepted
+
+// FirstReleaseSchema makes the tables of format 2 without the additions of later releases.
+func FirstReleaseSchema(ctx context.Context, options Options) error {
+	pool, _, err := connect(ctx, options)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	return migrate(ctx, pool, DefaultSchema)
+}

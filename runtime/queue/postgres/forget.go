@@ -31,7 +31,7 @@ func (t *transaction) findForgettable(ctx context.Context) error {
 	f := t.forget
 	var found []settlement
 	b := &pgx.Batch{}
-	b.Queue(t.q.sql.expired, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.expired, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
 		single, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s settlement, err error) {
 			var seq int64
 			err = row.Scan(&s.since, &seq)
@@ -41,7 +41,7 @@ func (t *transaction) findForgettable(ctx context.Context) error {
 		found = append(found, single...)
 		return err
 	})
-	b.Queue(t.q.sql.settled, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.settled, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
 		several, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s settlement, err error) {
 			err = row.Scan(&s.since, &s.turn, &s.seqs)
 			return s, err

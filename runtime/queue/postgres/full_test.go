@@ -80,12 +80,11 @@ func full(t testing.TB, what string, err error, why string) {
 	}
 }
 
-// A file system that is full costs new jobs, which are told so, and nothing else: what is stored is known, is there and can be read, taken
-// over and settled, and with room again the queue goes on under the same epoch (B-239).
-func TestDiskFull(t *testing.T) {
-	server := postgrestest.Start(t)
-	volume := server.Volume(t, 32)
-	database := server.Database(t)
+// smallDatabase makes a database on a volume that a test can fill.
+func smallDatabase(t *testing.T) (server *postgrestest.Server, volume, database string) {
+	server = postgrestest.Start(t)
+	volume = server.Volume(t, 32)
+	database = server.Database(t)
 	for _, sql := range []string{
 		fmt.Sprintf("CREATE TABLESPACE small LOCATION '%s'", volume), "ALTER DATABASE " + database + " SET TABLESPACE small",
 	} {
@@ -93,6 +92,13 @@ func TestDiskFull(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return server, volume, database
+}
+
+// A file system that is full costs new jobs, which are told so, and nothing else: what is stored is known, is there and can be read, taken
+// over and settled, and with room again the queue goes on under the same epoch (B-239).
+func TestDiskFull(t *testing.T) {
+	server, volume, database := smallDatabase(t)
 	c := &crate{q: opened(t, optionsAt(server.Address(), database)), bytes: 64 << 10}
 	_, _, c.epoch = load(t, c.q)
 	const why = "No space left on device"

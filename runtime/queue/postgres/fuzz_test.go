@@ -51,7 +51,7 @@ func TestNegativeCountsAreAConflict(t *testing.T) {
 	for name, counts := range map[string][3]int64{"attempts": {-1, 0, 7}, "uncounted": {0, -12, 7}, "payload": {0, 0, -7}} {
 		row := fuzzedRow{values: []any{
 			int64(1), int16(ledger.Stored), true, counts[0], counts[1], int(counts[2]), int64(0), (*int64)(nil), int64(0), []byte("id"),
-			make([]byte, len(queue.Digest{})), []byte(nil),
+			make([]byte, len(queue.Digest{})), []byte(nil), nil,
 		}}
 		e, _, err := readEntry(row)
 		if err != nil {
@@ -77,7 +77,7 @@ func FuzzScanEntry(f *testing.F) {
 			sincePtr = &since
 		}
 		row := func(sum int64) fuzzedRow {
-			return fuzzedRow{values: []any{seq, status, accepted, attempts, uncounted, size, at, sincePtr, sum, id, digest, reason}}
+			return fuzzedRow{values: []any{seq, status, accepted, attempts, uncounted, size, at, sincePtr, sum, id, digest, reason, nil}}
 		}
 		unsealed, _, err := readEntry(row(0))
 		if err != nil {
@@ -118,7 +118,7 @@ func FuzzDecodeHeaders(f *testing.F) {
 			}
 		}
 		sum := b.checksum(queue.JobRef{MessageID: id, StoreSeq: seq})
-		job, scanErr := scanJob(fuzzedRow{values: []any{seq, sum, []byte(id), raw, payload}})
+		job, scanErr := scanJob(fuzzedRow{values: []any{seq, sum, []byte(id), raw, payload, nil}})
 		if scanErr == nil && (err != nil || len(payload) == 0 || job.job.MessageID != id) {
 			t.Errorf("it takes %+v", job)
 		}

@@ -32,7 +32,7 @@ func TestStoredBytesStay(t *testing.T) {
 		t.Errorf("the entry is stored with checksum %d", got)
 	}
 	stored, _ := hex.DecodeString(headers)
-	got, err := scanJob(fuzzedRow{values: []any{ref.StoreSeq, []byte(ref.MessageID), stored, job.Payload, jobChecksum}})
+	got, err := scanJob(fuzzedRow{values: []any{ref.StoreSeq, []byte(ref.MessageID), stored, job.Payload, jobChecksum, nil}})
 	if err != nil || !cmp.Equal(job, got.job) {
 		t.Errorf("the job is read as %+v, error %v", got.job, err)
 	}

@@ -1,9 +1,12 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,18 +20,22 @@ const (
 	selectCursor = `SELECT last_seq FROM $S.flows WHERE flow = $1`
 	finishImport = `UPDATE $S.flows SET turn = turn + 1, epoch = epoch + 1, writer = '', last_seq = $2, stored = $3, dead = $4, audited = $5
 		WHERE flow = $1 AND last_seq = 0`
+	countOutcomes = `UPDATE $S.flows SET results = $2, result_bytes = $3, callbacks = $4, last_callback = $5 WHERE flow = $1`
 )
 
 var _ queue.Importer = (*Queue)(nil)
 
 // Import implements queue.Importer with one transaction, which locks the flow's row only at its end.
 func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func() error) error {
+	if err := q.useFeatures(ctx); err != nil {
+		return q.explain(ctx, err)
+	}
 	conn, err := q.pool.Acquire(ctx)
 	if err != nil {
 		return q.explain(ctx, err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, conn: conn}
+	t := &transaction{q: q, sql: q.statements(), conn: conn, flow: flowRow{format: Format}}
 	totals, err := t.stageImport(ctx, s)
 	if err == nil && beforeCommit != nil {
 		err = beforeCommit()
@@ -37,8 +44,11 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 		err = t.commitImport(ctx, s, totals)
 	}
 	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.Code == duplicate {
-		if refused.ConstraintName == "ids_id" {
+		switch refused.ConstraintName {
+		case "ids_id":
 			return fmt.Errorf("%w: two jobs have the same id", protocol.ErrInvalid)
+		case "results_id":
+			return fmt.Errorf("%w: two results have the same id", protocol.ErrInvalid)
 		}
 		return queue.ErrNotEmpty
 	}
@@ -47,10 +57,10 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 
 func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger.ImportTotals, error) {
 	b := &pgx.Batch{}
-	b.Queue(t.q.sql.begin)
+	b.Queue(t.sql.begin)
 	configure(b)
 	b.Queue(backupIdleTimeout)
-	b.Queue(t.q.sql.inSchema(selectCursor), t.q.flow).QueryRow(func(row pgx.Row) error {
+	b.Queue(t.sql.inSchema(selectCursor), t.q.flow).QueryRow(func(row pgx.Row) error {
 		var cursor int64
 		if err := row.Scan(&cursor); err != nil || cursor == 0 {
 			return err
@@ -60,33 +70,83 @@ func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return ledger.ImportTotals{}, err
 	}
-	return ledger.ImportBatches(ctx, s, func(batch []ledger.Imported) error { return t.copyBatch(ctx, batch) })
+	totals, err := ledger.ImportBatches(ctx, s, func(batch []ledger.Imported) error { return t.copyBatch(ctx, batch) })
+	if err != nil {
+		return totals, err
+	}
+	extended, err := ledger.ImportOutcomes(ctx, s,
+		func(results []queue.StoredResult) error { return t.copyResults(ctx, results) },
+		func(callbacks []queue.Callback) error { return t.copyCallbacks(ctx, callbacks) })
+	if totals.LargestPayload > protocol.BasePayloadBytes {
+		t.flow.format = FormatLargePayloads
+	}
+	if extended || totals.Extended {
+		t.flow.format = FormatJobFeatures
+	}
+	return totals, cmp.Or(err, t.checkFeatures())
 }
 
 func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) error {
-	columns := []string{"flow", "seq", "status", "accepted", "attempts", "uncounted", "stored_at", "since", "sum", "message_id", "digest"}
-	values := func(e ledger.Entry) []any {
-		return []any{
+	const entryColumns = "flow seq status accepted attempts uncounted stored_at since sum message_id digest "
+	values := func(e ledger.Entry, rest ...any) []any {
+		return slices.Concat([]any{
 			t.q.flow, e.StoreSeq, statusOf(e), e.Accepted, attemptsOf(e), uncountedOf(e), e.StoredAt.UnixNano(), sinceOf(e),
 			checksum(e), []byte(e.MessageID), e.Digest[:],
-		}
+		}, rest, []any{appendDetails(nil, e.StoreSeq, e.Details)})
 	}
 	var ids, jobs [][]any
 	for _, r := range batch {
-		if r.Settled() {
-			ids = append(ids, values(r.Entry))
-			continue
+		id := r.Entry
+		if !r.Settled() {
+			id = tombstone(r.Entry)
+			b := bodyOf(r.Job)
+			jobs = append(jobs, values(r.Entry, int32(r.PayloadBytes), reasonOf(r.Entry), b.headers, b.payload, b.checksum(r.JobRef),
+				sealCheckpoint(r.StoreSeq, r.Job.Checkpoint)))
 		}
-		b := bodyOf(r.Job)
-		ids = append(ids, values(tombstone(r.Entry)))
-		jobs = append(jobs, append(values(r.Entry), int32(r.PayloadBytes), reasonOf(r.Entry), b.headers, b.payload, b.checksum(r.JobRef)))
+		ids = append(ids, values(id, sealHistory(r.StoreSeq, r.History)))
 	}
-	if _, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.q.sql.schema, "ids"}, columns, pgx.CopyFromRows(ids)); err != nil {
+	if err := t.copyRows(ctx, "ids", entryColumns+"{{history details|}}", ids); err != nil {
 		return err
 	}
-	columns = append(columns, "payload_bytes", "reason", "headers", "payload", "body_sum")
-	_, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.q.sql.schema, "jobs"}, columns, pgx.CopyFromRows(jobs))
+	return t.copyRows(ctx, "jobs", entryColumns+"payload_bytes reason headers payload body_sum {{checkpoint details|}}", jobs)
+}
+
+// copyRows leaves out the last values of each row if the schema lacks their columns.
+func (t *transaction) copyRows(ctx context.Context, table, columns string, rows [][]any) error {
+	names := strings.Fields(choose(columns, t.sql.features))
+	source := pgx.CopyFromSlice(len(rows), func(i int) ([]any, error) { return rows[i][:len(names)], nil })
+	_, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.sql.schema, table}, names, source)
 	return err
+}
+
+// stagedOutcomes counts what an import has copied.
+type stagedOutcomes struct {
+	queue.ResultTotals
+	callbacks int64
+}
+
+func (t *transaction) copyResults(ctx context.Context, results []queue.StoredResult) error {
+	t.flow.format = FormatJobFeatures
+	if err := t.checkFeatures(); err != nil {
+		return err
+	}
+	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
+	t.staged.Bytes += w.insertResults(results, resultKey{place: t.staged.Results})
+	t.staged.Results += int64(len(results))
+	return t.conn.SendBatch(ctx, w.b).Close()
+}
+
+func (t *transaction) copyCallbacks(ctx context.Context, callbacks []queue.Callback) error {
+	t.flow.format = FormatJobFeatures
+	if err := t.checkFeatures(); err != nil {
+		return err
+	}
+	rows := make([][]any, len(callbacks))
+	for i, c := range callbacks {
+		rows[i] = []any{t.q.flow, c.Number, sealCallback(c)}
+	}
+	t.staged.callbacks += int64(len(callbacks))
+	return t.copyRows(ctx, "callbacks", "flow number outcome", rows)
 }
 
 func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals ledger.ImportTotals) error {
@@ -96,7 +156,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	}
 	b := &pgx.Batch{}
 	configure(b) // the usual timeout applies again while the flow's row is locked
-	b.Queue(t.q.sql.inSchema(finishImport), t.q.flow, s.Cursor, totals.Stored, totals.Dead, audited).Exec(func(tag pgconn.CommandTag) error {
+	b.Queue(t.sql.inSchema(finishImport), t.q.flow, s.Cursor, totals.Stored, totals.Dead, audited).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() == 0 {
 			return queue.ErrNotEmpty
 		}
@@ -105,9 +165,10 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return err
 	}
-	w := writer{b: &pgx.Batch{}, sql: &t.q.sql, flow: t.q.flow}
-	if totals.LargestPayload > protocol.BasePayloadBytes {
-		w.b.Queue(w.sql.raiseFormat, w.flow)
+	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
+	w.raiseFormat(Format, t.flow.format)
+	if t.flow.format == FormatJobFeatures {
+		w.expect(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	}
 	w.audit(s.Audit, audited)
 	w.commit(t)

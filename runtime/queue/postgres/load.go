@@ -37,12 +37,15 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 	if q.committer.Closed() {
 		return queue.State{}, mark{}, errClosed
 	}
+	if err := q.useFeatures(ctx); err != nil {
+		return queue.State{}, mark{}, err
+	}
 	conn, err := q.pool.Acquire(ctx)
 	if err != nil {
 		return queue.State{}, mark{}, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
-	t := &transaction{q: q, conn: conn, view: newView()}
+	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
 	b := &pgx.Batch{}
 	b.Queue(q.sql.begin)
 	configure(b)
@@ -51,18 +54,23 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 	if err := conn.SendBatch(ctx, b).Close(); err != nil {
 		return queue.State{}, mark{}, fmt.Errorf("locking: %w", err)
 	}
-	if err := t.visitAll(ctx, visit); err != nil {
+	deadKeys, err := t.visitAll(ctx, visit)
+	if err != nil {
 		_, _ = conn.Exec(ctx, "ROLLBACK") // if this fails the connection is closed
 		return queue.State{}, mark{}, err
 	}
-	return t.own(ctx, owner)
+	return t.own(ctx, owner, deadKeys)
 }
 
 // visitAll shows all stored rows to the visitor, and counts them and the dead letters against the flow's row.
-func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error) error {
-	rows, err := t.conn.Query(ctx, t.q.sql.rows, t.q.flow)
+// It returns the keys of the dead letters.
+func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error) (deadKeys []queue.DeadKey, _ error) {
+	if err := t.checkFeatures(); err != nil {
+		return nil, err
+	}
+	rows, err := t.conn.Query(ctx, t.sql.rows, t.q.flow)
 	if err != nil {
-		return fmt.Errorf("reading: %w", err)
+		return nil, fmt.Errorf("reading: %w", err)
 	}
 	defer rows.Close()
 	counts := map[ledger.Status]int64{}
@@ -70,30 +78,33 @@ func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error)
 		e, err := scanEntry(rows)
 		switch {
 		case err != nil:
-			return err
+			return nil, err
 		case e.StoreSeq > t.flow.cursor:
-			return aboveCursor(e, t.flow.cursor)
+			return nil, aboveCursor(e, t.flow.cursor)
 		case e.Settled():
-			return fmt.Errorf("%w: sequence %d, %s, is out of place", queue.ErrConflict, e.StoreSeq, e.Status)
+			return nil, fmt.Errorf("%w: sequence %d, %s, is out of place", queue.ErrConflict, e.StoreSeq, e.Status)
 		}
 		e = t.flow.overlay(e)
 		counts[e.Status]++
 		t.remember(e)
+		if key, ok := e.DeadKey(); ok {
+			deadKeys = append(deadKeys, key)
+		}
 		if e.Status != ledger.Stored {
 			continue
 		}
 		if err := visit(e.Row()); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := rows.Err(); err != nil {
-		return fmt.Errorf("reading: %w", err)
+		return nil, fmt.Errorf("reading: %w", err)
 	}
 	if counts[ledger.Stored] != t.flow.stored || counts[ledger.DeadLettered] != t.flow.dead {
-		return fmt.Errorf("%w: %d rows and %d dead letters, but the store accounts for %d and %d",
+		return nil, fmt.Errorf("%w: %d rows and %d dead letters, but the store accounts for %d and %d",
 			queue.ErrConflict, counts[ledger.Stored], counts[ledger.DeadLettered], t.flow.stored, t.flow.dead)
 	}
-	return nil
+	return deadKeys, nil
 }
 
 // remember keeps the entries that come first: those are named soonest.
@@ -104,20 +115,21 @@ func (t *transaction) remember(e ledger.Entry) {
 }
 
 // own issues the next epoch and commits.
-func (t *transaction) own(ctx context.Context, owner string) (queue.State, mark, error) {
+func (t *transaction) own(ctx context.Context, owner string, deadKeys []queue.DeadKey) (queue.State, mark, error) {
 	var random [16]byte
 	if _, err := io.ReadFull(t.q.random, random[:]); err != nil {
 		return queue.State{}, mark{}, fmt.Errorf("making a mark: %w", err)
 	}
 	m := mark{epoch: t.flow.epoch + 1, writer: string(random[:])}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
+	state.Capabilities, state.DeadKeys = t.sql.capabilities(), deadKeys
 	b := &pgx.Batch{}
-	b.Queue(t.q.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
+	b.Queue(t.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
 		state.Workers, err = pgx.CollectRows(rows, scanWorker)
 		return err
 	})
-	w := writer{b: b, sql: &t.q.sql, flow: t.q.flow}
-	w.expect(1, t.q.sql.own, t.q.flow, int64(m.epoch), []byte(m.writer), []byte(owner))
+	w := writer{b: b, sql: t.sql, flow: t.q.flow}
+	w.expect(1, t.sql.own, t.q.flow, int64(m.epoch), []byte(m.writer), []byte(owner))
 	w.commit(t)
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return queue.State{}, mark{}, fmt.Errorf("taking over: %w", err)

@@ -22,6 +22,7 @@ const (
 // memory is what the last transaction of this process left. The next one may take it for the truth without reading it again: the turn of
 // the flow's row, which each transaction of whomsoever raises, proves it or ends that transaction. The holder of the committer uses it.
 type memory struct {
+	sql     *statements // with which the entries were read
 	flow    flowRow
 	gone    ranges           // sequences that are accepted or settled, also those that the flow's row has no room for
 	entries map[string]*held // some of the jobs, and of the tombstones that wait for their accept
@@ -59,8 +60,8 @@ func (m *memory) keep(h *held) {
 // learn takes over what a committed transaction leaves.
 func (q *Queue) learn(t *transaction) {
 	m := q.memory
-	if !m.matches(t.met) {
-		m = &memory{entries: map[string]*held{}}
+	if !m.matches(t.met) || m.sql != t.sql {
+		m = &memory{sql: t.sql, entries: map[string]*held{}}
 		q.memory = m
 	}
 	q.format.Store(t.flow.format)
@@ -74,14 +75,14 @@ func (q *Queue) learn(t *transaction) {
 // turns out to be no longer true, or leads to an error: what is wrong is then for a look at the tables to say.
 func (q *Queue) remembering(ctx context.Context, conn *pgxpool.Conn, group []*operation) (errs []error, err error, ok bool) { //nolint:revive // the error is not the point
 	m := q.memory
-	if m == nil || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.foreseen || q.wary > 0 && len(op.Body.ids) > 0 }) {
+	if m == nil || m.sql != q.statements() || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.foreseen || q.wary > 0 && len(op.Body.ids) > 0 }) {
 		return nil, nil, false
 	}
 	now, ok := m.now(q.clock)
 	if !ok {
 		return nil, nil, false
 	}
-	t := &transaction{q: q, conn: conn, now: now, flow: m.flow, met: m.flow, view: rememberedView(m.entries, sizeOfGroup(group))}
+	t := &transaction{q: q, sql: q.statements(), conn: conn, now: now, flow: m.flow, met: m.flow, view: rememberedView(m.entries, sizeOfGroup(group))}
 	failed := false
 	errs = groupcommit.Each(group, func(op *operation) error {
 		err := q.owns(op.Epoch, t.flow)

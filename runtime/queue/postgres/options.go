@@ -38,6 +38,9 @@ const (
 	// FormatLargePayloads is the format of one flow that has stored a payload above
 	// protocol.BasePayloadBytes. The tables, and so all other flows, keep Format.
 	FormatLargePayloads = 3
+	// FormatJobFeatures is the format of one flow that has stored a job with options, a cancellation,
+	// a checkpoint, a result or a callback. It includes FormatLargePayloads.
+	FormatJobFeatures = 4
 
 	// DefaultSchema is the database schema where Options.Schema is empty.
 	DefaultSchema = "workpulling"
@@ -75,13 +78,16 @@ type Options struct {
 // Queue is the durable back-end on a shared database. See queue.WorkQueue for its methods.
 type Queue struct {
 	pool   *pgxpool.Pool
-	sql    statements
-	flow   int32 // the key of the flow's rows
+	sql    statements // those that ignore the additions of addFeatures; see Queue.statements
+	flow   int32      // the key of the flow's rows
 	clock  func() time.Time
 	random io.Reader
 	hide   concealer
 	window atomic.Int64
 	format atomic.Uint64
+
+	featured atomic.Pointer[statements] // nil until the schema is known to have the additions
+	missing  atomic.Pointer[string]     // why they could not be added
 
 	name    queue.FlowName
 	nameErr error // why name could not be recorded
@@ -105,6 +111,9 @@ var (
 	_ queue.Versioned      = (*Queue)(nil)
 	_ queue.Successor      = (*Queue)(nil)
 	_ queue.Shared         = (*Queue)(nil)
+	_ queue.Inspector      = (*Queue)(nil)
+	_ queue.ResultKeeper   = (*Queue)(nil)
+	_ queue.CallbackKeeper = (*Queue)(nil)
 )
 
 // New connects, creates or migrates the tables, and returns the queue of one flow. Its errors wrap ErrConnectionString,
@@ -137,6 +146,9 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 // prepare makes the tables and the flow's row.
 func (q *Queue) prepare(ctx context.Context, schema string, options Options) error {
 	if err := migrate(ctx, q.pool, schema); err != nil {
+		return err
+	}
+	if err := q.useFeatures(ctx); err != nil {
 		return err
 	}
 	secret, err := queue.NewSecret(q.random)

@@ -183,6 +183,34 @@ func (p *pair) Import(ctx context.Context, snapshot queue.Snapshot, beforeCommit
 	return p.next().Import(ctx, snapshot, beforeCommit)
 }
 
+func (p *pair) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
+	return p.next().Inspect(ctx, messageID)
+}
+
+func (p *pair) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
+	return p.next().DescribeJobs(ctx, seqs)
+}
+
+func (p *pair) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInfo, int64, error) {
+	return p.next().ScanJobs(ctx, scan)
+}
+
+func (p *pair) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
+	return p.next().ReadResult(ctx, messageID)
+}
+
+func (p *pair) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
+	return p.next().TrimResults(ctx, epoch, bounds, limit)
+}
+
+func (p *pair) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	return p.next().ListCallbacks(ctx, after, limit)
+}
+
+func (p *pair) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
+	return p.next().RemoveCallbacks(ctx, epoch, numbers)
+}
+
 // CurrentFormat does no I/O, so only the handle that raised the format knows the new one.
 func (p *pair) CurrentFormat() uint64 {
 	return max(p.queues[0].CurrentFormat(), p.queues[1].CurrentFormat())

@@ -47,6 +47,11 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 	if version == 1 {
 		fence, drops = q.sql.fenceFirst, []string{q.sql.dropJobs, q.sql.dropSettled}
 	}
+	if there, err := q.findFeatures(ctx, q.pool); err != nil {
+		return false, err
+	} else if there {
+		drops = append(drops, q.sql.dropResults, q.sql.dropCallbacks)
+	}
 	var recorded queue.FlowName
 	if err := transactionally(ctx, q.pool, func(tx pgx.Tx) error {
 		row, err := q.findQueue(ctx, tx, options.FlowUID)

@@ -31,18 +31,18 @@ func scanEntryAnd(row pgx.CollectableRow, rest ...any) (ledger.Entry, error) {
 // readEntry reads an entry and its checksum, right or wrong.
 func readEntry(row pgx.CollectableRow, rest ...any) (e ledger.Entry, sum int64, err error) {
 	var (
-		status                  int16
-		attempts, uncounted, at int64
-		since                   *int64
-		id, digest, reason      []byte
+		status                      int16
+		attempts, uncounted, at     int64
+		since                       *int64
+		id, digest, reason, details []byte
 	)
 	targets := append([]any{
-		&e.StoreSeq, &status, &e.Accepted, &attempts, &uncounted, &e.PayloadBytes, &at, &since, &sum, &id, &digest, &reason,
+		&e.StoreSeq, &status, &e.Accepted, &attempts, &uncounted, &e.PayloadBytes, &at, &since, &sum, &id, &digest, &reason, &details,
 	}, rest...)
 	if err := row.Scan(targets...); err != nil {
 		return ledger.Entry{}, 0, err
 	}
-	if len(digest) != len(e.Digest) || status < int16(ledger.Stored) || status > int16(ledger.Dropped) {
+	if len(digest) != len(e.Digest) || status < int16(ledger.Stored) || status > int16(ledger.Cancelled) {
 		return ledger.Entry{}, 0, fmt.Errorf("%w: the row of sequence %d is damaged", queue.ErrConflict, e.StoreSeq)
 	}
 	e.Status, e.Digest = ledger.Status(status), queue.Digest(digest)
@@ -51,10 +51,13 @@ func readEntry(row pgx.CollectableRow, rest ...any) (e ledger.Entry, sum int64, 
 	if since != nil {
 		e.Since = fromNanos(*since)
 	}
+	if e.Details, err = decodeSealed(details, e.StoreSeq, "its details", ledger.DecodeDetails); err != nil {
+		return ledger.Entry{}, 0, fmt.Errorf("the row of sequence %d is damaged: %w", e.StoreSeq, err)
+	}
 	return e, sum, nil
 }
 
-// checksum covers all of an entry.
+// checksum covers all of an entry but its details.
 func checksum(e ledger.Entry) int64 { return checksumOf(appendEntry(nil, e)) }
 
 func checksumOf(b []byte) int64 { return int64(codec.Checksum(b, nil)) }
@@ -114,14 +117,14 @@ func (b body) checksumAfter(head []byte) int64 {
 	return int64(codec.Checksum(head, b.payload))
 }
 
-// scanJob reads sequence, id, headers, payload and checksum.
+// scanJob reads sequence, id, headers, payload, checksum and checkpoint.
 func scanJob(row pgx.CollectableRow) (jobRow, error) {
 	var (
-		seq, sum int64
-		id       []byte
-		b        body
+		seq, sum       int64
+		id, checkpoint []byte
+		b              body
 	)
-	if err := row.Scan(&seq, &id, &b.headers, &b.payload, &sum); err != nil {
+	if err := row.Scan(&seq, &id, &b.headers, &b.payload, &sum, &checkpoint); err != nil {
 		return jobRow{}, err
 	}
 	j := jobRow{seq: seq, job: protocol.Job{MessageID: string(id), Payload: b.payload}}
@@ -130,6 +133,7 @@ func scanJob(row pgx.CollectableRow) (jobRow, error) {
 		return jobRow{}, &queue.DamagedError{StoreSeq: seq, MessageID: j.job.MessageID, Err: errors.New("wrong checksum")}
 	}
 	j.job.Headers = headers
+	j.job.Checkpoint, _ = unseal(checkpoint, seq) // after damage the job starts from its beginning
 	return j, nil
 }
 

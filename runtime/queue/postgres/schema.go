@@ -132,8 +132,8 @@ CREATE TABLE $S.settlements (
 // also in a build that has newer ones.
 func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
 	const chunk = 10_000
-	jobs := strings.ReplaceAll(`SELECT `+entryOfJob+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)
-	insert := strings.ReplaceAll(insertIDs, "$S", quoted)
+	jobs := strings.ReplaceAll(`SELECT `+choose(entryOfJob, false)+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)
+	insert := strings.ReplaceAll(choose(insertIDs, false), "$S", quoted)
 	flow, seq := int32(math.MinInt32), int64(0)
 	for {
 		rows, err := tx.Query(ctx, jobs, flow, seq, chunk)

@@ -238,7 +238,10 @@ func TestRemove(t *testing.T) {
 		_, _, epoch := load(t, each)
 		store(t, each, epoch, 0, "a", "b", "c")
 		refs := []queue.JobRef{{MessageID: "a", StoreSeq: 1}}
-		if _, err := each.Apply(t.Context(), epoch, queue.Batch{Accepts: refs, Confirms: refs, Workers: []protocol.Incarnation{{PodUID: "p", BootNonce: "b"}}}); err != nil {
+		if _, err := each.Apply(t.Context(), epoch, queue.Batch{
+			Accepts: refs, Confirms: refs, Workers: []protocol.Incarnation{{PodUID: "p", BootNonce: "b"}},
+			Results: []queue.JobResult{{JobRef: refs[0]}}, Callbacks: true,
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -251,7 +254,7 @@ func TestRemove(t *testing.T) {
 	if !errors.Is(err, queue.ErrConflict) {
 		t.Errorf("a writer whose flow is gone: error %v", err)
 	}
-	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers"} {
+	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers", "results", "callbacks"} {
 		check := fmt.Sprintf(`DO $$ BEGIN IF (SELECT count(DISTINCT flow) FROM workpulling.%s) <> 1 THEN RAISE 'rows are left'; END IF; END $$`, table)
 		if err := server.Exec(t.Context(), database, check); err != nil {
 			t.Errorf("%s: %v", table, err)
@@ -283,14 +286,16 @@ func plansDoNotGrow(t *testing.T, known int) {
 		sql := fmt.Sprintf(`
 			INSERT INTO workpulling.jobs SELECT %[1]d, n, 0, NULL, 0, 0, 0, 0, 1, 1, true, convert_to('job-' || n, 'UTF8'), '', '', '', 'x' FROM generate_series(%[2]d, %[3]d) n;
 			INSERT INTO workpulling.ids SELECT %[1]d, n, 0, n, 0, 0, 0, 3, true, convert_to('gone-' || n, 'UTF8'), '' FROM generate_series(%[2]d, %[3]d) n;
-			INSERT INTO workpulling.settlements SELECT %[1]d, n, n, 1, int8multirange(int8range(n, n + 1)) FROM generate_series(%[2]d, %[3]d) n;`,
+			INSERT INTO workpulling.settlements SELECT %[1]d, n, n, 1, int8multirange(int8range(n, n + 1)) FROM generate_series(%[2]d, %[3]d) n;
+			INSERT INTO workpulling.results SELECT %[1]d, n, 1, n, 512, 0, convert_to('gone-' || n, 'UTF8'), '', '' FROM generate_series(%[2]d, %[3]d) n;
+			INSERT INTO workpulling.callbacks SELECT %[1]d, n, '' FROM generate_series(%[2]d, %[3]d) n;`,
 			flow, from, to)
 		if err := server.Exec(t.Context(), database, sql+after); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if known > 0 {
-		fill(-1, 1, known, "ANALYZE workpulling.jobs, workpulling.ids, workpulling.settlements")
+		fill(-1, 1, known, "ANALYZE workpulling.jobs, workpulling.ids, workpulling.settlements, workpulling.results, workpulling.callbacks")
 	}
 	whole := map[string]bool{"rows": true, "workers": true} // all rows of the flow, in order where it matters, and by the index
 	small, filled := map[string]int{}, 0
@@ -303,7 +308,7 @@ func plansDoNotGrow(t *testing.T, known int) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			text := strings.Join(plan, "\n")
-			for _, word := range []string{"Seq Scan on jobs", "Seq Scan on ids", "Seq Scan on settlements", "Sort", "Hash", "Merge"} {
+			for _, word := range []string{"Seq Scan on jobs", "Seq Scan on ids", "Seq Scan on settlements", "Seq Scan on results", "Seq Scan on callbacks", "Sort", "Hash", "Merge"} {
 				if strings.Contains(text, word) {
 					t.Errorf("%s with %d rows: %s in the plan\n%s", name, size, word, text)
 				}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -21,17 +22,27 @@ const (
 
 	exportBatchRows  = 2048
 	exportBatchBytes = 4 << 20
+	// exportLargeRows bounds a batch of rows that may have a history or a checkpoint.
+	exportLargeRows = 256
 
 	selectFlow = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, (SELECT version FROM $S.format)
 		FROM $S.flows WHERE flow = $1`
 	selectIDs     = `SELECT ` + entryOfID + ` FROM $S.ids WHERE flow = $1 ORDER BY flow, seq`
 	selectWindows = `SELECT lower(r), upper(r) - 1, since FROM $S.settlements, unnest(seqs) AS r WHERE flow = $1 ORDER BY 1`
+
+	selectHistories    = `SELECT seq, {{history|NULL::bytea[]}} FROM $S.ids WHERE flow = $1 AND {{history IS NOT NULL|false}} ORDER BY flow, seq`
+	selectLastCallback = `SELECT {{last_callback|0::bigint}} FROM $S.flows WHERE flow = $1`
+	selectCallbacks    = `SELECT number, outcome FROM $S.callbacks WHERE flow = $1 AND number > $2 ORDER BY flow, number LIMIT $3`
+	// selectResults returns those after a key, until they have $5 bytes.
+	selectResults = `SELECT head, body, body_sum, turn, place FROM (
+		SELECT *, sum(bytes) OVER (ORDER BY flow, turn, place ROWS UNBOUNDED PRECEDING) - bytes AS older FROM $S.results
+		WHERE flow = $1 AND (turn, place) > ($2, $3) ORDER BY flow, turn, place LIMIT $4) AS r WHERE older < $5::bigint`
 )
 
 var _ queue.Exporter = (*Queue)(nil)
 
 func (s *statements) inSchema(text string) string {
-	return strings.ReplaceAll(text, "$S", pgx.Identifier{s.schema}.Sanitize())
+	return strings.ReplaceAll(choose(text, s.features), "$S", pgx.Identifier{s.schema}.Sanitize())
 }
 
 // Export is Queue.Export without New: it creates, migrates and records nothing.
@@ -73,35 +84,57 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 		if err != nil {
 			return err
 		}
-		return read(queue.Snapshot{Cursor: s.flow.cursor, Audit: s.audit, Records: func(yield func(queue.Record, error) bool) {
-			if err := s.readRecords(ctx, yield); err != nil {
-				yield(queue.Record{}, q.explain(ctx, err))
-			}
-		}})
+		contents := queue.Snapshot{Cursor: s.flow.cursor, Audit: s.audit, Records: stream(ctx, q, s.readRecords), LastCallback: s.lastCallback}
+		if s.flow.format >= FormatJobFeatures {
+			contents.Results, contents.Callbacks = stream(ctx, q, s.readResults), stream(ctx, q, s.readCallbacks)
+		}
+		return read(contents)
 	}))
+}
+
+// stream yields what read yields, and then its error.
+func stream[T any](ctx context.Context, q *Queue, read func(context.Context, func(T, error) bool) error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		if err := read(ctx, yield); err != nil {
+			var none T
+			yield(none, q.explain(ctx, err))
+		}
+	}
 }
 
 // snapshot merges the tables of one flow by sequence. A join would depend on the planner's
 // statistics, which know nothing of a new flow.
 type snapshot struct {
-	q     *Queue
-	tx    pgx.Tx
-	flow  flowRow
-	audit []queue.AuditLine
+	q            *Queue
+	sql          *statements
+	tx           pgx.Tx
+	flow         flowRow
+	audit        []queue.AuditLine
+	lastCallback int64
 
 	ids, jobs rowCursor[ledger.Entry]
 	windows   rowCursor[settledSpan]
+	histories rowCursor[historyRow]
+}
+
+type historyRow struct {
+	Seq      int64
+	Attempts [][]byte
 }
 
 // settledSpan is a range of sequences whose deduplication window started together.
 type settledSpan struct{ First, Last, Since int64 }
 
 func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
+	if _, err := q.findFeatures(ctx, tx); err != nil {
+		return nil, err
+	}
 	s := &snapshot{
-		q: q, tx: tx,
-		ids:     rowCursor[ledger.Entry]{name: "export_ids", scan: scanEntry},
-		jobs:    rowCursor[ledger.Entry]{name: "export_jobs", scan: scanEntry},
-		windows: rowCursor[settledSpan]{name: "export_windows", scan: pgx.RowToStructByPos[settledSpan]},
+		q: q, sql: q.statements(), tx: tx,
+		ids:       rowCursor[ledger.Entry]{name: "export_ids", scan: scanEntry},
+		jobs:      rowCursor[ledger.Entry]{name: "export_jobs", scan: scanEntry},
+		windows:   rowCursor[settledSpan]{name: "export_windows", scan: pgx.RowToStructByPos[settledSpan]},
+		histories: rowCursor[historyRow]{name: "export_histories", scan: pgx.RowToStructByPos[historyRow], batch: exportLargeRows},
 	}
 	b := &pgx.Batch{}
 	configure(b)
@@ -114,8 +147,10 @@ func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
 		s.audit, err = pgx.CollectRows(rows, scanAudit)
 		return err
 	})
+	b.Queue(s.sql.inSchema(selectLastCallback), q.flow).QueryRow(func(row pgx.Row) error { return row.Scan(&s.lastCallback) })
 	for name, query := range map[string]string{
-		s.ids.name: q.sql.inSchema(selectIDs), s.jobs.name: q.sql.rows, s.windows.name: q.sql.inSchema(selectWindows),
+		s.ids.name: s.sql.inSchema(selectIDs), s.jobs.name: s.sql.rows, s.windows.name: s.sql.inSchema(selectWindows),
+		s.histories.name: s.sql.inSchema(selectHistories),
 	} {
 		b.Queue("DECLARE "+name+" NO SCROLL CURSOR FOR "+query, q.flow)
 	}
@@ -138,7 +173,60 @@ func (s *snapshot) readRecords(ctx context.Context, yield func(queue.Record, err
 		}
 		for _, e := range entries {
 			counts[e.Status]++
-			if after = e.StoreSeq; !yield(e.Record(jobs[e.StoreSeq]), nil) {
+			record := e.Record(jobs[e.StoreSeq])
+			if record.History, err = s.historyOf(ctx, e.StoreSeq); err != nil {
+				return err
+			}
+			if after = e.StoreSeq; !yield(record, nil) {
+				return nil
+			}
+		}
+	}
+}
+
+func (s *snapshot) historyOf(ctx context.Context, seq int64) ([]queue.Attempt, error) {
+	row, err := s.histories.seek(ctx, s.tx, func(row *historyRow) bool { return row.Seq >= seq })
+	if err != nil || row.Seq != seq {
+		return nil, err
+	}
+	return unsealHistory(seq, row.Attempts), nil
+}
+
+func (s *snapshot) readResults(ctx context.Context, yield func(queue.StoredResult, error) bool) error {
+	last := resultKey{turn: -1}
+	return readPages(yield, func() (pgx.Rows, error) {
+		return s.tx.Query(ctx, s.sql.inSchema(selectResults), s.q.flow, last.turn, last.place, exportBatchRows, exportBatchBytes)
+	}, func(row pgx.CollectableRow) (queue.StoredResult, error) {
+		return scanResult(row, &last.turn, &last.place)
+	})
+}
+
+func (s *snapshot) readCallbacks(ctx context.Context, yield func(queue.Callback, error) bool) error {
+	var last int64
+	return readPages(yield, func() (pgx.Rows, error) {
+		return s.tx.Query(ctx, s.sql.inSchema(selectCallbacks), s.q.flow, last, exportBatchRows)
+	}, func(row pgx.CollectableRow) (queue.Callback, error) {
+		var sealed []byte
+		if err := row.Scan(&last, &sealed); err != nil {
+			return queue.Callback{}, err
+		}
+		return unsealCallback(last, sealed)
+	})
+}
+
+// readPages yields the rows of one query after another, until one has none.
+func readPages[T any](yield func(T, error) bool, query func() (pgx.Rows, error), scan pgx.RowToFunc[T]) error {
+	for {
+		rows, err := query()
+		if err != nil {
+			return err
+		}
+		page, err := pgx.CollectRows(rows, scan)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, value := range page {
+			if !yield(value, nil) {
 				return nil
 			}
 		}
@@ -147,7 +235,11 @@ func (s *snapshot) readRecords(ctx context.Context, yield func(queue.Record, err
 
 // readBatch returns the next entries, and the sequences of those that have a payload.
 func (s *snapshot) readBatch(ctx context.Context, after int64) (entries []ledger.Entry, unfinished []int64, _ error) {
-	for bytes := 0; bytes < exportBatchBytes && len(entries) < exportBatchRows; {
+	rows := exportBatchRows
+	if s.flow.format >= FormatJobFeatures {
+		rows = exportLargeRows
+	}
+	for bytes := 0; bytes < exportBatchBytes && len(entries) < rows; {
 		e, err := s.entryAfter(ctx, after)
 		if err != nil || e.StoreSeq == 0 {
 			return entries, unfinished, err
@@ -189,7 +281,7 @@ func (s *snapshot) readJobs(ctx context.Context, seqs []int64, found map[int64]p
 		return nil
 	}
 	err := pgx.BeginFunc(ctx, s.tx, func(savepoint pgx.Tx) error {
-		rows, err := savepoint.Query(ctx, s.q.sql.readJobs, s.q.flow, seqs)
+		rows, err := savepoint.Query(ctx, s.sql.readJobs, s.q.flow, seqs)
 		if err != nil {
 			return err
 		}
@@ -212,6 +304,7 @@ func (s *snapshot) readJobs(ctx context.Context, seqs []int64, found map[int64]p
 type rowCursor[T any] struct {
 	name  string
 	scan  pgx.RowToFunc[T]
+	batch int // 0 means exportBatchRows
 	rows  []T
 	ended bool
 }
@@ -227,13 +320,14 @@ func (c *rowCursor[T]) seek(ctx context.Context, tx pgx.Tx, wanted func(*T) bool
 		if c.ended {
 			return none, nil
 		}
-		rows, err := tx.Query(ctx, fmt.Sprintf("FETCH %d FROM %s", exportBatchRows, c.name))
+		batch := cmp.Or(c.batch, exportBatchRows)
+		rows, err := tx.Query(ctx, fmt.Sprintf("FETCH %d FROM %s", batch, c.name))
 		if err != nil {
 			return none, err
 		}
 		if c.rows, err = pgx.CollectRows(rows, c.scan); err != nil {
 			return none, err
 		}
-		c.ended = len(c.rows) < exportBatchRows
+		c.ended = len(c.rows) < batch
 	}
 }

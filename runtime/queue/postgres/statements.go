@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -9,6 +10,9 @@ import (
 // statements are the texts for one schema.
 type statements struct {
 	schema string
+	// features says that the schema has the additions of addFeatures.
+	features bool
+	featureStatements
 
 	addFlow, findFlow, owner           string
 	begin, lock, promise, byID, bySeq  string
@@ -32,8 +36,8 @@ type statements struct {
 
 // entryOfJob and entryOfID are the columns of an entry, in the order in which readEntry takes them.
 const (
-	entryOfJob = `seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, since, sum, message_id, digest, reason`
-	entryOfID  = `seq, status, accepted, attempts, uncounted, 0, stored_at, since, sum, message_id, digest, ''::bytea`
+	entryOfJob = `seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, since, sum, message_id, digest, reason, {{details|NULL::bytea}}`
+	entryOfID  = `seq, status, accepted, attempts, uncounted, 0, stored_at, since, sum, message_id, digest, ''::bytea, {{details|NULL::bytea}}`
 )
 
 // bySeqOf, byIDOf and inRange find the rows of one key, or of one range of keys, by their index, whatever the planner believes. It goes by
@@ -52,16 +56,35 @@ const (
 )
 
 // insertIDs writes the tombstones that jobs will leave.
-const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest)
-	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest
-	FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[]) AS u (seq, at, sum, id, digest)`
+const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest{{, details|}})
+	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest{{, nullif(u.details, '')|}}
+	FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[]) AS u (seq, at, sum, id, digest, details)`
 
-func statementsIn(schema string) statements {
-	names := strings.NewReplacer("$ENTRY", entryOfID, "$JOB", entryOfJob, "$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange,
-		"$S", pgx.Identifier{schema}.Sanitize())
-	in := func(text string) string { return names.Replace(strings.ReplaceAll(text, "$OF_ID", ofID)) }
+// serverTime is the time that all members share: a window must not depend on how well their clocks agree.
+const serverTime = `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000)::bigint`
+
+// alternatives are written {{with|without}} the additions of addFeatures. Both forms of a statement
+// have the same arguments and the same columns.
+var alternatives = regexp.MustCompile(`\{\{([^|]*)\|([^}]*)\}\}`)
+
+func choose(text string, features bool) string {
+	if features {
+		return alternatives.ReplaceAllString(text, "$1")
+	}
+	return alternatives.ReplaceAllString(text, "$2")
+}
+
+// statementsIn returns the statements that work with and without the additions, but ignore them.
+func statementsIn(schema string) statements { return statementsOf(schema, false) }
+
+func statementsOf(schema string, features bool) statements {
+	names := strings.NewReplacer("$ENTRY", choose(entryOfID, features), "$JOB", choose(entryOfJob, features),
+		"$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange, "$S", pgx.Identifier{schema}.Sanitize())
+	in := func(text string) string {
+		return names.Replace(choose(strings.ReplaceAll(text, "$OF_ID", ofID), features))
+	}
 	return statements{
-		schema: schema,
+		schema: schema, features: features, featureStatements: featureStatementsOf(in),
 
 		addFlow:  in(`INSERT INTO $S.flows (uid, secret) VALUES ($1, $2) ON CONFLICT (uid) DO NOTHING`),
 		findFlow: in(`SELECT flow, epoch, stored, dead FROM $S.flows WHERE uid = $1`),
@@ -77,8 +100,7 @@ func statementsIn(schema string) statements {
 		begin: `BEGIN ISOLATION LEVEL READ COMMITTED`,
 		lock: in(`SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, (SELECT version FROM $S.format)
 			FROM $S.flows WHERE flow = $1 FOR UPDATE`),
-		// The time is the server's, which all members share: a window must not depend on how well their clocks agree.
-		promise: `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000)::bigint`,
+		promise: serverTime,
 		byID:    in(`SELECT e.* FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		bySeq: in(`SELECT e.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			(SELECT $JOB FROM $S.jobs WHERE $BY_SEQ) UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_SEQ)) AS e`),
@@ -92,17 +114,18 @@ func statementsIn(schema string) statements {
 		own: in(`UPDATE $S.flows SET turn = turn + 1, epoch = $2, writer = $3, owner = $4 WHERE flow = $1`),
 		// The format of one flow is a byte behind its secret: the only place in the flow's row that
 		// makes a build which knows only format 2 refuse this flow and no other.
-		raiseFormat: in(`UPDATE $S.flows SET secret = secret || decode('03', 'hex') WHERE flow = $1 AND octet_length(secret) = 32`),
+		raiseFormat: in(`UPDATE $S.flows SET secret = substring(secret FOR 32) || $2::bytea WHERE flow = $1`),
 
 		insertJobs: in(`INSERT INTO $S.jobs (flow, seq, status, accepted, attempts, uncounted, payload_bytes, stored_at, sum, message_id, digest,
-				reason, headers, payload, body_sum)
+				reason, headers, payload, body_sum{{, details|}})
 			SELECT $1::integer, u.seq, 1, false, 0, 0, octet_length(u.payload), u.at, u.sum, u.id, u.digest, '', u.headers, u.payload, u.body_sum
-			FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[], $9::bigint[])
-				AS u (seq, at, sum, id, digest, headers, payload, body_sum)`),
+				{{, nullif(u.details, '')|}}
+			FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[], $8::bytea[], $9::bytea[], $10::bigint[])
+				AS u (seq, at, sum, id, digest, details, headers, payload, body_sum)`),
 		updateJobs: in(`UPDATE $S.jobs AS j SET status = u.status, accepted = u.accepted, attempts = u.attempts, uncounted = u.uncounted,
-				since = u.since, sum = u.sum, reason = u.reason
-			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
-				AS u (n, status, accepted, attempts, uncounted, since, sum, reason)
+				since = u.since, sum = u.sum, reason = u.reason{{, details = nullif(u.details, '')|}}
+			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[],
+				$10::bytea[]) AS u (n, status, accepted, attempts, uncounted, since, sum, reason, details)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.jobs WHERE $BY_SEQ) AS at
 			WHERE j.ctid = at.ctid`),
 		deleteJobs: in(`DELETE FROM $S.jobs WHERE ctid = ANY(ARRAY(
@@ -111,9 +134,9 @@ func statementsIn(schema string) statements {
 
 		insertIDs: in(insertIDs),
 		updateIDs: in(`UPDATE $S.ids AS i SET status = u.status, accepted = u.accepted, attempts = u.attempts, uncounted = u.uncounted,
-				since = u.since, sum = u.sum
-			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[])
-				AS u (n, status, accepted, attempts, uncounted, since, sum)
+				since = u.since, sum = u.sum{{, details = nullif(u.details, '')|}}
+			FROM unnest($2::bigint[], $3::smallint[], $4::boolean[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::bytea[])
+				AS u (n, status, accepted, attempts, uncounted, since, sum, details)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $BY_SEQ) AS at
 			WHERE i.ctid = at.ctid`),
 		deleteIDs: in(`DELETE FROM $S.ids WHERE ctid = ANY(ARRAY(
@@ -147,9 +170,8 @@ func statementsIn(schema string) statements {
 		rows: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 ORDER BY flow, seq`),
 
 		readJobs: in(`SELECT j.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
-			SELECT seq, message_id, headers, payload, body_sum FROM $S.jobs WHERE $BY_SEQ) AS j`),
-		lookup: in(`SELECT e.*, e.seq <@ (SELECT accepted FROM $S.flows WHERE flow = $1)
-			FROM (SELECT $2::bytea) AS u (id) CROSS JOIN LATERAL $OF_ID`),
+			SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} FROM $S.jobs WHERE $BY_SEQ) AS j`),
+		lookup:      in(`SELECT e.*, ` + isAccepted + ` FROM (SELECT $2::bytea) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		deadLetters: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND status = 2 ORDER BY flow, seq LIMIT $3`),
 		orphans: in(`(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND NOT accepted AND stored_at < $3
 				AND NOT seq <@ (SELECT accepted FROM $S.flows WHERE flow = $1) ORDER BY flow, seq LIMIT $4)

@@ -40,6 +40,7 @@ const mostAccepted = 64
 // transaction is one visit to the database with the flow's row locked.
 type transaction struct {
 	q    *Queue
+	sql  *statements
 	conn *pgxpool.Conn
 	now  time.Time // the server's, with the lock held
 	met  flowRow   // as it was
@@ -51,6 +52,14 @@ type transaction struct {
 	lines     []queue.AuditLine
 	forget    *forgetting
 	forgotten int
+
+	history     []queue.JobAttempt
+	checkpoints map[int64][]byte
+	results     []queue.StoredResult
+	callbacks   []queue.Callback
+	delivered   []int64 // numbers of callbacks
+	trim        trimming
+	staged      stagedOutcomes
 
 	said, heard time.Time // the server's time, and when we heard of it by our clock
 }
@@ -67,7 +76,7 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		return errs, err
 	}
 	q.wary = max(q.wary-1, 0)
-	t := &transaction{q: q, conn: conn, view: newView()}
+	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
 	if err := t.begin(ctx, group); err != nil {
 		return nil, err
 	}
@@ -127,14 +136,14 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 		refs = append(refs, op.Body.refs...)
 	}
 	b := &pgx.Batch{}
-	b.Queue(t.q.sql.begin)
+	b.Queue(t.sql.begin)
 	configure(b)
 	t.lock(b)
 	if len(ids) > 0 {
-		t.fetch(b, t.q.sql.byID, ids)
+		t.fetch(b, t.sql.byID, ids)
 	}
 	if len(seqs) > 0 {
-		t.fetch(b, t.q.sql.bySeq, seqs)
+		t.fetch(b, t.sql.bySeq, seqs)
 	}
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return fmt.Errorf("reading: %w", err)
@@ -145,7 +154,7 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 		return nil
 	}
 	b = &pgx.Batch{}
-	t.fetch(b, t.q.sql.byID, bytesOf(missing))
+	t.fetch(b, t.sql.byID, bytesOf(missing))
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return fmt.Errorf("reading: %w", err)
 	}
@@ -162,23 +171,28 @@ func bytesOf(texts []string) [][]byte {
 
 // lock queues the statement that serialises all writers and loaders of a flow, and what each of them needs.
 func (t *transaction) lock(b *pgx.Batch) {
-	b.Queue(t.q.sql.lock, t.q.flow).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.lock, t.q.flow).Query(func(rows pgx.Rows) error {
 		flow, err := pgx.CollectExactlyOneRow(rows, scanFlow)
 		if err == pgx.ErrNoRows { //nolint:errorlint // pgx returns it bare
-			return fmt.Errorf("%w: the flow's row is gone", queue.ErrConflict)
+			return errFlowGone
 		}
 		t.flow, t.met = flow, flow
 		return err
 	})
-	b.Queue(t.q.sql.promise).QueryRow(func(row pgx.Row) error {
+	b.Queue(t.sql.promise).QueryRow(func(row pgx.Row) error {
 		var now int64
 		err := row.Scan(&now)
-		t.now = fromNanos(now)
-		if t.q.clock != nil {
-			t.now = t.q.clock()
-		}
+		t.now = t.q.timeOr(now)
 		return err
 	})
+}
+
+// timeOr returns the time of Options.Clock, or else the server's.
+func (q *Queue) timeOr(server int64) time.Time {
+	if q.clock != nil {
+		return q.clock()
+	}
+	return fromNanos(server)
 }
 
 func scanFlow(row pgx.CollectableRow) (flowRow, error) {
@@ -195,9 +209,9 @@ func scanFlow(row pgx.CollectableRow) (flowRow, error) {
 	if n := len(queue.Secret{}); len(f.secret) == n+1 { // see statements.raiseFormat
 		f.secret, f.format = f.secret[:n], uint64(f.secret[n])
 	}
-	if f.format > FormatLargePayloads {
+	if f.format > FormatJobFeatures {
 		return flowRow{}, fmt.Errorf("%w: the flow has format %d, this build reads up to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, f.format, FormatLargePayloads)
+			queue.ErrUnsupportedFormat, f.format, FormatJobFeatures)
 	}
 	if epoch < 0 || f.turn < 0 || f.cursor < 0 || f.stored < 0 || f.dead < 0 || f.stored+f.dead > f.cursor || len(f.secret) != len(queue.Secret{}) {
 		return flowRow{}, fmt.Errorf("%w: the flow's row is damaged", queue.ErrConflict)
@@ -238,9 +252,28 @@ func (t *transaction) put(change ledger.Change, b body) {
 	t.flow.stored += stored
 	t.flow.dead += dead
 	if change.After.PayloadBytes > protocol.BasePayloadBytes {
-		t.flow.format = FormatLargePayloads
+		t.flow.format = max(t.flow.format, FormatLargePayloads)
 	}
 	t.view.put(change, b)
+}
+
+// keep takes over the parts of a plan that are not entries.
+func (t *transaction) keep(plan *ledger.Plan) {
+	if plan.Extended {
+		t.flow.format = FormatJobFeatures
+	}
+	for _, line := range plan.Audit {
+		t.note(line)
+	}
+	for _, c := range plan.Checkpoints {
+		if t.checkpoints == nil {
+			t.checkpoints = map[int64][]byte{}
+		}
+		t.checkpoints[c.StoreSeq] = c.Data
+	}
+	t.history = append(t.history, plan.History...)
+	t.results = append(t.results, plan.Results...)
+	t.callbacks = append(t.callbacks, plan.Callbacks...)
 }
 
 // note adds an audit line.
@@ -283,15 +316,24 @@ func (t *transaction) accept() {
 
 // commit writes all that changed and commits, in one round trip, which may also begin.
 func (t *transaction) commit(ctx context.Context, begin bool) error {
+	if err := t.checkFeatures(); err != nil {
+		return err
+	}
 	b := &pgx.Batch{}
 	if begin {
-		b.Queue(t.q.sql.begin)
+		b.Queue(t.sql.begin)
 		configure(b)
 	}
 	t.accept()
-	w := writer{b: b, sql: &t.q.sql, flow: t.q.flow}
+	w := writer{b: b, sql: t.sql, flow: t.q.flow}
 	w.turn(t)
+	w.raiseFormat(t.met.format, t.flow.format)
 	w.entries(t)
+	w.history(t.history)
+	w.checkpoints(t.checkpoints)
+	w.results(t.results, t.met.turn+1)
+	w.trim(t.trim)
+	w.callbacks(t.callbacks, t.delivered)
 	w.workers(t.workers)
 	w.audit(t.lines, t.flow.audited)
 	w.forget(t)

@@ -71,12 +71,17 @@ func (v *view) put(change ledger.Change, b body) {
 
 // newborn is an entry as its insertion writes it.
 func newborn(e ledger.Entry) ledger.Entry {
-	return ledger.Entry{JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Stored, PayloadBytes: e.PayloadBytes, StoredAt: e.StoredAt}
+	return ledger.Entry{
+		JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Stored, PayloadBytes: e.PayloadBytes, StoredAt: e.StoredAt, Details: e.Details,
+	}
 }
 
 // tombstone is what an entry leaves if nothing special happens to it; its row is written together with that of the job.
 func tombstone(e ledger.Entry) ledger.Entry {
-	return ledger.Entry{JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Confirmed, Accepted: true, StoredAt: e.StoredAt}
+	return ledger.Entry{
+		JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Confirmed, Accepted: true, StoredAt: e.StoredAt,
+		Details: e.Details.Settled(ledger.Confirmed),
+	}
 }
 
 // plain tells whether a settled entry has left just that.

@@ -2,19 +2,48 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue. The jobs are copied here, in the caller's time, so that the transaction owns its bytes.
+// Apply implements queue.WorkQueue. On a full disk it gives up history and then the bodies of results,
+// so that jobs can still finish. The caller gives up new jobs and checkpoints first.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	for {
+		result, err := q.apply(ctx, epoch, batch)
+		switch {
+		case codeOf(err) != diskFull || len(batch.Stores)+len(batch.Checkpoints) > 0:
+			return result, err
+		case len(batch.History) > 0:
+			batch.History = nil
+		case slices.ContainsFunc(batch.Results, func(r queue.JobResult) bool { return len(r.Body) > 0 }):
+			batch.Results = withoutBodies(batch.Results)
+		default:
+			return result, err
+		}
+	}
+}
+
+func withoutBodies(results []queue.JobResult) []queue.JobResult {
+	results = slices.Clone(results)
+	for i := range results {
+		if r := &results[i]; len(r.Body) > 0 {
+			r.Size, r.Body, r.Omitted = max(r.Size, int64(len(r.Body))), nil, queue.OmittedQueueFull
+		}
+	}
+	return results
+}
+
+// apply copies the jobs in the caller's time, so that the transaction owns its bytes.
+func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
 		return queue.Result{}, err
 	}
-	op := &operation{Ctx: ctx, Epoch: epoch, Body: operationBody{refs: refsOf(batch), foreseen: true}}
+	op := &operation{Ctx: ctx, Epoch: epoch, Bytes: checked.Bytes(), Body: operationBody{refs: refsOf(batch), foreseen: true}}
 	bodies := make([]body, len(batch.Stores))
 	for i, request := range batch.Stores {
 		bodies[i] = bodyOf(request.Job)
@@ -34,6 +63,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			}
 			t.put(change, b)
 		}
+		t.keep(&plan)
 		if workers := checked.Workers(); workers != nil {
 			t.workers = workers
 		}
@@ -55,6 +85,18 @@ func refsOf(b queue.Batch) []queue.JobRef {
 		refs = append(refs, r.JobRef)
 	}
 	for _, r := range b.DeadLetters {
+		refs = append(refs, r.JobRef)
+	}
+	for _, r := range b.History {
+		refs = append(refs, r.JobRef)
+	}
+	for _, r := range b.Reschedules {
+		refs = append(refs, r.JobRef)
+	}
+	for _, r := range b.Checkpoints {
+		refs = append(refs, r.JobRef)
+	}
+	for _, r := range b.Cancels {
 		refs = append(refs, r.JobRef)
 	}
 	return append(refs, b.Confirms...)

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,6 +37,12 @@ func touched(tag pgconn.CommandTag, rows int) error {
 func (w *writer) turn(t *transaction) {
 	w.b.Queue(w.sql.turn, w.flow, t.flow.cursor, t.flow.stored, t.flow.dead, t.flow.audited, t.flow.accepted,
 		t.met.turn, int64(t.met.epoch), []byte(t.met.writer), Format)
+}
+
+func (w *writer) raiseFormat(from, to uint64) {
+	if to > from {
+		w.expect(1, w.sql.raiseFormat, w.flow, []byte{byte(to)})
+	}
 }
 
 // commit queues the last look at the clock and the end of the transaction.
@@ -128,7 +135,7 @@ func idsOf(flow int32, entries []*held) []any {
 		room = appendEntry(room[:0], tombstone(h.after))
 		return checksumOf(room)
 	}
-	return append([]any{flow}, keysOf(entries, sum)...)
+	return append([]any{flow}, append(keysOf(entries, sum), detailsOf(entries, tombstone))...)
 }
 
 // keysOf are what the rows of a job and of its id have in common; sum is that of the row.
@@ -141,6 +148,17 @@ func keysOf(entries []*held, sum func(h *held) int64) []any {
 		texts(entries, 32, func(buf []byte, h *held) []byte { return append(buf, h.after.Digest[:]...) }),
 	}
 }
+
+// detailsOf returns the details of each entry's row. If none has any the vector is empty, and unnest
+// pads it with nulls.
+func detailsOf(entries []*held, row func(ledger.Entry) ledger.Entry) vector {
+	if !slices.ContainsFunc(entries, func(h *held) bool { return h.after.Details != nil && row(h.after).Details != nil }) {
+		entries = nil
+	}
+	return texts(entries, 64, func(buf []byte, h *held) []byte { return appendDetails(buf, h.after.StoreSeq, row(h.after).Details) })
+}
+
+func unchanged(e ledger.Entry) ledger.Entry { return e }
 
 func (w *writer) insertJobs(entries []*held) {
 	if len(entries) == 0 {
@@ -158,11 +176,8 @@ func (w *writer) insertJobs(entries []*held) {
 	payload := 0
 	for _, h := range entries {
 		payload += len(h.body.payload)
-		if len(h.body.payload) > protocol.BasePayloadBytes {
-			w.b.Queue(w.sql.raiseFormat, w.flow)
-		}
 	}
-	w.expect(len(entries), w.sql.insertJobs, append(append([]any{w.flow}, keysOf(entries, sum)...),
+	w.expect(len(entries), w.sql.insertJobs, append(append([]any{w.flow}, keysOf(entries, sum)...), detailsOf(entries, newborn),
 		texts(entries, 64, func(buf []byte, h *held) []byte { return append(buf, h.body.headers...) }),
 		texts(entries, payload/len(entries)+1, func(buf []byte, h *held) []byte { return append(buf, h.body.payload...) }),
 		numbers(entries, bodySum))...)
@@ -173,7 +188,8 @@ func (w *writer) updateJobs(entries []*held) {
 		return
 	}
 	w.expect(len(entries), w.sql.updateJobs, w.flow, column(entries, seqOf), column(entries, statusOf), column(entries, acceptedOf),
-		column(entries, attemptsOf), column(entries, uncountedOf), column(entries, sinceOf), column(entries, checksum), column(entries, reasonOf))
+		column(entries, attemptsOf), column(entries, uncountedOf), column(entries, sinceOf), column(entries, checksum), column(entries, reasonOf),
+		detailsOf(entries, unchanged))
 }
 
 func (w *writer) updateIDs(entries []*held) {
@@ -181,7 +197,45 @@ func (w *writer) updateIDs(entries []*held) {
 		return
 	}
 	w.expect(len(entries), w.sql.updateIDs, w.flow, column(entries, seqOf), column(entries, statusOf), column(entries, acceptedOf),
-		column(entries, attemptsOf), column(entries, uncountedOf), column(entries, sinceOf), column(entries, checksum))
+		column(entries, attemptsOf), column(entries, uncountedOf), column(entries, sinceOf), column(entries, checksum), detailsOf(entries, unchanged))
+}
+
+// history adds attempts. One statement can change a row only once, so a job's further attempts
+// follow in further statements.
+func (w *writer) history(attempts []queue.JobAttempt) {
+	for w.sql.features && len(attempts) > 0 {
+		var (
+			seqs   []int64
+			sealed [][]byte
+			later  []queue.JobAttempt
+		)
+		seen := map[int64]bool{}
+		for _, a := range attempts {
+			if seen[a.StoreSeq] {
+				later = append(later, a)
+				continue
+			}
+			seen[a.StoreSeq] = true
+			seqs, sealed = append(seqs, a.StoreSeq), append(sealed, sealAttempt(a.StoreSeq, a.Attempt))
+		}
+		w.expect(len(seqs), w.sql.addAttempts, w.flow, seqs, sealed, attemptKeyBytes, queue.MaxHistory)
+		attempts = later
+	}
+}
+
+// checkpoints finds no row for a job that a later operation of the transaction has settled.
+func (w *writer) checkpoints(checkpoints map[int64][]byte) {
+	if len(checkpoints) == 0 {
+		return
+	}
+	var (
+		seqs   []int64
+		sealed [][]byte
+	)
+	for seq, data := range checkpoints {
+		seqs, sealed = append(seqs, seq), append(sealed, sealCheckpoint(seq, data))
+	}
+	w.b.Queue(w.sql.setCheckpoints, w.flow, seqs, sealed)
 }
 
 // workers replaces the recorded incarnations and touches only those that differ.

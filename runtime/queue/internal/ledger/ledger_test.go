@@ -138,3 +138,21 @@ func TestAReleasedPlanLeavesNothing(t *testing.T) {
 		}
 	}
 }
+
+// The jobs of one submitter share their details, so a plain job costs no allocation for them.
+func TestPlainJobsShareTheirDetails(t *testing.T) {
+	requests := stores("a", "b", "c")
+	for i, submitter := range []string{"ann", "bob", "ann"} {
+		requests[i].Submitter = submitter
+	}
+	plan, err := Apply(empty{}, 0, checked(t, queue.Batch{Stores: requests}), time.Now())
+	if err != nil || plan.Changes[0].After.Details != plan.Changes[2].After.Details || plan.Changes[1].After.Details.Submitter != "bob" {
+		t.Fatalf("changes %+v, error %v", plan.Changes, err)
+	}
+	if allocations := testing.AllocsPerRun(10, func() {
+		e := plan.Changes[0].After
+		e.settle(Confirmed, moment)
+	}); allocations > 0 {
+		t.Errorf("a confirmation takes %v allocations", allocations)
+	}
+}

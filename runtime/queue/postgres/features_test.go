@@ -1,0 +1,202 @@
+package postgres_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/postgres"
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+)
+
+// everyFeature writes all that a job can have, and leaves done confirmed with a result.
+func everyFeature(running, done queue.JobRef, result []byte) queue.Batch {
+	return queue.Batch{
+		History:     []queue.JobAttempt{{JobRef: running, Attempt: queue.Attempt{Number: 1}}, {JobRef: running, Attempt: queue.Attempt{Number: 2}}},
+		Reschedules: []queue.Reschedule{{JobRef: running, NotBefore: time.Unix(2e9, 0)}},
+		Checkpoints: []queue.Checkpoint{{JobRef: running, Data: []byte("half")}},
+		Confirms:    []queue.JobRef{done}, Results: []queue.JobResult{{JobRef: done, Output: protocol.Output{Body: result}}},
+		Cancels: []queue.Cancel{{JobRef: running, Audit: "test"}}, Callbacks: true,
+	}
+}
+
+func TestFeaturesTakeOneRoundTrip(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	_, _, epoch := load(t, q)
+	store(t, q, epoch, 0, "a", "b")
+	apply(t, q, epoch, everyFeature(refTo(1, "a"), refTo(2, "b"), []byte("42")))
+	_, _, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, 10)
+	must(t, err)
+	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
+	if n := postgres.Remembered(q); n != 3 {
+		t.Errorf("%d of 3 transactions rested on what was remembered", n)
+	}
+	must(t, postgres.Exec(t.Context(), q, `SELECT 1 / count(*) FROM workpulling.flows WHERE turn = 4`)) // trimming wrote nothing
+}
+
+// runsWithoutFeatures opens a flow whose schema cannot be extended, and stores a job.
+func runsWithoutFeatures(t *testing.T, options postgres.Options, remedy string) (*postgres.Queue, queue.Epoch) {
+	t.Helper()
+	q := opened(t, options)
+	_, state, epoch := load(t, q)
+	if err := q.MissingFeatures(); state.Capabilities != 0 || !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), remedy) {
+		t.Fatalf("capabilities %q, because of %v", state.Capabilities, err)
+	}
+	store(t, q, epoch, 0, "a")
+	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}, Callbacks: true}); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("a callback: error %v", err)
+	}
+	return q, epoch
+}
+
+func usesFeatures(t *testing.T, q *postgres.Queue, cursor int64) {
+	t.Helper()
+	_, state, epoch := load(t, q)
+	if state.Capabilities != protocol.AllCapabilities || q.MissingFeatures() != nil {
+		t.Fatalf("capabilities %q, because of %v", state.Capabilities, q.MissingFeatures())
+	}
+	store(t, q, epoch, cursor, "x", "y")
+	apply(t, q, epoch, everyFeature(refTo(cursor+1, "x"), refTo(cursor+2, "y"), []byte("42")))
+	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
+}
+
+// A role that has only grants runs as on the first release, also while a member of the owner adds
+// the features. Afterwards it and the owner can use the new tables.
+func TestFeaturesKeepTheOwnerAndTheGrants(t *testing.T) {
+	server := postgrestest.Shared(t)
+	database := server.Database(t)
+	owner := optionsAt(server.Address(), database)
+	must(t, postgres.FirstReleaseSchema(t.Context(), owner))
+	must(t, server.Exec(t.Context(), database, fmt.Sprintf(`
+		CREATE ROLE %[1]s_member LOGIN PASSWORD '%[2]s' IN ROLE %[3]s; CREATE ROLE %[1]s_guest LOGIN PASSWORD '%[2]s';
+		GRANT USAGE, CREATE ON SCHEMA workpulling TO %[1]s_guest;
+		GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA workpulling TO %[1]s_guest`, database, postgrestest.Password, postgrestest.User)))
+	as := func(role string) postgres.Options {
+		return postgres.Options{FlowUID: role, ConnString: strings.Replace(owner.ConnString, postgrestest.User, database+"_"+role, 1)}
+	}
+	guest, epoch := runsWithoutFeatures(t, as("guest"), "a role that owns them")
+	usesFeatures(t, opened(t, as("member")), 0)
+	store(t, guest, epoch, 1, "b")
+	apply(t, guest, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}})
+	usesFeatures(t, guest, 2)
+	usesFeatures(t, opened(t, owner), 0)
+}
+
+func TestFlowRunsWhileADumpPreventsTheFeatures(t *testing.T) {
+	t.Parallel() // it waits for locks
+	server := postgrestest.Shared(t)
+	options := optionsAt(server.Address(), server.Database(t))
+	must(t, postgres.FirstReleaseSchema(t.Context(), options))
+	dump, err := pgx.Connect(t.Context(), options.ConnString)
+	must(t, err)
+	defer dump.Close(t.Context())
+	_, err = dump.Exec(t.Context(), "BEGIN; LOCK TABLE workpulling.jobs IN ACCESS SHARE MODE")
+	must(t, err)
+	q, _ := runsWithoutFeatures(t, options, "no dump")
+	_, err = dump.Exec(t.Context(), "COMMIT")
+	must(t, err)
+	usesFeatures(t, q, 1)
+}
+
+// Damage to what a handler wrote hides no job and stops no export.
+func TestDamagedOutputs(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	usesFeatures(t, q, 0)
+	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.jobs SET checkpoint = set_byte(checkpoint, 0, 0);
+		UPDATE workpulling.ids SET history[1] = set_byte(history[1], 13, 1) WHERE seq = 1; UPDATE workpulling.results SET body = '43'`))
+	var got []any
+	must(t, q.Export(t.Context(), func(s queue.Snapshot) error {
+		for r, err := range s.Records {
+			got = append(got, r.Status, len(r.Checkpoint), len(r.History), err)
+		}
+		for r, err := range s.Results {
+			got = append(got, r.Omitted, len(r.Body), err)
+		}
+		return nil
+	}))
+	if diff := cmp.Diff([]any{queue.StatusStored, 0, 1, nil, queue.StatusConfirmed, 0, 0, nil, queue.OmittedDamaged, 0, nil}, got); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.jobs SET details = set_byte(details, 5, get_byte(details, 5) # 1)`))
+	if _, _, err := q.Load(t.Context(), "owner", func(queue.Row) error { return nil }); !errors.Is(err, queue.ErrConflict) {
+		t.Errorf("loading a damaged schedule: error %v", err)
+	}
+}
+
+func TestJobFinishesOnAFullDiskWithoutItsResult(t *testing.T) {
+	server, volume, database := smallDatabase(t)
+	q := opened(t, optionsAt(server.Address(), database))
+	usesFeatures(t, q, 0)
+	_, _, epoch := load(t, q)
+	store(t, q, epoch, 2, "a")
+	defer queuetest.Fill(t, volume)()
+	a, large := refTo(3, "a"), bytes.Repeat([]byte("x"), 1<<20)
+	_, err := q.Apply(t.Context(), epoch, queue.Batch{Checkpoints: []queue.Checkpoint{{JobRef: a, Data: large[:protocol.MaxCheckpointBytes]}}})
+	full(t, "a checkpoint", err, "No space left on device")
+	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{a}, Results: []queue.JobResult{{JobRef: a, Output: protocol.Output{Body: large}}}})
+	got, _, err := q.ReadResult(t.Context(), "a")
+	must(t, err)
+	want := queue.JobResult{JobRef: a, Output: protocol.Output{Size: 1 << 20}, Omitted: queue.OmittedQueueFull}
+	if diff := cmp.Diff(want, got.JobResult); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
+
+// manyJobs returns a queue with jobs of one status. Only the last has the key "last".
+func manyJobs(t testing.TB, jobs int64, status string) *postgres.Queue {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	must(t, q.Import(t.Context(), queue.Snapshot{Cursor: jobs, Records: func(yield func(queue.Record, error) bool) {
+		for seq := int64(1); seq <= jobs; seq++ {
+			r := queue.Record{JobRef: refTo(seq, strconv.FormatInt(seq, 10)), Status: status, StoredAt: time.Unix(1, 0)}
+			if r.Schedule.Key = "tenant-" + strconv.FormatInt(seq%10_000, 10); seq == jobs {
+				r.Schedule.Key = "last"
+			}
+			if !r.Settled() {
+				r.Payload = make([]byte, 256)
+			}
+			if !yield(r, nil) {
+				return
+			}
+		}
+	}}, nil))
+	return q
+}
+
+func TestScanExaminesABoundedNumberOfJobs(t *testing.T) {
+	q := manyJobs(t, queue.MaxScan+1, queue.StatusConfirmed)
+	for after, want := range map[int64][2]int64{0: {0, queue.MaxScan}, queue.MaxScan: {1, 0}} {
+		jobs, next, err := q.ScanJobs(t.Context(), queue.JobScan{Key: "last", After: after, Limit: 100})
+		if got := [2]int64{int64(len(jobs)), next}; got != want || err != nil {
+			t.Errorf("after %d: jobs and next %v, want %v; error %v", after, got, want, err)
+		}
+	}
+}
+
+// BenchmarkScanJobs lists one page of a million stored jobs. All but the first examine queue.MaxScan.
+func BenchmarkScanJobs(b *testing.B) {
+	q := manyJobs(b, 1_000_000, queue.StatusStored)
+	for _, scan := range []queue.JobScan{
+		{}, {Key: "tenant-7"}, {Status: queue.StatusStored, Key: "tenant-7"}, {Status: queue.StatusConfirmed}, {Status: queue.StatusCancelled},
+	} {
+		scan.After, scan.Limit = 500_000, 1000
+		b.Run(fmt.Sprintf("status=%s,key=%s", scan.Status, scan.Key), func(b *testing.B) {
+			for b.Loop() {
+				_, _, err := q.ScanJobs(b.Context(), scan)
+				must(b, err)
+			}
+		})
+	}
+}

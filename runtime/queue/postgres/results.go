@@ -1,0 +1,158 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+)
+
+// resultKey orders the results of a flow.
+type resultKey struct{ turn, place int64 }
+
+// results stores the results of a turn in the stead of those of the same ids, and counts them.
+func (w *writer) results(results []queue.StoredResult, turn int64) {
+	if len(results) == 0 {
+		return
+	}
+	ids, total := make([][]byte, len(results)), int64(0)
+	for i := range results {
+		ids[i], total = []byte(results[i].MessageID), total+ledger.ResultBytes(&results[i])
+	}
+	w.expect(1, w.sql.replaceResults, w.flow, ids, len(results), total)
+	w.insertResults(results, resultKey{turn: turn})
+}
+
+// insertResults adds results after a key, and returns what they count.
+func (w *writer) insertResults(results []queue.StoredResult, after resultKey) (total int64) {
+	n := len(results)
+	times, sizes, sums := make([]int64, n), make([]int64, n), make([]int64, n)
+	ids, heads, bodies := make([][]byte, n), make([][]byte, n), make([][]byte, n)
+	for i, r := range results {
+		times[i], sizes[i], ids[i], bodies[i] = r.StoredAt.UnixNano(), ledger.ResultBytes(&r), []byte(r.MessageID), r.Body
+		r.Body = nil
+		heads[i] = seal(ledger.AppendResult(nil, &r), 0, 0)
+		sums[i] = int64(codec.Checksum(heads[i], bodies[i]))
+		total += sizes[i]
+	}
+	w.expect(n, w.sql.insertResults, w.flow, after.turn, after.place, times, sizes, sums, ids, heads, bodies)
+	return total
+}
+
+// scanResult reads the head, the body and its checksum, and further columns.
+func scanResult(row pgx.CollectableRow, rest ...any) (queue.StoredResult, error) {
+	var (
+		head, body []byte
+		sum        int64
+	)
+	if err := row.Scan(append([]any{&head, &body, &sum}, rest...)...); err != nil {
+		return queue.StoredResult{}, err
+	}
+	result, err := decodeSealed(head, 0, "a result", ledger.DecodeResult)
+	if sum != int64(codec.Checksum(head, body)) {
+		result.Omitted = queue.OmittedDamaged
+	} else if len(body) > 0 {
+		result.Body = body
+	}
+	return result, err
+}
+
+// ReadResult implements queue.ResultKeeper.
+func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
+	if err := q.needFeatures(ctx); err != nil {
+		return queue.StoredResult{}, false, err
+	}
+	scan := func(row pgx.CollectableRow) (queue.StoredResult, error) { return scanResult(row) }
+	found, err := collect(ctx, q, scan, q.statements().readResult, q.flow, []byte(messageID))
+	if err != nil || len(found) == 0 {
+		return queue.StoredResult{}, false, err
+	}
+	if found[0].MessageID != messageID {
+		return queue.StoredResult{}, false, fmt.Errorf("%w: the result of message %q belongs to another", queue.ErrConflict, messageID)
+	}
+	return found[0], true, nil
+}
+
+// trimming is what one look at the oldest results decided.
+type trimming struct {
+	flow    flowRow // only its epoch and writer
+	removed int
+	last    resultKey // of the newest result to remove
+	left    queue.ResultTotals
+}
+
+// planTrim reads the totals and the oldest results in one statement.
+func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBounds, limit int) (plan trimming, _ error) {
+	var (
+		epoch, now, storedAt, bytes int64
+		writer                      []byte
+		key                         resultKey
+		totals                      queue.ResultTotals
+		seen                        int
+	)
+	b := &pgx.Batch{}
+	configure(b)
+	b.Queue(q.statements().oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
+		targets := []any{&epoch, &writer, &now, &totals.Results, &totals.Bytes, &key.turn, &key.place, &storedAt, &bytes}
+		_, err := pgx.ForEachRow(rows, targets, func() error {
+			if seen++; seen == 1 {
+				plan.flow, plan.left = flowRow{epoch: queue.Epoch(epoch), writer: string(writer)}, totals
+			}
+			if bytes > 0 && plan.removed == seen-1 && ledger.ResultOutside(fromNanos(storedAt), plan.left, bounds, q.timeOr(now)) {
+				plan.removed, plan.last = seen, key
+				plan.left = queue.ResultTotals{Results: plan.left.Results - 1, Bytes: plan.left.Bytes - bytes}
+			}
+			return nil
+		})
+		return err
+	})
+	err := db.SendBatch(ctx, b).Close()
+	if err == nil && seen == 0 {
+		err = errFlowGone
+	}
+	return plan, err
+}
+
+type batcher interface {
+	SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults
+}
+
+// TrimResults implements queue.ResultKeeper. It takes the flow's lock only if there is something to
+// remove.
+func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
+	if err := q.needFeatures(ctx); err != nil {
+		return 0, queue.ResultTotals{}, err
+	}
+	first, err := q.planTrim(ctx, q.pool, bounds, min(limit, 1))
+	if err == nil {
+		err = q.owns(epoch, first.flow)
+	}
+	if err != nil {
+		return 0, queue.ResultTotals{}, q.explain(ctx, err)
+	}
+	if first.removed == 0 {
+		return 0, first.left, nil
+	}
+	var plan trimming
+	do := func(t *transaction, _ time.Time) (err error) {
+		plan, err = q.planTrim(ctx, t.conn, bounds, limit)
+		t.trim = plan
+		return err
+	}
+	if err := q.write(&operation{Ctx: ctx, Epoch: epoch, Alone: true, Body: operationBody{do: do}}); err != nil {
+		return 0, queue.ResultTotals{}, err
+	}
+	return plan.removed, plan.left, nil
+}
+
+func (w *writer) trim(plan trimming) {
+	if plan.removed > 0 {
+		w.expect(plan.removed, w.sql.trimResults, w.flow, plan.last.turn, plan.last.place)
+		w.expect(1, w.sql.countResults, w.flow, plan.left.Results, plan.left.Bytes)
+	}
+}

@@ -1,0 +1,95 @@
+package postgres
+
+import "strings"
+
+// featureStatements need the additions of addFeatures.
+type featureStatements struct {
+	setCheckpoints, addAttempts   string
+	inspect, describe             string
+	scanIDs, scanJobs, scanDead   string
+	replaceResults, insertResults string
+	readResult, oldestResults     string
+	trimResults, countResults     string
+	addCallbacks, removeCallbacks string
+	callbacks                     string
+	dropResults, dropCallbacks    string
+}
+
+// current is the entry of the sequence u.n: its job, or else its tombstone. isAccepted follows it.
+const (
+	current = `((SELECT $JOB FROM $S.jobs WHERE $BY_SEQ)
+		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`
+	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE flow = $1)`
+)
+
+// scanRows examines at most $6 rows above the sequence $2. It returns at most $5 of those that have
+// the status $3 and whose details begin with $4, where the last examined row always counts.
+const scanRows = `SELECT e.*, ` + isAccepted + `, u.last FROM (
+		SELECT seq AS n, row_number() OVER (ORDER BY flow, seq ROWS UNBOUNDED PRECEDING) = $6 AS last,
+			$3::smallint IN (0, status) AND substring(coalesce(details, '') FOR octet_length($4::bytea)) = $4 AS wanted
+		FROM $ROWS flow = $1 AND seq > $2 ORDER BY flow, seq LIMIT $6) AS u
+	CROSS JOIN LATERAL ` + current + `
+	WHERE (u.last OR u.wanted) AND (u.last OR $3 IN (0, e.status)) ORDER BY u.n LIMIT $5`
+
+func featureStatementsOf(in func(string) string) featureStatements {
+	scan := func(rows string) string { return in(strings.Replace(scanRows, "$ROWS", rows, 1)) }
+	return featureStatements{
+		setCheckpoints: in(`UPDATE $S.jobs AS j SET checkpoint = u.checkpoint FROM unnest($2::bigint[], $3::bytea[]) AS u (n, checkpoint)
+			CROSS JOIN LATERAL (SELECT ctid FROM $S.jobs WHERE $BY_SEQ) AS at WHERE j.ctid = at.ctid`),
+		// This is ledger.MergeHistory for one attempt of each job, by the first $4 bytes of each. Merging
+		// in the producer would need a round trip to read the history.
+		addAttempts: in(`UPDATE $S.ids AS i SET history = (
+				ARRAY(SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4::integer) > substring(u.attempt FOR $4))
+				|| coalesce((SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4) = substring(u.attempt FOR $4) LIMIT 1), u.attempt)
+				|| ARRAY(SELECT a FROM unnest(i.history) AS a WHERE substring(a FOR $4) < substring(u.attempt FOR $4)))[1:$5::integer]
+			FROM unnest($2::bigint[], $3::bytea[]) AS u (n, attempt)
+			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $BY_SEQ) AS at WHERE i.ctid = at.ctid`),
+
+		inspect: in(`SELECT e.*, ` + isAccepted + `, u.history, coalesce((SELECT octet_length(checkpoint) - 4 FROM $S.jobs WHERE $BY_SEQ), 0)
+			FROM (SELECT i.* FROM (SELECT $2::bytea) AS u (id)
+				CROSS JOIN LATERAL (SELECT seq AS n, history FROM $S.ids WHERE $BY_ID) AS i) AS u
+			CROSS JOIN LATERAL ` + current),
+		describe: in(`SELECT e.*, ` + isAccepted + ` FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL ` + current),
+		scanIDs:  scan(`$S.ids WHERE`),
+		scanJobs: scan(`$S.jobs WHERE`),
+		scanDead: scan(`$S.jobs WHERE status = 2 AND`),
+
+		replaceResults: in(`WITH gone AS (DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
+				SELECT at.ctid FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL (SELECT ctid FROM $S.results WHERE $BY_ID) AS at))
+				RETURNING bytes)
+			UPDATE $S.flows SET results = results + $3 - (SELECT count(*) FROM gone),
+				result_bytes = result_bytes + $4 - (SELECT coalesce(sum(bytes), 0) FROM gone) WHERE flow = $1`),
+		insertResults: in(`INSERT INTO $S.results (flow, turn, place, stored_at, bytes, body_sum, message_id, head, body)
+			SELECT $1::integer, $2::bigint, $3::bigint + u.place, u.at, u.bytes, u.sum, u.id, u.head, coalesce(u.body, '')
+			FROM unnest($4::bigint[], $5::bigint[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bytea[])
+				WITH ORDINALITY AS u (at, bytes, sum, id, head, body, place)`),
+		readResult: in(`SELECT r.* FROM (SELECT $2::bytea) AS u (id)
+			CROSS JOIN LATERAL (SELECT head, body, body_sum FROM $S.results WHERE $BY_ID) AS r`),
+		oldestResults: in(`SELECT epoch, writer, (` + serverTime + `), results, result_bytes,
+				coalesce(r.turn, 0), coalesce(r.place, 0), coalesce(r.stored_at, 0), coalesce(r.bytes, 0)
+			FROM $S.flows AS f LEFT JOIN LATERAL (
+				SELECT turn, place, stored_at, bytes FROM $S.results WHERE flow = f.flow ORDER BY flow, turn, place LIMIT $2) AS r ON true
+			WHERE f.flow = $1`),
+		trimResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
+			SELECT ctid FROM $S.results WHERE flow = $1 AND turn <= $2 AND (turn < $2 OR place <= $3) ORDER BY flow, turn, place))`),
+		countResults: in(`UPDATE $S.flows SET results = $2, result_bytes = $3 WHERE flow = $1`),
+
+		addCallbacks: in(`WITH f AS (
+				UPDATE $S.flows SET callbacks = callbacks + $3, last_callback = last_callback + $3 WHERE flow = $1 RETURNING last_callback)
+			INSERT INTO $S.callbacks (flow, number, outcome)
+			SELECT $1, f.last_callback - $3 + u.place, u.outcome FROM f, unnest($2::bytea[]) WITH ORDINALITY AS u (outcome, place)`),
+		removeCallbacks: in(`WITH gone AS (DELETE FROM $S.callbacks WHERE ctid = ANY(ARRAY(
+				SELECT at.ctid FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
+					SELECT ctid FROM $S.callbacks WHERE flow = $1 AND number BETWEEN u.n AND u.n ORDER BY number OFFSET 0) AS at))
+				RETURNING number)
+			UPDATE $S.flows SET callbacks = callbacks - (SELECT count(*) FROM gone) WHERE flow = $1`),
+		callbacks: in(`SELECT f.callbacks, c.number, c.outcome FROM $S.flows AS f LEFT JOIN LATERAL (
+				SELECT number, outcome FROM $S.callbacks WHERE flow = f.flow AND number > $2 ORDER BY flow, number LIMIT $3) AS c ON true
+			WHERE f.flow = $1`),
+
+		dropResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
+			SELECT ctid FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2))`),
+		dropCallbacks: in(`DELETE FROM $S.callbacks WHERE ctid = ANY(ARRAY(
+			SELECT ctid FROM $S.callbacks WHERE flow = $1 ORDER BY flow, number LIMIT $2))`),
+	}
+}
