@@ -1,0 +1,243 @@
+package schedule
+
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// ID names a job while it is in an Index. 0 is no job.
+type ID uint32
+
+// Job is what an Index keeps of a job.
+type Job struct {
+	Seq int64
+	// NotBefore and Expires are 0 if the job has no such time.
+	NotBefore, Expires        int64
+	Key                       protocol.KeyHash
+	Size, Attempts, Uncounted int32
+	IDHash                    uint16
+	Priority                  protocol.Priority
+	// Tried is set for a job that has failed.
+	Tried, Reloaded bool
+}
+
+// Limits are the settings that decide which jobs may start.
+type Limits struct {
+	// PerKey is the most jobs that may occupy a key (0 = no limit).
+	PerKey int
+	// Strict starts the jobs of a key one at a time, in store order. A dead letter then blocks the
+	// later ones, unless SkipDeadLetters is set.
+	Strict, SkipDeadLetters bool
+	// WakeAhead is how long before its time a job counts in Counts.Wanted.
+	WakeAhead time.Duration
+}
+
+// state says where a node is.
+type state uint8
+
+const (
+	unused state = iota
+	later        // due after WakeAhead
+	soon         // due within WakeAhead
+	due
+	expired    // waits for Remove, and occupies its key
+	deadLetter // not a job of the Index, but may block its key
+	states
+)
+
+type node struct {
+	seq, notBefore, expires   int64
+	links                     [orders][2]ID
+	key                       keyID
+	size, attempts, uncounted int32
+	idHash                    uint16
+	priority                  protocol.Priority
+	tried, reloaded           bool
+	state                     state
+	rank                      uint8 // see Index.rank
+}
+
+// Index holds jobs. It is not safe for concurrent use.
+type Index struct {
+	limits Limits
+	nodes  forest
+	keys   keyTable
+	turns  [classes]turns
+
+	// Trees by sequence. Each job is in untimed or timed, depending on its NotBefore.
+	untimed, timed, deadLetters ID
+	// Trees by NotBefore, for the states later, soon and due.
+	times [due + 1]ID
+	// Trees by Expires.
+	expiring, expired ID
+
+	inState  [states]int
+	bytes    int64
+	occupied int
+	sums     keySums // of all keys
+}
+
+// New returns an empty Index.
+func New(limits Limits) *Index {
+	x := &Index{limits: limits}
+	x.refill()
+	return x
+}
+
+// Counts are the totals of an Index. Each job is scheduled, blocked or runnable.
+type Counts struct {
+	Scheduled, Blocked, Runnable int
+	// Wanted is how many jobs the keys would let start now or within WakeAhead. Successors is how many
+	// more they will let start when the jobs that occupy them have ended.
+	Wanted, Successors int
+	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
+	BlockedKeys int
+	// Occupied counts the calls of Remove and Occupy that Vacate has not undone, for jobs with a key.
+	Occupied int
+	// Bytes is the payload size of all jobs.
+	Bytes int64
+}
+
+// Counts returns the totals in O(1).
+func (x *Index) Counts() Counts {
+	return Counts{
+		Scheduled: x.inState[later] + x.inState[soon], Runnable: x.sums.runnable,
+		Blocked: x.inState[due] - x.sums.runnable + x.inState[expired],
+		Wanted:  x.sums.wanted, Successors: x.sums.successors, BlockedKeys: x.sums.blocked,
+		Occupied: x.occupied, Bytes: x.bytes,
+	}
+}
+
+// Empty reports whether the Index holds no job.
+func (x *Index) Empty() bool { return x.untimed == 0 && x.timed == 0 }
+
+// Runnable is Counts().Runnable.
+func (x *Index) Runnable() int { return x.sums.runnable }
+
+// Add enters a job whose sequence is not in the Index.
+func (x *Index) Add(j Job, now int64) ID {
+	k := x.beginEdit(x.keys.enter(j.Key))
+	id := x.nodes.add(node{
+		seq: j.Seq, notBefore: j.NotBefore, expires: j.Expires, key: k.id,
+		size: j.Size, attempts: j.Attempts, uncounted: j.Uncounted, idHash: j.IDHash,
+		priority: j.Priority, tried: j.Tried, reloaded: j.Reloaded,
+	})
+	x.bytes += int64(j.Size)
+	x.nodes.insert(bySeq, x.seqTree(id), id)
+	if j.Expires != 0 {
+		x.nodes.insert(byExpires, &x.expiring, id)
+	}
+	x.setState(k, id, x.stateAt(j.NotBefore, now))
+	x.endEdit(k)
+	return id
+}
+
+// Remove takes a job out. The job occupies its key from now on.
+func (x *Index) Remove(id ID) {
+	n := x.nodes.at(id)
+	k := x.beginEdit(n.key)
+	switch {
+	case n.state == expired:
+		x.nodes.detach(byExpires, &x.expired, id)
+	case n.expires != 0:
+		x.nodes.detach(byExpires, &x.expiring, id)
+	}
+	x.setState(k, id, unused)
+	x.occupy(k, 1)
+	x.nodes.detach(bySeq, x.seqTree(id), id)
+	x.bytes -= int64(n.size)
+	x.nodes.remove(id)
+	x.endEdit(k)
+}
+
+// Job returns what Add was given.
+func (x *Index) Job(id ID) Job {
+	n := x.nodes.at(id)
+	return Job{
+		Seq: n.seq, NotBefore: n.notBefore, Expires: n.expires, Key: x.keys.at(n.key).hash,
+		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, IDHash: n.idHash,
+		Priority: n.priority, Tried: n.tried, Reloaded: n.reloaded,
+	}
+}
+
+// Find returns the job with a sequence, or 0.
+func (x *Index) Find(seq int64) ID {
+	return max(x.nodes.find(x.untimed, seq), x.nodes.find(x.timed, seq))
+}
+
+// SetLimits changes the limits. A change of those about keys visits every job.
+func (x *Index) SetLimits(limits Limits) {
+	if limits.WakeAhead < x.limits.WakeAhead {
+		x.Rewind()
+	}
+	if x.limits.WakeAhead = limits.WakeAhead; x.limits == limits {
+		return
+	}
+	reorder := limits.Strict != x.limits.Strict
+	x.limits, x.sums = limits, keySums{}
+	if reorder {
+		x.rebuildLanes()
+	}
+	for k := range x.keys.all {
+		x.endEdit(k)
+	}
+}
+
+func (x *Index) rebuildLanes() {
+	for k := range x.keys.all {
+		k.lane = 0
+	}
+	for id := ID(1); id <= x.nodes.last; id++ {
+		if n := x.nodes.at(id); n.state != unused {
+			if k := x.keys.at(n.key); x.inLane(k, n.state) {
+				x.enterLane(k, id)
+			}
+		}
+	}
+}
+
+func (x *Index) seqTree(id ID) *ID {
+	if x.nodes.at(id).notBefore == 0 {
+		return &x.untimed
+	}
+	return &x.timed
+}
+
+// setState moves a job between the trees and counts that depend on its state.
+func (x *Index) setState(k *key, id ID, to state) {
+	n := x.nodes.at(id)
+	from := n.state
+	if from.waiting() && n.notBefore != 0 {
+		x.nodes.detach(byNotBefore, &x.times[from], id)
+	}
+	if to.waiting() && n.notBefore != 0 {
+		x.nodes.insert(byNotBefore, &x.times[to], id)
+	}
+	switch was, is := x.inLane(k, from), x.inLane(k, to); {
+	case was && !is:
+		x.nodes.detach(byRank, &k.lane, id)
+	case is && !was:
+		x.enterLane(k, id)
+	}
+	x.count(k, from, -1)
+	x.count(k, to, 1)
+	n.state = to
+}
+
+func (s state) waiting() bool { return s >= later && s <= due }
+
+func (x *Index) count(k *key, s state, n int32) {
+	x.inState[s] += int(n)
+	switch s {
+	case later:
+		k.later += n
+	case soon:
+		k.soon += n
+	case due:
+		k.due += n
+	case expired:
+		x.occupy(k, n)
+	default:
+	}
+}

@@ -1,0 +1,159 @@
+package schedule
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// Status says what a job waits for.
+type Status uint8
+
+const (
+	// Runnable waits only for its turn.
+	Runnable Status = iota
+	// Scheduled waits for its NotBefore.
+	Scheduled
+	// KeyBusy waits for other jobs of its key.
+	KeyBusy
+	// KeyDead waits for a dead letter of its key to be redriven or dropped.
+	KeyDead
+	// Expired waits for Remove.
+	Expired
+)
+
+// scanLimit bounds the jobs that a search for one job examines.
+const scanLimit = 256
+
+// Status returns what a job waits for. If a key has room for only some of its due jobs, the first in
+// its lane count as runnable; beyond scanLimit of them, all do.
+func (x *Index) Status(id ID) Status {
+	n := x.nodes.at(id)
+	k := x.keys.at(n.key)
+	switch {
+	case n.state == expired:
+		return Expired
+	case n.state != due:
+		return Scheduled
+	case x.blockingDeadLetter(k) != 0:
+		return KeyDead
+	}
+	room := x.sumsOf(k).runnable
+	if room == int(k.due) || room > scanLimit {
+		return Runnable
+	}
+	status := KeyBusy
+	x.nodes.ascend(byRank, k.lane, start, func(other ID) bool {
+		if other == id && room > 0 {
+			status = Runnable
+		}
+		room--
+		return room > 0
+	})
+	return status
+}
+
+// After returns the first n jobs with a sequence above seq, in ascending order.
+func (x *Index) After(seq int64, n int) []ID {
+	var ids []ID
+	for _, root := range []ID{x.untimed, x.timed} {
+		end := len(ids) + n
+		x.nodes.ascend(bySeq, root, position{seq: seq + 1}, func(id ID) bool {
+			ids = append(ids, id)
+			return len(ids) < end
+		})
+	}
+	slices.SortFunc(ids, func(a, b ID) int { return cmp.Compare(x.nodes.at(a).seq, x.nodes.at(b).seq) })
+	return ids[:min(n, len(ids))]
+}
+
+// FirstUntried returns the oldest runnable job that has not failed, or 0 if a short search finds none.
+func (x *Index) FirstUntried() (first ID) {
+	for _, root := range []ID{x.untimed, x.timed} {
+		seen := 0
+		x.nodes.ascend(bySeq, root, start, func(id ID) bool {
+			if seen++; !x.untried(id) {
+				return seen < scanLimit
+			}
+			if first == 0 || x.nodes.at(id).seq < x.nodes.at(first).seq {
+				first = id
+			}
+			return false
+		})
+	}
+	return first
+}
+
+// UntriedUpTo returns the newest runnable job at or before seq that has not failed, or 0 if a short
+// search finds none.
+func (x *Index) UntriedUpTo(seq int64) (last ID) {
+	for _, root := range []ID{x.untimed, x.timed} {
+		id, _ := x.nodes.around(bySeq, root, position{seq: seq + 1})
+		for seen := 0; id != 0 && !x.untried(id) && seen < scanLimit; seen++ {
+			id, _ = x.nodes.around(bySeq, root, x.nodes.at(id).position(bySeq))
+		}
+		if id != 0 && x.untried(id) && (last == 0 || x.nodes.at(id).seq > x.nodes.at(last).seq) {
+			last = id
+		}
+	}
+	return last
+}
+
+func (x *Index) untried(id ID) bool { return !x.nodes.at(id).tried && x.MayStart(id) }
+
+// MayStart reports whether a job is due and its key would let it start out of turn.
+func (x *Index) MayStart(id ID) bool {
+	n := x.nodes.at(id)
+	k := x.keys.at(n.key)
+	return n.state == due && x.sumsOf(k).runnable > 0 && (!x.strict(k) || x.nodes.first(byRank, k.lane) == id)
+}
+
+// KeyStats describes one key.
+type KeyStats struct {
+	Key protocol.KeyHash
+	// Seq is that of one waiting job, or 0 if the key has none.
+	Seq int64
+	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
+	DeadLetter        int64
+	Waiting, Occupied int
+}
+
+// BusiestKeys returns at most limit keys that have jobs: first those that a dead letter blocks, then
+// those with the most jobs. It visits every key and every job.
+func (x *Index) BusiestKeys(limit int) []KeyStats {
+	if limit <= 0 {
+		return nil
+	}
+	var top []KeyStats
+	for k := range x.keys.all {
+		s := KeyStats{Key: k.hash, DeadLetter: x.blockingDeadLetter(k), Waiting: k.waiting(), Occupied: int(k.occupied)}
+		if k.hash == 0 || s.Waiting+s.Occupied == 0 || len(top) == limit && busier(s, top[limit-1]) > 0 {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(top, s, busier)
+		top = slices.Insert(top, at, s)[:min(len(top)+1, limit)]
+	}
+	unnamed := make(map[keyID]*KeyStats, len(top))
+	for i := range top {
+		if k := x.keys.at(*x.keys.link(top[i].Key)); k.lane != 0 {
+			top[i].Seq = x.nodes.at(k.lane).seq
+		} else if k.waiting() > 0 {
+			unnamed[k.id] = &top[i]
+		}
+	}
+	for id := ID(1); id <= x.nodes.last && len(unnamed) > 0; id++ {
+		if n := x.nodes.at(id); n.state.waiting() && unnamed[n.key] != nil {
+			unnamed[n.key].Seq = n.seq
+			delete(unnamed, n.key)
+		}
+	}
+	return top
+}
+
+func busier(a, b KeyStats) int {
+	return cmp.Or(
+		cmp.Compare(min(b.DeadLetter, 1), min(a.DeadLetter, 1)),
+		cmp.Compare(b.Waiting+b.Occupied, a.Waiting+a.Occupied),
+		cmp.Compare(a.Key, b.Key))
+}

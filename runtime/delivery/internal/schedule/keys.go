@@ -1,0 +1,156 @@
+package schedule
+
+import (
+	"math"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// keySums are what keys contribute to Counts.
+type keySums struct{ runnable, wanted, successors, blocked int }
+
+func (s *keySums) add(t keySums, sign int) {
+	s.runnable += sign * t.runnable
+	s.wanted += sign * t.wanted
+	s.successors += sign * t.successors
+	s.blocked += sign * t.blocked
+}
+
+// Occupy counts a job against the limit of its key that did not leave this Index.
+func (x *Index) Occupy(hash protocol.KeyHash) { x.occupyHash(hash, 1) }
+
+// Vacate undoes one Remove or Occupy.
+func (x *Index) Vacate(hash protocol.KeyHash) { x.occupyHash(hash, -1) }
+
+func (x *Index) occupyHash(hash protocol.KeyHash, n int32) {
+	if hash != 0 {
+		k := x.beginEdit(x.keys.enter(hash))
+		x.occupy(k, n)
+		x.endEdit(k)
+	}
+}
+
+func (x *Index) occupy(k *key, n int32) {
+	if k.hash != 0 {
+		k.occupied += n
+		x.occupied += int(n)
+	}
+}
+
+// AddDeadLetter records a dead letter of a key. It ignores one that is known.
+func (x *Index) AddDeadLetter(hash protocol.KeyHash, seq int64) {
+	if hash == 0 || x.nodes.find(x.deadLetters, seq) != 0 {
+		return
+	}
+	k := x.beginEdit(x.keys.enter(hash))
+	id := x.nodes.add(node{seq: seq, key: k.id, state: deadLetter})
+	x.nodes.insert(bySeq, &x.deadLetters, id)
+	x.nodes.insert(byRank, &k.deadLetters, id)
+	x.endEdit(k)
+}
+
+// RemoveDeadLetter forgets a dead letter, if it is known.
+func (x *Index) RemoveDeadLetter(seq int64) {
+	id := x.nodes.find(x.deadLetters, seq)
+	if id == 0 {
+		return
+	}
+	k := x.beginEdit(x.nodes.at(id).key)
+	x.nodes.detach(bySeq, &x.deadLetters, id)
+	x.nodes.detach(byRank, &k.deadLetters, id)
+	x.nodes.remove(id)
+	x.endEdit(k)
+}
+
+// beginEdit and endEdit must surround each change of a key or of its jobs.
+func (x *Index) beginEdit(id keyID) *key {
+	k := x.keys.at(id)
+	x.sums.add(x.sumsOf(k), -1)
+	return k
+}
+
+func (x *Index) endEdit(k *key) {
+	sums := x.sumsOf(k)
+	x.sums.add(sums, 1)
+	switch {
+	case sums.runnable > 0:
+		x.joinRings(k)
+	case k.hash != 0 && k.waiting() == 0 && k.occupied == 0 && k.deadLetters == 0:
+		for c := range classes {
+			x.leaveRing(c, k)
+		}
+		x.keys.drop(k)
+	}
+}
+
+func (k *key) waiting() int { return int(k.later + k.soon + k.due) }
+
+func (x *Index) strict(k *key) bool { return x.limits.Strict && k.hash != 0 }
+
+func (x *Index) sumsOf(k *key) keySums {
+	limit, runnable, wanted := math.MaxInt32, int(k.due), int(k.due+k.soon)
+	switch {
+	case k.lane == 0 && wanted == 0:
+		return keySums{}
+	case x.strict(k):
+		if x.blockingDeadLetter(k) != 0 {
+			return keySums{blocked: 1}
+		}
+		limit = 1
+		head := x.nodes.at(x.nodes.first(byRank, k.lane))
+		if head.state != due {
+			runnable = 0
+		}
+		if head.state == later {
+			wanted = 0
+		}
+	case k.hash != 0 && x.limits.PerKey > 0:
+		limit = x.limits.PerKey
+	}
+	room := max(0, limit-int(k.occupied))
+	return keySums{
+		runnable: min(runnable, room), wanted: min(wanted, room),
+		successors: min(wanted, limit) - min(wanted, room),
+	}
+}
+
+// blockingDeadLetter returns the sequence of the dead letter that all jobs of k wait for, or 0.
+func (x *Index) blockingDeadLetter(k *key) int64 {
+	if k.deadLetters == 0 || k.lane == 0 || !x.strict(k) || x.limits.SkipDeadLetters {
+		return 0
+	}
+	seq := x.nodes.at(x.nodes.first(byRank, k.deadLetters)).seq
+	if seq > x.nodes.at(x.nodes.first(byRank, k.lane)).seq {
+		return 0
+	}
+	return seq
+}
+
+func (x *Index) inLane(k *key, s state) bool { return s == due || s.waiting() && x.strict(k) }
+
+// enterLane sorts a job into its key's lane: by sequence alone for a strict key, and otherwise first
+// by rank.
+func (x *Index) enterLane(k *key, id ID) {
+	n := x.nodes.at(id)
+	n.rank = 0
+	if !x.strict(k) {
+		n.rank = rank(classOf(n.priority), n.tried)
+	}
+	x.nodes.insert(byRank, &k.lane, id)
+}
+
+// rank sorts the jobs of a key by class, and within a class the untried jobs before the retries.
+func rank(c class, tried bool) uint8 {
+	if tried {
+		return 2*uint8(c) + 1
+	}
+	return 2 * uint8(c)
+}
+
+// firstOfRank returns the oldest job of a rank in the lane of a key that is not strict, or 0.
+func (x *Index) firstOfRank(k *key, r uint8) ID {
+	if _, id := x.nodes.around(byRank, k.lane, position{value: int64(r)}); id != 0 && x.nodes.at(id).rank == r {
+		return id
+	}
+	return 0
+}

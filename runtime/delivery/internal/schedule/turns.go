@@ -1,0 +1,197 @@
+package schedule
+
+import "github.com/workpulling/workpulling/runtime/protocol"
+
+// class is a priority, numbered from the highest.
+type class uint8
+
+const (
+	high class = iota
+	normal
+	low
+	classes
+)
+
+// weights are the turns that each class has in one round.
+var weights = [classes]int{high: 16, normal: 4, low: 1}
+
+// Round is the number of turns in which every priority is served.
+const Round = 21
+
+func classOf(p protocol.Priority) class {
+	switch p {
+	case protocol.PriorityHigh:
+		return high
+	case protocol.PriorityLow:
+		return low
+	default:
+		return normal
+	}
+}
+
+// turns is the ring of the keys that have a runnable job of one class. A key that has none any more
+// keeps its place until it comes to the front.
+type turns struct {
+	front  keyID
+	keys   int
+	credit int // turns left in this round
+}
+
+// ringLinks are zero for a key outside the ring.
+type ringLinks struct{ prev, next keyID }
+
+// Next returns the job whose turn it is, or 0 if no job is runnable.
+//
+// plain says that the caller has runnable jobs without options. They share the turns of the jobs with
+// normal priority and no key; plainTurn reports such a turn, and id may then be 0. untriedFirst
+// prefers a key's untried jobs to its retries, which otherwise go by sequence.
+func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
+	if x.sums.runnable == 0 {
+		return 0, plain
+	}
+	if plain {
+		x.joinRing(normal, x.keys.at(x.keys.enter(0)))
+	}
+	for ; ; x.refill() {
+		for c := range classes {
+			t := &x.turns[c]
+			for t.credit > 0 && t.front != 0 {
+				k := x.keys.at(t.front)
+				id, plainTurn = 0, plain && c == normal && k.hash == 0
+				if x.sumsOf(k).runnable > 0 {
+					id = x.nextOf(k, c, untriedFirst)
+				}
+				if id != 0 || plainTurn {
+					return id, plainTurn
+				}
+				x.leaveRing(c, k)
+			}
+		}
+	}
+}
+
+// Charge counts a turn against a priority and a key.
+func (x *Index) Charge(hash protocol.KeyHash, p protocol.Priority) {
+	c := classOf(p)
+	t := &x.turns[c]
+	t.credit = max(0, t.credit-1)
+	if t.front != 0 && x.keys.at(t.front).hash == hash {
+		t.front = x.keys.at(t.front).rings[c].next
+	}
+}
+
+// Refund gives back the turn of a job that did not start, and that waits again.
+func (x *Index) Refund(hash protocol.KeyHash, p protocol.Priority) {
+	c := classOf(p)
+	t, k := &x.turns[c], x.keys.at(x.keys.enter(hash))
+	t.credit = min(t.credit+1, 2*weights[c])
+	x.leaveRing(c, k)
+	x.joinRing(c, k)
+	t.front = k.id
+}
+
+// HasHigh reports whether a job of high priority may be runnable.
+func (x *Index) HasHigh() bool { return x.sums.runnable > 0 && x.turns[high].front != 0 }
+
+// Upcoming visits about n due jobs that are likely to have the next turns, until visit returns
+// false. visit must not change the Index.
+func (x *Index) Upcoming(n int, visit func(ID) bool) {
+	total := 0
+	for c := range classes {
+		total += weights[c] * min(1, x.turns[c].keys)
+	}
+	for c := range classes {
+		t := x.turns[c]
+		if t.keys == 0 {
+			continue
+		}
+		share := n*weights[c]/total + 1
+		for k, i := x.keys.at(t.front), 0; i < min(share, t.keys); k, i = x.keys.at(k.rings[c].next), i+1 {
+			if !x.upcomingOf(k, c, (share+t.keys-1)/t.keys, visit) {
+				return
+			}
+		}
+	}
+}
+
+// upcomingOf visits the first n untried jobs and the first n retries that a key has of a class.
+func (x *Index) upcomingOf(k *key, c class, n int, visit func(ID) bool) (more bool) {
+	first, last := rank(c, false), rank(c, true)
+	if x.strict(k) {
+		first, last = 0, 0
+	}
+	more = true
+	for r := first; r <= last && more; r++ {
+		seen := 0
+		x.nodes.ascend(byRank, k.lane, position{value: int64(r)}, func(id ID) bool {
+			if j := x.nodes.at(id); j.rank != r || j.state != due {
+				return false
+			}
+			seen++
+			more = visit(id)
+			return more && seen < n
+		})
+	}
+	return more
+}
+
+// nextOf returns the job of a class that a key with room would start, or 0.
+func (x *Index) nextOf(k *key, c class, untriedFirst bool) ID {
+	if x.strict(k) {
+		if head := x.nodes.first(byRank, k.lane); classOf(x.nodes.at(head).priority) == c {
+			return head
+		}
+		return 0
+	}
+	untried, retry := x.firstOfRank(k, rank(c, false)), x.firstOfRank(k, rank(c, true))
+	if retry != 0 && (untried == 0 || !untriedFirst && x.nodes.at(retry).seq < x.nodes.at(untried).seq) {
+		return retry
+	}
+	return untried
+}
+
+func (x *Index) refill() {
+	for c := range classes {
+		x.turns[c].credit = weights[c]
+	}
+}
+
+// joinRings enters a key with room into the ring of each class of which it has a job.
+func (x *Index) joinRings(k *key) {
+	for c := range classes {
+		if k.rings[c].next == 0 && x.nextOf(k, c, true) != 0 {
+			x.joinRing(c, k)
+		}
+	}
+}
+
+// joinRing puts a key at the back of a ring, unless it is in it.
+func (x *Index) joinRing(c class, k *key) {
+	if k.rings[c].next != 0 {
+		return
+	}
+	t := &x.turns[c]
+	if t.keys++; t.front == 0 {
+		t.front, k.rings[c] = k.id, ringLinks{k.id, k.id}
+		return
+	}
+	front := &x.keys.at(t.front).rings[c]
+	k.rings[c] = ringLinks{front.prev, t.front}
+	x.keys.at(front.prev).rings[c].next = k.id
+	front.prev = k.id
+}
+
+func (x *Index) leaveRing(c class, k *key) {
+	links, t := k.rings[c], &x.turns[c]
+	if links.next == 0 {
+		return
+	}
+	x.keys.at(links.prev).rings[c].next = links.next
+	x.keys.at(links.next).rings[c].prev = links.prev
+	k.rings[c] = ringLinks{}
+	if t.keys--; t.keys == 0 {
+		t.front = 0
+	} else if t.front == k.id {
+		t.front = links.next
+	}
+}
