@@ -64,7 +64,7 @@ func (b batch) write() queue.Batch {
 	if len(b.stores) > 0 {
 		w.Stores = make([]queue.StoreRequest, len(b.stores))
 		for i, h := range b.stores {
-			w.Stores[i] = queue.StoreRequest{Job: h.job, Digest: h.digest}
+			w.Stores[i] = queue.StoreRequest{Job: h.job, Digest: h.digest, Schedule: h.schedule, Submitter: h.submitter}
 		}
 	}
 	for _, op := range b.settles {

@@ -36,6 +36,7 @@ type binding struct {
 	reported   protocol.Slots // zero from a worker of an older version
 	suspects   []*job         // bound jobs that may crash the app
 	recalledAt Now
+	pace       pace
 
 	adopted   int  // jobs that came by claims, beyond the window if need be
 	resolving bool // the host looks up claims of it

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -99,7 +100,7 @@ func (s *bindingSet) assign(b *binding, j *job) {
 func (s *bindingSet) adopt(b *binding, j *job) {
 	allStarted := b.started == b.current
 	s.assign(b, j)
-	j.redelivered = true
+	j.redelivered, j.sentAt = true, cmp.Or(j.sentAt, s.now)
 	b.demand = max(b.demand, b.current)
 	b.adopted++
 	b.cancelling = b.cancelling || j.cancel != notCancelled

@@ -66,6 +66,7 @@ const (
 type breakers struct {
 	*env
 	jobs   *jobTable
+	pacer  *pacer
 	roster *roster
 
 	revisions map[revisionKey]*revision
@@ -76,7 +77,11 @@ type breakers struct {
 // refresh gives the roster the free demand that a binding has and its breaker allows.
 func (br *breakers) refresh(now Now, b *binding) {
 	br.choose(now, b)
-	br.roster.setFree(b, b.freeDemand(now, br.cfg.MaxWindow))
+	br.roster.setFree(b, br.freeDemand(now, b))
+}
+
+func (br *breakers) freeDemand(now Now, b *binding) int {
+	return br.pacer.admits(now, b, b.freeDemand(now, br.cfg.MaxWindow))
 }
 
 // join counts a binding under the revision of its worker.

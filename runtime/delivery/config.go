@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -135,6 +136,11 @@ func (c ControllerConfig) sane() ControllerConfig {
 	orDefault(&c.MaxBatch, d.MaxBatch)
 	orDefault(&c.MaxFrameBytes, d.MaxFrameBytes)
 	c.BacklogJobs, c.BacklogBytes, c.MaxAttempts = max(0, c.BacklogJobs), max(0, c.BacklogBytes), max(0, c.MaxAttempts)
+	orDefault(&c.WakeAhead, d.WakeAhead)
+	c.KeyConcurrency, c.MaxConcurrency = max(0, c.KeyConcurrency), max(0, c.MaxConcurrency)
+	if math.IsNaN(c.StartsPerSecond) || c.StartsPerSecond < 0 {
+		c.StartsPerSecond = 0
+	}
 	c.BackoffMax = max(c.BackoffMax, c.BackoffInitial)
 	c.MaxWindow = min(c.MaxWindow, protocol.MaxFlowControlWindow)
 	if c.Dispatch != LeastOutstanding {

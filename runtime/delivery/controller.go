@@ -15,6 +15,7 @@ type Controller struct {
 	*env
 	tickets    *tickets
 	jobs       *jobTable
+	pacer      *pacer
 	roster     *roster
 	pods       *podRegistry
 	loader     *loader
@@ -47,21 +48,22 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 		loader: newLoader(e), writes: newWriteBatcher(e), members: &memberList{env: e, retryAt: newDeadline()},
 	}
 	c.roster.setDispatch(e.cfg.Dispatch)
+	c.pacer = &pacer{env: e, jobs: c.jobs}
 	c.intake = newIntake(e, c.writes)
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
-	c.breakers = &breakers{env: e, jobs: c.jobs, roster: c.roster, revisions: map[revisionKey]*revision{}}
+	c.breakers = &breakers{env: e, jobs: c.jobs, pacer: c.pacer, roster: c.roster, revisions: map[revisionKey]*revision{}}
 	c.bindings = &bindingSet{
 		env: e, roster: c.roster, breakers: c.breakers, pods: c.pods, members: c.members, tickets: c.tickets,
 	}
 	c.fetcher = newFetcher(e, c.jobs, c.writes, c.members, c.bindings)
 	c.dispatcher = &dispatcher{
 		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, bindings: c.bindings,
-		enabled: true, recallTimer: newDeadline(),
+		pacer: c.pacer, barrier: c.barrier, enabled: true, recallTimer: newDeadline(), rateTimer: newDeadline(),
 	}
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
-		bindings: c.bindings, fetcher: c.fetcher,
+		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer,
 	}
 	c.recovery = &recovery{
 		env: e, tickets: c.tickets, jobs: c.jobs, writes: c.writes, bindings: c.bindings, settler: c.settler,
@@ -88,6 +90,7 @@ func (c *Controller) Step(now Now, ev Event) []Action {
 // which gives fewer messages and larger batches.
 func (c *Controller) Take(now Now, ev Event) {
 	if c.takes() {
+		c.now = now
 		c.handle(now, ev)
 	}
 }
@@ -132,6 +135,7 @@ func (c *Controller) Act(now Now) *Todo {
 		c.todo.reset()
 		return &c.todo
 	}
+	c.now = now
 	c.timers.run(now)
 	c.pump(now)
 	c.took, c.acted = false, true
@@ -151,18 +155,35 @@ func (c *Controller) pump(now Now) {
 	if c.phase == PhaseRunning {
 		if len(c.barrier.awaited) == 0 {
 			c.settler.endUnclaimed()
+			c.pacer.releaseHung()
 		}
 		c.jobs.releaseDelayed(now)
+		c.expire()
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)
 		c.dispatcher.recall(now)
 		c.fetcher.prefetch(c.roster.len(), c.roster.free)
 		c.write()
 		if c.intake.wantsCredit() {
-			c.intake.grant(now, c.jobs.backlog.Counts(), c.roster.free, c.dispatcher.sampleRoom(now))
+			c.intake.grant(now, c.jobs.backlog.Counts(), c.dispatcher.demand(now), c.dispatcher.sampleRoom(now))
 		}
+		c.jobs.armTimers(now)
 	}
 	c.bindings.flush()
+}
+
+// maxExpiring is how many ends may wait for a write before expired jobs wait too, packed as they are.
+const maxExpiring = 4096
+
+// expire makes dead letters of the jobs that did not start in time.
+func (c *Controller) expire() {
+	if c.settler.settling >= maxExpiring {
+		return
+	}
+	for _, j := range c.jobs.backlog.Expired(fetchBytes) {
+		c.jobs.withdraw(j)
+		c.settler.expire(j)
+	}
 }
 
 func (c *Controller) handle(now Now, ev Event) {
@@ -197,6 +218,7 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.barrier.prolong(now)
 	case ClockSet:
 		c.started = ev.Wall.Round(0).Add(-now)
+		c.jobs.configure()
 	case QueueAnswers:
 		c.loader.retryNow(now)
 		c.writes.retryNow(now)
@@ -209,12 +231,16 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.writes.clearFull()
 	case Reconfigure:
 		c.cfg = ev.Config.sane()
+		c.jobs.configure()
 		c.regression.reconfigure()
 		c.roster.setDispatch(c.cfg.Dispatch)
 		c.streams.reconfigure(now)
 	case SetIntake:
 		c.intake.open, c.dispatcher.enabled = ev.Open, ev.Dispatch
 	case ClaimsResolved:
+		for _, ref := range ev.Confirmed {
+			c.recovery.deadLetterGone(now, ref)
+		}
 		c.recovery.claimsResolved(now, ev)
 		c.streams.tellResolved(ev)
 	case CancelRequested:
@@ -228,6 +254,7 @@ func (c *Controller) handle(now Now, ev Event) {
 	case Dropped:
 		if ev.Epoch == c.epoch {
 			c.jobs.deadLetters--
+			c.recovery.deadLetterGone(now, ev.Ref)
 		}
 	}
 }

@@ -7,9 +7,14 @@ type dispatcher struct {
 	roster   *roster
 	breakers *breakers
 	bindings *bindingSet
+	pacer    *pacer
+	barrier  *recoveryBarrier
 
 	enabled     bool // see SetIntake
 	recallTimer *timer
+	rateTimer   *timer
+	lastStart   Now // as the rate limit counts it
+	everStarted bool
 	oversize    []oversizeJob
 	redelivered uint64 // see Stats
 }
@@ -20,7 +25,7 @@ func (d *dispatcher) dispatch(now Now) {
 	d.releaseOversize()
 	for d.enabled && d.roster.free > 0 {
 		j := d.jobs.backlog.Next()
-		if j == nil {
+		if j == nil || !d.mayStart(now) {
 			return
 		}
 		b := d.roster.next(j.last)
@@ -33,8 +38,8 @@ func (d *dispatcher) dispatch(now Now) {
 				continue
 			}
 		}
-		if free := b.freeDemand(now, d.cfg.MaxWindow); free != b.free {
-			d.bindings.refresh(now, b) // it has fallen silent since its last refresh
+		if free := d.breakers.freeDemand(now, b); free != b.free {
+			d.bindings.refresh(now, b) // it has fallen silent or slowed down since its last refresh
 			continue
 		}
 		r := b.revision
@@ -57,6 +62,7 @@ func (d *dispatcher) give(now Now, b *binding, j *job) {
 	}
 	d.bindings.assign(b, j)
 	j.sentAt = now
+	d.countStart(now)
 	if j.isSuspect() {
 		b.suspects = append(b.suspects, j)
 	}

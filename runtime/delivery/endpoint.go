@@ -55,6 +55,9 @@ type handshake struct {
 	acked    bool
 	since    Now // of its Produced
 	toldAt   Now
+
+	schedule  *protocol.Schedule
+	submitter string
 }
 
 // completedMark stands for every completed token above one that is not.

@@ -22,6 +22,8 @@ type env struct {
 	capabilities protocol.Capabilities
 	// started is the wall time at Now 0; see ClockSet.
 	started time.Time
+	// now is the time of the latest event.
+	now Now
 
 	timers  timers
 	todo    Todo

@@ -35,6 +35,10 @@ type fetcher struct {
 // fetchBytes bounds the payload of one ReadJobs; one job always fits.
 const fetchBytes = 4 << 20
 
+// overdraftShare is the part of the memory budget by which the next jobs with options may exceed it.
+// Otherwise they would be read one by one while jobs that are far from their turn fill it.
+const overdraftShare = 16
+
 func newFetcher(e *env, jobs *jobTable, writes *writeBatcher, members *memberList, bindings *bindingSet) *fetcher {
 	return &fetcher{
 		env: e, jobs: jobs, writes: writes, members: members, bindings: bindings, retryAt: newDeadline(),
@@ -54,11 +58,12 @@ func (f *fetcher) freeMemory() int64 { return f.cfg.MemoryBytes - f.jobs.memory 
 
 // prefetch starts the next read if one is needed. Ready jobs are dispatched meanwhile.
 func (f *fetcher) prefetch(workers, demand int) {
-	if n := f.jobs.backlog.Counts(); n.Ready == n.Runnable && f.resends.Len() == 0 {
+	if n := f.jobs.backlog.Counts(); n.Ready == n.Runnable && f.resends.Len() == 0 && !f.jobs.backlog.Wanted() {
 		return
 	}
 	if workers > 0 {
 		f.jobs.backlog.Prefetch(demand, f.freeMemory() > 0)
+		f.jobs.backlog.PrefetchIndexed(demand, f.freeMemory()+f.cfg.MemoryBytes/overdraftShare)
 		if f.op == 0 {
 			f.jobs.backlog.PrefetchUntried()
 		}

@@ -19,7 +19,7 @@ func (s *bindingSet) frame(j *job, body protocol.Job) {
 	b := j.binding
 	b.out = append(b.out, protocol.Delivery{
 		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
-		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(),
+		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(), StartWithin: s.startWithin(j),
 	})
 	s.repeatCancels(b) // a worker ignores the cancellation of a delivery that it has missed
 	s.mark(b)

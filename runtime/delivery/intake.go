@@ -161,6 +161,10 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 	}
 	h := in.spare.get()
 	*h = handshake{endpoint: e, session: in.session, token: m.Token, job: m.Job, id: m.Job.MessageID, digest: digest, since: now}
+	h.schedule = m.Schedule
+	if in.capabilities.Has(protocol.CanInspect) {
+		h.submitter = m.Submitter
+	}
 	e.set(m.Token, h)
 	in.storing++
 	in.writes.queueStore(h)
@@ -181,6 +185,9 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 	}
 	if err := m.Job.Validate(in.cfg.MaxPayloadBytes); err != nil {
 		return protocol.RefusedInvalid, err.Error(), 0
+	}
+	if m.Schedule != nil && !in.capabilities.Has(protocol.CanSchedule) {
+		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0
 	}
 	return "", "", 0
 }

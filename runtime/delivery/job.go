@@ -41,6 +41,7 @@ type job struct {
 	dead        bool // settling into the dead letters rather than as confirmed
 	finished    bool // settling into the dead letters, although its handler finished
 	redriven    bool // and not read since: it may have ended before the Redriven event arrived
+	recalled    bool // from the one place that a shared worker keeps for the flow
 	sampled     bool // the current delivery tests a paused or recovering revision
 }
 

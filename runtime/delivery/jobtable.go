@@ -1,7 +1,10 @@
 package delivery
 
 import (
+	"time"
+
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -17,10 +20,22 @@ type jobTable struct {
 
 	deadLetters  int64 // in the queue
 	releaseTimer *timer
+	sweepTimer   *timer
+
+	// ordered is set once a job had a priority, a key or an expiry.
+	ordered bool
 }
+
+const (
+	// catchUpPause lets other events in while many jobs become due or expire at once.
+	catchUpPause = 100 * time.Microsecond
+	// unloadAfter is how long, at least, a waiting job with options keeps its payload in memory.
+	unloadAfter = 10 * time.Second
+)
 
 func newJobTable(e *env) *jobTable {
 	t := &jobTable{env: e, releaseTimer: newDeadline()}
+	t.sweepTimer = newTimer(func(Now) { t.sweep() })
 	t.reset(0)
 	return t
 }
@@ -28,10 +43,27 @@ func newJobTable(e *env) *jobTable {
 // reset empties the table for a load, and returns the jobs that it had by id.
 func (t *jobTable) reset(deadLetters int64) map[string]*job {
 	before := t.byID
+	for _, j := range before {
+		t.backlog.Vacate(j)
+	}
 	t.backlog = backlog.New(func() *job { return new(job) })
+	t.configure()
 	t.byID, t.memory = make(map[string]*job, len(before)), 0
 	t.deadLetters = deadLetters
 	return before
+}
+
+// configure passes the configuration and the clock to the backlog.
+func (t *jobTable) configure() {
+	t.backlog.SetLimits(t.keyLimits())
+	t.backlog.SetClock(t.started, t.now)
+}
+
+func (e *env) keyLimits() schedule.Limits {
+	return schedule.Limits{
+		PerKey: e.cfg.KeyConcurrency, Strict: e.cfg.StrictKeys, SkipDeadLetters: e.cfg.SkipDeadLetters,
+		WakeAhead: e.cfg.WakeAhead,
+	}
 }
 
 // named returns the live job that is known under a MessageID, or nil.
@@ -60,6 +92,7 @@ func (t *jobTable) identify(j *job, messageID string) {
 
 // add takes a job that was just stored, with or without its payload.
 func (t *jobTable) add(j *job) {
+	t.ordered = t.ordered || j.HasOptions()
 	if t.backlog.Add(j) {
 		t.track(j)
 	}
@@ -68,13 +101,24 @@ func (t *jobTable) add(j *job) {
 // track enters a job and counts its payload.
 func (t *jobTable) track(j *job) {
 	t.byID[j.Body.MessageID] = j
-	if j.Loaded() {
-		t.memory += int64(j.Size)
-	}
+	t.ordered = t.ordered || j.HasOptions()
+	t.memory += j.memory()
 }
 
-// forget removes a job that has ended.
+// memory returns what the job's content takes of the memory budget.
+func (j *job) memory() int64 {
+	if !j.Loaded() {
+		return 0
+	}
+	return int64(j.Size) + int64(len(j.Body.Checkpoint))
+}
+
+// forget removes a job that has ended, and lets the next job of its key start.
 func (t *jobTable) forget(j *job) {
+	if j.dead {
+		t.backlog.AddDeadLetter(j.Key, j.Seq)
+	}
+	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
 	j.place = nowhere
 }
@@ -95,21 +139,47 @@ func (t *jobTable) requeue(j *job) {
 func (t *jobTable) delay(j *job, due Now) {
 	j.place = nowhere
 	t.backlog.Delay(j, due)
-	t.armRelease()
+}
+
+// runNow makes a delayed job due, and reports whether it was delayed.
+func (t *jobTable) runNow(j *job) bool {
+	if !j.Delayed() {
+		return false
+	}
+	t.withdraw(j)
+	t.delay(j, t.now)
+	return true
 }
 
 // releaseDelayed makes the jobs runnable whose delay is over.
-func (t *jobTable) releaseDelayed(now Now) {
-	t.backlog.Release(now)
-	t.armRelease()
+func (t *jobTable) releaseDelayed(now Now) { t.backlog.Release(now) }
+
+// armTimers must end each step that may have changed the backlog.
+func (t *jobTable) armTimers(now Now) {
+	switch at, ok := t.backlog.NextDeadline(); {
+	case !ok:
+		t.timers.stop(t.releaseTimer)
+	case at > now:
+		t.timers.set(t.releaseTimer, at)
+	case !t.releaseTimer.armed() || t.releaseTimer.at > now+catchUpPause:
+		t.timers.set(t.releaseTimer, now+catchUpPause)
+	}
+	if t.backlog.Resident() > 0 && !t.sweepTimer.armed() {
+		t.timers.set(t.sweepTimer, now+unloadAfter)
+	}
 }
 
-func (t *jobTable) armRelease() {
-	if j := t.backlog.NextDelayed(); j != nil {
-		t.timers.set(t.releaseTimer, j.Due())
-	} else {
-		t.timers.stop(t.releaseTimer)
+// sweep frees the memory of the jobs with options that have waited since the previous sweep.
+func (t *jobTable) sweep() {
+	if t.phase != PhaseRunning { // the load expects the jobs that were in memory when it began
+		return
 	}
+	t.backlog.Sweep(func(j *job, packed bool) {
+		t.unload(j)
+		if packed && t.byID[j.Body.MessageID] == j {
+			delete(t.byID, j.Body.MessageID)
+		}
+	})
 }
 
 // fill gives a job that is being fetched the body that was read.
@@ -117,14 +187,12 @@ func (t *jobTable) fill(j *job, body protocol.Job) {
 	if j.Body.MessageID == "" {
 		t.identify(j, body.MessageID)
 	}
-	t.memory += int64(j.Size)
 	t.backlog.FinishRead(j, body)
+	t.memory += j.memory()
 }
 
 // unload drops the payload of a job outside the backlog from memory.
 func (t *jobTable) unload(j *job) {
-	if j.Loaded() {
-		t.memory -= int64(j.Size)
-		j.Body.Payload, j.Body.Headers = nil, nil
-	}
+	t.memory -= j.memory()
+	j.Unload()
 }

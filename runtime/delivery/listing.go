@@ -1,9 +1,15 @@
 package delivery
 
 import (
+	"cmp"
+	"math"
+	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // JobPhase says why a stored job has not finished yet.
@@ -51,4 +57,111 @@ type KeyStats struct {
 	Waiting, Running int
 	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
 	DeadLetter int64
+}
+
+// listScan is how many waiting jobs one call of ListJobs examines for a filter, besides those in memory.
+const listScan = 50_000
+
+// ListJobs returns at most limit stored jobs above a store sequence, in ascending order. next is the
+// after of the following call, or 0 at the end. A page can be empty and still have a successor.
+func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []ListedJob, next int64) {
+	limit = max(1, limit)
+	upTo := int64(math.MaxInt64)
+	trim := func() {
+		slices.SortFunc(jobs, func(a, b ListedJob) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
+		if len(jobs) > limit {
+			jobs, upTo = jobs[:limit], min(upTo, jobs[limit-1].StoreSeq)
+		}
+	}
+	wants := func(seq int64, key protocol.KeyHash) bool {
+		return seq > after && seq <= upTo && cmp.Or(filter.Key, key) == key
+	}
+	add := func(j ListedJob) {
+		if cmp.Or(filter.Phase, j.Phase) != j.Phase {
+			return
+		}
+		if jobs = append(jobs, j); len(jobs) > 2*limit {
+			trim()
+		}
+	}
+	scan := limit + 1
+	if filter != (JobFilter{}) {
+		scan = max(scan, listScan)
+	}
+	scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting) {
+		if wants(w.Seq, w.Key) {
+			add(c.describeWaiting(w))
+		}
+	})
+	upTo = min(upTo, scanned)
+	for _, j := range c.jobs.byID {
+		if !j.Indexed() && wants(j.Seq, j.Key) {
+			add(c.describe(j))
+		}
+	}
+	jobs = slices.DeleteFunc(jobs, func(j ListedJob) bool { return j.StoreSeq > upTo })
+	if trim(); upTo == math.MaxInt64 {
+		return jobs, 0
+	}
+	return jobs, upTo
+}
+
+// Describe returns the phase of a stored job, or false if the job is not stored.
+func (c *Controller) Describe(ref queue.JobRef) (ListedJob, bool) {
+	if j := c.jobs.find(ref); j != nil {
+		return c.describe(j), true
+	}
+	return ListedJob{}, false
+}
+
+func (c *Controller) describe(j *job) ListedJob {
+	if j.Queued() {
+		return c.describeWaiting(c.jobs.backlog.Describe(j))
+	}
+	listed := ListedJob{StoreSeq: j.Seq, Phase: JobRunning}
+	if j.place == bound {
+		if listed.Worker = j.binding.worker.PodName; j.workerSeq > j.binding.started {
+			listed.Phase = JobRunnable
+		}
+	}
+	return listed
+}
+
+func (c *Controller) describeWaiting(w backlog.Waiting) ListedJob {
+	listed := ListedJob{StoreSeq: w.Seq, Phase: JobBlocked}
+	switch w.Status {
+	case schedule.Scheduled:
+		listed.Phase, listed.NotBefore = JobScheduled, c.wall(w.Due)
+	case schedule.KeyBusy:
+		listed.BlockedBy = blockedByKey
+	case schedule.KeyDead:
+		listed.BlockedBy = blockedByDeadLetter
+	case schedule.Expired:
+		listed.BlockedBy = blockedByExpiry
+	case schedule.Runnable:
+		if w.Held {
+			listed.BlockedBy = blockedByRecovery
+		} else if listed.BlockedBy = c.dispatcher.limitReached(c.now); listed.BlockedBy == "" {
+			listed.Phase = JobRunnable
+		}
+	}
+	return listed
+}
+
+// BusiestKeys returns at most limit keys: first those that a dead letter blocks, then those with the
+// most jobs. It visits every key.
+func (c *Controller) BusiestKeys(limit int) []KeyStats {
+	running := map[protocol.KeyHash]int64{} // the oldest job of each key outside the backlog
+	for _, j := range c.jobs.byID {
+		if seq := running[j.Key]; j.Key != 0 && !j.Queued() && (seq == 0 || j.Seq < seq) {
+			running[j.Key] = j.Seq
+		}
+	}
+	var keys []KeyStats
+	for _, k := range c.jobs.backlog.BusiestKeys(limit) {
+		if seq := cmp.Or(k.Seq, running[k.Key]); seq != 0 {
+			keys = append(keys, KeyStats{Key: k.Key, StoreSeq: seq, Waiting: k.Waiting, Running: k.Occupied, DeadLetter: k.DeadLetter})
+		}
+	}
+	return keys
 }

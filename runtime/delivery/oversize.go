@@ -13,7 +13,9 @@ const oversizeRetry = 10 * time.Minute
 // oversizeJob is a job that was postponed because its payload was too large for every free worker.
 type oversizeJob struct {
 	job *job
-	due Now // tells this delay from a later back-off of the same job
+	// sentAt and attempts tell this delay from a later back-off of the same job.
+	sentAt   Now
+	attempts int32
 }
 
 // receives reports whether the worker announced support for the size of the job's payload.
@@ -34,7 +36,7 @@ func (d *dispatcher) postponeOversize(now Now, j *job) {
 	d.jobs.backlog.Take(j)
 	d.jobs.unload(j)
 	d.jobs.delay(j, now+oversizeRetry)
-	d.oversize = append(d.oversize, oversizeJob{job: j, due: j.Due()})
+	d.oversize = append(d.oversize, oversizeJob{job: j, sentAt: j.sentAt, attempts: j.Attempts})
 }
 
 // releaseOversize returns the oldest postponed job to the backlog if a free worker can receive it.
@@ -43,7 +45,8 @@ func (d *dispatcher) releaseOversize() {
 		return
 	}
 	d.oversize = slices.DeleteFunc(d.oversize, func(o oversizeJob) bool {
-		return !o.job.Delayed() || o.job.Due() != o.due || !d.jobs.live(o.job)
+		return !o.job.Delayed() || o.job.sentAt != o.sentAt || o.job.Attempts != o.attempts ||
+			o.job.cancel != notCancelled || !d.jobs.live(o.job)
 	})
 	if len(d.oversize) == 0 {
 		return

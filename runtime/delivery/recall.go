@@ -3,6 +3,8 @@ package delivery
 import (
 	"slices"
 	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 const (
@@ -14,10 +16,14 @@ const (
 )
 
 // recall asks busy workers to hand back waiting jobs when others have free slots and the backlog
-// has nothing for them (B-109). A suspended flow recalls all of them.
+// has nothing for them (B-109). A suspended flow recalls all of them, and a paced one those that will
+// not start soon.
 func (d *dispatcher) recall(now Now) {
-	if d.roster.queuingCount == 0 || d.recallTimer.armed() ||
-		d.enabled && (d.roster.idleCount == 0 || d.jobs.backlog.Counts().Runnable > 0) {
+	if d.roster.queuingCount == 0 || d.recallTimer.armed() {
+		return
+	}
+	starving := d.roster.idleCount > 0 && (d.jobs.backlog.Counts().Runnable == 0 || d.limitReached(now) != "")
+	if d.enabled && !starving && !d.pacer.active() {
 		return
 	}
 	d.timers.set(d.recallTimer, now+recallEvery)
@@ -25,6 +31,39 @@ func (d *dispatcher) recall(now Now) {
 		d.recallAll(now)
 		return
 	}
+	if d.pacer.active() {
+		d.recallOvertaken(now)
+	}
+	if starving {
+		d.recallForIdle(now)
+	}
+}
+
+// recallOvertaken takes back the jobs that will not start soon, so that others can overtake them.
+func (d *dispatcher) recallOvertaken(now Now) {
+	for _, b := range d.roster.ring {
+		if !b.queuing || b.conn == nil || now < b.recalledAt+recallAfter {
+			continue
+		}
+		oldest, n := b.waitingJobs(b.queueLength())
+		if n == 0 || now-oldest.sentAt < recallAfter && d.pacer.lookahead(now, b) > 0 {
+			continue
+		}
+		outranked := oldest.Priority != protocol.PriorityHigh && !oldest.recalled && d.jobs.backlog.HasHigh()
+		if outranked || d.startWithin(oldest) == tooLate {
+			oldest.recalled = true
+		} else {
+			n -= b.standby()
+		}
+		if n > 0 {
+			b.recalledAt = now
+			d.pacer.recalled()
+			d.toWorker(b.conn.conn, handBack(b, n))
+		}
+	}
+}
+
+func (d *dispatcher) recallForIdle(now Now) {
 	var idle []*binding
 	slots := 0
 	for _, b := range d.roster.ring {

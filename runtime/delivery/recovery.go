@@ -28,10 +28,12 @@ type recovery struct {
 // restore rebuilds the job table from a load. Jobs of an earlier session keep what only this
 // Controller knows: payloads in memory, back-offs, and settlements that are not durable yet. alone
 // says that no other writer has loaded the queue since that session.
-func (r *recovery) restore(now Now, rows *PackedRows, deadLetters int64, alone bool) {
-	before := r.jobs.reset(deadLetters)
+func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone bool) {
+	before := r.jobs.reset(state.DeadLetters)
 	whole := rows.unpack(before)
 	r.jobs.backlog.RestorePacked(&rows.packed)
+	r.jobs.backlog.RestoreIndexed(rows.indexed)
+	r.jobs.ordered = r.jobs.ordered || rows.ordered
 	for _, row := range whole {
 		r.restoreRow(before[row.id], row, alone)
 	}
@@ -45,6 +47,9 @@ func (r *recovery) restore(now Now, rows *PackedRows, deadLetters int64, alone b
 		}
 		return false
 	})
+	for _, dead := range state.DeadKeys {
+		r.jobs.backlog.AddDeadLetter(dead.Key, dead.StoreSeq)
+	}
 	r.settler.restoreCancels(now, rows.cancelled)
 	r.resolveUnseen(now)
 }
@@ -54,16 +59,20 @@ func (r *recovery) restoreRow(j *job, row wholeRow, alone bool) {
 	switch {
 	case j == nil || j.Seq != row.Seq:
 		j = newJobOf(row.Meta, protocol.Job{MessageID: row.id})
+		r.jobs.backlog.SetNotBefore(j, row.notBefore)
 	case !alone && (j.place != settling || j.dead):
 		// The job may have been redriven under the other writer, so its failures no longer count, and
 		// it may have a newer checkpoint. A success still holds.
 		old := j
 		j = newJobOf(row.Meta, protocol.Job{MessageID: row.id})
 		j.dispatched, j.last = old.dispatched, old.last
+		r.jobs.backlog.SetNotBefore(j, row.notBefore)
 	}
 	j.Size, j.Attempts, j.Uncounted = row.Size, max(j.Attempts, row.Attempts), max(j.Uncounted, row.Uncounted)
 	if j.place != settling {
 		r.jobs.backlog.Restore(j)
+	} else {
+		r.jobs.backlog.Occupy(j)
 	}
 	r.jobs.track(j)
 }
@@ -79,6 +88,7 @@ func (r *recovery) rowGone(now Now, j *job, alone bool) {
 			r.jobs.deadLetters-- // counted by the load, and again by ended
 		}
 		r.settler.ended(now, j)
+		r.jobs.backlog.RemoveDeadLetter(j.Seq) // the load lists it, unless it has been dropped
 		return
 	}
 	r.settler.abandon(j)
@@ -137,5 +147,14 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)
 	r.jobs.requeue(j)
+	r.jobs.backlog.RemoveDeadLetter(j.Seq)
 	r.finishUnseen(now, j)
+}
+
+// deadLetterGone unblocks the key of a dead letter that was dropped or confirmed.
+func (r *recovery) deadLetterGone(now Now, ref queue.JobRef) {
+	if j := r.jobs.named(ref.MessageID); j != nil && j.Seq == ref.StoreSeq && j.Key != 0 && j.place == settling && j.dead {
+		r.settler.ended(now, j) // the answer to its write is still on its way
+	}
+	r.jobs.backlog.RemoveDeadLetter(ref.StoreSeq)
 }

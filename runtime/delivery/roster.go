@@ -209,9 +209,11 @@ func nextBit(set []uint64, at int) int {
 func (r *roster) stats(into []BindingStats) []BindingStats {
 	into = slices.Grow(into, len(r.ring))
 	for _, b := range r.ring {
+		_, waiting := b.waitingJobs(b.bound)
 		into = append(into, BindingStats{
-			BindingID: b.id, Worker: b.worker, InFlight: b.bound, Started: b.bound - b.unstarted(), FreeDemand: b.free,
+			BindingID: b.id, Worker: b.worker, InFlight: b.bound, Started: b.bound - waiting, FreeDemand: b.free,
 			Connected: b.conn != nil, Draining: b.draining, RestartWanted: b.reported.RestartWanted,
+			Capabilities: b.capabilities,
 		})
 	}
 	return into

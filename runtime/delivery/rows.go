@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -12,7 +13,9 @@ import (
 // PackedRows gathers the rows of one load in a few bytes each, for Loaded.Packed. It shares nothing
 // with its Controller, so a host may fill it on another goroutine.
 type PackedRows struct {
-	packed backlog.Packed
+	packed  backlog.Packed
+	indexed *backlog.IndexedRows // those with options, or not due yet
+	ordered bool                 // see jobTable.ordered
 	// The rows of the jobs that the Controller has in memory keep their id and go to whole.
 	inMemory map[string]struct{}
 	whole    []wholeRow
@@ -25,12 +28,14 @@ type PackedRows struct {
 
 type wholeRow struct {
 	backlog.Meta
-	id string
+	id        string
+	notBefore time.Time
 }
 
 // NewPackedRows returns an empty PackedRows for the answer to one LoadQueue.
 func (c *Controller) NewPackedRows() *PackedRows {
 	r := &PackedRows{inMemory: make(map[string]struct{}, len(c.jobs.byID))}
+	r.indexed = backlog.NewIndexedRows(c.keyLimits(), c.wall(c.now))
 	for id := range c.jobs.byID {
 		r.inMemory[id] = struct{}{}
 	}
@@ -40,6 +45,8 @@ func (c *Controller) NewPackedRows() *PackedRows {
 // Add takes the next row that WorkQueue.Load visits. A row that is out of order or has no id makes
 // the Controller fail when it gets the rows.
 func (r *PackedRows) Add(row queue.Row) {
+	meta := backlog.MetaOfRow(row)
+	r.ordered = r.ordered || meta.HasOptions()
 	switch _, inMemory := r.inMemory[row.MessageID]; {
 	case r.err != nil:
 	case row.StoreSeq <= r.last:
@@ -47,9 +54,9 @@ func (r *PackedRows) Add(row queue.Row) {
 	case row.MessageID == "":
 		r.err = fmt.Errorf("%w: row %d has no message id", queue.ErrConflict, row.StoreSeq)
 	case inMemory:
-		r.whole = append(r.whole, wholeRow{backlog.MetaOfRow(row), row.MessageID})
-	default:
-		r.packed.Add(backlog.MetaOfRow(row), row.MessageID)
+		r.whole = append(r.whole, wholeRow{meta, row.MessageID, row.Schedule.NotBefore})
+	case !r.indexed.Add(meta, row.MessageID, row.Schedule.NotBefore):
+		r.packed.Add(meta, row.MessageID)
 	}
 	if row.CancelRequested {
 		r.cancelled = append(r.cancelled, row.JobRef)
@@ -76,7 +83,9 @@ func (r *PackedRows) unpack(inMemory map[string]*job) []wholeRow {
 			continue
 		}
 		if meta, ok := r.packed.Take(j.Ref()); ok {
-			r.whole = append(r.whole, wholeRow{meta, id})
+			r.whole = append(r.whole, wholeRow{Meta: meta, id: id})
+		} else if meta, notBefore, ok := r.indexed.Take(j.Ref()); ok {
+			r.whole = append(r.whole, wholeRow{meta, id, notBefore})
 		}
 	}
 	slices.SortFunc(r.whole, func(a, b wholeRow) int { return cmp.Compare(a.Seq, b.Seq) })

@@ -80,6 +80,9 @@ func (d *dispatcher) sweep(now Now, r *revision) {
 
 // sampler returns a worker of r that can start a job now, or nil. The workers take turns.
 func (d *dispatcher) sampler(now Now, r *revision) *binding {
+	if !d.mayStart(now) {
+		return nil
+	}
 	ring := d.roster.ring
 	for i := range ring {
 		if b := ring[(r.samples+i)%len(ring)]; b.revision == r && b.canProbe(now, d.cfg.MaxWindow) {

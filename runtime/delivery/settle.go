@@ -16,6 +16,7 @@ type settler struct {
 	breakers *breakers
 	bindings *bindingSet
 	fetcher  *fetcher
+	pacer    *pacer
 
 	settling int // jobs whose end is not durable yet
 	// unclaimed are cancelled jobs that a worker of an earlier session may still claim.
@@ -45,6 +46,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		return
 	}
 	s.bindings.unassign(j)
+	s.pacer.attemptEnded(now, b, j, &m)
 	s.fetcher.cancelResend(j)
 	if m.Outcome == protocol.Abandoned {
 		s.abandoned++

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -24,6 +25,12 @@ func (c *Controller) Phase() Phase { return c.phase }
 
 // Waiting counts the stored jobs that no worker holds, those that wait for a back-off included.
 func (c *Controller) Waiting() int { return c.jobs.backlog.Counts().Total() }
+
+// WantsWorker reports whether a job of the backlog could start now if a worker had a free slot.
+func (c *Controller) WantsWorker() bool {
+	waiting := c.jobs.backlog.Counts()
+	return waiting.Runnable+waiting.Held > 0
+}
 
 // Stats returns a snapshot that shares nothing with the Controller.
 func (c *Controller) Stats() Stats {
@@ -47,7 +54,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		Epoch:                 c.epoch,
 		Cursor:                c.cursor,
 		Watermark:             c.regression.watermark(),
-		BacklogJobs:           waiting.Runnable + waiting.Held,
+		BacklogJobs:           waiting.Runnable + waiting.Blocked + waiting.Held,
 		BacklogBytes:          waiting.Bytes,
 		BacklogMaxJobs:        c.cfg.BacklogJobs,
 		BacklogMaxBytes:       c.cfg.BacklogBytes,
@@ -59,6 +66,10 @@ func (c *Controller) Snapshot(s *Stats) {
 		DirtyConfirms:         c.settler.settling + len(c.recovery.unseen),
 		MemoryBytes:           c.jobs.memory,
 		OldestBacklogStoreSeq: c.jobs.backlog.Oldest(),
+		LongestOverdue:        c.jobs.backlog.LongestOverdue(c.now),
+		WantedSlots:           c.wantedSlots(),
+		BlockedKeys:           c.jobs.backlog.KeyCounts().BlockedKeys,
+		Capabilities:          c.capabilities,
 		LoadFailing:           c.loader.failing,
 		CreditWithheld:        c.writes.withholdsCredit(),
 		QueueError:            c.queueError(),
@@ -86,6 +97,34 @@ func (c *Controller) Snapshot(s *Stats) {
 		TrackedWorkers:        len(c.pods.byUID),
 		TrackedStreams:        len(c.streams.conns),
 	}
+	s.Jobs = c.jobCounts(waiting, s.Bindings)
+}
+
+// jobCounts counts the jobs as ListJobs names their phases.
+func (c *Controller) jobCounts(waiting backlog.Counts, bindings []BindingStats) JobCounts {
+	n := JobCounts{Scheduled: waiting.Delayed, Blocked: waiting.Blocked + waiting.Held, Running: c.settler.settling}
+	if c.dispatcher.limitReached(c.now) == "" {
+		n.Runnable = waiting.Runnable
+	} else {
+		n.Blocked += waiting.Runnable
+	}
+	for i := range bindings {
+		n.Running += bindings[i].Started
+		n.Runnable += bindings[i].InFlight - bindings[i].Started
+	}
+	return n
+}
+
+// wantedSlots returns Stats.WantedSlots.
+func (c *Controller) wantedSlots() int {
+	horizon := c.now + c.cfg.WakeAhead
+	// A key whose job has finished still needs its slot while that is being written.
+	successors := min(c.jobs.backlog.KeyCounts().Successors, c.settler.settling)
+	wanted := c.bindings.inFlight + c.jobs.backlog.WantedBy(horizon) + successors
+	for _, o := range c.dispatcher.oversize {
+		wanted += oneIf(o.job.Delayed() && o.job.Due() > horizon)
+	}
+	return min(wanted, c.dispatcher.slotLimit())
 }
 
 // Fullness returns when the queue last refused a new job, and why. The error is nil while it has room.

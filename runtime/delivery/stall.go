@@ -10,10 +10,50 @@ import (
 
 // stall returns Stats.Stall. The text holds no counts, because every change of it is a status write.
 func (d *dispatcher) stall() string {
-	if d.phase != PhaseRunning || !d.enabled || d.jobs.backlog.Counts().Total() == 0 || d.roster.len() == 0 {
+	if d.phase != PhaseRunning || !d.enabled || d.jobs.backlog.Counts().Total() == 0 {
 		return ""
 	}
-	return cmp.Or(d.workerStall(), d.oversizeStall(), d.retryStall())
+	if d.roster.len() == 0 {
+		return d.keyStall()
+	}
+	return cmp.Or(d.workerStall(), d.oversizeStall(), d.keyStall(), d.retryStall(), d.creditStall(), d.capabilityStall())
+}
+
+// keyStall explains an idle flow whose jobs wait for a dead letter or for an abandoned handler.
+func (d *dispatcher) keyStall() string {
+	waiting, keys := d.jobs.backlog.Counts(), d.jobs.backlog.KeyCounts()
+	switch {
+	case d.bindings.inFlight > 0 || waiting.Held > 0:
+		return ""
+	case len(d.pacer.hung) > 0 && (waiting.Runnable == 0 && keys.Successors > 0 && keys.Occupied == d.pacer.hungKeys() ||
+		waiting.Runnable > 0 && d.limitReached(d.now) == blockedByConcurrency):
+		return fmt.Sprintf("jobs wait for a limit that an abandoned handler on %s uses until it answers or its app restarts",
+			d.pacer.hung[0].pod.worker.PodName)
+	case keys.BlockedKeys > 0 && waiting.Runnable == 0 && keys.Occupied == 0:
+		return "the waiting jobs are blocked by dead letters of their keys: redrive or drop those"
+	}
+	return ""
+}
+
+// creditStall explains a flow without a backlog whose workers' demand is used by jobs that cannot start.
+func (d *dispatcher) creditStall() string {
+	waiting, keys := d.jobs.backlog.Counts(), d.jobs.backlog.KeyCounts()
+	if d.cfg.BacklogJobs > 0 || d.cfg.BacklogBytes > 0 || d.bindings.inFlight > 0 || keys.Scheduled == 0 ||
+		keys.Wanted+keys.Successors+waiting.Runnable > 0 {
+		return ""
+	}
+	if demand := d.demand(d.now); demand == 0 || demand > waiting.Total() {
+		return ""
+	}
+	return "new jobs wait, because the flow has no backlog and scheduled jobs use the workers' demand: set spec.backlog"
+}
+
+// capabilityStall explains limits that cannot hold, because the queue stores no keys.
+func (d *dispatcher) capabilityStall() string {
+	if d.capabilities.Has(protocol.CanSchedule) || !d.cfg.StrictKeys && d.cfg.KeyConcurrency == 0 {
+		return ""
+	}
+	return "spec.keys has no effect, because the flow's queue does not support scheduling"
 }
 
 // workerStall explains why no worker takes jobs. Workers that start or drain are no stall.

@@ -34,7 +34,7 @@ type Stats struct {
 
 	BacklogJobs   int   // stored, held by no worker, due now
 	BacklogBytes  int64 // payload bytes of all stored jobs held by no worker
-	DelayedJobs   int   // stored, held by no worker, waiting for a back-off
+	DelayedJobs   int   // stored, held by no worker, waiting for their time or a back-off
 	InFlight      int   // held by bindings, unsettled
 	DeadLetters   int64
 	FreeDemand    int   // demand that no delivery has used yet
@@ -56,8 +56,10 @@ type Stats struct {
 	BacklogMaxJobs  int
 	BacklogMaxBytes int64
 
-	// OldestBacklogStoreSeq is the lowest store sequence in the backlog, 0 if empty.
+	// OldestBacklogStoreSeq is the lowest store sequence in the backlog, 0 if empty. It leaves out the
+	// jobs that were scheduled: LongestOverdue is how long the first of those has been due.
 	OldestBacklogStoreSeq int64
+	LongestOverdue        time.Duration
 	// LoadFailing is set after a minute of failing loads and clears itself; CreditWithheld while confirms cannot be written.
 	LoadFailing    bool
 	CreditWithheld bool

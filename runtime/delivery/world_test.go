@@ -90,6 +90,7 @@ func (w *world) boot(edit func(*ControllerConfig)) {
 		}
 	}
 	clear(w.prods)
+	w.step(ClockSet{Wall: time.Unix(0, 0).Add(w.now)})
 	w.step(Start{})
 	w.run()
 }
@@ -309,6 +310,9 @@ func (w *world) check() {
 		}
 	}
 	nameless := w.nameless()
+	for _, j := range nameless {
+		delayed += oneIf(j.Delayed())
+	}
 	if got := places[nowhere] - delayed + len(nameless); got != st.BacklogJobs {
 		w.t.Fatalf("I-1: %d jobs in the backlog, stats say %d", got, st.BacklogJobs)
 	}
@@ -317,9 +321,7 @@ func (w *world) check() {
 	}
 	var memory, bytes int64
 	for _, j := range c.jobs.byID {
-		if j.Loaded() {
-			memory += int64(j.Size)
-		}
+		memory += j.memory()
 		if j.Queued() {
 			bytes += int64(j.Size)
 		}
@@ -339,6 +341,9 @@ func (w *world) check() {
 	}
 	if free != st.FreeDemand || free < 0 {
 		w.t.Fatalf("free demand %d, stats %d", free, st.FreeDemand)
+	}
+	if n := st.Jobs; n.Scheduled+n.Blocked+n.Runnable+n.Running != w.holds() {
+		w.t.Fatalf("%d jobs are held, stats count %+v", w.holds(), n)
 	}
 	if len(w.failed) > 1 {
 		w.t.Fatalf("I-11: %d terminal failures", len(w.failed))
@@ -431,7 +436,11 @@ func (p *testProducer) pump() {
 
 func (p *testProducer) produce(token uint64, j protocol.Job) {
 	p.open[token] = j
-	p.send(protocol.Produced{Session: p.session, Token: token, Job: j}, digestOf(j))
+	schedule, err := protocol.ParseSchedule(j.Headers, p.w.ctl.wall(p.w.now))
+	if err != nil {
+		p.w.t.Fatal(err)
+	}
+	p.send(protocol.Produced{Session: p.session, Token: token, Job: j, Schedule: schedule}, digestOf(j))
 }
 
 func (p *testProducer) send(m protocol.FromProducer, d queue.Digest) {

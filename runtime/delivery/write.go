@@ -94,7 +94,7 @@ func (c *Controller) notWritten(now Now, b batch, err error) {
 
 // stored adds a job to the backlog, whatever becomes of its endpoint. cursor is the batch's.
 func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cursor int64) {
-	body := h.job
+	body, options := h.job, h.schedule
 	c.intake.finishStore(now, h, result)
 	if result.Verdict != protocol.StoredNew && result.Verdict != protocol.AlreadyStored {
 		return
@@ -113,8 +113,12 @@ func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cur
 	}
 	c.accepted++
 	j := newJobOf(backlog.MetaOfStored(body, result), body)
-	if !c.keepsPayload(j.Size) {
-		j.Body.Payload, j.Body.Headers = nil, nil
+	if options != nil {
+		j.SetOptions(options)
+		c.jobs.backlog.SetNotBefore(j, options.NotBefore)
+	}
+	if !c.keepsPayload(j, options != nil) {
+		j.Unload()
 	}
 	c.jobs.add(j)
 }
@@ -124,12 +128,19 @@ func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cur
 const (
 	minJobBytes  = 256
 	minReadyJobs = 1024
+	// minIndexedBytes is minJobBytes for a job with options, which has them in its headers too.
+	minIndexedBytes = 1024
 )
 
 // keepsPayload reports whether a new job stays in memory: if there is room, or a worker waits for it.
-func (c *Controller) keepsPayload(size int32) bool {
+// A job with options stays only if it could run soon.
+func (c *Controller) keepsPayload(j *job, hasOptions bool) bool {
+	room := int64(j.Size) <= c.fetcher.freeMemory()
+	if hasOptions {
+		return room && c.roster.len() > 0 && j.Due() < c.now+unloadAfter &&
+			int64(c.jobs.backlog.Resident()) < max(c.cfg.MemoryBytes/minIndexedBytes, minReadyJobs)
+	}
 	waiting := c.jobs.backlog.Counts()
-	room := int64(size) <= c.fetcher.freeMemory() &&
-		int64(waiting.Ready) < max(c.cfg.MemoryBytes/minJobBytes, minReadyJobs)
+	room = room && int64(waiting.Ready) < max(c.cfg.MemoryBytes/minJobBytes, minReadyJobs)
 	return room && waiting.Cold == 0 || c.dispatcher.enabled && c.roster.free > waiting.Runnable
 }

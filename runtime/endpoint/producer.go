@@ -311,7 +311,7 @@ func (p *Producer) rest() {
 // noteWaiting tells that jobs begin to wait. One that a worker takes at once never does.
 func (p *Producer) noteWaiting() {
 	waited := p.waiting
-	p.waiting = p.controller != nil && p.controller.Waiting() > 0
+	p.waiting = p.controller != nil && p.controller.WantsWorker()
 	if p.waiting && !waited && p.options.OnWaiting != nil {
 		p.options.OnWaiting()
 	}

@@ -64,7 +64,7 @@ func (p *Producer) snapshot() ProducerStats {
 	if p.failure != nil {
 		stats.Phase = delivery.PhaseFailed
 	}
-	stats.OldestBacklogAge = p.ages.of(stats.OldestBacklogStoreSeq, now)
+	stats.OldestBacklogAge = max(p.ages.of(stats.OldestBacklogStoreSeq, now), stats.LongestOverdue)
 	stats.QueueAvailable = stats.QueueError == "" && !stats.LoadFailing
 	stats.QueueMessage = stats.QueueError
 	stats.BacklogFull = backlogFull(p.config, stats.Stats)

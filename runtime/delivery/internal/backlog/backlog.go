@@ -1,10 +1,12 @@
 package backlog
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -31,7 +33,9 @@ type Backlog[J Job[J]] struct {
 
 	yield  int       // how many untried jobs go before the next retry
 	sample *Entry[J] // see Sample
-	bytes  int64
+	bytes  int64     // of the jobs outside the index
+
+	indexed[J]
 }
 
 // New returns an empty backlog. It calls newJob for a zero job each time it unpacks one.
@@ -44,39 +48,53 @@ func New[J Job[J]](newJob func() J) *Backlog[J] {
 		delayed:  container.NewHeap(byDue[J], moved),
 		wanted:   container.NewHeap(byRank[J], moved),
 		unnamed:  map[int64]*Entry[J]{},
+		indexed:  indexed[J]{index: schedule.New(schedule.Limits{}), resident: map[schedule.ID]*Entry[J]{}},
 	}
 }
 
-// Counts are the totals of a backlog. Each job is runnable, held or delayed.
+// Counts are the totals of a backlog. Each job is runnable, blocked by its key, held or delayed.
 type Counts struct {
-	Runnable, Held, Delayed int
-	// Of the runnable jobs, Ready have their payload in memory and Cold have not been prefetched. The
-	// others are being read.
+	Runnable, Blocked, Held, Delayed int
+	// Of the runnable jobs without options, Ready have their payload in memory and Cold have not been
+	// prefetched. The others are being read.
 	Ready, Cold int
 	// Bytes is the payload size of all jobs, in memory or not.
 	Bytes int64
 }
 
 // Total returns the number of jobs.
-func (c Counts) Total() int { return c.Runnable + c.Held + c.Delayed }
+func (c Counts) Total() int { return c.Runnable + c.Blocked + c.Held + c.Delayed }
 
 // Counts returns the totals in O(1).
 func (b *Backlog[J]) Counts() Counts {
 	ready, cold := b.ready(), b.fresh.unloaded()
-	return Counts{
+	c := Counts{
 		Runnable: ready + cold + b.fetching(), Held: b.held.len(), Delayed: b.delayed.Len(),
 		Ready: ready, Cold: cold, Bytes: b.bytes,
 	}
+	if !b.index.Empty() {
+		b.countIndexed(&c)
+	}
+	return c
 }
 
 func (b *Backlog[J]) ready() int    { return b.fresh.loaded + b.returned.Len() + b.retries.Len() }
-func (b *Backlog[J]) fetching() int { return b.wanted.Len() + len(b.reading) }
+func (b *Backlog[J]) fetching() int { return b.wanted.Len() + len(b.reading) - b.indexFetching }
 
-// Add takes a job that was just stored. If the job is newer than all others and its payload is not
-// in memory, Add packs it and returns false: j is then of no further use.
+// plainRunnable counts the runnable jobs outside the index.
+func (b *Backlog[J]) plainRunnable() int { return b.ready() + b.fresh.unloaded() + b.fetching() }
+
+// Add takes a job that was just stored. If its payload is not in memory, Add may pack it and return
+// false: j is then of no further use.
 func (b *Backlog[J]) Add(j J) (kept bool) {
 	e := b.enter(j)
 	switch {
+	case e.belongsInIndex() && !e.Loaded():
+		b.index.Add(b.indexJob(e), b.wall(b.now))
+		return false
+	case e.belongsInIndex():
+		b.enterIndex(e)
+		return true
 	case e.Seq <= b.newest || e.Loaded() && b.fresh.unloaded() > 0:
 		b.insert(e)
 		return true
@@ -90,36 +108,76 @@ func (b *Backlog[J]) Add(j J) (kept bool) {
 }
 
 // Requeue puts a job back where its store sequence says: before all that were stored later (G-103).
-func (b *Backlog[J]) Requeue(j J) { b.insert(b.enter(j)) }
+// A job that left with Take gets its turn back.
+func (b *Backlog[J]) Requeue(j J) {
+	hadTurn := j.entry().state&taken != 0
+	e := b.enter(j)
+	e.state |= handedOut
+	if e.belongsInIndex() {
+		e.due = min(e.due, b.now)
+		b.enterIndex(e)
+	} else {
+		b.insert(e)
+	}
+	if hadTurn && !b.index.Empty() {
+		b.index.Refund(e.Key, e.Priority)
+	}
+}
 
 // Delay puts a job back that must not run before due.
 func (b *Backlog[J]) Delay(j J, due time.Duration) {
 	e := b.enter(j)
 	e.due = due
-	b.push(inDelayed, e)
+	if e.timed = e.belongsInIndex(); e.timed {
+		b.enterIndex(e)
+	} else {
+		b.push(inDelayed, e)
+	}
 }
 
-// Release makes the delayed jobs runnable that are due.
+// Release makes the delayed jobs runnable that are due, and sets the expired ones aside. It does a
+// bounded part of that for the jobs with options; see NextDeadline.
 func (b *Backlog[J]) Release(now time.Duration) {
+	if b.now = now; !b.index.Empty() {
+		b.advanceIndex()
+	}
 	for b.delayed.Len() > 0 && b.delayed.Peek().due <= now {
 		b.insert(b.delayed.Pop())
 	}
 }
 
-// NextDelayed returns the delayed job that is due first.
-func (b *Backlog[J]) NextDelayed() (j J) {
-	if b.delayed.Len() > 0 {
-		j = b.delayed.Peek().job
+// NextDeadline returns when Release has work next, or false if it has none.
+func (b *Backlog[J]) NextDeadline() (time.Duration, bool) {
+	at := time.Duration(math.MaxInt64)
+	if !b.index.Empty() {
+		at = b.indexDeadline()
 	}
-	return j
+	if b.delayed.Len() > 0 {
+		at = min(at, b.delayed.Peek().due)
+	}
+	return at, at != math.MaxInt64
+}
+
+// NextDelayed returns the delayed job that is due first, unless it is packed.
+func (b *Backlog[J]) NextDelayed() J {
+	next := b.resident[b.index.NextScheduled()]
+	if b.delayed.Len() > 0 && (next == nil || byDue(b.delayed.Peek(), next)) {
+		next = b.delayed.Peek()
+	}
+	return next.owner()
 }
 
 // Remove takes a queued job out, wherever it is. Unlike Take, it does not count as the job's turn.
+// The job occupies its key until it comes back or Vacate is called.
 func (b *Backlog[J]) Remove(j J) { b.remove(j.entry()) }
 
 // Holds reports whether the job with a store sequence is here without its MessageID. The caller
 // keeps track of the other jobs.
 func (b *Backlog[J]) Holds(seq int64) bool {
+	if id := b.index.Find(seq); id != 0 {
+		e := b.resident[id]
+		return e == nil || e.Body.MessageID == ""
+	}
 	_, packed := b.fifoOf(seq).packed.find(seq)
 	return packed || b.unnamed[seq] != nil
 }
@@ -128,10 +186,12 @@ func (b *Backlog[J]) Holds(seq int64) bool {
 // The job stays in the backlog.
 func (b *Backlog[J]) Find(ref queue.JobRef) (j J) {
 	e := b.unnamed[ref.StoreSeq]
-	if e == nil {
+	if id := b.index.Find(ref.StoreSeq); id != 0 {
+		e = b.peekIndexed(id)
+	} else if e == nil {
 		e = b.peekPacked(ref.StoreSeq)
 	}
-	if e == nil || e.idHash != hashID(ref.MessageID) {
+	if e == nil || e.Body.MessageID != "" || e.idHash != hashID(ref.MessageID) {
 		return j
 	}
 	b.Identify(e.job, ref.MessageID)
@@ -146,7 +206,9 @@ func (b *Backlog[J]) Identify(j J, messageID string) {
 }
 
 // Oldest returns the lowest store sequence of the jobs that are not delayed, or 0 if there is none.
-func (b *Backlog[J]) Oldest() (oldest int64) {
+// It leaves out those that the index has held for a time; see LongestOverdue.
+func (b *Backlog[J]) Oldest() int64 {
+	oldest, _ := b.index.Oldest()
 	see := func(seq int64) {
 		if seq != 0 && (oldest == 0 || seq < oldest) {
 			oldest = seq
@@ -159,7 +221,9 @@ func (b *Backlog[J]) Oldest() (oldest int64) {
 	}
 	for _, entries := range [][]*Entry[J]{b.retries.Items(), b.wanted.Items(), b.reading} {
 		for _, e := range entries {
-			see(e.Seq)
+			if !e.Indexed() {
+				see(e.Seq)
+			}
 		}
 	}
 	return oldest
@@ -170,6 +234,10 @@ func (b *Backlog[J]) Oldest() (oldest int64) {
 func (b *Backlog[J]) Jobs() []J {
 	entries := slices.Concat(
 		b.returned.Items(), b.retries.Items(), b.delayed.Items(), b.wanted.Items(), b.reading)
+	entries = slices.DeleteFunc(entries, (*Entry[J]).Indexed)
+	for _, id := range b.index.After(0, math.MaxInt32) {
+		entries = append(entries, b.peekIndexed(id))
+	}
 	for _, f := range []*fifo[J]{&b.held, &b.fresh} {
 		for n := f.ring.First(); n < f.ring.End(); n++ {
 			entries = append(entries, f.ring.At(n))
@@ -193,13 +261,23 @@ func (b *Backlog[J]) Jobs() []J {
 func (b *Backlog[J]) enter(j J) *Entry[J] {
 	e := j.entry()
 	e.job, e.failures, e.urgent = j, int32(j.Failures()), false
-	b.bytes += int64(e.Size)
+	e.id, e.scheduled = 0, false
+	e.state.clear(taken | idle)
+	if e.Attempts > 0 {
+		e.Expires = 0
+	}
+	if !e.belongsInIndex() {
+		b.bytes += int64(e.Size)
+	}
 	return e
 }
 
 // insert puts a runnable job into the heap that suits it.
 func (b *Backlog[J]) insert(e *Entry[J]) {
 	switch {
+	case e.Indexed(): // its payload was read
+		e.location = inIndex
+		b.indexFetching--
 	case !e.Loaded():
 		b.push(inWanted, e)
 	case e.tried():
@@ -217,6 +295,10 @@ func (b *Backlog[J]) push(to location, e *Entry[J]) {
 func (b *Backlog[J]) remove(e *Entry[J]) {
 	if b.sample == e {
 		b.sample = nil
+	}
+	if e.Indexed() {
+		b.leaveIndex(e)
+		return
 	}
 	b.unlink(e)
 	b.bytes -= int64(e.Size)

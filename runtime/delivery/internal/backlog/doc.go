@@ -5,11 +5,13 @@
 // The package is pure: it does no I/O and reads no clock.
 //
 // Invariants:
-//   - Jobs run in store order, whatever order they came back in (G-X14), except that retries which
-//     keep failing yield to untried jobs.
-//   - A job whose payload is not in memory holds up no other job.
+//   - Jobs without options run in store order, whatever order they came back in (G-X14), except that
+//     retries which keep failing yield to untried jobs.
+//   - Such a job holds up no other while its payload is not in memory.
+//   - Jobs with options are kept by a schedule.Index (indexed.go), which decides between them and the
+//     others. The job whose turn it is keeps that turn while its payload is read.
 //   - A job that is far from its turn is packed: it takes a few bytes and no pointer.
-//   - Next never offers a job that is delayed or held.
+//   - Next never offers a job that is delayed, blocked, expired or held.
 //
 // The order is decided in order.go. An attribute that affects it is a field of Meta (meta.go), the
 // only part of a job that survives packing.

@@ -3,6 +3,7 @@ package backlog
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -29,6 +30,27 @@ type Entry[J any] struct {
 	idHash   uint16 // stands in for a missing MessageID
 	location location
 	urgent   bool // its payload is read before any other
+
+	id        schedule.ID // while it is in the index
+	timed     bool        // it has a NotBefore in the index, which is due
+	scheduled bool        // it is in the index, and not due
+	state     entryState
+}
+
+// entryState is a set of flags.
+type entryState uint8
+
+const (
+	occupying entryState = 1 << iota // it is outside, and counts against its key's limit
+	taken                            // it left with Take
+	handedOut                        // the caller has had it, and may keep state in it
+	idle                             // the latest Sweep found it in memory
+)
+
+func (s *entryState) clear(flag entryState) (was bool) {
+	was = *s&flag != 0
+	*s &^= flag
+	return was
 }
 
 // location names the container that holds an entry.
@@ -43,6 +65,7 @@ const (
 	inWanted
 	inReading
 	inDelayed
+	inIndex // an entry of the index is in inWanted or inReading while its payload is read
 )
 
 func (e *Entry[J]) entry() *Entry[J] { return e }
@@ -55,6 +78,9 @@ func (e *Entry[J]) Ref() queue.JobRef {
 // Loaded reports whether the payload is in memory.
 func (e *Entry[J]) Loaded() bool { return e.Body.Payload != nil }
 
+// Unload drops from memory what a read of the job brings back. The job must not be Queued.
+func (e *Entry[J]) Unload() { e.Body = protocol.Job{MessageID: e.Body.MessageID} }
+
 // Queued reports whether the job is in a backlog.
 func (e *Entry[J]) Queued() bool { return e.location != outside }
 
@@ -66,10 +92,15 @@ func (e *Entry[J]) Packed() bool { return e.location == inPacked }
 func (e *Entry[J]) Fetching() bool { return e.location == inWanted || e.location == inReading }
 
 // Delayed reports whether the job waits for its Due time.
-func (e *Entry[J]) Delayed() bool { return e.location == inDelayed }
+func (e *Entry[J]) Delayed() bool { return e.location == inDelayed || e.scheduled }
 
 // Due returns when the job's latest delay ends.
 func (e *Entry[J]) Due() time.Duration { return e.due }
+
+// Indexed reports whether the job is Queued among the jobs with options.
+func (e *Entry[J]) Indexed() bool { return e.id != 0 }
+
+func (e *Entry[J]) belongsInIndex() bool { return e.timed || e.HasOptions() }
 
 func (e *Entry[J]) tried() bool { return e.failures > 0 }
 

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"encoding/binary"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -16,14 +17,43 @@ type Meta struct {
 	Attempts, Uncounted int32
 	// Reloaded is set if the job was found in the queue, so it may have been dispatched before.
 	Reloaded bool
+
+	// A job with any of these options is never in a Packed.
+	Priority protocol.Priority
+	Key      protocol.KeyHash
+	// Expires is a wall time in Unix nanoseconds, or 0. It is cleared by the first counted attempt.
+	Expires int64
+}
+
+// HasOptions reports whether the job has a priority, a key or an expiry.
+func (m *Meta) HasOptions() bool {
+	return m.Key != 0 || m.Expires != 0 || m.Priority != protocol.PriorityNormal
+}
+
+// SetOptions copies the options of a schedule, except for its NotBefore.
+func (m *Meta) SetOptions(s *protocol.Schedule) {
+	m.Priority, m.Key = s.Priority, protocol.HashKey(s.Key)
+	if m.Attempts == 0 {
+		m.Expires = UnixNano(s.Expires)
+	}
+}
+
+// UnixNano returns 0 for the zero time, and a positive number for any other.
+func UnixNano(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return max(1, int64(t.Sub(time.Unix(0, 0)))) // Sub saturates
 }
 
 // MetaOfRow describes a job that was loaded from the queue or redriven.
 func MetaOfRow(row queue.Row) Meta {
-	return Meta{
+	m := Meta{
 		Seq: row.StoreSeq, Size: int32(row.PayloadBytes),
 		Attempts: int32(row.Attempts), Uncounted: int32(row.Uncounted), Reloaded: true,
 	}
+	m.SetOptions(&row.Schedule)
+	return m
 }
 
 // MetaOfStored describes a job that was just submitted and stored.

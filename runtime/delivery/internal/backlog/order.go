@@ -1,6 +1,10 @@
 package backlog
 
-import "time"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
+)
 
 // Retries have low store sequences, so jobs that always fail could take all the workers' time.
 // Each failed retry therefore lets some untried jobs go first.
@@ -11,11 +15,35 @@ const (
 
 // Next returns the job that should run next and leaves it in the backlog. Its payload is in memory.
 func (b *Backlog[J]) Next() J {
+	if b.index.Empty() || b.holding {
+		return b.nextPlain().owner()
+	}
+	id, next := b.nextTurn()
+	if id != 0 {
+		if next = b.resident[id]; next != nil && (!next.Loaded() || b.expired(next)) {
+			next = nil
+		}
+	}
+	return next.owner()
+}
+
+// nextTurn returns the job of the index whose turn it is, or else the next one outside the index.
+func (b *Backlog[J]) nextTurn() (schedule.ID, *Entry[J]) {
+	id, plainTurn := b.index.Next(b.plainRunnable() > 0, b.yield > 0)
+	if plainTurn {
+		if e := b.nextPlain(); e != nil && (id == 0 || e.Seq < b.index.Job(id).Seq) {
+			return 0, e
+		}
+	}
+	return id, nil
+}
+
+func (b *Backlog[J]) nextPlain() *Entry[J] {
 	next := b.firstUntried()
 	if b.retries.Len() > 0 && (next == nil || b.yield == 0 && b.retries.Peek().Seq < next.Seq) {
 		next = b.retries.Peek()
 	}
-	return next.owner()
+	return next
 }
 
 // Take removes a job that Next or LeastTried returned, and counts its turn.
@@ -24,7 +52,13 @@ func (b *Backlog[J]) Take(j J) {
 	if !e.tried() && b.yield > 0 {
 		b.yield--
 	}
+	if b.index.Runnable() > 0 {
+		b.index.Charge(e.Key, e.Priority)
+		b.recentTurns++
+		b.turnsUnforeseen++
+	}
 	b.remove(e)
+	e.state |= taken
 }
 
 // RetryFailed lets untried jobs pass the retries, more of them for each second that the try took.

@@ -3,6 +3,7 @@ package backlog
 import (
 	"encoding/binary"
 	"hash/fnv"
+	"iter"
 	"sort"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
@@ -113,6 +114,19 @@ func (p *Packed) upTo(seq int64) (found int64) {
 		}
 	}
 	return found
+}
+
+// after yields the sequences above seq in ascending order.
+func (p *Packed) after(seq int64) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		for n := p.runOf(seq); p.runs.Has(n); n++ {
+			for r := p.runs.At(n); r.jobs > 0; {
+				if j := r.pop(); j.Seq > seq && !yield(j.Seq) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // remove takes out a job that find has found.

@@ -96,6 +96,12 @@ func TestEveryFieldOfMetaSurvivesPacking(t *testing.T) {
 		default:
 			t.Fatalf("the test has no value for %s", field.Name)
 		}
+		if got := metaOfIndexed(want.indexJob("")); got != want {
+			t.Errorf("the index returns %+v, want %+v", got, want)
+		}
+		if want.HasOptions() { // such a job is only ever in the index
+			continue
+		}
 		if rest := got.readFrom(want.appendTo(nil, 0), 0); got != want || len(rest) > 0 {
 			t.Errorf("unpacked %+v with %d bytes left, want %+v", got, len(rest), want)
 		}

@@ -72,11 +72,13 @@ func (b *Backlog[J]) StartRead() {
 	b.reading = append(b.reading, e)
 }
 
-// FinishRead gives a Fetching job the headers and payload of body, which makes it ready.
+// FinishRead gives a Fetching job the content of body, which makes it ready.
 func (b *Backlog[J]) FinishRead(j J, body protocol.Job) {
 	e := j.entry()
 	b.unlink(e)
-	e.Body.Headers, e.Body.Payload, e.Body.Checkpoint, e.urgent = body.Headers, body.Payload, body.Checkpoint, false
+	e.Body.Headers, e.Body.Payload, e.Body.Checkpoint = body.Headers, body.Payload, body.Checkpoint
+	e.urgent = false
+	e.state.clear(idle)
 	b.insert(e)
 }
 

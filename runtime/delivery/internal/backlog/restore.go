@@ -1,6 +1,12 @@
 package backlog
 
-import "math"
+import (
+	"math"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
 
 // RestorePacked takes over the jobs of a load that are not in memory. It must be the first call on
 // a new backlog, and the caller must not use p afterwards.
@@ -12,13 +18,17 @@ func (b *Backlog[J]) RestorePacked(p *Packed) {
 // order and precede Add. A job that was delayed in an earlier backlog keeps its due time. Restore
 // drops the payload of a job that follows one without a payload.
 func (b *Backlog[J]) Restore(j J) {
-	if e := j.entry(); e.Delayed() {
+	switch e := j.entry(); {
+	case e.belongsInIndex():
+		b.enterIndex(b.enter(j))
+		return
+	case e.Delayed():
 		b.Delay(j, e.due)
 		return
 	}
 	e := b.enter(j)
 	if b.fresh.cold > 0 {
-		e.Body.Payload, e.Body.Headers = nil, nil
+		e.Unload()
 	}
 	b.fresh.push(e)
 	b.newest = max(b.newest, e.Seq)
@@ -26,14 +36,18 @@ func (b *Backlog[J]) Restore(j J) {
 
 // Hold sets the restored jobs aside until Unhold, apart from the delayed ones. Held jobs can be
 // found and removed, but are neither offered nor prefetched. Jobs that enter later pass them.
+//
+// If a job with options may be running, all such jobs are held, also later ones, and none expires.
 func (b *Backlog[J]) Hold() {
+	n := b.index.Counts()
+	b.holding = n.Runnable+n.Blocked+n.Occupied > 0
 	b.held, b.fresh, b.heldUpTo = b.fresh, fifo[J]{}, b.newest
 }
 
 // Unhold makes the held jobs runnable, ahead of those that were added since.
 func (b *Backlog[J]) Unhold() {
 	held, since := b.held, b.fresh
-	b.held, b.heldUpTo = fifo[J]{}, 0
+	b.held, b.heldUpTo, b.holding = fifo[J]{}, 0, false
 	if held.len() == 0 {
 		return
 	}
@@ -48,4 +62,48 @@ func (b *Backlog[J]) Unhold() {
 		}
 	}
 	b.fresh.packed.join(since.packed)
+}
+
+// IndexedRows gathers the jobs of a load that have options or are not due yet.
+type IndexedRows struct {
+	index *schedule.Index
+	now   int64
+}
+
+// NewIndexedRows returns an empty list for a load that begins at the wall time now.
+func NewIndexedRows(limits schedule.Limits, now time.Time) *IndexedRows {
+	return &IndexedRows{index: schedule.New(limits), now: now.UnixNano()}
+}
+
+// Add takes a job and returns true, unless the job belongs into a Packed.
+func (r *IndexedRows) Add(m Meta, messageID string, notBefore time.Time) bool {
+	at := UnixNano(notBefore)
+	if !needsIndex(&m, at, r.now) {
+		return false
+	}
+	j := m.indexJob(messageID)
+	j.NotBefore = at
+	r.index.Add(j, r.now)
+	return true
+}
+
+// Take removes the job of a ref and returns it, if it is here.
+func (r *IndexedRows) Take(ref queue.JobRef) (m Meta, notBefore time.Time, ok bool) {
+	id := r.index.Find(ref.StoreSeq)
+	if id == 0 || r.index.Job(id).IDHash != hashID(ref.MessageID) {
+		return m, notBefore, false
+	}
+	j := r.index.Job(id)
+	r.index.Remove(id)
+	r.index.Vacate(j.Key)
+	if j.NotBefore != 0 {
+		notBefore = time.Unix(0, j.NotBefore)
+	}
+	return metaOfIndexed(j), notBefore, true
+}
+
+// RestoreIndexed is RestorePacked for the other jobs of the load.
+func (b *Backlog[J]) RestoreIndexed(r *IndexedRows) {
+	b.index = r.index
+	b.index.SetLimits(b.limits)
 }

@@ -1,5 +1,7 @@
 package backlog
 
+import "slices"
+
 // The methods in this file pick jobs out of order, for a circuit breaker that has to tell a broken
 // app from a run of bad jobs.
 
@@ -12,17 +14,33 @@ func (b *Backlog[J]) FirstUntried() (seq int64, ready bool) {
 	if e := b.firstUntried(); e != nil {
 		return e.Seq, true
 	}
-	return b.fresh.packed.first(), false
+	if seq = b.fresh.packed.first(); seq != 0 || b.holding {
+		return seq, false
+	}
+	if id := b.index.FirstUntried(); id != 0 {
+		e := b.resident[id]
+		return b.index.Job(id).Seq, e != nil && e.Loaded()
+	}
+	return 0, false
 }
 
 // Sample returns the newest untried job at or before seq. If its payload is not in memory, it is
 // read before any other. The same job is returned until it leaves or ForgetSample is called.
 func (b *Backlog[J]) Sample(seq int64) J {
-	if b.sample != nil {
-		return b.sample.job
+	e := b.sample
+	if e != nil && !e.Indexed() {
+		return e.job
 	}
-	e := b.untriedUpTo(seq)
-	if e != nil && !e.Loaded() {
+	if e == nil || !b.index.MayStart(e.id) {
+		e = b.untriedUpTo(seq)
+	}
+	switch {
+	case e == nil:
+	case b.expired(e):
+		e = nil
+	case e.Indexed():
+		e = b.wantIndexed(e.id)
+	case !e.Loaded():
 		b.unlink(e)
 		if e.Body.MessageID == "" {
 			b.unnamed[e.Seq] = e
@@ -44,10 +62,13 @@ func (b *Backlog[J]) untriedUpTo(seq int64) *Entry[J] {
 	}
 	for _, entries := range [][]*Entry[J]{b.returned.Items(), b.wanted.Items()} {
 		for _, e := range entries {
-			if !e.tried() && e.Seq <= seq && (best == nil || e.Seq > best.Seq) {
+			if !e.tried() && !e.Indexed() && e.Seq <= seq && (best == nil || e.Seq > best.Seq) {
 				best = e
 			}
 		}
+	}
+	if id := b.index.UntriedUpTo(seq); id != 0 && !b.holding && (best == nil || b.index.Job(id).Seq > best.Seq) {
+		best = b.peekIndexed(id)
 	}
 	return best
 }
@@ -59,7 +80,11 @@ func (b *Backlog[J]) LeastTried() J {
 	if best != nil {
 		return best.job
 	}
-	for _, e := range b.retries.Items() {
+	candidates := b.retries.Items()
+	if !b.holding {
+		candidates = append(slices.Clip(candidates), b.readyIndexed()...)
+	}
+	for _, e := range candidates {
 		if best == nil || e.Attempts < best.Attempts || e.Attempts == best.Attempts && e.Seq > best.Seq {
 			best = e
 		}

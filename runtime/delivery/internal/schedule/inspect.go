@@ -34,7 +34,7 @@ func (x *Index) Status(id ID) Status {
 	switch {
 	case n.state == expired:
 		return Expired
-	case n.state != due:
+	case x.Scheduled(id):
 		return Scheduled
 	case x.blockingDeadLetter(k) != 0:
 		return KeyDead
@@ -53,6 +53,9 @@ func (x *Index) Status(id ID) Status {
 	})
 	return status
 }
+
+// Scheduled reports whether a job waits for its NotBefore.
+func (x *Index) Scheduled(id ID) bool { return x.nodes.at(id).state < due }
 
 // After returns the first n jobs with a sequence above seq, in ascending order.
 func (x *Index) After(seq int64, n int) []ID {

@@ -16,6 +16,8 @@ type key struct {
 
 	later, soon, due int32 // jobs in those states
 	occupied         int32
+	// passed counts the key's turns since one of its waiting jobs of a class had one; see Index.starved.
+	passed [classes]uint8
 }
 
 // keyTable finds keys by their hash. Chaining through the keys costs 4 bytes for each, where a Go map

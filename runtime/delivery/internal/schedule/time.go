@@ -38,8 +38,8 @@ func (x *Index) Advance(now int64, onDue func(ID)) {
 	}
 }
 
-// Expire sets the jobs aside whose Expires has passed, a bounded number in each call.
-func (x *Index) Expire(now int64) {
+// Expire is Advance for Expires: it sets jobs aside, and tells onExpired about each.
+func (x *Index) Expire(now int64, onExpired func(ID)) {
 	for range advanceBatch {
 		id := x.nodes.first(byExpires, x.expiring)
 		if id == 0 || x.nodes.at(id).expires > now {
@@ -48,6 +48,7 @@ func (x *Index) Expire(now int64) {
 		x.nodes.detach(byExpires, &x.expiring, id)
 		x.nodes.insert(byExpires, &x.expired, id)
 		x.move(id, expired)
+		onExpired(id)
 	}
 }
 

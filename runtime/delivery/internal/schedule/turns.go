@@ -1,6 +1,10 @@
 package schedule
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"cmp"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // class is a priority, numbered from the highest.
 type class uint8
@@ -47,6 +51,9 @@ type ringLinks struct{ prev, next keyID }
 // prefers a key's untried jobs to its retries, which otherwise go by sequence.
 func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 	if x.sums.runnable == 0 {
+		if plain { // nothing competes, so the next job with options starts a round
+			x.refill()
+		}
 		return 0, plain
 	}
 	if plain {
@@ -54,29 +61,63 @@ func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 	}
 	for ; ; x.refill() {
 		for c := range classes {
-			t := &x.turns[c]
-			for t.credit > 0 && t.front != 0 {
-				k := x.keys.at(t.front)
-				id, plainTurn = 0, plain && c == normal && k.hash == 0
-				if x.sumsOf(k).runnable > 0 {
-					id = x.nextOf(k, c, untriedFirst)
-				}
-				if id != 0 || plainTurn {
-					return id, plainTurn
-				}
-				x.leaveRing(c, k)
+			if id, plainTurn = x.nextInClass(c, plain, untriedFirst); (id != 0 || plainTurn) && x.turns[c].credit > 0 {
+				return id, plainTurn
 			}
 		}
 	}
 }
 
-// Charge counts a turn against a priority and a key.
+func (x *Index) nextInClass(c class, plain, untriedFirst bool) (id ID, plainTurn bool) {
+	for t := &x.turns[c]; t.front != 0; {
+		k := x.keys.at(t.front)
+		if x.sumsOf(k).runnable > 0 {
+			id = x.nextOf(k, c, untriedFirst)
+		}
+		if plainTurn = plain && c == normal && k.hash == 0; id != 0 || plainTurn {
+			return cmp.Or(x.starved(k, untriedFirst), id), plainTurn
+		}
+		x.leaveRing(c, k)
+	}
+	return 0, false
+}
+
+// starved returns a job that a limited key has passed over for a whole round, or 0. Such a key may be
+// busy with its other jobs each time that the job's class has a turn.
+func (x *Index) starved(k *key, untriedFirst bool) ID {
+	for c, passed := range k.passed {
+		if passed < Round || x.strict(k) {
+			continue
+		}
+		if id := x.nextOf(k, class(c), untriedFirst); id != 0 {
+			return id
+		}
+	}
+	return 0
+}
+
+// Charge counts a turn against a priority and a key. Call it before Remove.
 func (x *Index) Charge(hash protocol.KeyHash, p protocol.Priority) {
 	c := classOf(p)
 	t := &x.turns[c]
 	t.credit = max(0, t.credit-1)
 	if t.front != 0 && x.keys.at(t.front).hash == hash {
 		t.front = x.keys.at(t.front).rings[c].next
+	}
+	for higher := range c { // a class that had nothing to run goes first when it has
+		if x.turns[higher].keys == 0 {
+			x.turns[higher].credit = weights[higher]
+		}
+	}
+	if hash == 0 || x.limits.PerKey == 0 {
+		return
+	}
+	k := x.keys.at(x.keys.enter(hash))
+	k.passed[c] = 0
+	for lower := c + 1; lower < classes; lower++ {
+		if x.nextOf(k, lower, true) != 0 {
+			k.passed[lower] = min(k.passed[lower]+1, Round)
+		}
 	}
 }
 

@@ -1,0 +1,274 @@
+package backlog
+
+import (
+	"math"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// indexed is the part of a Backlog that holds the jobs with options, and those that were stored or
+// loaded with a time. The index has all of them; only those in memory have an Entry too.
+type indexed[J any] struct {
+	index    *schedule.Index
+	limits   schedule.Limits
+	resident map[schedule.ID]*Entry[J]
+
+	indexFetching int  // residents that are Fetching
+	holding       bool // see Hold
+
+	started int64         // the wall time at time 0
+	now     time.Duration // of the latest Release or SetClock
+
+	// The turns since the latest Sweep, and since the latest choice of payloads to read ahead.
+	recentTurns, turnsUnforeseen int
+}
+
+// maxLookahead is the most jobs with options that are read ahead of their turn.
+const maxLookahead = 2 * ReadBatch
+
+// SetLimits changes the limits of keys.
+func (b *Backlog[J]) SetLimits(limits schedule.Limits) {
+	b.limits = limits
+	b.index.SetLimits(limits)
+}
+
+// SetClock tells the wall time at time 0. The times of jobs with options follow the wall clock.
+func (b *Backlog[J]) SetClock(started time.Time, now time.Duration) {
+	step := time.Duration(started.UnixNano() - b.started)
+	b.started, b.now = started.UnixNano(), now
+	if step < -time.Second {
+		b.index.Rewind()
+	}
+	for _, e := range b.resident {
+		if e.scheduled {
+			e.due -= step
+		}
+	}
+}
+
+// SetNotBefore gives a job its earliest start before Add or Restore. It ignores the zero time.
+func (b *Backlog[J]) SetNotBefore(j J, notBefore time.Time) {
+	if e, at := j.entry(), UnixNano(notBefore); needsIndex(&e.Meta, at, b.wall(b.now)) && at != 0 {
+		e.timed, e.due = true, time.Duration(at-b.started)
+	}
+}
+
+func needsIndex(m *Meta, notBefore, now int64) bool { return m.HasOptions() || notBefore > now }
+
+// Occupy counts a job that is not Queued against its key's limit, as if it had been removed.
+func (b *Backlog[J]) Occupy(j J) {
+	e := j.entry()
+	e.state |= occupying
+	b.index.Occupy(e.Key)
+}
+
+// Vacate ends the effect of Remove, Take or Occupy on the job's key.
+func (b *Backlog[J]) Vacate(j J) {
+	if e := j.entry(); e.state.clear(occupying) {
+		b.index.Vacate(e.Key)
+	}
+}
+
+// OccupyKey counts something other than a job against a key's limit, until VacateKey.
+func (b *Backlog[J]) OccupyKey(key protocol.KeyHash) { b.index.Occupy(key) }
+
+// VacateKey undoes OccupyKey.
+func (b *Backlog[J]) VacateKey(key protocol.KeyHash) { b.index.Vacate(key) }
+
+// AddDeadLetter records a dead letter, which may block its key.
+func (b *Backlog[J]) AddDeadLetter(key protocol.KeyHash, seq int64) { b.index.AddDeadLetter(key, seq) }
+
+// RemoveDeadLetter forgets a dead letter, if it is known.
+func (b *Backlog[J]) RemoveDeadLetter(seq int64) { b.index.RemoveDeadLetter(seq) }
+
+// HasHigh reports whether a job of high priority may be runnable.
+func (b *Backlog[J]) HasHigh() bool { return b.index.HasHigh() }
+
+// Resident counts the jobs of the index that are not packed.
+func (b *Backlog[J]) Resident() int { return len(b.resident) }
+
+// Wanted reports whether a job waits for NextRead.
+func (b *Backlog[J]) Wanted() bool { return b.wanted.Len() > 0 }
+
+// Expired returns some jobs whose time to start has passed, for the caller to remove. Packed ones are
+// queued for a read, at most maxBytes at a time, and are returned when that has supplied their id.
+func (b *Backlog[J]) Expired(maxBytes int64) (jobs []J) {
+	if b.index.Empty() || b.indexFetching > 0 {
+		return nil
+	}
+	for id := range b.index.Expired {
+		if e := b.resident[id]; e != nil && e.Body.MessageID != "" {
+			jobs = append(jobs, e.job)
+		} else {
+			maxBytes -= int64(b.wantIndexed(id).Size)
+		}
+		if len(jobs) == maxLookahead || b.indexFetching == ReadBatch || maxBytes <= 0 {
+			break
+		}
+	}
+	return jobs
+}
+
+// PrefetchIndexed queues jobs with options for a payload read: the next one if a worker waits for it,
+// and up to maxBytes of those that are likely to follow. It looks further ahead the faster jobs go.
+func (b *Backlog[J]) PrefetchIndexed(demand int, maxBytes int64) {
+	if b.index.Runnable() == 0 || b.holding {
+		return
+	}
+	fetching := b.indexFetching
+	if demand > 0 {
+		if id, _ := b.nextTurn(); id != 0 {
+			maxBytes -= int64(b.wantIndexed(id).Size)
+		}
+	}
+	lookahead := min(demand+2*b.recentTurns, maxLookahead)
+	if fetching > 0 || b.indexFetching == 0 && b.turnsUnforeseen <= lookahead/2 {
+		return
+	}
+	b.turnsUnforeseen = 0
+	b.index.Upcoming(lookahead, func(id schedule.ID) bool {
+		if e := b.resident[id]; e != nil && (e.Loaded() || e.Fetching()) {
+			return true
+		}
+		if maxBytes -= int64(b.index.Job(id).Size); maxBytes >= 0 {
+			b.wantIndexed(id)
+		}
+		return maxBytes >= 0
+	})
+}
+
+// Sweep calls unload for each job of the index that the previous Sweep found in memory too. unload
+// must drop the payload. A job that has never left the backlog is packed, and of no further use.
+func (b *Backlog[J]) Sweep(unload func(j J, packed bool)) {
+	b.recentTurns = 0
+	for id, e := range b.resident {
+		switch {
+		case e.Fetching() || e == b.sample:
+		case e.state&idle == 0:
+			e.state |= idle
+		case e.state&handedOut != 0:
+			unload(e.job, false)
+		default:
+			delete(b.resident, id)
+			e.location, e.id = outside, 0
+			unload(e.job, true)
+		}
+	}
+}
+
+func (b *Backlog[J]) wall(at time.Duration) int64 { return b.started + int64(at) }
+
+func (b *Backlog[J]) expired(e *Entry[J]) bool { return e.Expires != 0 && e.Expires <= b.wall(b.now) }
+
+func (b *Backlog[J]) countIndexed(c *Counts) {
+	n := b.index.Counts()
+	c.Delayed += n.Scheduled
+	c.Blocked = n.Blocked
+	c.Bytes += n.Bytes
+	if b.holding {
+		c.Held += n.Runnable
+	} else {
+		c.Runnable += n.Runnable
+	}
+}
+
+func (b *Backlog[J]) advanceIndex() {
+	unschedule := func(id schedule.ID) {
+		if e := b.resident[id]; e != nil {
+			e.scheduled = false
+		}
+	}
+	if !b.holding {
+		b.index.Expire(b.wall(b.now), unschedule)
+	}
+	b.index.Advance(b.wall(b.now), unschedule)
+}
+
+func (b *Backlog[J]) indexDeadline() time.Duration {
+	at := b.index.NextDeadline()
+	if !b.holding {
+		at = min(at, b.index.NextExpiry())
+	}
+	if at == math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return time.Duration(at - b.started)
+}
+
+func (b *Backlog[J]) indexJob(e *Entry[J]) schedule.Job {
+	j := e.indexJob(e.Body.MessageID)
+	if j.Tried = e.tried(); e.timed {
+		j.NotBefore = b.wall(e.due)
+	}
+	return j
+}
+
+func (m *Meta) indexJob(messageID string) schedule.Job {
+	return schedule.Job{
+		Seq: m.Seq, Size: m.Size, Attempts: m.Attempts, Uncounted: m.Uncounted, Reloaded: m.Reloaded,
+		Priority: m.Priority, Key: m.Key, Expires: m.Expires, IDHash: hashID(messageID),
+	}
+}
+
+func metaOfIndexed(j schedule.Job) Meta {
+	return Meta{
+		Seq: j.Seq, Size: j.Size, Attempts: j.Attempts, Uncounted: j.Uncounted, Reloaded: j.Reloaded,
+		Priority: j.Priority, Key: j.Key, Expires: j.Expires,
+	}
+}
+
+func (b *Backlog[J]) enterIndex(e *Entry[J]) {
+	e.id, e.location = b.index.Add(b.indexJob(e), b.wall(b.now)), inIndex
+	e.scheduled = e.timed && e.due > b.now
+	b.resident[e.id] = e
+	b.Vacate(e.job)
+}
+
+func (b *Backlog[J]) leaveIndex(e *Entry[J]) {
+	if e.Fetching() {
+		b.unlink(e)
+		b.indexFetching--
+	}
+	b.index.Remove(e.id)
+	delete(b.resident, e.id)
+	e.id, e.location, e.scheduled = 0, outside, false
+	e.state |= occupying | handedOut
+}
+
+// peekIndexed returns the entry of a job of the index, or a temporary copy if it is packed.
+func (b *Backlog[J]) peekIndexed(id schedule.ID) *Entry[J] {
+	if e := b.resident[id]; e != nil {
+		return e
+	}
+	j := b.index.Job(id)
+	e := b.unpack(packedJob{metaOfIndexed(j), j.IDHash})
+	if e.id = id; j.NotBefore != 0 {
+		e.timed, e.due = true, time.Duration(j.NotBefore-b.started)
+		e.scheduled = b.index.Scheduled(id)
+	}
+	return e
+}
+
+// wantIndexed unpacks a job of the index, and queues it for a read unless its payload is in memory.
+func (b *Backlog[J]) wantIndexed(id schedule.ID) *Entry[J] {
+	e := b.peekIndexed(id)
+	if !e.Loaded() && !e.Fetching() {
+		b.resident[id] = e
+		b.indexFetching++
+		e.urgent = true
+		b.push(inWanted, e)
+	}
+	return e
+}
+
+// readyIndexed returns the jobs of the index that could be dispatched at once, in no particular order.
+func (b *Backlog[J]) readyIndexed() (ready []*Entry[J]) {
+	for id, e := range b.resident {
+		if e.Loaded() && !b.expired(e) && b.index.MayStart(id) {
+			ready = append(ready, e)
+		}
+	}
+	return ready
+}

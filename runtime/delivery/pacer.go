@@ -1,0 +1,182 @@
+package delivery
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// pacer keeps jobs in the backlog until they are about to start, once a flow has options or limits.
+// A job that waits at a worker can be neither overtaken nor held back.
+type pacer struct {
+	*env
+	jobs *jobTable
+
+	// unprefetched is how many more jobs go to free slots only. After a recall each priority gets its
+	// turn that way, because otherwise the same job could be recalled again and again.
+	unprefetched int
+	// meanRun is the moving average of how long a job takes a slot, or 0 before the first has ended.
+	meanRun time.Duration
+	hung    []hungAttempts
+}
+
+// hungAttempts are the abandoned attempts that may still run on one pod. They count against the
+// limits until the pod reports none, because it does not say which of them has ended.
+type hungAttempts struct {
+	pod  *pod
+	keys []protocol.KeyHash
+}
+
+// paceWindow is how much work a worker may prefetch. It is below recallAfter.
+const paceWindow = 50 * time.Millisecond
+
+// pace counts the short jobs that a worker has finished in the current and the previous paceWindow.
+type pace struct {
+	since             Now
+	current, previous int
+}
+
+func (p *pace) advance(now Now) {
+	switch age := now - p.since; {
+	case age >= 2*paceWindow:
+		*p = pace{since: now}
+	case age >= paceWindow:
+		*p = pace{since: p.since + paceWindow, previous: p.current}
+	}
+}
+
+func (p *pacer) active() bool { return p.jobs.ordered || p.flowLimited() }
+
+func (e *env) flowLimited() bool { return e.cfg.MaxConcurrency > 0 || e.cfg.StartsPerSecond > 0 }
+
+// admits returns how much of a binding's free demand may be used.
+func (p *pacer) admits(now Now, b *binding, free int) int {
+	if free == 0 || !p.active() {
+		return free
+	}
+	room := b.standby() - b.queueLength()
+	if p.unprefetched == 0 {
+		room += p.lookahead(now, b)
+	}
+	return min(free, max(0, room))
+}
+
+// lookahead returns how many jobs the worker is expected to start within paceWindow. The flow's limits
+// count dispatches as starts, so they allow none.
+func (p *pacer) lookahead(now Now, b *binding) int {
+	if p.flowLimited() {
+		return 0
+	}
+	b.pace.advance(now)
+	return max(b.pace.current, b.pace.previous)
+}
+
+func (p *pacer) recalled() { p.unprefetched = 2 * schedule.Round }
+
+// standby is how many jobs must wait at the worker for the flow to get all its slots. One must if
+// other flows compete for them, or if the worker does not report them.
+func (b *binding) standby() int { return oneIf(b.reported.Total == 0 || b.reported.Shared > 0) }
+
+// queueLength is how many jobs wait at the worker. It is negative while slots are known to be free.
+func (b *binding) queueLength() int {
+	if b.reported.Total > 0 {
+		return -b.idleSlots()
+	}
+	_, n := b.waitingJobs(b.bound)
+	return n
+}
+
+// waitingJobs counts the newest jobs that the worker has not started, up to limit, and returns the
+// oldest of them. Unlike unstarted, it is exact after a hand-back.
+func (b *binding) waitingJobs(limit int) (oldest *job, n int) {
+	for seq := b.current; seq > max(b.started, b.watermark()) && n < limit; seq-- {
+		if j := b.slots.At(seq); j != nil && j.place == bound {
+			oldest = j
+			n++
+		}
+	}
+	return oldest, n
+}
+
+// attemptEnded learns from a settlement.
+func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement) {
+	if !p.active() || m.Outcome == protocol.HandedBack {
+		return
+	}
+	took := now - j.sentAt
+	p.meanRun = max(1, (7*cmp.Or(p.meanRun, took)+took)/8)
+	if cmp.Or(m.Duration, took) < paceWindow {
+		b.pace.advance(now)
+		b.pace.current++
+	}
+	if m.Outcome == protocol.Abandoned && b.reported.Hung > 0 {
+		i := slices.IndexFunc(p.hung, func(h hungAttempts) bool { return h.pod == b.pod })
+		if i < 0 {
+			i, p.hung = len(p.hung), append(p.hung, hungAttempts{pod: b.pod})
+		}
+		p.hung[i].keys = append(p.hung[i].keys, j.Key)
+		p.jobs.backlog.OccupyKey(j.Key)
+	}
+}
+
+// releaseHung frees the limits that abandoned attempts no longer use. Call it when no worker is awaited.
+func (p *pacer) releaseHung() {
+	if len(p.hung) == 0 {
+		return
+	}
+	p.hung = slices.DeleteFunc(p.hung, func(h hungAttempts) bool {
+		// A new binding has not reported its slots yet.
+		if b := h.pod.binding; b != nil && (b.reported.Hung > 0 || b.reported.Total == 0) {
+			return false
+		}
+		for _, key := range h.keys {
+			p.jobs.backlog.VacateKey(key)
+		}
+		return true
+	})
+}
+
+// beginSession counts the abandoned attempts in the backlog that a load has made.
+func (p *pacer) beginSession() {
+	for _, h := range p.hung {
+		for _, key := range h.keys {
+			p.jobs.backlog.OccupyKey(key)
+		}
+	}
+}
+
+// hungSlots returns the most abandoned attempts that may still run.
+func (p *pacer) hungSlots() (n int) {
+	for _, h := range p.hung {
+		if b := h.pod.binding; b != nil && b.reported.Total > 0 {
+			n += min(len(h.keys), b.reported.Hung)
+		} else {
+			n += len(h.keys)
+		}
+	}
+	return n
+}
+
+// hungKeys counts the abandoned attempts that occupy a key.
+func (p *pacer) hungKeys() (n int) {
+	for _, h := range p.hung {
+		for _, key := range h.keys {
+			n += oneIf(key != 0)
+		}
+	}
+	return n
+}
+
+// tooLate is the startWithin of a job that has expired.
+const tooLate = time.Nanosecond
+
+// startWithin returns Delivery.StartWithin.
+func (e *env) startWithin(j *job) time.Duration {
+	if j.Expires == 0 {
+		return 0
+	}
+	return max(tooLate, time.Unix(0, j.Expires).Sub(e.wall(e.now)))
+}
