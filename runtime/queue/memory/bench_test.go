@@ -41,7 +41,7 @@ func newFlood(b *testing.B, size int) *flood {
 	payload := make([]byte, benchPayload)
 	f.batch.Stores = make([]queue.StoreRequest, size)
 	for i := range f.batch.Stores {
-		f.batch.Stores[i].Job = protocol.Job{Payload: payload}
+		f.batch.Stores[i] = queue.StoreRequest{Job: protocol.Job{Payload: payload}, Submitter: "system:serviceaccount:shop:orders"}
 	}
 	return f
 }

@@ -85,7 +85,7 @@ func requestOf(seq int64) queue.StoreRequest {
 	for len(payload) < 256 {
 		payload = append(payload, hash[:]...)
 	}
-	return queue.StoreRequest{Digest: hash, Job: protocol.Job{
+	return queue.StoreRequest{Digest: hash, Submitter: "system:serviceaccount:shop:orders", Job: protocol.Job{
 		MessageID: fmt.Sprintf("%x", hash[:16]), Payload: payload, Headers: map[string]string{protocol.HeaderContentType: "application/octet-stream"},
 	}}
 }
