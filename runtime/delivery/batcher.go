@@ -35,6 +35,9 @@ type writeBatcher struct {
 	fullAt       Now   // when it last refused one
 
 	unwrittenBytes int // see unwritten
+	// checkpointsFull refuses new checkpoints until the settlements that a refused one held up are
+	// written. Otherwise a steady flow of them could fail every batch.
+	checkpointsFull bool
 
 	settlement settlementState
 	turn       bool // a handshake went last while the two kinds are written apart
@@ -115,6 +118,7 @@ func (w *writeBatcher) written(b batch, result queue.Result) {
 	}
 	w.noteRoom(result.Stores)
 	if len(b.settles) > 0 {
+		w.checkpointsFull = false
 		w.settlementsWritten(b)
 	}
 }
@@ -132,10 +136,12 @@ func (w *writeBatcher) failed(now Now, b batch, err error) writeFailure {
 	for _, op := range b.settles {
 		op.job.returnCancelAudit()
 	}
-	if !b.handshake() && errors.Is(err, queue.ErrFull) {
-		w.refuseCheckpoints(b)
-	}
+	refused := len(b.stores) == 0 && errors.Is(err, queue.ErrFull) && w.refuseCheckpoints(b)
 	switch {
+	case refused && !b.probe && !b.lone: // the rest may fit, so it follows at once
+		w.putBack(b.settles)
+		w.accepts.Prepend(b.accepts)
+		return writeFailure{}
 	case b.empty():
 		return writeFailure{}
 	case !b.handshake():
@@ -177,6 +183,7 @@ func (w *writeBatcher) endSession() {
 		w.putBack(segment)
 	}
 	w.again, w.tries, w.settlement.segments = nil, 0, nil
+	w.checkpointsFull = false
 	w.timers.stop(w.retryAt)
 }
 

@@ -53,6 +53,9 @@ func (s *settler) report(now Now, b *binding, m protocol.JobReport) {
 		if r.latest.answered {
 			s.ackCheckpoint(b, m.CheckpointID, r.latest.code)
 		}
+	case s.writes.checkpointsFull:
+		r.latest = &checkpointReply{binding: b, id: m.CheckpointID}
+		s.answerCheckpoint(&checkpoint{checkpointReply: r.latest}, protocol.RefusedQueueFull)
 	case !s.writes.hasRoom(len(m.Checkpoint)):
 		s.drop("checkpoint-deferred") // the worker repeats it
 	default:
@@ -77,8 +80,8 @@ func (e *env) ackCheckpoint(b *binding, id uint64, code protocol.RefusalCode) {
 }
 
 // refuseCheckpoints gives up the checkpoints of a batch that the queue has no room for, so that they
-// hold up no settlement.
-func (w *writeBatcher) refuseCheckpoints(b batch) {
+// hold up no settlement. It reports whether there were any.
+func (w *writeBatcher) refuseCheckpoints(b batch) (refused bool) {
 	for _, op := range b.settles {
 		u := op.job.unwritten
 		if u == nil || u.sent.checkpoint == nil {
@@ -90,7 +93,10 @@ func (w *writeBatcher) refuseCheckpoints(b batch) {
 		}
 		u.sent.checkpoint = nil
 		w.account(op.job)
+		refused = true
 	}
+	w.checkpointsFull = w.checkpointsFull || refused && !b.lone
+	return refused
 }
 
 // withCheckpoint returns a body of the job with the latest checkpoint, which the queue may not have

@@ -220,13 +220,18 @@ func (w *world) do(a Action) {
 // resolve is what a host does about claims of jobs that the Controller does not hold.
 func (w *world) resolve(a ResolveClaims) ClaimsResolved {
 	ev := ClaimsResolved{Epoch: a.Epoch, PodUID: a.PodUID, BindingID: a.BindingID}
-	for _, ref := range a.Refs {
+	for i, ref := range a.Refs {
 		state, ok, err := w.queue.Lookup(context.Background(), ref.MessageID)
 		switch {
 		case err != nil || ok && state.StoreSeq == ref.StoreSeq && state.Status == queue.StatusStored:
 			continue
 		case ok && state.StoreSeq == ref.StoreSeq && state.Status == queue.StatusDeadLettered:
-			if _, err := w.queue.Apply(context.Background(), a.Epoch, queue.Batch{Confirms: []queue.JobRef{ref}}); err != nil {
+			batch := queue.Batch{Confirms: []queue.JobRef{ref}, Callbacks: a.Callbacks}
+			if a.Results != nil {
+				batch.Results = a.Results[i : i+1]
+				ev.ResultsOmitted += oneIf(a.Results[i].Omitted != "")
+			}
+			if _, err := w.queue.Apply(context.Background(), a.Epoch, batch); err != nil {
 				continue
 			}
 			ev.Confirmed = append(ev.Confirmed, ref)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -81,6 +82,9 @@ func (p *Producer) Result(ctx context.Context, messageID string) (queue.StoredRe
 	return result, nil
 }
 
+// trimPause keeps a flow whose results are at their bound from following each write with a trim.
+const trimPause = 100 * time.Millisecond
+
 // trimResults keeps the stored results within their bounds, until ctx ends.
 func (p *Producer) trimResults(ctx context.Context) {
 	for {
@@ -95,6 +99,10 @@ func (p *Producer) trimResults(ctx context.Context) {
 			if removed, err = p.trimOnce(ctx, keeper); err != nil {
 				p.log.V(1).Info("trimming the results failed", "cause", err.Error())
 			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-p.options.Clock.After(trimPause):
 		}
 	}
 }

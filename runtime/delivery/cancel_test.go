@@ -1,0 +1,317 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+func hasCancels(b queue.Batch) bool { return len(b.Cancels) > 0 }
+
+// runningJob returns a world in which the job "1" runs on a worker.
+func runningJob(t *testing.T, edit func(*ControllerConfig)) (*world, *testWorker) {
+	w := newWorld(t, edit)
+	a := w.worker("a", func(c *ConsumerConfig) { c.HandlerTimeout = time.Minute })
+	w.producer(10).submit(newJob("1"))
+	w.advance(100 * time.Millisecond)
+	return w, a
+}
+
+func TestCancelledJobEndsAsItsHandlerDecides(t *testing.T) {
+	answer := func(outcome protocol.Outcome) func(*testWorker) {
+		return func(a *testWorker) { a.answer("1", HandlerDone{Outcome: outcome, RetryAfter: time.Second}) }
+	}
+	for name, tc := range map[string]struct {
+		end  func(*testWorker)
+		want string
+	}{
+		"success":       {answer(protocol.Confirmed), queue.StatusConfirmed},
+		"failure":       {answer(protocol.Nacked), queue.StatusCancelled},
+		"reject":        {answer(protocol.Rejected), queue.StatusCancelled},
+		"delay":         {answer(protocol.Delayed), queue.StatusCancelled},
+		"hand-back":     {answer(protocol.HandedBack), queue.StatusCancelled},
+		"deleted pod":   {(*testWorker).kill, queue.StatusCancelled},
+		"silent worker": {(*testWorker).die, queue.StatusCancelled},
+		"timeout":       {func(*testWorker) {}, queue.StatusCancelled},
+	} {
+		for _, durable := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, request durable: %t", name, durable), func(t *testing.T) {
+				w, a := runningJob(t, func(c *ControllerConfig) { c.MaxAttempts = 1 })
+				other := w.worker("other", nil)
+				w.holdApply = !durable
+				w.cancel("1")
+				w.same("stored and told", []bool{w.inspect("1").CancelRequested, a.toldToCancel()}, []bool{durable, durable})
+				tc.end(a)
+				w.release()
+				w.advance(2 * time.Minute)
+
+				job, stats := w.inspect("1"), w.ctl.Stats()
+				w.same("status", job.Status, tc.want)
+				w.same("settled", w.settled, []JobSettled{{Ref: job.JobRef, Cancelled: tc.want == queue.StatusCancelled}})
+				w.same("counted", stats.Cancelled, uint64(oneIf(tc.want == queue.StatusCancelled)))
+				w.same("attempts and starts", []int{job.Attempts, len(a.starts), len(other.starts)}, []int{0, 1, 0})
+				w.same("audit", w.auditTrail(), []string{"cancel: by test"})
+				w.idle()
+			})
+		}
+	}
+}
+
+func TestCancelEndsAJobThatHasNotStarted(t *testing.T) {
+	for name, prepare := range map[string]func(*world){
+		"waiting": func(w *world) { w.producer(10).submit(newJob("1")) },
+		"packed": func(w *world) {
+			w.producer(10).submit(newJob("1"))
+			w.restart()
+			w.equal("packed", w.job("1").Packed(), true)
+		},
+		"delayed": func(w *world) {
+			a := w.worker("a", nil)
+			w.producer(10).submit(newJob("1"))
+			a.answer("1", HandlerDone{Outcome: protocol.Delayed, RetryAfter: 30 * time.Second})
+		},
+		"prefetched": func(w *world) {
+			w.worker("a", nil)
+			w.producer(10).submit(newJob("0"), newJob("1"))
+			w.equal("in flight", w.ctl.Stats().InFlight, 2)
+		},
+		"prefetched by a worker of the first release": func(w *world) {
+			a := w.worker("a", nil)
+			w.ctl.roster.ring[0].capabilities = 0
+			w.producer(10).submit(newJob("0"), newJob("1"))
+			w.t.Cleanup(func() { w.equal("told", a.toldToCancel(), false) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			prepare(w)
+			w.cancel("1")
+			w.advance(10 * time.Millisecond)
+			w.same("status", w.inspect("1").Status, queue.StatusCancelled)
+
+			w.worker("late", nil)
+			for _, tw := range w.workers {
+				tw.order = nil
+				tw.serve(confirmAll)
+			}
+			w.advance(time.Minute)
+			for _, tw := range w.workers {
+				w.same("started on "+tw.name, tw.order, []string{})
+			}
+			w.same("jobs held", w.holds(), 0)
+			w.idle()
+		})
+	}
+}
+
+func TestCancelLeavesASettlingJobAlone(t *testing.T) {
+	for outcome, want := range map[protocol.Outcome]string{
+		protocol.Confirmed: queue.StatusConfirmed, protocol.Rejected: queue.StatusDeadLettered,
+	} {
+		w, a := runningJob(t, nil)
+		w.holdApply = true
+		a.answer("1", HandlerDone{Outcome: outcome})
+		w.cancel("1")
+		w.release()
+		w.same("status", w.inspect("1").Status, want)
+		w.same("audit", w.auditTrail(), []string{})
+	}
+}
+
+func TestCancellationSurvivesTheEndOfASession(t *testing.T) {
+	interruptions := map[string]func(*world, *testWorker){
+		"restart": func(w *world, _ *testWorker) { w.restart() },
+		"reload":  func(w *world, a *testWorker) { a.disconnect(); w.reloadQueue() },
+		"reload after another writer": func(w *world, a *testWorker) {
+			_, _, err := w.queue.Load(w.t.Context(), "other", func(queue.Row) error { return nil })
+			w.equal("load", err, nil)
+			a.disconnect()
+			w.reloadQueue()
+		},
+	}
+	workers := map[string]struct {
+		then func(*testWorker)
+		want string
+	}{
+		"succeeded meanwhile": {func(a *testWorker) {
+			a.answer("1", HandlerDone{Outcome: protocol.Confirmed})
+			a.connect()
+		}, queue.StatusConfirmed},
+		"failed meanwhile": {func(a *testWorker) {
+			a.answer("1", HandlerDone{Outcome: protocol.Nacked})
+			a.connect()
+		}, queue.StatusCancelled},
+		"still runs and is told": {func(a *testWorker) {
+			a.received = nil
+			a.connect()
+			a.w.same("told", a.toldToCancel(), true)
+			a.answer("1", HandlerDone{Outcome: protocol.Nacked})
+		}, queue.StatusCancelled},
+		"still runs and succeeds": {func(a *testWorker) {
+			a.connect()
+			a.answer("1", HandlerDone{Outcome: protocol.Confirmed})
+		}, queue.StatusConfirmed},
+		"never returns": {(*testWorker).die, queue.StatusCancelled},
+	}
+	for interruption, interrupt := range interruptions {
+		for worker, tc := range workers {
+			for _, before := range []bool{true, false} {
+				t.Run(fmt.Sprintf("%s, %s, cancelled before: %t", interruption, worker, before), func(t *testing.T) {
+					w, a := runningJob(t, nil)
+					if before {
+						w.cancel("1")
+					}
+					interrupt(w, a)
+					if !before {
+						w.cancel("1")
+					}
+					other := w.worker("other", nil)
+					w.advance(time.Second)
+					job := w.inspect("1")
+					w.same("while the worker is away", w.ctl.Requests(job.JobRef), RequestState{Held: true, CancelStored: true})
+					w.same("stored request", job.CancelRequested, true)
+
+					tc.then(a)
+					w.advance(time.Minute)
+					w.same("status", w.inspect("1").Status, tc.want)
+					w.same("starts", []int{len(a.starts), len(other.starts)}, []int{1, 0})
+					w.same("audit", w.auditTrail(), []string{"cancel: by test"})
+					w.idle()
+				})
+			}
+		}
+	}
+}
+
+func TestCancellationIsRepeatedUntilTheJobIsSettled(t *testing.T) {
+	w, a := runningJob(t, nil)
+	w.toWorker = func(_ *testWorker, m protocol.ToWorker) bool { _, cancel := m.(protocol.CancelJobs); return !cancel }
+	w.cancel("1")
+	w.toWorker = nil
+	w.advance(w.ctl.cfg.Heartbeat)
+	w.same("told", a.toldToCancel(), true)
+
+	a.answer("1", HandlerDone{Outcome: protocol.Nacked})
+	a.received = nil
+	w.advance(time.Minute)
+	w.same("told after the end", a.toldToCancel(), false)
+}
+
+func TestWorkerWithoutTheCapabilityIsNotTold(t *testing.T) {
+	w, a := runningJob(t, nil)
+	w.ctl.roster.ring[0].capabilities = 0
+	w.cancel("1")
+	w.advance(10 * time.Second)
+	w.same("told", a.toldToCancel(), false)
+	w.same("state", w.ctl.Requests(w.inspect("1").JobRef), RequestState{Held: true, CancelStored: true, HandlerNotTold: true})
+	a.answer("1", HandlerDone{Outcome: protocol.Nacked})
+	w.same("status", w.inspect("1").Status, queue.StatusCancelled)
+}
+
+func TestBulkCancellationHasFewCommitsAndOneAuditLine(t *testing.T) {
+	for name, fault := range map[string]func(*world){
+		"no fault":     func(*world) {},
+		"failed write": func(w *world) { w.applyErr = failing(2, hasCancels) },
+		"lost answer":  func(w *world) { w.lostReply = failing(2, hasCancels) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, func(c *ControllerConfig) { c.MaxBatch = 100 })
+			w.submit(w.producer(100), "j", 250)
+			var ids []string
+			for i := range 250 {
+				ids = append(ids, fmt.Sprint("j", i+1))
+			}
+			fault(w)
+			w.batches = nil
+			w.cancel(ids...)
+			w.advance(5 * time.Second)
+			w.same("cancelled", w.ctl.Stats().Cancelled, uint64(250))
+			w.same("at most three commits and the repeats", len(w.batches) <= 5, true)
+			w.same("audit", w.auditTrail(), []string{"cancel: 250 jobs in bulk: by test"})
+			w.idle()
+		})
+	}
+}
+
+func TestAuditLineIsWrittenThoughTheFirstJobSucceeds(t *testing.T) {
+	w, a := runningJob(t, nil)
+	p := w.producer(10)
+	p.submit(newJob("2"))
+	w.holdApply = true
+	p.submit(newJob("3")) // its store keeps the cancellation waiting
+	w.cancel("1", "2")
+	a.answer("1", HandlerDone{Outcome: protocol.Confirmed})
+	w.release()
+	w.same("status", w.inspect("1").Status, queue.StatusConfirmed)
+	w.same("audit", w.auditTrail(), []string{"cancel: 2 jobs in bulk: by test"})
+}
+
+func TestIsolatedCancellationHoldsUpNoOtherAndNeverRuns(t *testing.T) {
+	w := newWorld(t, nil)
+	w.submit(w.producer(10), "j", 4)
+	w.applyErr = failing(1000, func(b queue.Batch) bool {
+		return slices.ContainsFunc(b.Cancels, func(c queue.Cancel) bool { return c.MessageID == "j1" })
+	})
+	w.cancel("j1", "j2", "j3")
+	a := w.worker("a", nil).serve(confirmAll)
+	w.advance(2 * time.Minute)
+	stats := w.ctl.Stats()
+	w.equal("cancelled, confirmed, isolated", []any{stats.Cancelled, stats.Confirmed, stats.IsolatedConfirms}, []int{2, 1, 1})
+	w.applyErr = nil
+	w.advance(time.Minute)
+	w.same("status", w.inspect("j1").Status, queue.StatusCancelled)
+	w.same("started", a.order, []string{"j4"})
+	w.same("audit", w.auditTrail(), []string{"cancel: 3 jobs in bulk: by test"})
+	w.idle()
+}
+
+func TestCancelledJobsOpenNoCircuitBreaker(t *testing.T) {
+	const jobs = 2 * breakerFailures
+	w := newWorld(t, nil)
+	a := w.worker("a", func(c *ConsumerConfig) { c.Concurrency = jobs })
+	w.submit(w.producer(jobs), "j", jobs)
+	ids := slices.Clone(a.order)
+	w.holdApply = true // the worker is not told, so it reports crashes
+	w.cancel(ids...)
+	for _, id := range ids {
+		a.answer(id, HandlerDone{Outcome: protocol.Nacked, Interrupted: true})
+	}
+	w.release()
+	stats := w.ctl.Stats()
+	w.same("cancelled, nacked, pauses", []uint64{stats.Cancelled, stats.Nacked, stats.Pauses}, []uint64{jobs, 0, 0})
+	w.same("failures of the revision", w.ctl.roster.ring[0].revision.failures, 0)
+}
+
+func TestDelaySurvivesARestartAndRunNowEndsIt(t *testing.T) {
+	for name, outcome := range map[string]HandlerDone{
+		"Retry-After": {Outcome: protocol.Delayed, RetryAfter: 45 * time.Second},
+		"back-off":    {Outcome: protocol.Nacked, Reason: "broken"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a := runningJob(t, func(c *ControllerConfig) { c.BackoffInitial = time.Minute })
+			due := w.ctl.wall(w.now + 45*time.Second)
+			a.answer("1", outcome)
+			w.same("stored time", w.inspect("1").Schedule.NotBefore.UTC(), due.UTC())
+			w.same("pinned once written", w.job("1").pinned(), false)
+
+			w.restart()
+			a.connect()
+			w.advance(20 * time.Second)
+			w.same("starts after a restart", len(a.starts), 1)
+
+			job := w.inspect("1")
+			for range 2 {
+				w.step(RunNowRequested{Ref: job.JobRef, Audit: "by test"})
+				w.run()
+			}
+			w.same("starts after run-now", len(a.starts), 2)
+			w.same("stored time after run-now", w.inspect("1").Schedule.NotBefore.UTC(), w.ctl.wall(w.now).UTC())
+			w.same("the last reason", w.inspect("1").Reason, outcome.Reason)
+			w.same("audit", w.auditTrail(), []string{"run-now: by test"})
+		})
+	}
+}
