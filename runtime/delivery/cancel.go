@@ -100,6 +100,7 @@ func (s *settler) restoreCancels(now Now, refs []queue.JobRef) {
 // awaitClaim keeps a cancelled job from dispatch while a worker may still run it, or have finished it.
 func (s *settler) awaitClaim(now Now, j *job) {
 	s.jobs.unload(j)
+	j.Expires = 0
 	s.jobs.delay(j, now+never)
 	s.unclaimed = append(s.unclaimed, j)
 }

@@ -296,7 +296,7 @@ func TestDelaySurvivesARestartAndRunNowEndsIt(t *testing.T) {
 			due := w.ctl.wall(w.now + 45*time.Second)
 			a.answer("1", outcome)
 			w.same("stored time", w.inspect("1").Schedule.NotBefore.UTC(), due.UTC())
-			w.same("pinned once written", w.job("1").pinned(), false)
+			w.same("still in memory", w.job("1").unwritten != nil, false)
 
 			w.restart()
 			a.connect()
@@ -314,4 +314,67 @@ func TestDelaySurvivesARestartAndRunNowEndsIt(t *testing.T) {
 			w.same("audit", w.auditTrail(), []string{"run-now: by test"})
 		})
 	}
+}
+
+// withOption returns a job with one scheduling header.
+func withOption(id, header, value string) protocol.Job {
+	j := newJob(id)
+	j.Headers = map[string]string{header: value}
+	return j
+}
+
+func TestScheduledJobsCanBeCancelledAndRunNow(t *testing.T) {
+	for name, prepare := range map[string]func(*world){
+		"in memory": func(*world) {},
+		"swept":     func(w *world) { w.advance(time.Minute) },
+		"reloaded":  (*world).restart,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			w.producer(10).submit(withOption("1", protocol.HeaderDelay, "2h"), withOption("2", protocol.HeaderDelay, "2h"))
+			prepare(w)
+			w.cancel("1")
+			w.applyErr = failing(5, func(b queue.Batch) bool { return len(b.Reschedules) > 0 })
+			w.step(RunNowRequested{Ref: w.inspect("2").JobRef, Audit: "by test"})
+			w.advance(time.Minute)
+
+			w.restart()
+			a := w.worker("a", nil).serve(confirmAll)
+			w.same("started", a.order, []string{"2"})
+			w.same("status", w.inspect("1").Status, queue.StatusCancelled)
+			w.same("audit", w.auditTrail(), []string{"cancel: by test", "run-now: by test"})
+		})
+	}
+}
+
+func TestCancelledJobHoldsItsStrictKeyUntilItEnds(t *testing.T) {
+	strict := func(c *ControllerConfig) { c.StrictKeys = true }
+	w := newWorld(t, strict)
+	a := w.worker("a", nil)
+	p := w.producer(10)
+	for _, id := range []string{"1", "2", "3"} {
+		p.submit(withOption(id, protocol.HeaderKey, "k"))
+	}
+	w.cancel("1", "2")
+	w.boot(strict)
+	b := w.worker("b", nil)
+	w.advance(time.Second)
+	a.connect()
+	w.advance(time.Second)
+	w.same("started while the cancelled job runs", slices.Concat(a.order, b.order), []string{"1"})
+	a.answer("1", HandlerDone{Outcome: protocol.Rejected})
+	w.same("started", slices.Concat(a.order, b.order), []string{"1", "3"})
+}
+
+func TestSuccessOfACancelledJobStandsPastItsExpiry(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", nil)
+	w.producer(10).submit(withOption("1", protocol.HeaderExpires, "5s"))
+	w.advance(10 * time.Second)
+	w.cancel("1")
+	w.restart()
+	w.advance(time.Second)
+	a.answer("1", HandlerDone{Outcome: protocol.Confirmed})
+	a.connect()
+	w.same("status", w.inspect("1").Status, queue.StatusConfirmed)
 }

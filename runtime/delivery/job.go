@@ -49,11 +49,6 @@ func newJobOf(meta backlog.Meta, body protocol.Job) *job {
 	return &job{Entry: backlog.Entry[*job]{Meta: meta, Body: body}}
 }
 
-// pinned reports whether the job has state that packing would lose.
-func (j *job) pinned() bool {
-	return j.dirty || j.recounted || j.unwritten != nil || j.cancel != notCancelled
-}
-
 // succeeded reports whether a settling job ends as confirmed.
 func (j *job) succeeded() bool { return !j.dead && j.cancel != cancelFinal }
 

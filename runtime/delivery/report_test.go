@@ -49,7 +49,7 @@ func TestCheckpointIsAcknowledgedOnceDurable(t *testing.T) {
 	w.advance(time.Second)
 	w.same("answers", a.checkpointAcks(), []string{"1"})
 	w.same("stored", w.storedCheckpoint("1"), "state")
-	w.same("still in memory", w.job("1").pinned(), false)
+	w.same("still in memory", w.job("1").unwritten != nil, false)
 
 	w.batches = nil
 	a.checkpoint(1, "state")

@@ -241,10 +241,6 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 // expire makes a dead letter of a job that did not start in time. The job has left the backlog, and
 // has its id.
 func (s *settler) expire(j *job) {
-	if j.cancel != notCancelled {
-		s.endCancelled(j)
-		return
-	}
 	j.reason, j.expired = reasonExpired, true
 	s.end(j, true)
 }

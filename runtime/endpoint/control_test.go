@@ -318,3 +318,26 @@ func TestQueueWithoutCapabilitiesRefusesByName(t *testing.T) {
 		}
 	})
 }
+
+func TestJobsAreListedAndCancelledByKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := controlledFlow(t, 0, func(o *endpoint.ProducerOptions) { o.Config.StrictKeys = true })
+		for i, key := range []string{"small", "big", "big", "big"} {
+			job := jobNamed(refOf(i).MessageID)
+			job.Headers[protocol.HeaderKey] = key
+			answers := f.producer.SubmitBatch(t.Context(), []endpoint.Submission{{Job: job, Digest: endpoint.Digest(job)}})
+			failsWith(t, "submitting", answers[0].Err, nil)
+			answers[0].Receipt.Acknowledge()
+		}
+		gives(t, "keys", []endpoint.KeySummary{{Key: "big", Waiting: 3}, {Key: "small", Waiting: 1}})(f.producer.BusiestKeys(t.Context(), 0))
+		gives(t, "phase", delivery.JobBlocked)(f.inspect(t, 2).Phase, nil)
+		gives(t, "cancelled", endpoint.BulkCancellation{Cancelled: 2})(
+			f.producer.CancelJobs(t.Context(), endpoint.JobQuery{State: "blocked", Key: "big"}, "alice"))
+		page, err := f.producer.ListJobs(t.Context(), endpoint.JobQuery{Key: "big"})
+		var states []string
+		for _, j := range page.Jobs {
+			states = append(states, j.Status+" "+string(j.Phase))
+		}
+		gives(t, "the key's jobs", []string{"stored runnable", "cancelled ", "cancelled "})(states, err)
+	})
+}
