@@ -8,7 +8,7 @@ import (
 
 // recoveryBarrier holds reloaded jobs back until the workers that may be running them have
 // registered, or one liveness period has passed. Jobs stored meanwhile pass, because no worker can
-// hold them.
+// hold them, unless that could break a limit; see Backlog.Hold and limitReached.
 type recoveryBarrier struct {
 	*env
 	jobs    *jobTable
@@ -42,6 +42,11 @@ func (r *recoveryBarrier) beginSession(now Now, listed []protocol.Incarnation, p
 	}
 	r.awaited = awaited
 	r.jobs.backlog.Hold()
+	for _, j := range r.jobs.byID {
+		if j.Key != 0 && j.cancel != notCancelled { // it is delayed, but may still run
+			r.jobs.backlog.HoldIndexed()
+		}
+	}
 	r.timers.set(r.timer, now+r.cfg.Deadline)
 }
 

@@ -44,6 +44,9 @@ func (b *Backlog[J]) Hold() {
 	b.held, b.fresh, b.heldUpTo = b.fresh, fifo[J]{}, b.newest
 }
 
+// HoldIndexed follows Hold if the caller knows that a delayed job with options may be running.
+func (b *Backlog[J]) HoldIndexed() { b.holding = true }
+
 // Unhold makes the held jobs runnable, ahead of those that were added since.
 func (b *Backlog[J]) Unhold() {
 	held, since := b.held, b.fresh

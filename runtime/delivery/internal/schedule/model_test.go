@@ -1,0 +1,269 @@
+package schedule
+
+import (
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"unsafe"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// model states the rules of an Index by looking at every job.
+type model struct {
+	limits   Limits
+	now      int64
+	jobs     map[int64]Job
+	expired  map[int64]bool
+	occupied map[protocol.KeyHash]int
+	dead     map[int64]protocol.KeyHash
+}
+
+// expect returns the counts, and the jobs that may start.
+func (m *model) expect() (n Counts, startable map[int64]bool) {
+	startable = map[int64]bool{}
+	byKey, occupied := map[protocol.KeyHash][]Job{}, maps.Clone(m.occupied)
+	for _, seq := range slices.Sorted(maps.Keys(m.jobs)) {
+		j := m.jobs[seq]
+		n.Bytes += int64(j.Size)
+		switch {
+		case m.expired[seq]:
+			n.Blocked++
+			occupied[j.Key]++
+			continue
+		case j.NotBefore > m.now:
+			n.Scheduled++
+		default:
+			n.Blocked++
+		}
+		byKey[j.Key] = append(byKey[j.Key], j)
+	}
+	delete(occupied, 0)
+	for _, count := range occupied {
+		n.Occupied += count
+	}
+	for key, jobs := range byKey {
+		limit := math.MaxInt32
+		if key != 0 && m.limits.PerKey > 0 {
+			limit = m.limits.PerKey
+		}
+		if key != 0 && m.limits.Strict {
+			limit, jobs = 1, jobs[:1]
+			if m.blocked(jobs[0]) {
+				n.BlockedKeys++
+				continue
+			}
+		}
+		room, due, wanted := max(0, limit-occupied[key]), 0, 0
+		for _, j := range jobs {
+			if j.NotBefore <= m.now {
+				due++
+				startable[j.Seq] = room > 0
+			}
+			if j.NotBefore <= m.now+int64(m.limits.WakeAhead) {
+				wanted++
+			}
+		}
+		n.Runnable += min(room, due)
+		n.Wanted += min(room, wanted)
+		n.Successors += min(limit, wanted) - min(room, wanted)
+	}
+	n.Blocked -= n.Runnable
+	return n, startable
+}
+
+func (m *model) blocked(head Job) bool {
+	for seq, key := range m.dead {
+		if key == head.Key && seq < head.Seq && !m.limits.SkipDeadLetters {
+			return true
+		}
+	}
+	return false
+}
+
+func randomLimits(rng *rand.Rand) Limits {
+	return Limits{PerKey: rng.IntN(3), Strict: rng.IntN(2) == 0, SkipDeadLetters: rng.IntN(3) == 0, WakeAhead: 5 << rng.IntN(3)}
+}
+
+// trial applies random operations to an Index and its model.
+type trial struct {
+	model
+	rng       *rand.Rand
+	x         *Index
+	last      int64
+	out, lost []Job // running, and dead letters
+}
+
+func (r *trial) add(j Job) {
+	r.jobs[j.Seq] = j
+	r.x.Add(j, r.now)
+}
+
+func (r *trial) remove(id ID) {
+	j := r.x.Job(id)
+	r.x.Remove(id)
+	delete(r.jobs, j.Seq)
+	delete(r.expired, j.Seq)
+	r.occupied[j.Key]++
+	r.out = append(r.out, j)
+}
+
+func (r *trial) pick(from *[]Job) Job {
+	i := r.rng.IntN(len(*from))
+	j := (*from)[i]
+	*from = slices.Delete(*from, i, i+1)
+	return j
+}
+
+func (r *trial) step() {
+	rng, x := r.rng, r.x
+	switch op := rng.IntN(20); {
+	case op < 5:
+		r.last++
+		r.add(Job{
+			Seq: r.last, Size: rng.Int32N(100), Key: protocol.KeyHash(rng.IntN(6) * 16), Priority: protocol.Priority(rng.IntN(3)),
+			NotBefore: rng.Int64N(2) * (r.now + rng.Int64N(40)), Expires: rng.Int64N(3) / 2 * (r.now + rng.Int64N(60)),
+		})
+	case op < 10:
+		if id, _ := x.Next(false, op == 5); id != 0 {
+			x.Charge(x.Job(id).Key, x.Job(id).Priority)
+			r.remove(id)
+		}
+	case op < 15 && len(r.out) > 0:
+		r.settle(r.pick(&r.out))
+	case op == 15 && len(r.lost) > 0:
+		j := r.pick(&r.lost)
+		if rng.IntN(2) == 0 {
+			r.add(j)
+		}
+		delete(r.dead, j.Seq)
+		x.RemoveDeadLetter(j.Seq)
+	case op == 16:
+		if id := x.Find(rng.Int64N(r.last + 1)); id != 0 {
+			r.remove(id)
+		}
+	case op == 17 && rng.IntN(5) == 0:
+		r.limits = randomLimits(rng)
+		x.SetLimits(r.limits)
+	default:
+		r.now += rng.Int64N(5)
+	}
+	x.Expire(r.now, func(ID) {})
+	x.Advance(r.now, func(ID) {})
+	for seq, j := range r.jobs {
+		r.expired[seq] = j.Expires != 0 && j.Expires <= r.now
+	}
+}
+
+func (r *trial) settle(j Job) {
+	switch r.rng.IntN(8) {
+	case 0:
+		r.add(j)
+		r.x.Refund(j.Key, j.Priority)
+	case 1:
+		j.Tried, j.NotBefore = true, r.now+r.rng.Int64N(20)
+		r.add(j)
+	case 2:
+		r.dead[j.Seq], r.lost = j.Key, append(r.lost, j)
+		r.x.AddDeadLetter(j.Key, j.Seq)
+	}
+	r.occupied[j.Key]--
+	r.x.Vacate(j.Key)
+}
+
+func TestIndexAgreesWithANaiveModel(t *testing.T) {
+	for seed := range uint64(30) {
+		r := &trial{rng: rand.New(rand.NewPCG(seed, 0))}
+		r.model = model{
+			limits: randomLimits(r.rng), now: 1, jobs: map[int64]Job{}, expired: map[int64]bool{},
+			occupied: map[protocol.KeyHash]int{}, dead: map[int64]protocol.KeyHash{},
+		}
+		r.x = New(r.limits)
+		for step := range 500 {
+			r.step()
+			want, startable := r.expect()
+			if got := r.x.Counts(); got != want {
+				t.Fatalf("seed %d, step %d: counts (-want +got):\n%s", seed, step, cmp.Diff(want, got))
+			}
+			var listed []int64
+			runnable := 0
+			for _, id := range r.x.After(0, math.MaxInt32) {
+				j := r.x.Job(id)
+				listed = append(listed, j.Seq)
+				if j != r.jobs[j.Seq] || r.x.MayStart(id) != startable[j.Seq] {
+					t.Fatalf("seed %d, step %d: %+v may start: %t; want %+v", seed, step, j, r.x.MayStart(id), r.jobs[j.Seq])
+				}
+				if r.x.Status(id) == Runnable {
+					runnable++
+				}
+			}
+			if !slices.Equal(listed, slices.Sorted(maps.Keys(r.jobs))) || runnable != want.Runnable {
+				t.Fatalf("seed %d, step %d: listed %v, %d of them runnable; want %+v", seed, step, listed, runnable, want)
+			}
+			if id, _ := r.x.Next(false, false); (id == 0) != (want.Runnable == 0) || id != 0 && !startable[r.x.Job(id).Seq] {
+				t.Fatalf("seed %d, step %d: node %d is next; these may start: %v", seed, step, id, startable)
+			}
+		}
+	}
+}
+
+func TestKeysLeaveWithTheirLastJob(t *testing.T) {
+	x := New(Limits{Strict: true})
+	const jobs = 3 * slabChunk
+	for seq := range int64(jobs) {
+		x.Add(Job{Seq: seq + 1, Key: protocol.KeyHash(seq + 1)}, 1)
+	}
+	for range jobs {
+		id, _ := x.Next(false, false)
+		key := x.Job(id).Key
+		x.Remove(id)
+		x.Vacate(key)
+	}
+	if chunks := len(x.nodes.chunks) + len(x.keys.chunks); chunks != 0 {
+		t.Errorf("an empty index keeps %d chunks", chunks)
+	}
+}
+
+func TestJobsAndKeysAreAsSmallAsDocumented(t *testing.T) {
+	if job, key := unsafe.Sizeof(node{}), unsafe.Sizeof(key{})+unsafe.Sizeof(keyID(0)); job > 80 || key > 76 {
+		t.Errorf("a job takes %d bytes and a key %d", job, key)
+	}
+}
+
+func TestAdvanceDoesBoundedWork(t *testing.T) {
+	x := New(Limits{})
+	for seq := range int64(3 * advanceBatch) {
+		x.Add(Job{Seq: seq + 1, NotBefore: 100}, 1)
+	}
+	for call := 1; call <= 3; call++ {
+		if at := x.NextDeadline(); at != 100 {
+			t.Fatalf("the deadline before call %d is %d", call, at)
+		}
+		if x.Advance(100, func(ID) {}); x.Runnable() != call*advanceBatch {
+			t.Fatalf("%d jobs are runnable after call %d", x.Runnable(), call)
+		}
+	}
+}
+
+// The key is busy with a high job whenever low jobs have a turn, and other work starts new rounds.
+func TestLimitedKeyStarvesNoneOfItsPriorities(t *testing.T) {
+	x := New(Limits{PerKey: 1})
+	x.Add(Job{Seq: 1, Key: 7, Priority: protocol.PriorityLow}, 1)
+	for seq := int64(2); seq <= 2+Round; seq++ {
+		x.Add(Job{Seq: seq, Key: 7, Priority: protocol.PriorityHigh}, 1)
+		id, _ := x.Next(true, false)
+		j := x.Job(id)
+		if j.Seq == 1 {
+			return
+		}
+		x.Charge(j.Key, j.Priority)
+		x.Remove(id)
+		x.Next(true, false)
+		x.Vacate(j.Key)
+	}
+	t.Error("the low job had no turn in a whole round")
+}
