@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -39,9 +40,10 @@ type ClientOptions struct {
 }
 
 // Client submits jobs to a producer elsewhere. What has no answer when a connection breaks is submitted again over the next one, under the
-// same ID.
+// same ID. Each of its other operations, such as Lookup and Cancel, opens a connection and needs no Run.
 type Client struct {
 	submitter
+	jobClient
 	endpoint *endpoint.Client
 }
 
@@ -71,6 +73,7 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: confirmations(options.OnConfirmed),
 	})}
+	c.jobClient = jobClient{jobs.Dial(peer)}
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow.Name),

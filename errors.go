@@ -1,10 +1,12 @@
 package workpulling
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -27,6 +29,17 @@ var (
 	// ErrUnsupported means that the producer or its queue lacks a feature, as those of the first
 	// release do. The text names the feature.
 	ErrUnsupported = fmt.Errorf("workpulling: %w", errors.ErrUnsupported)
+	// ErrForbidden means that the producer does not accept a Client's token, or that it lacks a right.
+	ErrForbidden = errors.New("workpulling: forbidden")
+	// ErrNotFinished is the answer about the result of a job that is waiting or running.
+	ErrNotFinished = errors.New("workpulling: the job has not finished")
+	// ErrFinished refuses an operation that needs an unfinished job.
+	ErrFinished = errors.New("workpulling: too late")
+	// ErrCancelled is the outcome of a job that was cancelled.
+	ErrCancelled = errors.New("workpulling: the job was cancelled")
+	// ErrNoResult means that the flow keeps no results, or that the result of a confirmed job has expired
+	// or was too large. The text says which.
+	ErrNoResult = errors.New("workpulling: no result")
 	// ErrNotDrained: a worker ended before its drain was over. The flow runs what was left once more.
 	ErrNotDrained = errors.New("workpulling: ended before the drain was over")
 	// ErrNoIdentity: a connection to another process needs an Identity, and there is none.
@@ -96,4 +109,34 @@ func translated(err error) error {
 	default:
 		return err
 	}
+}
+
+// callError is translated for an operation on stored jobs.
+func callError(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+	}
+	if e, ok := errors.AsType[*jobs.Error](err); ok {
+		switch e.Problem {
+		case jobs.NotFinished:
+			return ErrNotFinished
+		case jobs.Cancelled:
+			return ErrCancelled
+		case jobs.DeadLettered:
+			return &DeadLetterError{Reason: e.Text}
+		case jobs.AlreadyFinished:
+			return fmt.Errorf("%w: %s", ErrFinished, e.Text)
+		case jobs.ResultsOff, jobs.ResultExpired, jobs.ResultTooLarge, jobs.ResultOmitted:
+			return fmt.Errorf("%w: %s", ErrNoResult, e.Text)
+		default:
+			return errors.New("workpulling: " + e.Text)
+		}
+	}
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return fmt.Errorf("%w by this producer: %w", ErrUnsupported, err)
+	case errors.Is(err, jobs.ErrRefused):
+		return fmt.Errorf("%w: %w", ErrForbidden, err)
+	}
+	return translated(err)
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -70,6 +71,8 @@ type ProducerOptions struct {
 	// Keys and Limits hold jobs back although a worker has room for them.
 	Keys   KeyOptions
 	Limits LimitOptions
+	// Results keeps what handlers give to SetResult.
+	Results ResultOptions
 
 	// Logger hears of failures; the zero value is silent.
 	Logger logr.Logger
@@ -78,9 +81,11 @@ type ProducerOptions struct {
 	TracerProvider trace.TracerProvider
 }
 
-// Producer stores jobs and gives them to workers. Its submissions are those of Client.
+// Producer stores jobs and gives them to workers. Its submissions and other operations on jobs are those
+// of Client, and it has every right.
 type Producer struct {
 	submitter
+	jobClient
 	options  ProducerOptions
 	queue    queue.WorkQueue
 	endpoint *endpoint.Producer
@@ -94,6 +99,9 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	options.setDefaults()
 	if options.Queue == nil {
 		return nil, errors.New("workpulling: a producer needs a queue")
+	}
+	if err := options.checkJobOptions(); err != nil {
+		return nil, err
 	}
 	if err := options.makeIdentity(); err != nil {
 		return nil, err
@@ -115,13 +123,18 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		Credits: options.MaxPending, CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnFailed:       func(f delivery.Failed) { p.failed <- f },
 		Authenticator:  options.Authenticator,
-		TracerProvider: options.TracerProvider, Flow: options.Flow,
+		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
+	p.jobClient = jobClient{p.jobServer(jobs.AsAdministrator("the producer's program")).Client()}
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow),
 	}
 	return p, nil
+}
+
+func (p *Producer) jobServer(access jobs.Access) *jobs.Server {
+	return &jobs.Server{Producer: func() *endpoint.Producer { return p.endpoint }, Access: access, Log: p.options.Logger}
 }
 
 func (o *ProducerOptions) setDefaults() {
@@ -162,6 +175,7 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 	}
 	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
 	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
+	config.MaxResultBytes = o.Results.maxResult()
 	for _, d := range []struct {
 		into  *time.Duration
 		value time.Duration
@@ -227,6 +241,7 @@ func (p *Producer) Run(ctx context.Context) error {
 	served, ended := make(chan error, 1), make(chan struct{})
 	if p.server != nil {
 		p.endpoint.Register(p.server)
+		p.jobServer(jobs.ByToken(p.options.Authenticator)).Register(p.server)
 		go func() {
 			defer close(ended)
 			served <- p.server.Serve(p.listener)
@@ -256,12 +271,15 @@ func (p *Producer) Run(ctx context.Context) error {
 	return errors.Join(failure, p.queue.Close())
 }
 
-// WaitConfirmed returns nil when a handler has confirmed the job and that is as durable as the queue, or a *DeadLetterError. ErrUnknown: it was
+// WaitConfirmed returns nil when a handler has confirmed the job and that is as durable as the queue, or a *DeadLetterError or ErrCancelled. ErrUnknown: it was
 // settled so long ago that it is forgotten. ErrUnavailable: this producer ended first; the job is stored all the same.
 func (p *Producer) WaitConfirmed(ctx context.Context, receipt Receipt) error {
 	settled, err := p.endpoint.Wait(ctx, queue.JobRef{MessageID: receipt.ID, StoreSeq: receipt.Sequence})
 	if err != nil {
 		return translated(err)
+	}
+	if settled.Cancelled {
+		return ErrCancelled
 	}
 	if settled.DeadLettered {
 		return &DeadLetterError{Reason: settled.Reason}

@@ -36,7 +36,7 @@ const (
 	Stored              Verdict = "stored"                // a first submission
 	AlreadyStored       Verdict = "already stored"        // a repeat of a job that is not settled yet
 	AlreadyConfirmed    Verdict = "already confirmed"     // a repeat of a job that a handler has confirmed; it does not run again
-	AlreadyDeadLettered Verdict = "already dead-lettered" // a repeat of a job among the dead letters
+	AlreadyDeadLettered Verdict = "already dead-lettered" // a repeat of a dead letter, or of a dropped or cancelled job
 )
 
 var verdicts = map[protocol.StoreVerdict]Verdict{

@@ -7,7 +7,7 @@ info:
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
     The door for the jobs of one flow. Inside the cluster it is `https://<flow>-intake.<namespace>.svc`, and wants a ServiceAccount token of
-    the audience `workpulling.dev`; in the producer's pod it is the Unix socket, and wants none for `createJobs` and `getJob`.
+    the audience `workpulling.dev`; in the producer's pod it is the Unix socket, and wants none for the verbs `create` and `get`.
 
     201 means stored durably. Repeating a request under the same id is always safe. Every error is a problem (RFC 9457); its types are listed
     in `problems.md`. A method that a path does not take is answered by 405 with `Allow`, another path by 404.
@@ -33,9 +33,17 @@ paths:
         A stream (`application/x-ndjson`, one CloudEvent a line) is answered by lines in the same order, each a `LineOutcome`, while it comes
         in: 200, whatever becomes of its lines; a line waits up to 30 s for credit before its answer is 429.
         With `ce-specversion`, or with an `Idempotency-Key` and a first line that is no CloudEvent, the lines are the payload of one job.
+
+        The `Workpulling-*` options apply to every job of the request. An event can have them as extensions, such as
+        `workpullingnotbefore`. A producer of the first release ignores them, so call `getCapabilities` first.
       parameters:
         - {$ref: '#/components/parameters/Wait'}
         - {$ref: '#/components/parameters/Timeout'}
+        - {$ref: '#/components/parameters/NotBefore'}
+        - {$ref: '#/components/parameters/Delay'}
+        - {$ref: '#/components/parameters/Expires'}
+        - {$ref: '#/components/parameters/Priority'}
+        - {$ref: '#/components/parameters/Key'}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter.
@@ -97,7 +105,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
-          description: With wait, the job failed for good and is a dead letter.
+          description: With wait, the job became a dead letter or was cancelled.
           headers:
             Location: {$ref: '#/components/headers/Location'}
           content:
@@ -120,6 +128,7 @@ paths:
             Retry-After: {required: true, schema: {type: integer, minimum: 1}}
           content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
         '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
         '504':
           description: With wait, the job is stored and not confirmed yet.
@@ -128,8 +137,72 @@ paths:
           content:
             application/problem+json:
               schema: {$ref: '#/components/schemas/JobProblem'}
+    get:
+      operationId: listJobs
+      summary: List jobs
+      description: Needs the verb `browse`. A page may be short, or empty, and still have a `next`.
+      parameters:
+        - {$ref: '#/components/parameters/State'}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: One page, by sequence.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items]
+                additionalProperties: false
+                properties:
+                  items: {type: array, items: {$ref: '#/components/schemas/Job'}}
+                  next: {$ref: '#/components/schemas/Next'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+    delete: &cancelJobs
+      operationId: deleteJobs
+      summary: Cancel one page of unfinished jobs
+      description: Needs the verb `cancel`, and `all=true` or a filter.
+      parameters:
+        - {$ref: '#/components/parameters/State'}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/All'}
+        - {$ref: '#/components/parameters/After'}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '200':
+          description: The requests are durable.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cancelled, requested]
+                additionalProperties: false
+                properties:
+                  cancelled: {type: integer, minimum: 0}
+                  requested: {type: integer, minimum: 0, description: 'Jobs that still run, and may succeed.'}
+                  next: {$ref: '#/components/schemas/Next'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/jobs/cancel:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    post:
+      <<: *cancelJobs
+      operationId: cancelJobs
   /v1/flows/{flow}/jobs/{id}:
-    parameters:
+    parameters: &job
       - {$ref: '#/components/parameters/Flow'}
       - name: id
         in: path
@@ -148,7 +221,9 @@ paths:
       operationId: getJob
       security: *jobs
       summary: Look a job up
-      description: Needs the verb `get`. With wait it answers when the job is over or the time is up, with 200 in either case.
+      description: |
+        Needs the verb `get`, and `read-payload` for the `output` of attempts. With wait it answers when the job is over or the time is up,
+        with 200 in either case.
       parameters:
         - {$ref: '#/components/parameters/Wait'}
         - {$ref: '#/components/parameters/Timeout'}
@@ -157,32 +232,155 @@ paths:
           description: The job, within the deduplication window after its end.
           content:
             application/json:
-              schema:
-                type: object
-                required: [id, sequence, state, attempts]
-                additionalProperties: false
-                properties:
-                  id: {type: string}
-                  sequence: {$ref: '#/components/schemas/Sequence'}
-                  state: {$ref: '#/components/schemas/State'}
-                  attempts: {type: integer, minimum: 0}
-                  reason: {type: string, description: 'Why it is a dead letter.'}
-                  worker: {type: string, description: 'The pod that holds the job.'}
-                  running: {type: boolean, description: 'The app of that pod has the job.'}
-                  nextTry: {type: string, format: date-time, description: 'When the back-off ends.'}
-                  lastFailure:
-                    type: object
-                    required: [reason]
-                    additionalProperties: false
-                    properties:
-                      reason: {type: string}
-                      worker: {type: string}
-                      at: {type: string, format: date-time}
+              schema: {$ref: '#/components/schemas/Job'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '500': {$ref: '#/components/responses/Internal'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+    delete:
+      operationId: cancelJob
+      security: *jobs
+      summary: Cancel a job
+      description: Needs the verb `cancel`, or `create` for the caller's own job. It can be repeated.
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '200':
+          description: The job is cancelled.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cancellation'}}}
+        '202':
+          description: The request is durable, but a worker may still run the job. A success stands.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cancellation'}}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/jobs/{id}/payload:
+    parameters: *job
+    get:
+      operationId: getJobPayload
+      summary: Download the payload of an unfinished job or a dead letter
+      description: Needs the verb `read-payload`. The producer logs who read it.
+      responses:
+        '200':
+          description: The payload with its content type, and its CloudEvents attributes as headers.
+          content: {'*/*': {}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '410': {$ref: '#/components/responses/Gone'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/jobs/{id}/result:
+    parameters: *job
+    get:
+      operationId: getJobResult
+      security: *jobs
+      summary: Download the result of a confirmed job
+      description: Needs the verb `read-result`, or `create` for the caller's own job. 404 also means that the flow keeps no results.
+      parameters:
+        - {$ref: '#/components/parameters/Wait'}
+        - {$ref: '#/components/parameters/Timeout'}
+      responses:
+        '200':
+          description: The handler's answer with its content type.
+          content: {'*/*': {}}
+        '429':
+          description: Other requests use up the intake's memory.
+          content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '410': {$ref: '#/components/responses/Gone'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/jobs/{id}/run:
+    parameters: *job
+    post:
+      operationId: runJob
+      summary: End the delay or back-off of a job
+      description: Needs the verb `run`. Keys and limits still apply.
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '204': {description: 'The job is due.'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/keys:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: listKeys
+      summary: List the busiest keys
+      description: Needs the verb `browse`.
+      parameters:
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: The keys that a dead letter blocks, then those with the most unfinished jobs.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items]
+                additionalProperties: false
+                properties:
+                  items:
+                    type: array
+                    items:
+                      type: object
+                      required: [key, waiting, running]
+                      additionalProperties: false
+                      properties:
+                        key: {type: string}
+                        waiting: {type: integer, minimum: 0}
+                        running: {type: integer, minimum: 0}
+                        deadLetter: {type: integer, minimum: 1, description: 'The sequence of the dead letter that blocks the key.'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/capabilities:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: getCapabilities
+      security: *jobs
+      summary: List the optional features of the producer and its queue
+      description: Needs the verb `create` or `get`. A producer of the first release answers 404.
+      responses:
+        '200':
+          description: Among scheduling, cancel, results, checkpoints, inspection and callbacks. Later releases may add more.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [capabilities]
+                additionalProperties: false
+                properties:
+                  capabilities: {type: array, items: {type: string}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/dead-letters:
     parameters: [{$ref: '#/components/parameters/Flow'}]
@@ -413,7 +611,7 @@ paths:
                       properties:
                         number: {type: integer, minimum: 1}
                         at: {type: string, format: date-time}
-                        action: {enum: [redrive, drop, accept-orphan]}
+                        action: {enum: [redrive, drop, accept-orphan, cancel, run-now]}
                         id: {type: string}
                         sequence: {$ref: '#/components/schemas/Sequence'}
                         text: {type: string}
@@ -465,6 +663,9 @@ paths:
                   deadLetters: {type: integer}
                   rememberedIds: {type: integer}
                   damaged: {type: integer, description: 'Dead letters without a payload.'}
+                  results: {type: integer}
+                  damagedResults: {type: integer, description: 'Results without their body.'}
+                  callbacks: {type: integer, description: 'Outcomes that are not delivered yet.'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -506,6 +707,43 @@ components:
       in: query
       description: How long to wait, such as 45s, at most 5m. 30s by default.
       schema: {type: string, default: 30s}
+    NotBefore:
+      name: Workpulling-Not-Before
+      in: header
+      description: The earliest start, at most 3650 days ahead.
+      schema: {type: string, format: date-time}
+    Delay:
+      name: Workpulling-Delay
+      in: header
+      description: The earliest start as seconds or a duration, such as 90, 90s or 2h. It excludes Workpulling-Not-Before.
+      schema: {type: string}
+    Expires:
+      name: Workpulling-Expires
+      in: header
+      description: When a job that has not started becomes a dead letter, as an RFC 3339 time or a duration from the submission.
+      schema: {type: string}
+    Priority:
+      name: Workpulling-Priority
+      in: header
+      schema: {$ref: '#/components/schemas/Priority'}
+    Key:
+      name: Workpulling-Key
+      in: header
+      description: Groups jobs, such as those of one tenant. At most 256 bytes.
+      schema: {type: string, minLength: 1}
+    State:
+      name: state
+      in: query
+      schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}]}
+    KeyFilter:
+      name: key
+      in: query
+      description: The Workpulling-Key of the jobs.
+      schema: {type: string, minLength: 1}
+    JobLimit:
+      name: limit
+      in: query
+      schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
     After:
       name: after
       in: query
@@ -572,6 +810,15 @@ components:
     NotFound:
       description: No such flow or job here.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    JobState:
+      description: The job has finished, has not finished, was cancelled or is a dead letter; the type says which.
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    Gone:
+      description: The data has expired, was not kept or is damaged; the type says which.
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    Unsupported:
+      description: The flow's queue lacks a capability.
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     Internal:
       description: A bug. The outcome is not known.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
@@ -583,7 +830,82 @@ components:
   schemas:
     Sequence: {type: integer, minimum: 1, description: 'The number of the job in its flow.'}
     Next: {type: integer, minimum: 1, description: 'The after of the next request. Absent behind the last.'}
-    State: {enum: [stored, confirmed, dead-lettered, dropped]}
+    State: {enum: [stored, confirmed, dead-lettered, dropped, cancelled]}
+    Phase: {enum: [scheduled, blocked, runnable, running], description: 'Where a stored job is.'}
+    Priority: {enum: [high, normal, low]}
+    Job:
+      type: object
+      description: A list leaves out nextTry, progress, checkpointBytes and history.
+      required: [id, sequence, state, attempts, priority]
+      additionalProperties: false
+      properties:
+        id: {type: string}
+        sequence: {$ref: '#/components/schemas/Sequence'}
+        state: {$ref: '#/components/schemas/State'}
+        phase: {$ref: '#/components/schemas/Phase'}
+        blockedBy: {type: string, description: 'What holds a blocked job back, for people.'}
+        attempts: {type: integer, minimum: 0}
+        reason: {type: string, description: 'Why it is a dead letter.'}
+        worker: {type: string, description: 'The pod that holds the job.'}
+        running: {type: boolean, description: 'The app of that pod has the job.'}
+        cancelRequested: {type: boolean}
+        key: {type: string}
+        priority: {$ref: '#/components/schemas/Priority'}
+        notBefore: {type: string, format: date-time, description: 'The earliest start. A retry moves it.'}
+        expires: {type: string, format: date-time}
+        storedAt: {type: string, format: date-time}
+        payloadBytes: {type: integer, minimum: 1}
+        nextTry: {type: string, format: date-time, description: 'When the delay or back-off ends.'}
+        lastFailure:
+          type: object
+          required: [reason]
+          additionalProperties: false
+          properties:
+            reason: {type: string}
+            worker: {type: string}
+            at: {type: string, format: date-time}
+        progress:
+          type: object
+          description: What the running attempt last reported.
+          required: [percent, at]
+          additionalProperties: false
+          properties:
+            percent: {type: number, minimum: 0, maximum: 100}
+            message: {type: string}
+            at: {type: string, format: date-time}
+        checkpointBytes: {type: integer, minimum: 1}
+        history: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/Attempt'}, description: 'Oldest first.'}
+    Attempt:
+      type: object
+      required: [number, startedAt, durationSeconds, outcome]
+      additionalProperties: false
+      properties:
+        number: {type: integer, description: 'It repeats after a delay or a redrive.'}
+        startedAt: {type: string, format: date-time}
+        durationSeconds: {type: number, minimum: 0}
+        worker: {type: string}
+        outcome: {enum: [confirmed, nacked, rejected, delayed, abandoned, handed-back]}
+        reason: {type: string}
+        output:
+          type: object
+          description: The first KiB of a failed attempt's answer.
+          required: [size, text]
+          additionalProperties: false
+          properties:
+            contentType: {type: string}
+            size: {type: integer, description: 'The length of the whole answer.'}
+            text: {type: string, description: 'Bytes that are not UTF-8 are replaced.'}
+            base64: {type: string, description: 'The exact bytes, if text had to replace any.'}
+    Cancellation:
+      type: object
+      required: [id, sequence, state]
+      additionalProperties: false
+      properties:
+        id: {type: string}
+        sequence: {$ref: '#/components/schemas/Sequence'}
+        state: {enum: [cancelled, stored]}
+        cancelRequested: {type: boolean}
+        handlerNotTold: {type: boolean, description: 'The worker that runs the job does not support cancelling.'}
     CloudEvent:
       type: object
       required: [specversion, id, source, type]
@@ -604,6 +926,7 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {$ref: '#/components/schemas/State'}
         new: {type: boolean, description: 'False for a repeat.'}
+        result: {type: string, description: 'The path of the result of a confirmed job, if the flow keeps results.'}
     ItemOutcome:
       type: object
       required: [id, new, status]
@@ -613,6 +936,7 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {$ref: '#/components/schemas/State'}
         new: {type: boolean}
+        result: {type: string, description: 'The path of the result of a confirmed job, if the flow keeps results.'}
         status: {type: integer, minimum: 200, maximum: 599, description: 'What one job alone would have got.'}
         problem: {$ref: '#/components/schemas/Problem'}
     LineOutcome:

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // Backup exports and imports the queue of a flow.
@@ -40,7 +40,7 @@ func isBackup(r *http.Request) bool {
 // backupAction runs one export or import at a time, which bounds their memory. It replaces the
 // deadline of the request with one for each write.
 func (i *Intake) backupAction(do action) action {
-	return func(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 		if i.options.Backup == nil || i.options.Volatile {
 			return kindBackupRefused.because("only Local and PostgreSQL queues can be exported and imported")
 		}
@@ -61,7 +61,7 @@ func (i *Intake) backupAction(do action) action {
 	}
 }
 
-func (i *Intake) exportQueue(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) exportQueue(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	var counts backup.Counts
 	started := false
 	err := i.options.Backup.Export(r.Context(), func(s queue.Snapshot) error {
@@ -84,7 +84,7 @@ func (i *Intake) exportQueue(w http.ResponseWriter, r *http.Request, by transpor
 	return err
 }
 
-func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	_, snapshot, err := backup.Read(rollingReader{r.Body, http.NewResponseController(w), i.options.LineTimeout})
 	if err != nil {
 		return err

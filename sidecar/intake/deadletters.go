@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/textenc"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // Bounds of one page of a list.
@@ -54,7 +54,7 @@ func viewOf(l queue.DeadLetter) letterView {
 	}
 }
 
-func (i *Intake) listDeadLetters(w http.ResponseWriter, r *http.Request, _ transport.Submitter) error {
+func (i *Intake) listDeadLetters(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
 	after, limit, err := pageOf(r)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func number(name, text string, otherwise, most int64) (int64, error) {
 	return n, nil
 }
 
-func (i *Intake) redrive(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) redrive(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	return i.decide(w, r, by, queue.AuditRedrive, i.letter, func(ctx context.Context, ref queue.JobRef, audit string) error {
 		if _, err := i.options.Flow.ReadJob(ctx, ref.StoreSeq); errors.As(err, new(*queue.DamagedError)) {
 			return kindDamaged.problem().about(ref.MessageID, ref.StoreSeq)
@@ -96,12 +96,12 @@ func (i *Intake) redrive(w http.ResponseWriter, r *http.Request, by transport.Su
 	})
 }
 
-func (i *Intake) drop(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) drop(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	return i.decide(w, r, by, queue.AuditDrop, i.letter, i.options.Flow.Drop)
 }
 
 // decide carries out a person's decision about one job and leaves an audit line in the log and in the queue.
-func (i *Intake) decide(w http.ResponseWriter, r *http.Request, by transport.Submitter, operation string,
+func (i *Intake) decide(w http.ResponseWriter, r *http.Request, by jobs.Caller, operation string,
 	find func(*http.Request) (queue.JobRef, error), do func(context.Context, queue.JobRef, string) error,
 ) error {
 	ref, err := find(r)
@@ -112,21 +112,13 @@ func (i *Intake) decide(w http.ResponseWriter, r *http.Request, by transport.Sub
 	if err != nil {
 		return err
 	}
-	if err := do(r.Context(), ref, auditOf(by, reason)); err != nil {
+	if err := do(r.Context(), ref, jobs.Audit(by.Submitter, reason)); err != nil {
 		return err
 	}
 	i.options.Log.Info("A person decided about a job", "deed", operation, "by", by.Subject, "reason", reason,
 		"messageID", ref.MessageID, "sequence", ref.StoreSeq)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// auditOf says who decided and why.
-func auditOf(by transport.Submitter, reason string) string {
-	if reason == "" {
-		return "by " + by.Subject
-	}
-	return "by " + by.Subject + ": " + reason
 }
 
 // letter finds the dead letter that the path names by its sequence.

@@ -262,7 +262,7 @@ func TestMethodsAndPaths(t *testing.T) {
 		method, path string
 		status       int
 	}{
-		{"GET", jobs, 405}, {"HEAD", jobs, 405}, {"PUT", jobs, 405}, {"DELETE", jobs, 405}, {"PATCH", jobs, 405}, {"OPTIONS", jobs, 405},
+		{"GET", jobs, 200}, {"HEAD", jobs, 200}, {"PUT", jobs, 405}, {"DELETE", jobs, 400}, {"PATCH", jobs, 405}, {"OPTIONS", jobs, 405},
 		{"GET", jobs + "/", 404}, {"POST", jobs + "/", 404}, {"POST", jobs + "/some", 405}, {"PUT", jobs + "/some", 405},
 		{"HEAD", jobs + "/nobody", 404}, {"GET", jobs + "/%00", 400}, {"GET", jobs + "/%0a", 400}, {"GET", jobs + "/%ff", 400},
 		{"GET", jobs + "/" + strings.Repeat("x", 257), 404}, {"GET", jobs + "/..%2f..%2fdead-letters", 404}, {"GET", jobs + "/%2e%2e", 404},

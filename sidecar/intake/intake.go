@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -118,21 +119,14 @@ func (i *Intake) Handler() http.Handler {
 }
 
 // LocalHandler serves the app beside, over a Unix socket that nobody outside of the pod can reach: it acts as subject, the pod's
-// own ServiceAccount, and may submit and look jobs up; dead letters and orphans are a person's, and need a token.
+// own ServiceAccount, and may submit and look jobs up, and cancel its own and read their results. All else needs a token.
 func (i *Intake) LocalHandler(subject string) http.Handler {
+	app := jobs.AsApp(subject)
 	return i.routes(accessPolicy{
 		passOn: func(w http.ResponseWriter, r *http.Request, verb string) bool {
-			return beside(verb) && i.options.Relay != nil && i.elsewhere(w, r, i.options.Relay.ownToken)
+			return jobs.Tokenless(verb) && i.options.Relay != nil && i.elsewhere(w, r, i.options.Relay.ownToken)
 		},
-		who: func(_ *http.Request, verb string) (transport.Submitter, error) {
-			if beside(verb) {
-				return transport.Submitter{Subject: subject}, nil
-			}
-			return transport.Submitter{}, &transport.Refusal{
-				Code: protocol.RefusedIdentity, Label: transport.LabelForbidden,
-				Reason: "dead letters, orphans and backups need a token: use the HTTPS intake",
-			}
-		},
+		who: func(r *http.Request, verb string) (transport.Submitter, error) { return app(r.Context(), verb) },
 	})
 }
 
@@ -145,49 +139,60 @@ type accessPolicy struct {
 }
 
 // action handles an authorised request.
-type action func(w http.ResponseWriter, r *http.Request, by transport.Submitter) error
+type action func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error
 
 func (i *Intake) routes(policy accessPolicy) http.Handler {
 	mux := http.NewServeMux()
-	route := func(pattern, verb string, do action) {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { i.serve(w, r, policy, verb, do) })
+	route := func(pattern string, do action, rights ...string) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { i.serve(w, r, policy, rights, do) })
 	}
-	route("POST /v1/flows/{flow}/jobs", transport.VerbCreate, i.submit)
-	route("GET /v1/flows/{flow}/jobs/{id}", transport.VerbGet, i.look)
-	route("GET /v1/flows/{flow}/dead-letters", transport.VerbList, i.listDeadLetters)
-	route("GET /v1/flows/{flow}/dead-letters/{sequence}", transport.VerbList, i.lookAtDeadLetter)
-	route("GET /v1/flows/{flow}/dead-letters/{sequence}/payload", transport.VerbRead, i.readPayload)
-	route("POST /v1/flows/{flow}/dead-letters/redrive", transport.VerbUpdate, i.redriveMany)
-	route("POST /v1/flows/{flow}/dead-letters/drop", transport.VerbDelete, i.dropMany)
-	route("POST /v1/flows/{flow}/dead-letters/{sequence}/redrive", transport.VerbUpdate, i.redrive)
-	route("DELETE /v1/flows/{flow}/dead-letters/{sequence}", transport.VerbDelete, i.drop)
-	route("GET /v1/flows/{flow}/orphans", transport.VerbList, i.listOrphans)
-	route("POST /v1/flows/{flow}/orphans/{sequence}/accept", transport.VerbUpdate, i.acceptOrphan)
-	route("GET /v1/flows/{flow}/audit", transport.VerbList, i.listAudit)
-	route("GET /v1/flows/{flow}/export", transport.VerbExport, i.backupAction(i.exportQueue))
-	route("POST /v1/flows/{flow}/import", transport.VerbImport, i.backupAction(i.importQueue))
+	route("POST /v1/flows/{flow}/jobs", i.submit, transport.VerbCreate)
+	route("GET /v1/flows/{flow}/jobs/{id}", i.look, jobs.ToLookUp...)
+	route("GET /v1/flows/{flow}/capabilities", i.onJobs(showCapabilities), jobs.ToGetCapabilities...)
+	route("GET /v1/flows/{flow}/jobs", i.onJobs(listJobs), jobs.ToList...)
+	route("GET /v1/flows/{flow}/keys", i.onJobs(listKeys), jobs.ToList...)
+	route("GET /v1/flows/{flow}/jobs/{id}/payload", i.onJob(i.readJobPayload), jobs.ToReadPayload...)
+	route("GET /v1/flows/{flow}/jobs/{id}/result", i.onJob(i.readResult), jobs.ToReadResult...)
+	route("DELETE /v1/flows/{flow}/jobs/{id}", i.onJob(i.cancelJob), jobs.ToCancel...)
+	route("DELETE /v1/flows/{flow}/jobs", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
+	route("POST /v1/flows/{flow}/jobs/cancel", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
+	route("POST /v1/flows/{flow}/jobs/{id}/run", i.onJob(i.runJob), jobs.ToRun...)
+	route("GET /v1/flows/{flow}/dead-letters", i.listDeadLetters, transport.VerbList)
+	route("GET /v1/flows/{flow}/dead-letters/{sequence}", i.lookAtDeadLetter, transport.VerbList)
+	route("GET /v1/flows/{flow}/dead-letters/{sequence}/payload", i.readPayload, transport.VerbRead)
+	route("POST /v1/flows/{flow}/dead-letters/redrive", i.redriveMany, transport.VerbUpdate)
+	route("POST /v1/flows/{flow}/dead-letters/drop", i.dropMany, transport.VerbDelete)
+	route("POST /v1/flows/{flow}/dead-letters/{sequence}/redrive", i.redrive, transport.VerbUpdate)
+	route("DELETE /v1/flows/{flow}/dead-letters/{sequence}", i.drop, transport.VerbDelete)
+	route("GET /v1/flows/{flow}/orphans", i.listOrphans, transport.VerbList)
+	route("POST /v1/flows/{flow}/orphans/{sequence}/accept", i.acceptOrphan, transport.VerbUpdate)
+	route("GET /v1/flows/{flow}/audit", i.listAudit, transport.VerbList)
+	route("GET /v1/flows/{flow}/export", i.backupAction(i.exportQueue), transport.VerbExport)
+	route("POST /v1/flows/{flow}/import", i.backupAction(i.importQueue), transport.VerbImport)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { miss(w, allowed(mux, r)) })
 	return i.watched(mux)
 }
 
-func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPolicy, verb string, do action) {
+func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPolicy, rights jobs.Rights, do action) {
 	if flow := r.PathValue("flow"); flow != i.options.Name {
 		kindUnknownFlow.because("this intake serves the flow " + i.options.Name).write(w)
 		return
 	}
-	if policy.passOn(w, r, verb) {
+	if policy.passOn(w, r, rights[0]) {
 		return
 	}
-	submitter, err := policy.who(r, verb)
-	if err != nil {
-		i.options.OnRefusal(transport.AsRefusal(err))
-		problemOf(err).write(w)
+	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return policy.who(r, verb) })
+	if err == nil {
+		err = do(w, r, caller)
+	}
+	if err == nil {
 		return
 	}
-	if err := do(w, r, submitter); err != nil {
-		if errors.Is(err, endpoint.ErrUnavailable) && i.options.Halted != nil && i.options.Halted(r.Context()) {
-			err = kindUnavailable.because(haltedDetail).after(suspendedPause)
-		}
-		problemOf(err).write(w)
+	if refusal, ok := errors.AsType[*transport.Refusal](err); ok {
+		i.options.OnRefusal(refusal)
 	}
+	if errors.Is(err, endpoint.ErrUnavailable) && i.options.Halted != nil && i.options.Halted(r.Context()) {
+		err = kindUnavailable.because(haltedDetail).after(suspendedPause)
+	}
+	problemOf(err).write(w)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -80,6 +81,30 @@ var (
 		"Its payload cannot be read. Drop the dead letter and submit the job again under a new id.")
 	kindNotFound = kind(http.StatusNotFound, "not-found", "No such job",
 		"It was never stored under this id, was settled longer ago than the flow's deduplication window, or was lost in a store regression.")
+)
+
+// About operations on stored jobs.
+var (
+	kindUnsupported = kind(http.StatusNotImplemented, "unsupported", "The flow does not support this",
+		"Its queue lacks a capability, which the detail names. Nothing was stored or changed.")
+	kindCancelled = kind(http.StatusConflict, string(jobs.Cancelled), "The job was cancelled",
+		"It will not run again. To run the work after all, submit it under a new id.")
+
+	jobProblems = map[jobs.Problem]Kind{
+		jobs.Cancelled: kindCancelled, jobs.DeadLettered: kindDeadLettered, jobs.Damaged: kindDamaged,
+		jobs.NotFinished: kind(http.StatusConflict, string(jobs.NotFinished), "The job has not finished",
+			"It has no result yet. Ask again, with wait=confirmed to wait for it."),
+		jobs.AlreadyFinished: kind(http.StatusConflict, string(jobs.AlreadyFinished), "The job has finished",
+			"Nothing was changed. Look the job up to see how it ended. A dead letter can be redriven or dropped."),
+		jobs.ResultsOff: kind(http.StatusNotFound, string(jobs.ResultsOff), "The flow keeps no results",
+			"Set spec.results in the flow to keep those of later jobs."),
+		jobs.ResultExpired: kind(http.StatusGone, string(jobs.ResultExpired), "The result is no longer stored",
+			"The job succeeded. Read results sooner, or raise retentionSeconds and maxBytes in spec.results."),
+		jobs.ResultTooLarge: kind(http.StatusGone, string(jobs.ResultTooLarge), "The result was too large to keep",
+			"The job succeeded and does not run again. Raise spec.results.maxResultBytes, or return a reference to the data."),
+		jobs.ResultOmitted: kind(http.StatusGone, string(jobs.ResultOmitted), "The result is not available",
+			"The job succeeded and does not run again. The detail says whether the queue was full, the worker returned no result, or the stored one is damaged."),
+	}
 )
 
 // About streams. The stream ends behind a line with one of them; what comes after was not taken.

@@ -1,7 +1,6 @@
 package intake
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/internal/cloudevents"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // Bounds of one decision about many dead letters.
@@ -25,7 +24,7 @@ const (
 	hands = 16
 )
 
-func (i *Intake) lookAtDeadLetter(w http.ResponseWriter, r *http.Request, _ transport.Submitter) error {
+func (i *Intake) lookAtDeadLetter(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
 	l, err := i.letterOf(r)
 	if err != nil {
 		return err
@@ -36,7 +35,7 @@ func (i *Intake) lookAtDeadLetter(w http.ResponseWriter, r *http.Request, _ tran
 
 // readPayload answers with the job as it was submitted, a CloudEvent in binary mode, for a person and not for a browser. Who read it is
 // in the log.
-func (i *Intake) readPayload(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) readPayload(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	l, err := i.letterOf(r)
 	if err != nil {
 		return err
@@ -51,19 +50,17 @@ func (i *Intake) readPayload(w http.ResponseWriter, r *http.Request, by transpor
 		return endpoint.ErrNotFound
 	}
 	i.options.Log.Info("A person read the payload of a dead letter", "by", by.Subject, "messageID", l.MessageID, "sequence", l.StoreSeq)
-	header := w.Header()
+	writePayload(w, job, fmt.Sprint("dead-letter-", l.StoreSeq))
+	return nil
+}
+
+func writePayload(w http.ResponseWriter, job protocol.Job, filename string) {
 	for name, value := range job.Headers {
 		if strings.HasPrefix(name, protocol.HeaderCloudEvent) {
-			header.Set(name, cloudevents.EncodeAttribute(value))
+			w.Header().Set(name, cloudevents.EncodeAttribute(value))
 		}
 	}
-	header.Set("Content-Type", cmp.Or(job.Headers[protocol.HeaderContentType], defaultContentType))
-	header.Set("Content-Disposition", fmt.Sprintf("attachment; filename=\"dead-letter-%d\"", l.StoreSeq))
-	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("Cache-Control", "no-store")
-	w.WriteHeader(http.StatusOK)
-	_, _ = w.Write(job.Data())
-	return nil
+	download(w, job.Headers[protocol.HeaderContentType], filename, job.Data())
 }
 
 // manyView is what became of many dead letters.
@@ -75,17 +72,17 @@ type manyView struct {
 	Next int64 `json:"next,omitempty"`
 }
 
-func (i *Intake) redriveMany(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) redriveMany(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	return i.decideMany(w, r, by, queue.AuditRedrive, i.options.Flow.Redrive)
 }
 
-func (i *Intake) dropMany(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) dropMany(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	return i.decideMany(w, r, by, queue.AuditDrop, i.options.Flow.Drop)
 }
 
 // decideMany carries out one decision about all dead letters that the query chooses, up to its limit. One that is re-driven and fails
 // again keeps its sequence, so who goes on at next meets none twice.
-func (i *Intake) decideMany(w http.ResponseWriter, r *http.Request, by transport.Submitter, operation string,
+func (i *Intake) decideMany(w http.ResponseWriter, r *http.Request, by jobs.Caller, operation string,
 	do func(context.Context, queue.JobRef, string) error,
 ) error {
 	query := r.URL.Query()
@@ -113,7 +110,9 @@ func (i *Intake) decideMany(w http.ResponseWriter, r *http.Request, by transport
 	if err != nil {
 		return err
 	}
-	out, err := i.each(r.Context(), letters, func(ctx context.Context, ref queue.JobRef) error { return do(ctx, ref, auditOf(by, reason)) })
+	out, err := i.each(r.Context(), letters, func(ctx context.Context, ref queue.JobRef) error {
+		return do(ctx, ref, jobs.Audit(by.Submitter, reason))
+	})
 	i.options.Log.Info("A person decided about many jobs", "deed", operation, "by", by.Subject, "reason", reason, "done", out.Done, "gone", out.Gone)
 	if err != nil {
 		return kindUnavailable.because(fmt.Sprintf("%d were decided, and then the queue did not answer in time. Repeat the request, which is safe.",

@@ -6,37 +6,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
-
-// jobView is the answer to a look-up.
-type jobView struct {
-	ID       string `json:"id"`
-	Sequence int64  `json:"sequence"`
-	// State is stored, confirmed, dead-lettered or dropped.
-	State    string `json:"state"`
-	Attempts int    `json:"attempts"`
-	// Reason is why it is a dead letter.
-	Reason string `json:"reason,omitempty"`
-	// Worker holds the job at the moment. Running is true once its app has the job.
-	Worker      string      `json:"worker,omitempty"`
-	Running     bool        `json:"running,omitempty"`
-	LastFailure failureView `json:"lastFailure,omitzero"`
-	// NextTry is when the job's back-off ends.
-	NextTry time.Time `json:"nextTry,omitzero"`
-}
-
-// failureView is a failed attempt. Only its reason survives a restart of the producer.
-type failureView struct {
-	Reason string    `json:"reason"`
-	Worker string    `json:"worker,omitempty"`
-	At     time.Time `json:"at,omitzero"`
-}
 
 // ProgressReporter is an optional capability of a Flow. With it a look-up shows a job's worker, its
 // last failure and its next try.
@@ -45,12 +21,12 @@ type ProgressReporter interface {
 }
 
 // look tells the state of a job. With ?wait=confirmed it tells it when the job is over, or when the time is up.
-func (i *Intake) look(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) look(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	wait, err := waitOf(r.URL.Query())
 	if err != nil {
 		return err
 	}
-	id, state, err := i.find(r, by)
+	id, state, err := i.find(r, by.Submitter)
 	if err == nil && wait > 0 && state.Status == queue.StatusStored {
 		extendDeadline(w, wait)
 		ctx, cancel := context.WithTimeout(r.Context(), wait)
@@ -61,7 +37,7 @@ func (i *Intake) look(w http.ResponseWriter, r *http.Request, by transport.Submi
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, typeJSON, i.describe(r.Context(), id, state))
+	writeJSON(w, http.StatusOK, typeJSON, i.describe(r.Context(), by, id, state))
 	return nil
 }
 
@@ -100,18 +76,23 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 	return []string{bounded(name), keyID(by.Owner(), name)}, nil
 }
 
-// describe adds what the producer knows about a job to what the queue stores.
-func (i *Intake) describe(ctx context.Context, id string, state queue.JobState) jobView {
-	var progress endpoint.JobProgress
-	if reporter, ok := i.options.Flow.(ProgressReporter); ok && state.Status != queue.StatusConfirmed {
-		// If the producer has stopped meanwhile, the stored state is still the answer.
-		progress, _ = reporter.Progress(ctx, queue.JobRef{MessageID: id, StoreSeq: state.StoreSeq})
+// describe adds what the producer knows about a job to its stored state. If the producer has stopped
+// meanwhile, that state is still the answer.
+func (i *Intake) describe(ctx context.Context, by jobs.Caller, id string, state queue.JobState) jobView {
+	var job endpoint.JobDetails
+	service, err := i.service(by)
+	if err == nil {
+		job, err = service.LookUp(ctx, id)
 	}
-	return jobView{
-		ID: id, Sequence: state.StoreSeq, State: state.Status, Attempts: state.Attempts, Reason: state.Reason,
-		Worker: progress.Worker, Running: progress.Running, NextTry: progress.NextTry.UTC().Round(time.Millisecond),
-		LastFailure: failureView{
-			Reason: cmp.Or(progress.LastFailure, state.LastReason), Worker: progress.LastWorker, At: progress.FailedAt.UTC().Round(time.Millisecond),
-		},
+	if err != nil {
+		job = endpoint.JobDetails{}
+		job.JobRef = queue.JobRef{MessageID: id, StoreSeq: state.StoreSeq}
+		job.Status, job.Attempts, job.Reason = state.Status, state.Attempts, state.Reason
 	}
+	// LookUp has the progress only of a stored job. A dead letter has a last failure too.
+	if reporter, ok := i.options.Flow.(ProgressReporter); ok && job.Phase == "" && job.Status != queue.StatusConfirmed {
+		job.JobProgress, _ = reporter.Progress(ctx, job.JobRef)
+	}
+	job.LastFailure = cmp.Or(job.LastFailure, state.LastReason)
+	return detail(job)
 }

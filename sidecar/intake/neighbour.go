@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -26,15 +27,12 @@ const headerNeighbour = "Workpulling-Neighbour"
 // identityTimeout bounds the check of one caller.
 const identityTimeout = 5 * time.Second
 
-// beside says whether a verb is one of an app: it submits and looks up. The others are a person's, and always need a token.
-func beside(verb string) bool { return verb == transport.VerbCreate || verb == transport.VerbGet }
-
 // byAddress says whether a request is judged by the address that it comes from. One with a token never is, whatever becomes of that; nor one
 // that a standby has passed on, for it comes from the standby's address.
 func (i *Intake) byAddress(r *http.Request, verb string) bool {
 	_, presented := r.Header["Authorization"]
 	_, passedOn := r.Header[headerHop]
-	return i.trusting() && beside(verb) && !presented && !passedOn
+	return i.trusting() && jobs.Tokenless(verb) && !presented && !passedOn
 }
 
 func (i *Intake) trusting() bool {
@@ -47,6 +45,9 @@ func (i *Intake) caller(r *http.Request, verb string) (transport.Submitter, erro
 	defer cancel()
 	if i.byAddress(r, verb) {
 		return i.neighbour(ctx, r)
+	}
+	if !jobs.Tokenless(verb) && r.Header.Get(headerHop) == jobs.TokenlessHop {
+		return transport.Submitter{}, jobs.NeedsToken(verb)
 	}
 	token, err := transport.ParseBearer(r.Header.Get("Authorization"))
 	if err != nil {

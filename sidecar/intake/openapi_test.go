@@ -120,6 +120,12 @@ func (d *description) requireAll(t *testing.T) {
 // bug is a flow of which nothing works.
 type bug struct{ intake.Flow }
 
+// bugInJobs is a bug that also offers the operations on jobs.
+type bugInJobs struct {
+	intake.Flow
+	intake.ProducerSource
+}
+
 // damaged is a flow whose payloads cannot be read.
 type damaged struct{ intake.Flow }
 
@@ -155,12 +161,17 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	broken.Flow = bug{}
 	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
 	for _, r := range requests("orders") {
-		if got := g.send(r[0], r[1], "x", "Idempotency-Key", "k"); got.status != 500 && got.status != 409 && !strings.Contains(r[1], "jobs") {
+		if got := g.send(r[0], r[1], "x", "Idempotency-Key", "k"); got.status != 500 && got.status != 409 && got.status != 501 && !strings.Contains(r[1], "jobs") {
 			// The body of a decision is no reason; without one it meets the bug.
 			if got := g.send(r[0], r[1], ""); got.status != 500 {
 				t.Errorf("%v: %d", r, got.status)
 			}
 		}
+	}
+	broken.Flow = bugInJobs{}
+	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
+	for _, r := range requests("orders") {
+		g.send(r[0], r[1], "")
 	}
 	broken.Flow = damaged{g.producer}
 	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
@@ -172,6 +183,7 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	d.lookAround(g)
 	d.submitEverything(t, g)
 	d.backUp(t, g)
+	operateJobs(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
 	d.requireAll(t)
 }
 

@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"bytes"
 	"net/http"
 	"strings"
 	"time"
@@ -90,7 +91,7 @@ func (e *event) checkReserved(name, value []byte) error {
 		return malformed("the option %s is empty", name)
 	}
 	for _, x := range e.extensions {
-		if string(x.name) == string(name) {
+		if bytes.Equal(x.name, name) {
 			return malformed("the option %s is given more than once", name)
 		}
 	}

@@ -2,9 +2,13 @@ package intake_test
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -114,5 +119,48 @@ func TestBadOptionIsNamedAndNothingIsStored(t *testing.T) {
 	}
 	if stored := w.stats().Accepted; stored != 0 {
 		t.Errorf("%d jobs are stored", stored)
+	}
+}
+
+// firstReleaseDigest digests every header, options included.
+func firstReleaseDigest(job protocol.Job) queue.Digest {
+	var text []byte
+	for _, key := range slices.Sorted(maps.Keys(job.Headers)) {
+		for _, field := range []string{key, job.Headers[key]} {
+			text = append(binary.BigEndian.AppendUint32(text, uint32(len(field))), field...)
+		}
+	}
+	return sha256.Sum256(append(binary.BigEndian.AppendUint32(text, 0), job.Payload...))
+}
+
+func TestRepeatOfWhatTheFirstReleaseStoredIsARepeat(t *testing.T) {
+	for _, extension := range [][2]string{{"tenant", "a"}, {"workpullingdelay", "90"}, {"workpullingdelay", "soon"}, {"workpullingttl", "1"}} {
+		name, value := extension[0], extension[1]
+		for kind, f := range forms(fmt.Sprintf(",%q:%q", name, value)) {
+			job := protocol.Job{MessageID: "/s|1", Payload: []byte("1"), Headers: map[string]string{
+				"ce-specversion": "1.0", "ce-id": "1", "ce-source": "/s", "ce-type": "t", "ce-" + name: value, "content-type": "application/json",
+			}}
+			switch kind {
+			case "key":
+				job = protocol.Job{MessageID: "|alice|k", Payload: []byte("x"), Headers: map[string]string{"content-type": "application/octet-stream"}}
+			case "binary":
+				job.Payload, job.Headers["content-type"] = []byte("x"), "application/octet-stream"
+				f.headers = append(f.headers, "Ce-"+name, value)
+			}
+			w := newWorld(t, func(p *endpoint.ProducerOptions, _ *intake.Options) {
+				_, epoch, err := p.Queue.Load(t.Context(), "first", func(queue.Row) error { return nil })
+				if err == nil {
+					_, err = p.Queue.Apply(t.Context(), epoch, queue.Batch{Stores: []queue.StoreRequest{{Job: job, Digest: firstReleaseDigest(job)}}})
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			})
+			// The first release dropped the header.
+			got := f.post(w.server.Config.Handler, "Workpulling-Key", "a").Body.String()
+			if !strings.Contains(got, `"sequence":1,"state":"stored","new":false`) {
+				t.Errorf("%s with %s: %s", kind, extension, got)
+			}
+		}
 	}
 }

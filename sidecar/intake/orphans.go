@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // orphanView is one job that its producer never acknowledged (G-X16).
@@ -17,7 +17,7 @@ type orphanView struct {
 	StoredAt time.Time `json:"storedAt"`
 }
 
-func (i *Intake) listOrphans(w http.ResponseWriter, r *http.Request, _ transport.Submitter) error {
+func (i *Intake) listOrphans(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
 	after, limit, err := pageOf(r)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (i *Intake) listOrphans(w http.ResponseWriter, r *http.Request, _ transport
 	return nil
 }
 
-func (i *Intake) acceptOrphan(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) acceptOrphan(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	return i.decide(w, r, by, queue.AuditAcceptOrphan, i.orphan, i.options.Flow.AcceptOrphan)
 }
 
@@ -67,7 +67,7 @@ type auditView struct {
 	Text     string    `json:"text"`
 }
 
-func (i *Intake) listAudit(w http.ResponseWriter, r *http.Request, _ transport.Submitter) error {
+func (i *Intake) listAudit(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
 	after, limit, err := pageOf(r)
 	if err != nil {
 		return err

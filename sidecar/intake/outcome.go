@@ -9,10 +9,12 @@ import (
 type outcome struct {
 	ID       string `json:"id"`
 	Sequence int64  `json:"sequence,omitempty"`
-	// State is stored, confirmed, dead-lettered or dropped.
+	// State is stored, confirmed, dead-lettered, dropped or cancelled.
 	State string `json:"state,omitempty"`
 	// New is false for a repeat of an id that was known already.
 	New bool `json:"new"`
+	// Result is the path of a confirmed job's result, if the flow keeps results.
+	Result string `json:"result,omitempty"`
 
 	// Status and Problem are set in the answers to a batch and to a stream only.
 	Status  int      `json:"status,omitempty"`
@@ -45,6 +47,9 @@ func (o *outcome) appendMembers(out []byte) []byte {
 		out = appendText(append(out, `,"state":`...), o.State)
 	}
 	out = strconv.AppendBool(append(out, `,"new":`...), o.New)
+	if o.Result != "" {
+		out = appendText(append(out, `,"result":`...), o.Result)
+	}
 	if o.Status != 0 {
 		out = strconv.AppendInt(append(out, `,"status":`...), int64(o.Status), 10)
 	}

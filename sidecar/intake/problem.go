@@ -1,12 +1,14 @@
 package intake
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"net/http"
 	"strconv"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -78,12 +80,23 @@ func problemOf(err error) problem {
 	if full, ok := errors.AsType[*endpoint.QueueFullError](err); ok {
 		return kindQueueFull.problem().after(full.RetryAfter)
 	}
-	if refused, ok := errors.AsType[*endpoint.RefusedError](err); ok && refused.Code != protocol.RefusedInvalid {
-		return kindRefused.because(string(refused.Code) + ": " + refused.Reason)
-	} else if ok {
-		return kindInvalid.because(refused.Reason)
+	if refused, ok := errors.AsType[*endpoint.RefusedError](err); ok {
+		switch refused.Code {
+		case protocol.RefusedInvalid:
+			return kindInvalid.because(refused.Reason)
+		case protocol.RefusedUnsupported:
+			return kindUnsupported.because(refused.Reason)
+		default:
+			return kindRefused.because(string(refused.Code) + ": " + refused.Reason)
+		}
+	}
+	if e, ok := errors.AsType[*jobs.Error](err); ok {
+		kind := jobProblems[e.Problem]
+		return kind.because(cmp.Or(e.Text, kind.Help)).about(e.Job.MessageID, e.Job.StoreSeq)
 	}
 	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return kindUnsupported.because(err.Error())
 	case errors.Is(err, protocol.ErrInvalid):
 		return kindInvalid.because(err.Error())
 	case errors.Is(err, endpoint.ErrSuspended):

@@ -63,9 +63,9 @@ func TestWhatNobodyServesIsAProblemToo(t *testing.T) {
 		status       int
 		slug, allow  string
 	}{
-		{"GET", jobs, 405, "method-not-allowed", "POST"},
-		{"PUT", jobs + "/some", 405, "method-not-allowed", "GET, HEAD"},
-		{"OPTIONS", jobs, 405, "method-not-allowed", "POST"},
+		{"GET", jobs + "/some/run", 405, "method-not-allowed", "POST"},
+		{"PUT", jobs + "/some", 405, "method-not-allowed", "GET, HEAD, DELETE"},
+		{"OPTIONS", jobs, 405, "method-not-allowed", "GET, HEAD, POST, DELETE"},
 		{"GET", "/", 404, "no-such-path", ""},
 		{"POST", "/v2/flows/orders/jobs", 404, "no-such-path", ""},
 		{"POST", "/v1/flows/other/jobs", 404, "unknown-flow", ""},

@@ -13,6 +13,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/jobs"
 )
 
 // Route says where the jobs of a flow are taken at the moment.
@@ -128,6 +130,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 	said := http.Header{}
 	said.Set(headerHop, "1")
 	if credential != nil {
+		said.Set(headerHop, jobs.TokenlessHop)
 		if err := credential(said); err != nil {
 			i.unpassed(err).write(w)
 			return true

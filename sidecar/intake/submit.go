@@ -8,22 +8,22 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // Bounds of ?wait=confirmed.
 const (
 	defaultWait = 30 * time.Second
-	maxWait     = 5 * time.Minute
+	maxWait     = jobs.MaxWait
 )
 
 // outcomeBytes is about how long an outcome is.
 const outcomeBytes = 128
 
-func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by transport.Submitter) error {
+func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
 	wait, err := waitOf(r.URL.Query())
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by transport.Sub
 			return i.submitLines(w, r, by.Owner(), wait)
 		}
 	}
-	answers, err := i.take(w, r, kind, by, wait)
+	answers, err := i.take(w, r, kind, by.Owner(), wait)
 	if err != nil {
 		return err
 	}
@@ -58,13 +58,12 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by transport.Sub
 
 // take reads and stores what a request carries. Its body counts until then and no longer: who waits for a confirmation, which
 // may take minutes, must not keep others from submitting.
-func (i *Intake) take(w http.ResponseWriter, r *http.Request, kind string, by transport.Submitter, wait time.Duration) ([]answer, error) {
+func (i *Intake) take(w http.ResponseWriter, r *http.Request, kind, owner string, wait time.Duration) ([]answer, error) {
 	body, release, err := i.read(w, r, kind)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	owner := by.Owner()
 	jobs, err := decodeJobs(r.Header, kind, owner, body)
 	if err != nil {
 		return nil, err
@@ -243,6 +242,8 @@ func (i *Intake) await(ctx context.Context, a *answer) {
 			"Look the job up at the instance, or repeat the request with the same id, which is safe.").about(a.id, a.stored.StoreSeq)
 	case err != nil:
 		a.err = kindNotConfirmed.problem().about(a.id, a.stored.StoreSeq)
+	case settled.Cancelled:
+		a.state, a.err = queue.StatusCancelled, kindCancelled.problem().about(a.id, a.stored.StoreSeq)
 	case settled.DeadLettered:
 		a.state = queue.StatusDeadLettered
 		a.err = kindDeadLettered.because("It is kept as a dead letter until a person re-drives or drops it: "+settled.Reason).about(a.id, a.stored.StoreSeq)
@@ -292,7 +293,7 @@ func (i *Intake) writeOne(w http.ResponseWriter, a *answer) {
 		i.problemOf(a).write(w)
 		return
 	}
-	one := a.outcome()
+	one := i.plainOutcome(a)
 	writeRaw(w, i.status(a), typeJSON, one.appendTo(nil))
 }
 
@@ -307,7 +308,7 @@ func (i *Intake) problemOf(a *answer) problem {
 
 // outcome is the answer about one job of many.
 func (i *Intake) outcome(a *answer) outcome {
-	out := a.outcome()
+	out := i.plainOutcome(a)
 	out.Status = i.status(a)
 	if a.err != nil {
 		p := i.problemOf(a)
@@ -316,10 +317,16 @@ func (i *Intake) outcome(a *answer) outcome {
 	return out
 }
 
-func (a *answer) outcome() outcome {
+// plainOutcome is the answer about a single job.
+func (i *Intake) plainOutcome(a *answer) outcome {
 	out := outcome{ID: a.id, State: a.state}
 	if a.known() {
 		out.Sequence, out.New = a.stored.StoreSeq, a.stored.Verdict == protocol.StoredNew
+	}
+	if a.state == queue.StatusConfirmed {
+		if s, err := i.service(jobs.Caller{}); err == nil && s.Producer.KeepsResults() {
+			out.Result = i.location(a.id) + "/result"
+		}
 	}
 	return out
 }

@@ -27,6 +27,7 @@ import (
 // database is a queue that outlives its producers, as one in a server of its own does.
 type database struct {
 	queue.WorkQueue
+	queue.Inspector
 	mu    sync.Mutex
 	owner queue.Owner
 	down  error // what every operation answers
@@ -39,7 +40,7 @@ func newDatabase(t *testing.T) *database {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = back.Close() })
-	return &database{WorkQueue: back}
+	return &database{WorkQueue: back, Inspector: back}
 }
 
 func (d *database) fail(err error) {

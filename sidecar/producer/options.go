@@ -26,6 +26,8 @@ type Options struct {
 	ConfigFile, CAFile, TLSDir, TokenFile, APIDir, DataDir string
 	// IntakeSocket is where the app beside submits, ProducerSocket where it opens producer streams; empty for nowhere.
 	IntakeSocket, ProducerSocket string
+	// SocketAdministrator, unless empty, is whom callers on ProducerSocket act as, with every right.
+	SocketAdministrator string
 	// LossFile counts the jobs of a volatile queue, so that the next process can say how many were lost.
 	LossFile string
 	// HaltFile keeps a terminal failure from being forgotten by a restart. The queue's watermark is

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -140,12 +141,16 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	}
 	s.certificate = certificate
 	telemetry.RegisterCertificate(s.registry, certificate, func() (transport.Bundle, error) { return transport.ReadBundle(s.CAFile) })
-	if s.streams, err = listenStreams(s.TransportAddress, certificate, &services{member: s.member, peer: s.peer}); err != nil {
+	secure := &services{member: s.member, peer: s.peer, access: jobs.ByToken(authenticator)}
+	if s.streams, err = listenStreams(s.TransportAddress, certificate, secure); err != nil {
 		return err
 	}
 	subject := ownSubject(s.APIDir, document.Namespace)
 	if s.ProducerSocket != "" {
-		beside := &services{member: s.member, peer: s.ownPeer, subject: subject}
+		beside := &services{member: s.member, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
+		if s.SocketAdministrator != "" {
+			beside.subject, beside.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
+		}
 		if s.beside, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, beside.registerBeside); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -29,16 +30,23 @@ type services struct {
 	peer func(address string) transport.Peer
 	// subject is whom a caller on the socket acts as; empty over TLS, where callers present tokens.
 	subject string
+	// access identifies the callers of the service Jobs.
+	access jobs.Access
 }
 
 func (s *services) register(server *grpc.Server) {
-	protocolv1.RegisterWorkPullingServer(server, s)
+	s.registerBeside(server)
 	protocolv1.RegisterProducerMemberServer(server, s)
 }
 
 // registerBeside is register for the socket.
 func (s *services) registerBeside(server grpc.ServiceRegistrar) {
 	protocolv1.RegisterWorkPullingServer(server, s)
+	operations := &jobs.Server{
+		Producer: s.member.producer, Active: func() transport.Peer { return s.peer(s.active()) },
+		Access: s.access, Log: s.member.log.WithName("jobs"),
+	}
+	operations.Register(server)
 }
 
 // of is the service of the leader's producer.
@@ -108,7 +116,22 @@ func ask(ctx context.Context, peer transport.Peer) fencing.Answer {
 // flow is the intake's view of a member: the leader takes jobs.
 type flow struct{ member *member }
 
-var _ intake.Flow = flow{}
+var _ interface {
+	intake.Flow
+	intake.ProgressReporter
+	intake.ProducerSource
+} = flow{}
+
+// Producer implements intake.ProducerSource.
+func (f flow) Producer() *endpoint.Producer { return f.member.producer() }
+
+// Progress implements intake.ProgressReporter.
+func (f flow) Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error) {
+	if p := f.member.producer(); p != nil {
+		return p.Progress(ctx, ref)
+	}
+	return endpoint.JobProgress{}, endpoint.ErrUnavailable
+}
 
 // SubmitBatch implements intake.Flow.
 func (f flow) SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer {

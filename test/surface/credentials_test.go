@@ -26,7 +26,8 @@ const (
 	otherNamespace  credential = "a token of another namespace"
 	stranger        credential = "a token of a ServiceAccount without rights"
 	submitter       credential = "a submitter's token"
-	keeper          credential = "a token with every verb but export and import"
+	keeper          credential = "a token with every verb of the first release but export and import"
+	jobsToken       credential = "a token with the verbs browse, read-payload, read-result, cancel and run"
 	backupToken     credential = "a token with the verbs export and import"
 	workerToken     credential = "a worker's token"
 	member          credential = "the token of another producer of the flow"
@@ -39,7 +40,7 @@ const (
 // columns are those of the table, in its order.
 var columns = []credential{
 	none, plain, otherCA, serverCert, operatorCert, garbage, ownAudience, otherAudience, otherNamespace, stranger, submitter, keeper, workerToken, member,
-	neighbour, outsider, neighbourForged, scaler, backupToken,
+	neighbour, outsider, neighbourForged, scaler, backupToken, jobsToken,
 }
 
 // trusting says whether the switch of the intake is on where a credential is tried.
@@ -79,6 +80,8 @@ func (w *world) bearer(c credential) string {
 		return of(namespace, "submitter", runtimeconfig.TokenAudience)
 	case backupToken:
 		return of(namespace, "backup", runtimeconfig.TokenAudience)
+	case jobsToken:
+		return of(namespace, "jobs", runtimeconfig.TokenAudience)
 	case keeper:
 		return of(namespace, "keeper", runtimeconfig.TokenAudience)
 	case workerToken:

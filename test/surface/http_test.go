@@ -21,7 +21,7 @@ func pages(at listener) (paths []string) {
 			paths = append(paths, path)
 		}
 	}
-	return append(paths, "/", "/debug/pprof/", "/v1/flows/{flow}", "/v1/flows/{flow}/jobs/{id}/payload")
+	return append(paths, "/", "/debug/pprof/", "/v1/flows/{flow}", "/v1/flows/{flow}/jobs/{id}/checkpoint")
 }
 
 // httpListeners are those that the table is tried on over HTTP.
@@ -107,7 +107,7 @@ func (c *caller) try(t *testing.T) {
 			want := absent
 			r := find(c.at, method+" "+path)
 			if r == nil { // the names of deeds are taken for sequences where no deed is
-				r = find(c.at, method+" "+strings.NewReplacer("letters/redrive", "letters/{sequence}", "letters/drop", "letters/{sequence}").Replace(path))
+				r = find(c.at, method+" "+strings.NewReplacer("letters/redrive", "letters/{sequence}", "letters/drop", "letters/{sequence}", "jobs/cancel", "jobs/{id}").Replace(path))
 			}
 			if r != nil {
 				want = r.outcome(t, c.as)

@@ -34,12 +34,14 @@ var openings = map[string][]listener{
 
 // elsewhere are the openings that the table does not try, with the tests that do.
 var elsewhere = map[string]string{
-	"internal/app/operator/operator.go":             "TestMetricsAreForWhoMayScrape", // of controller-runtime, which listens itself
-	"internal/app/scaler/externalmetrics/server.go": "TestStrangersGetNoNumbers",     // of k8s.io/apiserver
-	"internal/app/scaler/keda.go":                   "TestKEDAProvesItself",          // one switch lets everybody in, as docs/security.md says
-	"internal/app/standalone/listener.go":           "TestDoor",                      // of the command workpulling, on the loopback alone
-	"internal/app/standalone/ports.go":              "TestPorts",                     // looks whether a port is free
-	"producer.go":                                   "TestStrangersStayOutside",      // of the library
+	"internal/app/operator/operator.go":             "TestMetricsAreForWhoMayScrape",        // of controller-runtime, which listens itself
+	"internal/app/scaler/externalmetrics/server.go": "TestStrangersGetNoNumbers",            // of k8s.io/apiserver
+	"internal/app/scaler/keda.go":                   "TestKEDAProvesItself",                 // one switch lets everybody in, as docs/security.md says
+	"internal/app/standalone/listener.go":           "TestDoor",                             // of the command workpulling, on the loopback alone
+	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
+	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
+	"internal/launcher/helperserver.go":             "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
+	"producer.go":                                   "TestStrangersStayOutside",             // of the library
 }
 
 // routes are the HTTP listeners of each package that has routes.
@@ -128,7 +130,7 @@ func TestEverythingHasARow(t *testing.T) {
 			}
 		case name == "route", strings.HasSuffix(name, ".Handle"), strings.HasSuffix(name, ".HandleFunc"):
 			pattern := literal(call, 0)
-			if pattern == "" || pattern == "/" || file == "internal/app/standalone/listener.go" {
+			if pattern == "" || pattern == "/" || file == "internal/app/standalone/listener.go" || file == "sidecar/handler/reports.go" {
 				return // a helper whose callers name the pattern, and what answers 404
 			}
 			found++

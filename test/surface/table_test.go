@@ -45,17 +45,21 @@ type row struct {
 
 // Rows of the intake that are alike.
 const (
-	//           none          plain  otherCA       serverCert    operatorCert  garbage       ownAudience            otherAudience  otherNamespace stranger submitter keeper workerToken member   neighbour     outsider        neighbourForged scaler    backupToken
-	forApps = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served    served forbidden   served   served        address-unknown token-audience forbidden forbidden"
-	forKeep = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden served forbidden   forbidden token-missing token-missing   token-audience forbidden forbidden"
+	//           none          plain  otherCA       serverCert    operatorCert  garbage       ownAudience            otherAudience  otherNamespace stranger submitter keeper workerToken member   neighbour     outsider        neighbourForged scaler    backupToken jobsToken
+	forApps = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served    served forbidden   served   served        address-unknown token-audience forbidden forbidden forbidden"
+	forKeep = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden served forbidden   forbidden token-missing token-missing   token-audience forbidden forbidden forbidden"
 	// No other verb allows an export or import, and these two allow nothing else.
-	forBackup = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden token-missing token-missing token-audience forbidden served"
-	// Of a stream, which knows no neighbours.
-	forProducers = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden"
-	forWorkers   = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience serviceaccount pod-foreign pod-unknown pod-unknown served pod-foreign token-missing token-missing token-audience serviceaccount pod-unknown"
-	forOperator  = "certificate-required no-tls bad-certificate bad-certificate served certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required"
-	forScaler    = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount token-missing token-missing token-audience served serviceaccount"
-	forReports   = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience pod-unknown pod-foreign pod-unknown pod-unknown pod-foreign served token-missing token-missing token-audience pod-unknown pod-unknown"
+	forBackup = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden token-missing token-missing token-audience forbidden served forbidden"
+	// No verb of the first release lists, cancels or reads jobs, apart from the caller's own.
+	forJobs   = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden forbidden forbidden forbidden forbidden token-missing token-missing token-audience forbidden forbidden served"
+	forOwners = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served served address-unknown token-audience forbidden forbidden served"
+	// Of gRPC, which knows no neighbours.
+	forOwnersOverGRPC = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden served"
+	forProducers      = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience forbidden forbidden served served forbidden served token-missing token-missing token-audience forbidden forbidden forbidden"
+	forWorkers        = "token-missing no-tls token-missing token-missing token-missing token-invalid token-default-audience token-audience serviceaccount pod-foreign pod-unknown pod-unknown served pod-foreign token-missing token-missing token-audience serviceaccount pod-unknown pod-unknown"
+	forOperator       = "certificate-required no-tls bad-certificate bad-certificate served certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required certificate-required"
+	forScaler         = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount serviceaccount token-missing token-missing token-audience served serviceaccount serviceaccount"
+	forReports        = "token-missing no-tls token-missing token-missing token-missing token-invalid token-audience token-audience pod-unknown pod-foreign pod-unknown pod-unknown pod-foreign served token-missing token-missing token-audience pod-unknown pod-unknown pod-unknown"
 )
 
 // The table. What a listener does not serve is absent, and needs no row: TestTheTable tries every method of every service on every gRPC listener, and every
@@ -66,11 +70,29 @@ var table = []row{
 
 	{producerStreams, "workpulling.v1.WorkPulling/Pull", forWorkers},
 	{producerStreams, "workpulling.v1.WorkPulling/Produce", forProducers},
+	{producerStreams, "workpulling.v1.Jobs/GetCapabilities", forProducers},
+	{producerStreams, "workpulling.v1.Jobs/GetJob", forProducers},
+	{producerStreams, "workpulling.v1.Jobs/ListJobs", forJobs},
+	{producerStreams, "workpulling.v1.Jobs/ListKeys", forJobs},
+	{producerStreams, "workpulling.v1.Jobs/GetPayload", forJobs},
+	{producerStreams, "workpulling.v1.Jobs/GetResult", forOwnersOverGRPC},
+	{producerStreams, "workpulling.v1.Jobs/CancelJob", forOwnersOverGRPC},
+	{producerStreams, "workpulling.v1.Jobs/CancelMatchingJobs", forJobs},
+	{producerStreams, "workpulling.v1.Jobs/RunJob", forJobs},
 	// Which pod this is, and whether it owns the queue, is no secret: a standby asks while the API server is away.
-	{producerStreams, "workpulling.v1.ProducerMember/Look", "served no-tls served served served served served served served served served served served served served served served served served"},
+	{producerStreams, "workpulling.v1.ProducerMember/Look", "served no-tls served served served served served served served served served served served served served served served served served served"},
 
 	{producerIntake, "POST /v1/flows/{flow}/jobs", forApps},
 	{producerIntake, "GET /v1/flows/{flow}/jobs/{id}", forApps},
+	{producerIntake, "GET /v1/flows/{flow}/capabilities", forApps},
+	{producerIntake, "GET /v1/flows/{flow}/jobs", forJobs},
+	{producerIntake, "GET /v1/flows/{flow}/keys", forJobs},
+	{producerIntake, "GET /v1/flows/{flow}/jobs/{id}/payload", forJobs},
+	{producerIntake, "GET /v1/flows/{flow}/jobs/{id}/result", forOwners},
+	{producerIntake, "DELETE /v1/flows/{flow}/jobs/{id}", forOwners},
+	{producerIntake, "DELETE /v1/flows/{flow}/jobs", forJobs},
+	{producerIntake, "POST /v1/flows/{flow}/jobs/cancel", forJobs},
+	{producerIntake, "POST /v1/flows/{flow}/jobs/{id}/run", forJobs},
 	{producerIntake, "GET /v1/flows/{flow}/dead-letters", forKeep},
 	{producerIntake, "GET /v1/flows/{flow}/dead-letters/{sequence}", forKeep},
 	{producerIntake, "GET /v1/flows/{flow}/dead-letters/{sequence}/payload", forKeep},
@@ -86,6 +108,15 @@ var table = []row{
 
 	{intakeSocket, "POST /v1/flows/{flow}/jobs", served},
 	{intakeSocket, "GET /v1/flows/{flow}/jobs/{id}", served},
+	{intakeSocket, "GET /v1/flows/{flow}/capabilities", served},
+	{intakeSocket, "GET /v1/flows/{flow}/jobs", "forbidden"},
+	{intakeSocket, "GET /v1/flows/{flow}/keys", "forbidden"},
+	{intakeSocket, "GET /v1/flows/{flow}/jobs/{id}/payload", "forbidden"},
+	{intakeSocket, "GET /v1/flows/{flow}/jobs/{id}/result", served},
+	{intakeSocket, "DELETE /v1/flows/{flow}/jobs/{id}", served},
+	{intakeSocket, "DELETE /v1/flows/{flow}/jobs", "forbidden"},
+	{intakeSocket, "POST /v1/flows/{flow}/jobs/cancel", "forbidden"},
+	{intakeSocket, "POST /v1/flows/{flow}/jobs/{id}/run", "forbidden"},
 	{intakeSocket, "GET /v1/flows/{flow}/dead-letters", "forbidden"},
 	{intakeSocket, "GET /v1/flows/{flow}/dead-letters/{sequence}", "forbidden"},
 	{intakeSocket, "GET /v1/flows/{flow}/dead-letters/{sequence}/payload", "forbidden"},
@@ -101,6 +132,15 @@ var table = []row{
 
 	{producerSocket, "workpulling.v1.WorkPulling/Produce", served},
 	{producerSocket, "workpulling.v1.WorkPulling/Pull", denied},
+	{producerSocket, "workpulling.v1.Jobs/GetCapabilities", served},
+	{producerSocket, "workpulling.v1.Jobs/GetJob", served},
+	{producerSocket, "workpulling.v1.Jobs/ListJobs", "forbidden"},
+	{producerSocket, "workpulling.v1.Jobs/ListKeys", "forbidden"},
+	{producerSocket, "workpulling.v1.Jobs/GetPayload", "forbidden"},
+	{producerSocket, "workpulling.v1.Jobs/GetResult", served},
+	{producerSocket, "workpulling.v1.Jobs/CancelJob", served},
+	{producerSocket, "workpulling.v1.Jobs/CancelMatchingJobs", "forbidden"},
+	{producerSocket, "workpulling.v1.Jobs/RunJob", "forbidden"},
 
 	{workerControl, "workpulling.v1.WorkerControl/GetStatus", forOperator},
 	{workerControl, "workpulling.v1.WorkerControl/CordonIfIdle", forOperator},

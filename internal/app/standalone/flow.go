@@ -63,6 +63,8 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 		Authenticator:    r.plan.identity(r.authenticator, flow.Name),
 		ProducerSocket:   r.producerSocket(flow.Name),
 		TracerProvider:   r.TracerProvider,
+		// Only the owner of the data directory reaches the socket.
+		SocketAdministrator: submitter,
 		OnStranded: func(s queue.Summary) {
 			r.Screen.warn("Flow %s: %d jobs and %d dead letters wait in a queue of the same name and another id. "+
 				"If no other run uses it, adopt it: repeat this command with --queue-id %q",

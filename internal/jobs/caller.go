@@ -1,0 +1,90 @@
+package jobs
+
+import (
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// Rights are verbs on workpullingflows/jobs. Any one of them admits a caller to an operation.
+type Rights []string
+
+// The rights of each operation. With create alone, a caller reaches only the jobs that it submitted.
+// That verb comes first, because a submitter's permission is cached and survives an outage.
+var (
+	ToGetCapabilities = Rights{transport.VerbCreate, transport.VerbGet}
+	ToLookUp          = Rights{transport.VerbGet}
+	ToList            = Rights{transport.VerbBrowse}
+	ToReadPayload     = Rights{transport.VerbReadPayload}
+	ToReadResult      = Rights{transport.VerbCreate, transport.VerbReadResult}
+	ToCancel          = Rights{transport.VerbCreate, transport.VerbCancel}
+	ToCancelMany      = Rights{transport.VerbCancel}
+	ToRun             = Rights{transport.VerbRun}
+)
+
+// Identify returns the sender of one request if it has a verb, and otherwise a *transport.Refusal.
+type Identify func(verb string) (transport.Submitter, error)
+
+// Caller is the admitted sender of one request.
+type Caller struct {
+	transport.Submitter
+	admittedBy string
+	identify   Identify
+}
+
+// Admit returns the caller if it has one of the rights.
+func (rights Rights) Admit(identify Identify) (Caller, error) {
+	var refusal *transport.Refusal
+	for _, verb := range rights {
+		who, err := identify(verb)
+		if err == nil {
+			return Caller{Submitter: who, admittedBy: verb, identify: identify}, nil
+		}
+		if refusal == nil || refusal.Label == transport.LabelForbidden { // "retry later" outweighs "no"
+			refusal = transport.AsRefusal(err)
+		}
+		if refusal.Label != transport.LabelForbidden && refusal.Label != transport.LabelUnavailable {
+			break // no verb helps an invalid token
+		}
+	}
+	return Caller{}, refusal
+}
+
+// check returns a *transport.Refusal unless the caller has a verb.
+func (c Caller) check(verb string) error {
+	if verb == c.admittedBy {
+		return nil
+	}
+	// A producer's own token stands for a caller without one, whatever RBAC grants its account.
+	if (c.Neighbour || c.Member) && !Tokenless(verb) {
+		return NeedsToken(verb)
+	}
+	if _, err := c.identify(verb); err != nil {
+		return transport.AsRefusal(err)
+	}
+	return nil
+}
+
+func (c Caller) owns(submitter string) bool { return submitter != "" && submitter == c.Owner() }
+
+// Audit returns the text of an audit line: who decided, and why.
+func Audit(by transport.Submitter, reason string) string {
+	if reason == "" {
+		return "by " + by.Subject
+	}
+	return "by " + by.Subject + ": " + protocol.ClipReason(reason)
+}
+
+// Tokenless reports whether a caller without a token can have a verb. Such a caller is the app in a
+// producer's pod, or a pod of a trusted namespace.
+func Tokenless(verb string) bool { return verb == transport.VerbCreate || verb == transport.VerbGet }
+
+// TokenlessHop is the value of the hop header when a standby relays under its own token.
+const TokenlessHop = "tokenless"
+
+// NeedsToken refuses a verb to a caller without a token.
+func NeedsToken(verb string) *transport.Refusal {
+	return &transport.Refusal{
+		Code: protocol.RefusedIdentity, Label: transport.LabelForbidden,
+		Reason: "the verb " + verb + " on workpullingflows/jobs needs a token, presented over TLS",
+	}
+}

@@ -1,0 +1,198 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// Keys of gRPC metadata.
+const (
+	hopKey           = "workpulling-hop"
+	authorizationKey = "authorization"
+)
+
+// identityTimeout bounds the check of one verb.
+const identityTimeout = 5 * time.Second
+
+// Access is how one gRPC listener identifies the sender of a call; see Identify.
+type Access func(ctx context.Context, verb string) (transport.Submitter, error)
+
+// ByToken identifies callers by their bearer token.
+func ByToken(authenticator transport.Authenticator) Access {
+	return func(ctx context.Context, verb string) (transport.Submitter, error) {
+		if !Tokenless(verb) && slices.Contains(metadata.ValueFromIncomingContext(ctx, hopKey), TokenlessHop) {
+			return transport.Submitter{}, NeedsToken(verb)
+		}
+		token, err := transport.BearerOf(ctx)
+		if err != nil {
+			return transport.Submitter{}, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, identityTimeout)
+		defer cancel()
+		return authenticator.AuthenticateSubmitter(ctx, token, verb)
+	}
+}
+
+// AsApp takes every caller for subject, with the verbs that need no token.
+func AsApp(subject string) Access {
+	return func(_ context.Context, verb string) (transport.Submitter, error) {
+		if !Tokenless(verb) {
+			return transport.Submitter{}, NeedsToken(verb)
+		}
+		return transport.Submitter{Subject: subject}, nil
+	}
+}
+
+// AsAdministrator takes every caller for subject, with every verb.
+func AsAdministrator(subject string) Access {
+	return func(context.Context, string) (transport.Submitter, error) {
+		return transport.Submitter{Subject: subject}, nil
+	}
+}
+
+// Register serves the service. It relays calls while this process stands by.
+func (s *Server) Register(registrar grpc.ServiceRegistrar) {
+	service := pb.Jobs_ServiceDesc
+	service.Methods = slices.Clone(service.Methods)
+	for i, method := range service.Methods {
+		service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+			return method.Handler(server, ctx, decode, s.intercept)
+		}
+	}
+	registrar.RegisterService(&service, s)
+}
+
+func (s *Server) intercept(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	producer := s.Producer()
+	if producer == nil {
+		return relay(ctx, s.Active(), call.FullMethod, request)
+	}
+	response, err := handle(ctx, request)
+	if refusal, ok := errors.AsType[*transport.Refusal](err); ok {
+		producer.NoteRefusal(refusal)
+		return nil, refusal.Status()
+	}
+	return response, statusError(err)
+}
+
+// relay passes a call on, at most once, with the token of active or else the caller's.
+func relay(ctx context.Context, active transport.Peer, method string, request any) (any, error) {
+	if active.Address == "" || len(metadata.ValueFromIncomingContext(ctx, hopKey)) > 0 {
+		return nil, status.Error(codes.Unavailable, "no producer owns the queue at the moment; try again")
+	}
+	said := metadata.Pairs(hopKey, TokenlessHop)
+	if active.TokenFile == "" && active.Token == nil {
+		said = metadata.MD{hopKey: {"1"}, authorizationKey: metadata.ValueFromIncomingContext(ctx, authorizationKey)}
+	}
+	response := new(emptypb.Empty) // keeps any message, as unknown fields
+	return response, invoke(metadata.NewOutgoingContext(ctx, said), active, method, request, response)
+}
+
+// invoke makes one call on its own connection, so that each call finds the current producer.
+func invoke(ctx context.Context, peer transport.Peer, method string, request, response any) error {
+	conn, err := peer.Connect()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return conn.Invoke(ctx, method, request, response)
+}
+
+// statusError turns an error of Service into a gRPC status. It leaves out the cause of a queue's
+// failure, which may describe the database.
+func statusError(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		problem, _ := status.New(codes.FailedPrecondition, e.Text).WithDetails(&pb.JobProblem{Type: string(e.Problem)}) // fails only for OK
+		return problem.Err()
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, endpoint.ErrNotFound):
+		return status.Error(codes.NotFound, "no such job")
+	case errors.Is(err, protocol.ErrInvalid):
+		return status.Error(codes.InvalidArgument, err.Error())
+	case errors.Is(err, errors.ErrUnsupported):
+		return status.Error(codes.Unimplemented, err.Error())
+	}
+	return status.Error(codes.Unavailable, "the flow is loading, halted or stopping, or its queue did not answer; repeating the call is safe")
+}
+
+// ErrRefused is the error of a remote producer that does not accept the caller, or denies the call.
+var ErrRefused = errors.New("the producer refused the caller")
+
+// errorOf is the inverse of statusError.
+func errorOf(err error) error {
+	answer := status.Convert(err)
+	for _, detail := range answer.Details() {
+		if problem, ok := detail.(*pb.JobProblem); ok {
+			return &Error{Problem: Problem(problem.GetType()), Text: answer.Message()}
+		}
+	}
+	kind := endpoint.ErrUnavailable
+	switch answer.Code() {
+	case codes.OK:
+		return nil
+	case codes.NotFound:
+		kind = endpoint.ErrNotFound
+	case codes.InvalidArgument:
+		kind = protocol.ErrInvalid
+	case codes.Unimplemented:
+		kind = errors.ErrUnsupported
+	case codes.Unauthenticated, codes.PermissionDenied:
+		kind = ErrRefused
+	default:
+	}
+	return fmt.Errorf("%w: %s", kind, answer.Message())
+}
+
+// Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
+// place of a *transport.Refusal.
+func Dial(peer transport.Peer) pb.JobsClient {
+	return pb.NewJobsClient(unaryConn(func(ctx context.Context, method string, request, response any) error {
+		return errorOf(invoke(ctx, peer, method, request, response))
+	}))
+}
+
+// Client returns a client in this process. Its errors are those of Service.
+func (s *Server) Client() pb.JobsClient {
+	return pb.NewJobsClient(unaryConn(func(ctx context.Context, name string, request, response any) error {
+		methods := pb.Jobs_ServiceDesc.Methods
+		method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
+		answer, err := method.Handler(s, ctx, func(into any) error {
+			proto.Merge(into.(proto.Message), request.(proto.Message))
+			return nil
+		}, nil)
+		if err == nil {
+			proto.Merge(response.(proto.Message), answer.(proto.Message))
+		}
+		return err
+	}))
+}
+
+// unaryConn is a grpc.ClientConnInterface for a service without streams.
+type unaryConn func(ctx context.Context, method string, request, response any) error
+
+func (c unaryConn) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+	return c(ctx, method, request, response)
+}
+
+func (unaryConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.ErrUnsupported
+}

@@ -1,0 +1,179 @@
+package jobs
+
+import (
+	"context"
+	"time"
+
+	"github.com/go-logr/logr"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// Server is the gRPC service Jobs. Serve it with Register, which translates its errors.
+type Server struct {
+	pb.UnimplementedJobsServer
+	// Producer returns nil while this process stands by.
+	Producer func() *endpoint.Producer
+	// Active returns the producer that a standby relays to. Its Address is empty if none is known.
+	Active func() transport.Peer
+	Access Access
+	Log    logr.Logger
+}
+
+// admit returns the Service for a caller that has one of the rights.
+func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
+	producer := s.Producer()
+	if producer == nil {
+		return Service{}, endpoint.ErrUnavailable
+	}
+	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return s.Access(ctx, verb) })
+	return Service{Producer: producer, Caller: caller, Log: s.Log}, err
+}
+
+// GetCapabilities implements pb.JobsServer.
+func (s *Server) GetCapabilities(ctx context.Context, _ *pb.GetCapabilitiesRequest) (*pb.GetCapabilitiesResponse, error) {
+	service, err := s.admit(ctx, ToGetCapabilities)
+	if err != nil {
+		return nil, err
+	}
+	names, err := service.Capabilities(ctx)
+	return &pb.GetCapabilitiesResponse{Capabilities: names}, err
+}
+
+// GetJob implements pb.JobsServer.
+func (s *Server) GetJob(ctx context.Context, r *pb.GetJobRequest) (*pb.JobStatus, error) {
+	service, err := s.admit(ctx, ToLookUp)
+	if err != nil {
+		return nil, err
+	}
+	job, err := service.LookUp(ctx, r.GetMessageId())
+	status := statusOf(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
+	status.CheckpointBytes = int64(job.CheckpointBytes)
+	if reported := job.Reported; !reported.At.IsZero() {
+		status.Progress = &pb.ReportedProgress{Percent: reported.Percent, Message: reported.Message, At: timestamp(reported.At)}
+	}
+	for _, a := range job.History {
+		status.History = append(status.History, &pb.FinishedAttempt{
+			Number: int32(a.Number), StartedAt: timestamp(a.StartedAt), Duration: durationpb.New(a.Duration),
+			Worker: a.Worker, Outcome: a.Outcome.String(), Reason: a.Reason, Output: outputOf(a.Output),
+		})
+	}
+	return status, err
+}
+
+// ListJobs implements pb.JobsServer.
+func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJobsResponse, error) {
+	service, err := s.admit(ctx, ToList)
+	if err != nil {
+		return nil, err
+	}
+	page, err := service.Producer.ListJobs(ctx, queryOf(r.GetFilter()))
+	response := &pb.ListJobsResponse{Next: page.Next}
+	for _, job := range page.Jobs {
+		response.Jobs = append(response.Jobs, statusOf(job))
+	}
+	return response, err
+}
+
+// ListKeys implements pb.JobsServer.
+func (s *Server) ListKeys(ctx context.Context, r *pb.ListKeysRequest) (*pb.ListKeysResponse, error) {
+	service, err := s.admit(ctx, ToList)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := service.Producer.BusiestKeys(ctx, int(r.GetLimit()))
+	response := &pb.ListKeysResponse{}
+	for _, k := range keys {
+		response.Keys = append(response.Keys, &pb.KeyStatus{
+			Key: k.Key, Waiting: int64(k.Waiting), Running: int64(k.Running), DeadLetter: k.DeadLetter,
+		})
+	}
+	return response, err
+}
+
+// GetPayload implements pb.JobsServer.
+func (s *Server) GetPayload(ctx context.Context, r *pb.GetPayloadRequest) (*pb.GetPayloadResponse, error) {
+	service, err := s.admit(ctx, ToReadPayload)
+	if err != nil {
+		return nil, err
+	}
+	job, _, err := service.Payload(ctx, r.GetMessageId())
+	return &pb.GetPayloadResponse{Headers: job.Headers, Payload: job.Data()}, err
+}
+
+// GetResult implements pb.JobsServer.
+func (s *Server) GetResult(ctx context.Context, r *pb.GetResultRequest) (*pb.JobOutput, error) {
+	service, err := s.admit(ctx, ToReadResult)
+	if err != nil {
+		return nil, err
+	}
+	result, err := service.Result(ctx, r.GetWait().AsDuration(), r.GetMessageId())
+	if err != nil {
+		return nil, err
+	}
+	return &pb.JobOutput{ContentType: result.ContentType, Body: result.Body, Size: result.Size}, nil
+}
+
+// CancelJob implements pb.JobsServer.
+func (s *Server) CancelJob(ctx context.Context, r *pb.CancelJobRequest) (*pb.CancelJobResponse, error) {
+	service, err := s.admit(ctx, ToCancel)
+	if err != nil {
+		return nil, err
+	}
+	done, _, err := service.Cancel(ctx, r.GetReason(), r.GetMessageId())
+	return &pb.CancelJobResponse{Cancelled: done.Status == queue.StatusCancelled, HandlerNotTold: done.HandlerNotTold}, err
+}
+
+// CancelMatchingJobs implements pb.JobsServer.
+func (s *Server) CancelMatchingJobs(ctx context.Context, r *pb.CancelMatchingJobsRequest) (*pb.CancelMatchingJobsResponse, error) {
+	service, err := s.admit(ctx, ToCancelMany)
+	if err != nil {
+		return nil, err
+	}
+	done, err := service.CancelMany(ctx, queryOf(r.GetFilter()), r.GetReason())
+	return &pb.CancelMatchingJobsResponse{Cancelled: int64(done.Cancelled), Requested: int64(done.Requested), Next: done.Next}, err
+}
+
+// RunJob implements pb.JobsServer.
+func (s *Server) RunJob(ctx context.Context, r *pb.RunJobRequest) (*pb.RunJobResponse, error) {
+	service, err := s.admit(ctx, ToRun)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.RunJobResponse{}, service.RunNow(ctx, r.GetReason(), r.GetMessageId())
+}
+
+func queryOf(f *pb.JobFilter) endpoint.JobQuery {
+	after := min(max(f.GetAfter(), 0), protocol.MaxSequence)
+	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), After: after, Limit: int(f.GetLimit())}
+}
+
+func statusOf(job endpoint.JobSummary) *pb.JobStatus {
+	return &pb.JobStatus{
+		MessageId: job.MessageID, Sequence: job.StoreSeq, State: job.Status, Phase: string(job.Phase), BlockedBy: job.BlockedBy,
+		Worker: job.Worker, Attempts: int32(job.Attempts), Reason: job.Reason,
+		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(),
+		NotBefore: timestamp(job.Schedule.NotBefore), Expires: timestamp(job.Schedule.Expires), StoredAt: timestamp(job.StoredAt),
+		PayloadBytes: int64(job.PayloadBytes), CancelRequested: job.CancelRequested,
+	}
+}
+
+func outputOf(output protocol.Output) *pb.JobOutput {
+	if len(output.Body) == 0 {
+		return nil
+	}
+	return &pb.JobOutput{ContentType: output.ContentType, Body: output.Body, Size: output.Size}
+}
+
+func timestamp(at time.Time) *timestamppb.Timestamp {
+	if at.IsZero() {
+		return nil
+	}
+	return timestamppb.New(at)
+}

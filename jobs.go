@@ -1,0 +1,102 @@
+package workpulling
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/workpulling/workpulling/internal/jobs"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// jobClient has the operations on stored jobs that Producer and Client have in common. Besides the
+// errors that each method names, all can return ErrUnavailable, ErrUnsupported, ErrInvalid and, in a
+// Client, ErrForbidden. Those that take an ID can return ErrUnknown.
+type jobClient struct{ jobs pb.JobsClient }
+
+// Capabilities returns the optional features of the producer and its queue, such as "scheduling".
+func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
+	response, err := c.jobs.GetCapabilities(ctx, &pb.GetCapabilitiesRequest{})
+	return response.GetCapabilities(), callError(ctx, err)
+}
+
+// Lookup describes a job. A finished one is known until the deduplication window has passed.
+func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
+	response, err := c.jobs.GetJob(ctx, &pb.GetJobRequest{MessageId: id})
+	return jobStatusOf(response), callError(ctx, err)
+}
+
+// ListJobs returns one page of jobs, in the order in which they were stored. next is the After of
+// the following page, or 0 at the end. An empty page can have a successor.
+func (c jobClient) ListJobs(ctx context.Context, filter JobFilter) (page []JobStatus, next int64, err error) {
+	response, err := c.jobs.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter.encode()})
+	for _, job := range response.GetJobs() {
+		page = append(page, jobStatusOf(job))
+	}
+	return page, response.GetNext(), callError(ctx, err)
+}
+
+// ListKeys returns the keys that a dead letter blocks, and then those with the most jobs. A limit of
+// 0 means 100, and at most 1,000 are returned.
+func (c jobClient) ListKeys(ctx context.Context, limit int) ([]KeyStatus, error) {
+	response, err := c.jobs.ListKeys(ctx, &pb.ListKeysRequest{Limit: limit32(limit)})
+	var keys []KeyStatus
+	for _, k := range response.GetKeys() {
+		keys = append(keys, KeyStatus{Key: k.GetKey(), Waiting: int(k.GetWaiting()), Running: int(k.GetRunning()), DeadLetter: k.GetDeadLetter()})
+	}
+	return keys, callError(ctx, err)
+}
+
+// ReadJob returns an unfinished job or a dead letter with its payload, and otherwise ErrFinished.
+func (c jobClient) ReadJob(ctx context.Context, id string) (Job, error) {
+	response, err := c.jobs.GetPayload(ctx, &pb.GetPayloadRequest{MessageId: id})
+	if err != nil {
+		return Job{}, callError(ctx, err)
+	}
+	return Job{ID: id, Headers: response.GetHeaders(), Payload: response.GetPayload()}, nil
+}
+
+// Result returns what the handler of a confirmed job gave to SetResult. Otherwise it returns
+// ErrNotFinished, ErrCancelled, a *DeadLetterError or ErrNoResult.
+func (c jobClient) Result(ctx context.Context, id string) (Output, error) {
+	return c.result(ctx, id, 0)
+}
+
+// WaitResult is Result, but waits for an unfinished job until ctx ends or the producer stops. Both
+// are ErrUnavailable, after which the call can be repeated.
+func (c jobClient) WaitResult(ctx context.Context, id string) (Output, error) {
+	for {
+		if output, err := c.result(ctx, id, jobs.MaxWait); !errors.Is(err, ErrNotFinished) {
+			return output, err
+		}
+	}
+}
+
+func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (Output, error) {
+	response, err := c.jobs.GetResult(ctx, &pb.GetResultRequest{MessageId: id, Wait: durationpb.New(wait)})
+	return outputOf(response), callError(ctx, err)
+}
+
+// Cancel cancels a job, and returns when the request is durable. It can be repeated, and returns
+// ErrFinished if the job had ended in another way. The reason is for the audit trail.
+func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: reason})
+	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
+}
+
+// CancelJobs cancels one page of jobs. The filter needs a State or a Key; StateStored matches every
+// unfinished job.
+func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
+	response, err := c.jobs.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter.encode(), Reason: reason})
+	return BulkCancellation{
+		Cancelled: int(response.GetCancelled()), Requested: int(response.GetRequested()), Next: response.GetNext(),
+	}, callError(ctx, err)
+}
+
+// RunNow ends a job's delay or back-off, or returns ErrFinished. Keys and limits still apply.
+func (c jobClient) RunNow(ctx context.Context, id, reason string) error {
+	_, err := c.jobs.RunJob(ctx, &pb.RunJobRequest{MessageId: id, Reason: reason})
+	return callError(ctx, err)
+}

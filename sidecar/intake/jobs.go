@@ -1,0 +1,254 @@
+package intake
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// ProducerSource is an optional capability of a Flow that is not itself an *endpoint.Producer.
+// Without it, the routes that list, cancel and read jobs answer 501.
+type ProducerSource interface {
+	// Producer returns nil while this process stands by.
+	Producer() *endpoint.Producer
+}
+
+// service returns the operations on jobs for a caller.
+func (i *Intake) service(by jobs.Caller) (jobs.Service, error) {
+	s := jobs.Service{Caller: by, Log: i.options.Log}
+	switch flow := i.options.Flow.(type) {
+	case *endpoint.Producer:
+		s.Producer = flow
+	case ProducerSource:
+		if s.Producer = flow.Producer(); s.Producer == nil {
+			return s, endpoint.ErrUnavailable
+		}
+	default:
+		return s, kindUnsupported.problem()
+	}
+	return s, nil
+}
+
+// onJobs makes an action of an operation on jobs.
+func (i *Intake) onJobs(do func(http.ResponseWriter, *http.Request, jobs.Service) error) action {
+	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
+		service, err := i.service(by)
+		if err != nil {
+			return err
+		}
+		return do(w, r, service)
+	}
+}
+
+// onJob makes an action of an operation on the job that the path names.
+func (i *Intake) onJob(do func(http.ResponseWriter, *http.Request, jobs.Service, []string) error) action {
+	return i.onJobs(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+		ids, err := candidateIDs(r.PathValue("id"), r.URL.Query(), s.Caller.Submitter)
+		if err != nil {
+			return err
+		}
+		return do(w, r, s, ids)
+	})
+}
+
+func showCapabilities(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	names, err := s.Capabilities(r.Context())
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, struct {
+		Capabilities []string `json:"capabilities"`
+	}{append([]string{}, names...)})
+	return nil
+}
+
+// filterOf reads the parameters that select jobs. A misspelt, empty or repeated one would select
+// other jobs than were meant, so it is refused.
+func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) (endpoint.JobQuery, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return endpoint.JobQuery{}, malformed("the query cannot be read: %v", err)
+	}
+	for name, values := range query {
+		if !slices.Contains(allowed, name) {
+			return endpoint.JobQuery{}, malformed("the parameter %.64q is not one of %v", name, allowed)
+		}
+		if len(values) > 1 || values[0] == "" {
+			return endpoint.JobQuery{}, malformed("the parameter %s must have exactly one value", name)
+		}
+	}
+	after, err := number("after", query.Get("after"), 0, protocol.MaxSequence)
+	if err != nil {
+		return endpoint.JobQuery{}, err
+	}
+	limit, err := number("limit", query.Get("limit"), defaultLimit, maxLimit)
+	if err != nil || limit == 0 {
+		return endpoint.JobQuery{}, malformed("the parameter limit must be a number in 1…%d", maxLimit)
+	}
+	return endpoint.JobQuery{State: query.Get("state"), Key: query.Get("key"), After: after, Limit: int(limit)}, nil
+}
+
+func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	filter, err := filterOf(r, defaultPage, maxPage, "state", "key", "after", "limit")
+	if err != nil {
+		return err
+	}
+	list, err := s.Producer.ListJobs(r.Context(), filter)
+	if err != nil {
+		return err
+	}
+	out := page[jobView]{Items: make([]jobView, len(list.Jobs)), Next: list.Next}
+	for n, job := range list.Jobs {
+		out.Items[n] = summarize(job)
+	}
+	writeJSON(w, http.StatusOK, typeJSON, out)
+	return nil
+}
+
+// keyView is an endpoint.KeySummary.
+type keyView struct {
+	Key        string `json:"key"`
+	Waiting    int    `json:"waiting"`
+	Running    int    `json:"running"`
+	DeadLetter int64  `json:"deadLetter,omitempty"`
+}
+
+func listKeys(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	filter, err := filterOf(r, defaultPage, maxPage, "limit")
+	if err != nil {
+		return err
+	}
+	keys, err := s.Producer.BusiestKeys(r.Context(), filter.Limit)
+	if err != nil {
+		return err
+	}
+	out := page[keyView]{Items: make([]keyView, len(keys))}
+	for n, key := range keys {
+		out.Items[n] = keyView(key)
+	}
+	writeJSON(w, http.StatusOK, typeJSON, out)
+	return nil
+}
+
+func (i *Intake) readJobPayload(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
+	job, ref, err := s.Payload(r.Context(), ids...)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, i.options.StoreTimeout)
+	writePayload(w, job, fmt.Sprint("job-", ref.StoreSeq))
+	return nil
+}
+
+func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
+	wait, err := waitOf(r.URL.Query())
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, wait+i.options.StoreTimeout)
+	result, err := s.Result(r.Context(), wait, ids...)
+	if err != nil {
+		return err
+	}
+	// Any submitter can ask for its results, so slow readers must not hold unbounded memory.
+	size := min(int64(len(result.Body)), i.options.MemoryBytes)
+	if !i.memory.TryAcquire(size) {
+		return i.outOfMemory()
+	}
+	defer i.memory.Release(size)
+	extendDeadline(w, i.options.StoreTimeout)
+	download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body)
+	return nil
+}
+
+// download answers with a submitter's or handler's bytes, which a browser must not display or run.
+func download(w http.ResponseWriter, contentType, name string, body []byte) {
+	header := w.Header()
+	header.Set("Content-Type", cmp.Or(contentType, defaultContentType))
+	header.Set("Content-Length", strconv.Itoa(len(body)))
+	header.Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", name))
+	header.Set("Content-Security-Policy", "default-src 'none'; sandbox")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Cache-Control", "no-store")
+	w.WriteHeader(http.StatusOK)
+	_, _ = w.Write(body)
+}
+
+// cancellationView is the answer to a cancellation. Its fields are named like those of jobView.
+type cancellationView struct {
+	ID              string `json:"id"`
+	Sequence        int64  `json:"sequence"`
+	State           string `json:"state"`
+	CancelRequested bool   `json:"cancelRequested,omitempty"`
+	HandlerNotTold  bool   `json:"handlerNotTold,omitempty"`
+}
+
+func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, i.options.StoreTimeout)
+	done, ref, err := s.Cancel(r.Context(), reason, ids...)
+	if err != nil {
+		return err
+	}
+	status, pending := http.StatusOK, done.Status == queue.StatusStored
+	if pending {
+		status = http.StatusAccepted
+	}
+	writeJSON(w, status, typeJSON, cancellationView{ref.MessageID, ref.StoreSeq, done.Status, pending, done.HandlerNotTold})
+	return nil
+}
+
+// bulkCancellationView is an endpoint.BulkCancellation.
+type bulkCancellationView struct {
+	Cancelled int   `json:"cancelled"`
+	Requested int   `json:"requested"`
+	Next      int64 `json:"next,omitempty"`
+}
+
+func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	filter, err := filterOf(r, maxScan, maxScan, "state", "key", "all", "after", "limit")
+	if err != nil {
+		return err
+	}
+	switch all, filtered := r.URL.Query().Get("all"), filter.State != "" || filter.Key != ""; {
+	case all == "true" && !filtered:
+		filter.State = queue.StatusStored
+	case all != "" || !filtered:
+		return malformed("choose the jobs either by state and key, or with all=true")
+	}
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, 2*i.options.StoreTimeout)
+	done, err := s.CancelMany(r.Context(), filter, reason)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, bulkCancellationView(done))
+	return nil
+}
+
+func (i *Intake) runJob(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, i.options.StoreTimeout)
+	if err := s.RunNow(r.Context(), reason, ids...); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
