@@ -1,0 +1,75 @@
+package client
+
+import (
+	"context"
+	"net/http"
+
+	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/access"
+)
+
+// Options configure a Client for a cluster.
+type Options struct {
+	// ServiceAccount replaces the accounts of the three roles. The caller needs the rights to request
+	// its token and to forward a port to the producer.
+	ServiceAccount string
+}
+
+// Client reaches the flows of one namespace or one standalone run.
+type Client struct {
+	backend backend
+	clock   clock.Clock
+}
+
+// backend is a cluster or a standalone run. Its errors are of the type *Error.
+type backend interface {
+	// objects returns all flows and pools.
+	objects(ctx context.Context) (objects, error)
+	setSuspended(ctx context.Context, flow string, suspended bool) error
+	// user returns the name of the caller.
+	user(ctx context.Context) (string, error)
+	// send sends a request to the flow's producer with the rights of a role.
+	send(flow string, role access.Role, request *http.Request) (*http.Response, error)
+	// reset makes the next request to a flow use a new connection and token.
+	reset(flow string)
+	close()
+}
+
+// objects are the flows and pools of a backend.
+type objects struct {
+	Flows []v1alpha1.WorkPullingFlow `json:"flows"`
+	Pools []v1alpha1.WorkerPool      `json:"pools"`
+}
+
+func newClient(b backend) *Client {
+	return &Client{backend: b, clock: clock.RealClock{}}
+}
+
+// Close ends the Client's connections.
+func (c *Client) Close() { c.backend.close() }
+
+// User returns the caller's name as the API server knows it, or "local" for a standalone run.
+func (c *Client) User(ctx context.Context) (string, error) { return c.backend.user(ctx) }
+
+// Flow returns a handle on a flow, without checking that the flow exists.
+func (c *Client) Flow(name string) *Flow { return &Flow{client: c, name: name} }
+
+// Flow is a handle on one flow.
+type Flow struct {
+	client *Client
+	name   string
+}
+
+// Suspend stops the flow from storing and starting jobs. Running jobs finish, and stored ones are
+// kept. In a cluster it sets spec.suspend, which takes effect a moment later. In a standalone run it
+// lasts until Resume or the end of the run.
+func (f *Flow) Suspend(ctx context.Context) error {
+	return f.client.backend.setSuspended(ctx, f.name, true)
+}
+
+// Resume undoes Suspend.
+func (f *Flow) Resume(ctx context.Context) error {
+	return f.client.backend.setSuspended(ctx, f.name, false)
+}

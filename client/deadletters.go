@@ -1,0 +1,188 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// DeadLetter is a job that failed permanently and waits for a person.
+type DeadLetter struct {
+	ID           string    `json:"id"`
+	Sequence     int64     `json:"sequence"`
+	PayloadBytes int       `json:"payloadBytes"`
+	Attempts     int       `json:"attempts"`
+	Reason       string    `json:"reason"`
+	Since        time.Time `json:"since"`
+}
+
+// DeadLetterFilter selects dead letters. A zero field matches all of them.
+type DeadLetterFilter struct {
+	// ID selects one dead letter, and excludes the other fields.
+	ID string
+	// IDPrefix is the start of the id.
+	IDPrefix string
+	// Reason is a part of the reason.
+	Reason string
+	// Group is the Reason of a DeadLetterGroup, and selects exactly that group.
+	Group string
+	// From and To bound when the job became a dead letter: From <= Since < To.
+	From, To time.Time
+}
+
+// query returns what a producer can check, which for ID and Group is more than the filter matches.
+func (f DeadLetterFilter) query() url.Values {
+	return queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, f.Group), "from", timeText(f.From), "to", timeText(f.To))
+}
+
+func timeText(at time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	return at.UTC().Format(time.RFC3339Nano)
+}
+
+// DeadLetterGroup counts the dead letters with one reason.
+type DeadLetterGroup struct {
+	// Reason leaves out the handler's response, which tends to differ from job to job.
+	Reason string `json:"reason"`
+	Count  int    `json:"count"`
+	// Latest is the newest dead letter of the group.
+	Latest DeadLetter `json:"latest"`
+}
+
+func (l DeadLetter) group() string { return protocol.WithoutResponse(l.Reason) }
+
+// DeadLetters returns one page of dead letters. Its after and limit are those of Jobs.
+func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (Page[DeadLetter], error) {
+	if filter.ID != "" {
+		letter, err := f.deadLetter(ctx, filter)
+		if err != nil || letter.Sequence <= after {
+			return Page[DeadLetter]{}, err
+		}
+		return Page[DeadLetter]{Items: []DeadLetter{letter}}, nil
+	}
+	page, err := fetch[Page[DeadLetter]](ctx, f, request{role: access.Viewer, path: "dead-letters", query: paged(filter.query(), after, limit)})
+	page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return filter.Group != "" && l.group() != filter.Group })
+	return page, err
+}
+
+func (f *Flow) deadLetter(ctx context.Context, filter DeadLetterFilter) (DeadLetter, error) {
+	if filter != (DeadLetterFilter{ID: filter.ID}) {
+		return DeadLetter{}, errorf(ErrInvalid, "the id of a dead letter excludes other filters")
+	}
+	job, err := f.lookUp(ctx, access.Viewer, filter.ID, nil)
+	if err != nil {
+		return DeadLetter{}, err
+	}
+	if job.State != "dead-lettered" {
+		return DeadLetter{}, errorf(ErrConflict, "job %q is not a dead letter: it is %s", job.ID, cmp.Or(job.Phase, job.State))
+	}
+	return fetch[DeadLetter](ctx, f, request{role: access.Viewer, path: letterPath(job.Sequence), query: queryOf("id", job.ID)})
+}
+
+func letterPath(sequence int64) string { return "dead-letters/" + strconv.FormatInt(sequence, 10) }
+
+// eachPage calls visit with all matching dead letters, a page at a time, until it returns an error.
+func (f *Flow) eachPage(ctx context.Context, filter DeadLetterFilter, visit func([]DeadLetter) error) error {
+	for after := int64(0); ; {
+		page, err := f.DeadLetters(ctx, filter, after, maxPage)
+		if err == nil {
+			err = visit(page.Items)
+		}
+		if after = page.Next; err != nil || after == 0 {
+			return err
+		}
+	}
+}
+
+// DeadLetterGroups reads all matching dead letters and groups them by reason, largest group first.
+// If ctx ends early, it returns the groups of what it has read along with the error.
+func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([]DeadLetterGroup, error) {
+	var groups []DeadLetterGroup
+	index := map[string]int{}
+	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
+		for _, letter := range letters {
+			i, known := index[letter.group()]
+			if !known {
+				i, index[letter.group()] = len(groups), len(groups)
+				groups = append(groups, DeadLetterGroup{Reason: letter.group()})
+			}
+			if groups[i].Count++; !letter.Since.Before(groups[i].Latest.Since) {
+				groups[i].Latest = letter
+			}
+		}
+		return nil
+	})
+	slices.SortStableFunc(groups, func(a, b DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
+	return groups, err
+}
+
+// Redrive gives the matching dead letters new attempts, and returns how many. An empty filter
+// matches all. After an error, the count says what was done before it.
+func (f *Flow) Redrive(ctx context.Context, filter DeadLetterFilter, reason string) (int, error) {
+	return f.decide(ctx, filter, "redrive", request{role: access.Admin, method: http.MethodPost, path: "/redrive", reason: &reason})
+}
+
+// Drop deletes the matching dead letters permanently. It is otherwise like Redrive.
+func (f *Flow) Drop(ctx context.Context, filter DeadLetterFilter, reason string) (int, error) {
+	return f.decide(ctx, filter, "drop", request{role: access.Admin, method: http.MethodDelete, reason: &reason})
+}
+
+// decide sends single to each matching dead letter, or lets the producer match them if it can.
+func (f *Flow) decide(ctx context.Context, filter DeadLetterFilter, operation string, single request) (int, error) {
+	if filter.ID != "" || filter.Group != "" {
+		return f.decideEach(ctx, filter, single)
+	}
+	bulk := request{role: access.Admin, method: http.MethodPost, path: "dead-letters/" + operation, query: filter.query(), reason: single.reason}
+	if len(bulk.query) == 0 {
+		bulk.query.Set("all", "true")
+	}
+	for done := 0; ; {
+		page, err := fetch[struct {
+			Done int   `json:"done"`
+			Next int64 `json:"next"`
+		}](ctx, f, bulk)
+		if done += page.Done; err != nil || page.Next == 0 {
+			return done, err
+		}
+		paged(bulk.query, page.Next, 0)
+	}
+}
+
+// decisionsAtOnce lets the producer write several decisions in one commit.
+const decisionsAtOnce = 16
+
+func (f *Flow) decideEach(ctx context.Context, filter DeadLetterFilter, single request) (int, error) {
+	var done atomic.Int64
+	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(decisionsAtOnce)
+		for _, letter := range letters {
+			r := single
+			r.path, r.query = letterPath(letter.Sequence)+single.path, queryOf("id", letter.ID)
+			group.Go(func() error {
+				_, err := f.call(ctx, r)
+				if err == nil {
+					done.Add(1)
+				} else if errors.Is(err, ErrNotFound) { // somebody else has decided
+					return nil
+				}
+				return err
+			})
+		}
+		return group.Wait()
+	})
+	return int(done.Load()), err
+}

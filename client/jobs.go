@@ -1,0 +1,272 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/access"
+)
+
+// Job describes a job without its payload.
+type Job struct {
+	ID       string `json:"id"`
+	Sequence int64  `json:"sequence"`
+	// State is stored until the job is confirmed, cancelled, dead-lettered or dropped. The Phase of a
+	// stored job is scheduled, blocked, runnable or running.
+	State     string `json:"state"`
+	Phase     string `json:"phase,omitempty"`
+	BlockedBy string `json:"blockedBy,omitempty"`
+	// Attempts counts the failed attempts.
+	Attempts    int     `json:"attempts"`
+	LastFailure Failure `json:"lastFailure,omitzero"`
+	// Reason says why the job is a dead letter.
+	Reason          string    `json:"reason,omitempty"`
+	Worker          string    `json:"worker,omitempty"`
+	CancelRequested bool      `json:"cancelRequested,omitempty"`
+	Key             string    `json:"key,omitempty"`
+	Priority        string    `json:"priority,omitempty"`
+	NotBefore       time.Time `json:"notBefore,omitzero"`
+	Expires         time.Time `json:"expires,omitzero"`
+	StoredAt        time.Time `json:"storedAt,omitzero"`
+	PayloadBytes    int       `json:"payloadBytes,omitempty"`
+
+	// The other fields are not set in a list. NextTry is when the job's back-off ends.
+	NextTry         time.Time `json:"nextTry,omitzero"`
+	Progress        Progress  `json:"progress,omitzero"`
+	CheckpointBytes int       `json:"checkpointBytes,omitempty"`
+	// History has the last ten attempts, oldest first.
+	History []Attempt `json:"history,omitempty"`
+}
+
+// Failure is a job's last failed attempt.
+type Failure struct {
+	Reason string    `json:"reason"`
+	Worker string    `json:"worker,omitempty"`
+	At     time.Time `json:"at,omitzero"`
+}
+
+// Progress is what a running handler last reported.
+type Progress struct {
+	Percent float64   `json:"percent"`
+	Message string    `json:"message,omitempty"`
+	At      time.Time `json:"at,omitzero"`
+}
+
+// Attempt is one finished run of a job.
+type Attempt struct {
+	Number          int       `json:"number"`
+	StartedAt       time.Time `json:"startedAt"`
+	DurationSeconds float64   `json:"durationSeconds"`
+	Worker          string    `json:"worker,omitempty"`
+	// Outcome is confirmed, nacked, rejected, delayed, abandoned or handed-back.
+	Outcome string `json:"outcome"`
+	Reason  string `json:"reason,omitempty"`
+	// Output is nil unless the caller may read payloads.
+	Output *Output `json:"output,omitempty"`
+}
+
+// Output is the first KiB of a failed attempt's answer.
+type Output struct {
+	ContentType string `json:"contentType,omitempty"`
+	// Size is the length of the whole answer.
+	Size int64  `json:"size"`
+	Text string `json:"text"`
+}
+
+// Content is a payload or a result.
+type Content struct {
+	ContentType string
+	Body        []byte
+}
+
+// Key counts the unfinished jobs of one key.
+type Key struct {
+	Key     string `json:"key"`
+	Waiting int    `json:"waiting"`
+	Running int    `json:"running"`
+	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
+	DeadLetter int64 `json:"deadLetter,omitempty"`
+}
+
+// JobFilter selects jobs. A zero field matches every job.
+type JobFilter struct {
+	// State is a state or a phase.
+	State string
+	Key   string
+}
+
+func (f JobFilter) query() url.Values { return queryOf("state", f.State, "key", f.Key) }
+
+// Page is a part of a list, oldest first.
+type Page[T any] struct {
+	Items []T `json:"items"`
+	// Next is the after of the following page, or 0 at the end. An empty page can have a successor.
+	Next int64 `json:"next,omitempty"`
+}
+
+// Cancellation counts the jobs of a request to cancel.
+type Cancellation struct {
+	// Cancelled jobs are over. Requested ones still run, and may succeed.
+	Cancelled int `json:"cancelled"`
+	Requested int `json:"requested"`
+}
+
+// Jobs returns one page of the jobs with a sequence above after. A limit of 0 means 100, and a page
+// has at most 1,000 jobs.
+func (f *Flow) Jobs(ctx context.Context, filter JobFilter, after int64, limit int) (Page[Job], error) {
+	return fetch[Page[Job]](ctx, f, request{role: access.Viewer, path: "jobs", query: paged(filter.query(), after, limit)})
+}
+
+// Keys returns the keys that a dead letter blocks, and then the busiest. Its limit is that of Jobs.
+func (f *Flow) Keys(ctx context.Context, limit int) ([]Key, error) {
+	page, err := fetch[Page[Key]](ctx, f, request{role: access.Viewer, path: "keys", query: paged(url.Values{}, 0, limit)})
+	return page.Items, err
+}
+
+// Job looks a job up. A finished one is known until the flow's deduplication window has passed.
+//
+// Here and in the other methods, id is a Job.ID, or the Submission.ID of a job that the caller
+// submitted with the default source.
+func (f *Flow) Job(ctx context.Context, id string) (Job, error) {
+	job, err := f.lookUp(ctx, access.Viewer, id, nil)
+	if err == nil && slices.ContainsFunc(job.History, func(a Attempt) bool { return a.Outcome != stateConfirmed && a.Output == nil }) {
+		// The answers of failed attempts are an extra for those who may read payloads.
+		if withOutput, err := f.lookUp(ctx, access.Admin, job.ID, nil); err == nil {
+			return withOutput, nil
+		}
+	}
+	return job, err
+}
+
+// Wait returns a job once it has finished, however it ended. It outlasts a restart of the producer.
+func (f *Flow) Wait(ctx context.Context, id string) (Job, error) {
+	for {
+		job, err := f.lookUp(ctx, access.Viewer, id, queryOf("wait", stateConfirmed, "timeout", waitTimeout.String()))
+		if err != nil || job.State != stateStored {
+			return job, err
+		}
+		id = job.ID
+	}
+}
+
+const (
+	stateStored    = "stored"
+	stateConfirmed = "confirmed"
+	// waitTimeout is how long one request of Wait waits.
+	waitTimeout = 30 * time.Second
+)
+
+func (f *Flow) lookUp(ctx context.Context, role access.Role, id string, query url.Values) (Job, error) {
+	return decode[Job](f.onJob(ctx, id, request{role: role, query: query, patient: query != nil}))
+}
+
+// Payload returns the payload of an unfinished job or a dead letter, and otherwise ErrConflict.
+func (f *Flow) Payload(ctx context.Context, id string) (Content, error) {
+	return f.onJob(ctx, id, request{role: access.Admin, path: "/payload"})
+}
+
+// Result returns the result of a confirmed job. It returns ErrConflict if the job has not finished
+// or did not succeed, and ErrNotFound if no result is kept.
+func (f *Flow) Result(ctx context.Context, id string) (Content, error) {
+	return f.onOwnJob(ctx, id, request{path: "/result"})
+}
+
+// Cancel cancels a job, and returns ErrConflict if it has finished in another way. Here and in the
+// other methods, reason is optional and goes into the audit trail with the caller's name.
+func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	job, err := decode[Job](f.onOwnJob(ctx, id, request{method: http.MethodDelete, reason: &reason}))
+	switch {
+	case err != nil:
+		return Cancellation{}, err
+	case job.CancelRequested:
+		return Cancellation{Requested: 1}, nil
+	}
+	return Cancellation{Cancelled: 1}, nil
+}
+
+// CancelJobs cancels all matching jobs. An empty filter is ErrInvalid; the state "stored" matches
+// every unfinished job. After an error, the counts say what was done before it.
+func (f *Flow) CancelJobs(ctx context.Context, filter JobFilter, reason string) (Cancellation, error) {
+	var total Cancellation
+	for after := int64(0); ; {
+		page, err := fetch[struct {
+			Cancellation
+			Next int64 `json:"next"`
+		}](ctx, f, request{role: access.Admin, method: http.MethodPost, path: "jobs/cancel", query: paged(filter.query(), after, 0), reason: &reason})
+		total.Cancelled += page.Cancelled
+		total.Requested += page.Requested
+		if after = page.Next; err != nil || after == 0 {
+			return total, err
+		}
+	}
+}
+
+// RunNow ends a job's delay or back-off. Keys and limits still apply.
+func (f *Flow) RunNow(ctx context.Context, id, reason string) error {
+	_, err := f.onJob(ctx, id, request{role: access.Admin, method: http.MethodPost, path: "/run", reason: &reason})
+	return err
+}
+
+// onOwnJob is onJob for what a submitter may do to its own jobs, and an admin to all.
+func (f *Flow) onOwnJob(ctx context.Context, id string, r request) (Content, error) {
+	r.role = access.Submitter
+	content, err := f.onJob(ctx, id, r)
+	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "forbidden" {
+		r.role = access.Admin
+		return f.onJob(ctx, id, r)
+	}
+	return content, err
+}
+
+// onJob sends a request to the job with an id, whose path it puts before r.path.
+func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error) {
+	if id == "" {
+		return Content{}, errorf(ErrInvalid, "the id of a job cannot be empty")
+	}
+	// A server would take the segments "." and ".." for directories.
+	r.path = "jobs/" + strings.ReplaceAll(url.PathEscape(id), ".", "%2E") + r.path
+	content, err := f.call(ctx, r)
+	if e, ok := errors.AsType[*Error](err); !ok || e.Problem != "not-found" {
+		return content, err
+	}
+	source, sourceErr := f.defaultSource(ctx)
+	if sourceErr != nil {
+		return Content{}, err
+	}
+	r.query = queryOf("source", source, "wait", r.query.Get("wait"), "timeout", r.query.Get("timeout"))
+	content, err = f.call(ctx, r)
+	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
+		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window"
+	}
+	return content, err
+}
+
+// queryOf returns the pairs of names and values, without the empty values.
+func queryOf(pairs ...string) url.Values {
+	query := url.Values{}
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			query.Set(pair[0], pair[1])
+		}
+	}
+	return query
+}
+
+// maxPage is the most items that a producer puts on a page.
+const maxPage = 1000
+
+func paged(query url.Values, after int64, limit int) url.Values {
+	if after > 0 {
+		query.Set("after", strconv.FormatInt(after, 10))
+	}
+	if limit > 0 {
+		query.Set("limit", strconv.Itoa(min(limit, maxPage)))
+	}
+	return query
+}

@@ -1,0 +1,214 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/internal/access"
+)
+
+const (
+	// callTimeout bounds one attempt of a call. A producer answers a bulk operation within a minute.
+	callTimeout = 75 * time.Second
+	// outageTimeout is how long Submit and Wait go on while no producer answers.
+	outageTimeout = 2 * time.Minute
+	// maxAnswerBytes is above the largest payload and result.
+	maxAnswerBytes = 64 << 20
+)
+
+// request is one call of a flow's intake.
+type request struct {
+	role access.Role
+	// method is GET if empty. path is below the flow's, and escaped.
+	method, path string
+	query        url.Values
+	// reason is not nil for an operation that the audit trail records.
+	reason *string
+	// patient makes the call outlast an outage, instead of reconnecting only once.
+	patient bool
+
+	contentType string
+	body        io.Reader
+}
+
+// open sends a request once. It returns an *Error or the context's, unless the status is 2xx.
+func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
+	if problems := validation.IsDNS1123Subdomain(f.name); len(problems) > 0 {
+		return nil, errorf(ErrInvalid, "%q is not the name of a flow", f.name)
+	}
+	if r.reason != nil {
+		r.contentType, r.body = "application/json", f.auditBody(ctx, *r.reason)
+	}
+	target := "http://localhost/v1/flows/" + f.name + "/" + r.path + "?" + r.query.Encode()
+	out, err := http.NewRequestWithContext(ctx, r.method, target, r.body)
+	if err != nil {
+		return nil, err
+	}
+	if r.contentType != "" {
+		out.Header.Set("Content-Type", r.contentType)
+	}
+	response, err := f.client.backend.send(f.name, r.role, out)
+	if err == nil {
+		if err = problemIn(response); err == nil {
+			return response, nil
+		}
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if e, ok := errors.AsType[*Error](err); ok && e.reconnect {
+		f.client.backend.reset(f.name)
+	}
+	return nil, err
+}
+
+// auditBody names the caller in the reason, because a producer sees only the role's account.
+func (f *Flow) auditBody(ctx context.Context, reason string) io.Reader {
+	if user, err := f.client.backend.user(ctx); err == nil && user != localUser {
+		reason = strings.TrimSuffix("for "+user+": "+reason, ": ")
+	}
+	body, _ := json.Marshal(map[string]string{"reason": reason}) // strings cannot fail
+	return bytes.NewReader(body)
+}
+
+// call sends a request and reads the answer. Every operation is safe to repeat.
+func (f *Flow) call(ctx context.Context, r request) (Content, error) {
+	var outage outage
+	for first := true; ; first = false {
+		content, err := f.callOnce(ctx, r)
+		e, _ := errors.AsType[*Error](err)
+		switch {
+		case e != nil && e.reconnect && first:
+		case !r.patient || !errors.Is(err, ErrUnavailable):
+			return content, err
+		default:
+			if err := outage.pause(ctx, f.client.clock, e); err != nil {
+				return Content{}, err
+			}
+		}
+	}
+}
+
+func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
+	ctx, cancel := f.withTimeout(ctx, callTimeout)
+	defer cancel()
+	response, err := f.open(ctx, r)
+	if err != nil {
+		return Content{}, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
+	if err != nil {
+		return Content{}, cmp.Or(context.Cause(ctx), error(connectionLost(f.name, err)))
+	}
+	return Content{ContentType: response.Header.Get("Content-Type"), Body: body}, nil
+}
+
+func (f *Flow) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, timeout, errorf(ErrUnavailable, "the producer of flow %s did not answer within %s", f.name, timeout))
+}
+
+func connectionLost(flow string, cause error) *Error {
+	if e, ok := errors.AsType[*url.Error](cause); ok {
+		cause = e.Err
+	}
+	e := errorf(ErrUnavailable, "the connection to the producer of flow %s failed: %v", flow, cause)
+	e.reconnect = true
+	return e
+}
+
+// outage paces the attempts while no producer answers.
+type outage struct{ since time.Time }
+
+// pause waits before the next attempt. It returns cause once the outage has lasted too long.
+func (o *outage) pause(ctx context.Context, clock clock.Clock, cause *Error) error {
+	if o.since.IsZero() {
+		o.since = clock.Now()
+	}
+	if clock.Since(o.since) >= outageTimeout {
+		return cause
+	}
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-clock.After(min(max(cause.retryAfter, time.Second), 5*time.Second)):
+		return nil
+	}
+}
+
+func fetch[T any](ctx context.Context, f *Flow, r request) (T, error) {
+	return decode[T](f.call(ctx, r))
+}
+
+func decode[T any](content Content, err error) (T, error) {
+	var value T
+	if err != nil {
+		return value, err
+	}
+	if err := json.Unmarshal(content.Body, &value); err != nil {
+		return value, errorf(ErrUnavailable, "the producer's answer cannot be read: %v", err)
+	}
+	return value, nil
+}
+
+// problem is a producer's error answer.
+type problem struct {
+	Type       string `json:"type"`
+	Title      string `json:"title"`
+	Status     int    `json:"status"`
+	Detail     string `json:"detail"`
+	RetryAfter int    `json:"retryAfterSeconds"`
+}
+
+// problemIn returns nil if the status is 2xx. Otherwise it closes the body and returns an *Error.
+func problemIn(response *http.Response) error {
+	if response.StatusCode/100 == 2 {
+		return nil
+	}
+	defer response.Body.Close()
+	p := problem{Title: "the producer answered " + strconv.Itoa(response.StatusCode)}
+	_ = json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&p) // the status is enough
+	p.Status = response.StatusCode
+	return p.toError()
+}
+
+func (p problem) toError() *Error {
+	e := &Error{
+		Problem: p.Type[strings.LastIndex(p.Type, "/")+1:], Message: strings.TrimSuffix(p.Title+": "+p.Detail, ": "),
+		retryAfter: time.Duration(p.RetryAfter) * time.Second,
+	}
+	switch {
+	case e.Problem == "no-such-path", e.Problem == "method-not-allowed":
+		e.Kind = ErrUnsupported
+		e.Message = "the flow's producer is of an older release that cannot do this; restart the run, or in a cluster " +
+			"upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
+	case p.Status == http.StatusNotImplemented:
+		e.Kind = ErrUnsupported
+	case p.Status == http.StatusUnauthorized:
+		e.Kind, e.reconnect = ErrForbidden, true
+	case p.Status == http.StatusForbidden:
+		e.Kind = ErrForbidden
+	case p.Status == http.StatusNotFound, p.Status == http.StatusGone:
+		e.Kind = ErrNotFound
+	case p.Status == http.StatusConflict, p.Status == http.StatusUnprocessableEntity, e.Problem == "suspended":
+		e.Kind = ErrConflict
+	case p.Status == http.StatusTooManyRequests, p.Status == http.StatusRequestTimeout, p.Status >= http.StatusInternalServerError:
+		// Another producer pod may know the active one.
+		e.Kind, e.reconnect = ErrUnavailable, e.Problem == "no-active-producer"
+	default:
+		e.Kind = ErrInvalid
+	}
+	return e
+}

@@ -1,0 +1,168 @@
+package client
+
+import "time"
+
+// Status describes a flow at one moment.
+type Status struct {
+	Name      string    `json:"name"`
+	Namespace string    `json:"namespace,omitempty"`
+	Time      time.Time `json:"time"`
+	// State is Running, Loading, Suspended, Draining or Failed. It is Unavailable if no producer is
+	// known to run, and Missing if the flow does not exist.
+	State string `json:"state"`
+	// Queue is Local, PostgreSQL or Memory.
+	Queue     string    `json:"queue,omitempty"`
+	Diagnosis Diagnosis `json:"diagnosis"`
+	// Counts come from the producer, or without Live from the operator's last report. They are nil if
+	// neither is known.
+	Counts *Counts `json:"counts,omitempty"`
+	Pools  []Pool  `json:"pools"`
+	// Live is what only the producer knows. If it was asked and did not answer, LiveError says why.
+	Live      *Live  `json:"live,omitempty"`
+	LiveError *Error `json:"liveError,omitempty"`
+}
+
+// Health ranks a Diagnosis.
+type Health string
+
+const (
+	// HealthOK means that jobs move, or that there is nothing to do.
+	HealthOK Health = "OK"
+	// HealthWarning means that jobs wait on purpose or for a moment, or that some need a person.
+	HealthWarning Health = "Warning"
+	// HealthError means that jobs will not move until a person acts.
+	HealthError Health = "Error"
+)
+
+// Diagnosis says why jobs are not moving, or that they are.
+type Diagnosis struct {
+	Health Health `json:"health"`
+	// Reason is one word for programs. Where a condition is the cause, it is that condition's reason.
+	Reason string `json:"reason"`
+	// Cause and Remedy are clauses without a final period. Remedy is empty if nothing needs doing.
+	Cause  string `json:"cause"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// String returns the cause and the remedy as one sentence.
+func (d Diagnosis) String() string {
+	if d.Remedy == "" {
+		return d.Cause + "."
+	}
+	return d.Cause + "; " + d.Remedy + "."
+}
+
+// Counts count each unfinished job and dead letter once.
+type Counts struct {
+	Scheduled   int64 `json:"scheduled"`
+	Blocked     int64 `json:"blocked"`
+	Runnable    int64 `json:"runnable"`
+	Running     int64 `json:"running"`
+	DeadLetters int64 `json:"deadLetters"`
+}
+
+// Waiting returns the number of unfinished jobs that are not running.
+func (c Counts) Waiting() int64 { return c.Scheduled + c.Blocked + c.Runnable }
+
+// Pool describes a pool that pulls from the flow.
+type Pool struct {
+	Name string `json:"name"`
+	// Desired is spec.replicas. Replicas counts the workers that are not draining, and Ready those of
+	// them whose app answers.
+	Desired  int32 `json:"desired"`
+	Replicas int32 `json:"replicas"`
+	Ready    int32 `json:"ready"`
+	Draining int32 `json:"draining"`
+	// Problem says why the pool is not ready.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Live is a producer's own account of its flow.
+type Live struct {
+	// Session changes whenever the Totals start again from zero.
+	Session string `json:"session"`
+	Totals  Totals `json:"totals"`
+	// WaitSeconds is roughly how long the oldest due job has waited.
+	WaitSeconds float64 `json:"waitSeconds"`
+	// BacklogFull is set while new jobs have to wait for room.
+	BacklogFull bool `json:"backlogFull"`
+	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
+	BlockedKeys      int      `json:"blockedKeys"`
+	PendingCallbacks int64    `json:"pendingCallbacks"`
+	KeepsResults     bool     `json:"keepsResults"`
+	Workers          []Worker `json:"workers"`
+	Sources          []Source `json:"sources,omitempty"`
+}
+
+// Totals count events since the start of a session.
+type Totals struct {
+	Stored         uint64 `json:"stored"`
+	Confirmed      uint64 `json:"confirmed"`
+	FailedAttempts uint64 `json:"failedAttempts"`
+	DeadLettered   uint64 `json:"deadLettered"`
+	Cancelled      uint64 `json:"cancelled"`
+}
+
+// Worker is a worker that is bound to the flow.
+type Worker struct {
+	Name string `json:"name"`
+	Pool string `json:"pool"`
+	// Slots is how many jobs the worker can run at once. Busy of them run a job of this flow, and Idle
+	// ones could start one. A draining worker has no idle slots.
+	Slots    int  `json:"slots"`
+	Busy     int  `json:"busy"`
+	Idle     int  `json:"idle"`
+	Draining bool `json:"draining"`
+	// Connected is false while the producer waits for the worker to come back.
+	Connected bool `json:"connected"`
+	// Jobs are the running jobs, oldest first. The list can be shorter than Busy.
+	Jobs []RunningJob `json:"jobs"`
+}
+
+// RunningJob is a job that a worker runs.
+type RunningJob struct {
+	ID       string `json:"id"`
+	Sequence int64  `json:"sequence"`
+	// Seconds is how long this attempt has run.
+	Seconds  float64  `json:"seconds"`
+	Progress Progress `json:"progress,omitzero"`
+}
+
+// Source is a job source, as it last reported to the producer.
+type Source struct {
+	Name    string `json:"name"`
+	State   string `json:"state"`
+	Message string `json:"message,omitempty"`
+	// Depth is how many messages wait at the broker, or nil if that is not known.
+	Depth *int64 `json:"depth,omitempty"`
+}
+
+// Rates are events per second between two statuses.
+type Rates struct {
+	Stored    float64 `json:"stored"`
+	Confirmed float64 `json:"confirmed"`
+	// FailedAttempts includes those that are retried.
+	FailedAttempts float64 `json:"failedAttempts"`
+	// SecondsToEmpty is when the due jobs will be finished at this pace. It is 0 if there are none, or
+	// if their number is not falling.
+	SecondsToEmpty float64 `json:"secondsToEmpty,omitempty"`
+}
+
+// RatesSince returns the rates between an earlier status and s. It returns false unless both are
+// live and of the same session.
+func (s Status) RatesSince(earlier Status) (Rates, bool) {
+	seconds := s.Time.Sub(earlier.Time).Seconds()
+	if s.Live == nil || earlier.Live == nil || s.Live.Session != earlier.Live.Session || seconds <= 0 {
+		return Rates{}, false
+	}
+	rate := func(now, then uint64) float64 { return (float64(now) - float64(then)) / seconds }
+	now, then := s.Live.Totals, earlier.Live.Totals
+	rates := Rates{
+		Stored: rate(now.Stored, then.Stored), Confirmed: rate(now.Confirmed, then.Confirmed),
+		FailedAttempts: rate(now.FailedAttempts, then.FailedAttempts),
+	}
+	if fall := rates.Confirmed + rate(now.DeadLettered, then.DeadLettered) - rates.Stored; fall > 0 && s.Counts != nil {
+		rates.SecondsToEmpty = float64(s.Counts.Blocked+s.Counts.Runnable+s.Counts.Running) / fall
+	}
+	return rates, true
+}
