@@ -124,7 +124,9 @@ func (b *Backlog[J]) PrefetchIndexed(demand int, maxBytes int64) {
 		}
 	}
 	lookahead := min(demand+2*b.recentTurns, maxLookahead)
-	if fetching > 0 || b.indexFetching == 0 && b.turnsUnforeseen <= lookahead/2 {
+	nextIsRead := b.indexFetching > 0
+	due := b.turnsUnforeseen > lookahead/2 && len(b.resident) < b.index.Len()
+	if fetching > 0 || !nextIsRead && !due {
 		return
 	}
 	b.turnsUnforeseen = 0

@@ -74,6 +74,7 @@ type Index struct {
 
 	inState  [states]int
 	bytes    int64
+	tried    int // jobs that have failed; without any, no lane is searched for retries
 	occupied int
 	sums     keySums // of all keys
 }
@@ -112,6 +113,11 @@ func (x *Index) Counts() Counts {
 // Empty reports whether the Index holds no job.
 func (x *Index) Empty() bool { return x.untimed == 0 && x.timed == 0 }
 
+// Len returns the number of jobs.
+func (x *Index) Len() int {
+	return x.inState[later] + x.inState[soon] + x.inState[due] + x.inState[expired]
+}
+
 // Runnable is Counts().Runnable.
 func (x *Index) Runnable() int { return x.sums.runnable }
 
@@ -124,6 +130,9 @@ func (x *Index) Add(j Job, now int64) ID {
 		priority: j.Priority, tried: j.Tried, reloaded: j.Reloaded,
 	})
 	x.bytes += int64(j.Size)
+	if j.Tried {
+		x.tried++
+	}
 	x.nodes.insert(bySeq, x.seqTree(id), id)
 	if j.Expires != 0 {
 		x.nodes.insert(byExpires, &x.expiring, id)
@@ -147,6 +156,9 @@ func (x *Index) Remove(id ID) {
 	x.occupy(k, 1)
 	x.nodes.detach(bySeq, x.seqTree(id), id)
 	x.bytes -= int64(n.size)
+	if n.tried {
+		x.tried--
+	}
 	x.nodes.remove(id)
 	x.endEdit(k)
 }

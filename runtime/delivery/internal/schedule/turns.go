@@ -160,6 +160,8 @@ func (x *Index) upcomingOf(k *key, c class, n int, visit func(ID) bool) (more bo
 	first, last := rank(c, false), rank(c, true)
 	if x.strict(k) {
 		first, last = 0, 0
+	} else if x.tried == 0 {
+		last = first
 	}
 	more = true
 	for r := first; r <= last && more; r++ {
@@ -184,8 +186,12 @@ func (x *Index) nextOf(k *key, c class, untriedFirst bool) ID {
 		}
 		return 0
 	}
-	untried, retry := x.firstOfRank(k, rank(c, false)), x.firstOfRank(k, rank(c, true))
-	if retry != 0 && (untried == 0 || !untriedFirst && x.nodes.at(retry).seq < x.nodes.at(untried).seq) {
+	untried := x.firstOfRank(k, rank(c, false))
+	if untried != 0 && (untriedFirst || x.tried == 0) {
+		return untried
+	}
+	retry := x.firstOfRank(k, rank(c, true))
+	if retry != 0 && (untried == 0 || x.nodes.at(retry).seq < x.nodes.at(untried).seq) {
 		return retry
 	}
 	return untried
