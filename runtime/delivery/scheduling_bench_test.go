@@ -41,6 +41,7 @@ func BenchmarkScheduling(b *testing.B) {
 }
 
 func drainScheduled(b *testing.B, jobs int, schedule func(i int) protocol.Schedule) {
+	b.Helper()
 	heap := func() float64 {
 		b.StopTimer()
 		defer b.StartTimer()

@@ -599,3 +599,27 @@ func TestStrictKeysHoldThroughRandomFaults(t *testing.T) {
 		w.equal("confirmed", confirmed, submitted)
 	}
 }
+
+func TestOptionsAreRefusedIfTheQueueCannotStoreThem(t *testing.T) {
+	w := newWorld(t, nil)
+	w.ctl.capabilities &^= protocol.CanSchedule
+	p := w.producer(10)
+	p.submit(optionJob("1", "key=k"), newJob("2"))
+	w.equal("announced", p.grants[0].Capabilities.Has(protocol.CanSchedule), false)
+	w.equal("stored, refused", []any{len(p.stored), p.refused[0].Code}, []any{1, protocol.RefusedUnsupported})
+}
+
+func TestOneJobWaitsAtAWorkerThatOtherFlowsKeepBusy(t *testing.T) {
+	c := newBenchController(10)
+	cfg := DefaultControllerConfig()
+	cfg.MaxConcurrency = 5
+	c.step(Reconfigure{Config: cfg})
+	c.bind(b226Window)
+	c.step(WorkerMessage{1, protocol.Heartbeat{BindingRef: c.ref, Slots: protocol.Slots{Total: 4, Shared: 4}}})
+	for len(c.todo) > 0 {
+		c.pump()
+	}
+	if got, want := c.ctl.Stats().Jobs, (JobCounts{Runnable: 10}); len(c.acks) != 1 || got != want {
+		t.Errorf("%d deliveries and %+v, want one and %+v", len(c.acks), got, want)
+	}
+}
