@@ -15,9 +15,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path"
-	"syscall"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/appprobe"
@@ -29,10 +27,7 @@ import (
 func main() {
 	switch path.Base(os.Args[0]) {
 	case path.Base(runtimeconfig.LauncherBin):
-		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-		code := launcher.Main(ctx, runtimeconfig.WorkerSocket, os.Args[1:])
-		stop()
-		os.Exit(code)
+		os.Exit(launcher.Main(runtimeconfig.WorkerSocket, os.Args[1:]))
 	case launcher.HelperName:
 		os.Exit(launcher.Helper(os.Args[1:]))
 	}

@@ -11,7 +11,7 @@ import (
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
 
-func TestAsPID1ItReapsOrphansAndLeavesNothingBehind(t *testing.T) {
+func TestAsPID1ItReapsOrphansForwardsSIGTERMAndLeavesNothingBehind(t *testing.T) {
 	s := newSidecar(t)
 	open := s.fifo("started")
 	self, err := os.Executable()
@@ -32,8 +32,14 @@ func TestAsPID1ItReapsOrphansAndLeavesNothingBehind(t *testing.T) {
 	if err := container.Start(); err != nil {
 		t.Skipf("needs a PID namespace: %v", err)
 	}
-	s.accept().deliver(&appv1.Delivery{Id: 1})
+	t.Cleanup(func() { _ = container.Process.Kill() })
+	st := s.accept()
+	st.deliver(&appv1.Delivery{Id: 1})
 	command := open()
+	if err := container.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	st.expect(&appv1.AppFrame{Leaving: true})
 	if err := container.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}

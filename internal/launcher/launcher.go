@@ -10,7 +10,9 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"sync"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -61,13 +63,13 @@ func Run(ctx context.Context, options Options) error {
 	var reported string
 	for ctx.Err() == nil {
 		welcomed, err := l.runStream(ctx)
-		if err != nil && ctx.Err() == nil && (welcomed || err.Error() != reported) {
-			reported = err.Error()
-			l.log.Printf("launcher: %s; connecting again", reported)
-		}
 		select {
-		case <-ctx.Done():
+		case <-ctx.Done(): // a sidecar that stops just before the launcher is not worth a message
 		case <-time.After(reconnectAfter):
+			if err != nil && (welcomed || err.Error() != reported) {
+				reported = err.Error()
+				l.log.Printf("launcher: %s; connecting again", reported)
+			}
 		}
 	}
 	return nil
@@ -164,11 +166,13 @@ func (l *launcher) start(lifetime context.Context, s *session, delivery *appv1.D
 	})
 }
 
-// Main is Run for the entrypoint of a container. It returns the exit code.
-func Main(ctx context.Context, socket string, argv []string) int {
+// Main is Run for the entrypoint of a container, until SIGTERM. It returns the exit code.
+func Main(socket string, argv []string) int {
 	if code, wasInit := runAsInit(); wasInit {
 		return code
 	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
 	if err := Run(ctx, Options{Socket: socket, Argv: argv, Environ: os.Environ(), Log: os.Stderr}); err != nil {
 		fmt.Fprintln(os.Stderr, "launcher:", err)
 		return 1

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 		os.Exit(Helper(os.Args[1:]))
 	}
 	if socket := os.Getenv(envMainSocket); socket != "" {
-		os.Exit(Main(context.Background(), socket, os.Args[1:]))
+		os.Exit(Main(socket, os.Args[1:]))
 	}
 	goleak.VerifyTestMain(m)
 }
