@@ -76,3 +76,6 @@ linters:
       # range includes it only because the default is -1.
       - linters: [kubeapilinter]
         text: 'Status.ObservedGeneration has a valid zero value'
+      # The spec holds a slice, and the released HandlerSpec must stay comparable.
+      - linters: [kubeapilinter]
+        text: 'HandlerSpec.Command does not allow the zero value'
