@@ -21,7 +21,7 @@ const (
 	// referred is that of a payload that is written from where it is.
 	referred = 1 << 10
 	// shared is that of a frame whose payloads stay in it: the last of them keeps all of it in memory.
-	shared = 32 << 10
+	shared = 2 << 10
 )
 
 var generated = encoding.GetCodecV2(proto.Name)
@@ -31,7 +31,7 @@ func (Codec) Name() string { return proto.Name }
 
 // Marshal implements encoding.CodecV2.
 func (Codec) Marshal(v any) (mem.BufferSlice, error) {
-	if frame, ok := v.(*pb.ControllerFrame); ok && holdsLarge(frame.GetSequenced()) {
+	if frame, ok := v.(*pb.ControllerFrame); ok && slowToGenerate(frame.GetSequenced()) {
 		return marshalSequenced(frame.GetSequenced()), nil
 	}
 	return generated.Marshal(v)
@@ -130,9 +130,11 @@ func (w *writer) bytes(field protowire.Number, b []byte) {
 	}
 }
 
-func holdsLarge(m *pb.SequencedMessage) bool {
+// slowToGenerate reports whether the generated code would copy a large payload, or walk headers by
+// reflection.
+func slowToGenerate(m *pb.SequencedMessage) bool {
 	for _, d := range m.GetDeliveries() {
-		if len(d.GetJob().GetPayload()) >= referred {
+		if len(d.GetJob().GetPayload()) >= referred || len(d.GetJob().GetHeaders()) > 0 {
 			return true
 		}
 	}
