@@ -52,7 +52,7 @@ func (r row) status() status {
 }
 
 var (
-	rowPattern  = regexp.MustCompile(`^\| *([GABI]-[0-9X]+a?) *\|(.*)\|$`)
+	rowPattern  = regexp.MustCompile(`^\| *([GABIJ]-[0-9X]+a?) *\|(.*)\|$`)
 	codePattern = regexp.MustCompile("`([^`]+)`")
 	linkPattern = regexp.MustCompile(`\]\(([^)#]+)`)
 )
