@@ -62,6 +62,8 @@ type Producer struct {
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
 	// CallbackURL receives the outcome of each job; empty for none.
 	CallbackURL string `json:"callbackURL,omitempty"`
+	// Sources are the flow's JobSources.
+	Sources []ProducerSource `json:"sources,omitempty"`
 
 	// The fields below are spec.keys, spec.limits and spec.results. They are left out when zero, so
 	// that a flow without them keeps its document. A limit of 0 is no limit.
@@ -141,7 +143,7 @@ func (w Worker) AllFlows() []WorkerFlow {
 }
 
 // Marshal returns the document for the ConfigMap key config.json, and its hash, which sidecars report as config_hash.
-func Marshal[T Producer | Worker](doc T) (text, hash string, err error) {
+func Marshal[T Producer | Worker | Source](doc T) (text, hash string, err error) {
 	raw, err := json.MarshalIndent(doc, "", "  ")
 	if err != nil {
 		return "", "", fmt.Errorf("encoding the runtime configuration: %w", err)

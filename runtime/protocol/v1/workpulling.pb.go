@@ -3581,8 +3581,11 @@ type FlowStats struct {
 	PendingCallbacks int64 `protobuf:"varint,53,opt,name=pending_callbacks,json=pendingCallbacks,proto3" json:"pending_callbacks,omitempty"`
 	// callback_message says why callbacks fail; empty otherwise.
 	CallbackMessage string `protobuf:"bytes,54,opt,name=callback_message,json=callbackMessage,proto3" json:"callback_message,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// sources has one entry for each source in the producer's document. Their known depths are part of
+	// jobs.wanted_slots. If one has no depth, wanted_slots is only a lower bound.
+	Sources       []*SourceStatus `protobuf:"bytes,55,rep,name=sources,proto3" json:"sources,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -3937,6 +3940,130 @@ func (x *FlowStats) GetCallbackMessage() string {
 	return ""
 }
 
+func (x *FlowStats) GetSources() []*SourceStatus {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+// SourceStatus is the state of one JobSource.
+type SourceStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// pod_name is the active pod.
+	PodName string `protobuf:"bytes,2,opt,name=pod_name,json=podName,proto3" json:"pod_name,omitempty"`
+	// reason is one of the runtimeconfig.Source* constants, such as Reading or CredentialsRefused.
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// message has the cause and the remedy; empty while the source is reading.
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// depth counts the messages that wait at the broker or are being stored. It is absent if unknown.
+	Depth *int64 `protobuf:"varint,5,opt,name=depth,proto3,oneof" json:"depth,omitempty"`
+	// stored_total counts the messages that this process has stored and acknowledged.
+	StoredTotal uint64 `protobuf:"varint,6,opt,name=stored_total,json=storedTotal,proto3" json:"stored_total,omitempty"`
+	// set_aside counts the messages at the broker that cannot become jobs.
+	SetAside int64 `protobuf:"varint,7,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// set_aside_message names the latest of them, and says why.
+	SetAsideMessage string `protobuf:"bytes,8,opt,name=set_aside_message,json=setAsideMessage,proto3" json:"set_aside_message,omitempty"`
+	// config_hash is the hash of the source's document.
+	ConfigHash    string `protobuf:"bytes,9,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceStatus) Reset() {
+	*x = SourceStatus{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceStatus) ProtoMessage() {}
+
+func (x *SourceStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
+func (*SourceStatus) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *SourceStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetPodName() string {
+	if x != nil {
+		return x.PodName
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetDepth() int64 {
+	if x != nil && x.Depth != nil {
+		return *x.Depth
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetStoredTotal() uint64 {
+	if x != nil {
+		return x.StoredTotal
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetSetAside() int64 {
+	if x != nil {
+		return x.SetAside
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetSetAsideMessage() string {
+	if x != nil {
+		return x.SetAsideMessage
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetConfigHash() string {
+	if x != nil {
+		return x.ConfigHash
+	}
+	return ""
+}
+
 // JobCounts count each stored job once.
 type JobCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3954,7 +4081,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4093,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4106,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -4036,7 +4163,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4175,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4188,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -4099,7 +4226,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4111,7 +4238,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4124,7 +4251,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -4161,7 +4288,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4300,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4313,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -4230,7 +4357,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4369,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4382,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -4304,7 +4431,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4443,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4456,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -4405,7 +4532,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4417,7 +4544,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4430,7 +4557,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -4448,7 +4575,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4460,7 +4587,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4473,7 +4600,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 type MemberStatus struct {
@@ -4490,7 +4617,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4629,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4642,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -4554,7 +4681,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4566,7 +4693,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4579,7 +4706,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 type ScaleMetricsUpdate struct {
@@ -4598,7 +4725,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4737,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4750,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -4681,7 +4808,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4820,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4833,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -5083,7 +5210,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	" \x01(\x03R\vidleSeconds\x12\x1b\n" +
 	"\tapp_ready\x18\v \x01(\bR\bappReady\x12\x1f\n" +
 	"\vconfig_hash\x18\f \x01(\tR\n" +
-	"configHash\"\x8f\x0e\n" +
+	"configHash\"\xc7\x0e\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -5134,7 +5261,20 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\fcapabilities\x183 \x03(\tR\fcapabilities\x12-\n" +
 	"\x04jobs\x184 \x01(\v2\x19.workpulling.v1.JobCountsR\x04jobs\x12+\n" +
 	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12)\n" +
-	"\x10callback_message\x186 \x01(\tR\x0fcallbackMessage\"\xbf\x01\n" +
+	"\x10callback_message\x186 \x01(\tR\x0fcallbackMessage\x126\n" +
+	"\asources\x187 \x03(\v2\x1c.workpulling.v1.SourceStatusR\asources\"\xa1\x02\n" +
+	"\fSourceStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
+	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12\x19\n" +
+	"\x05depth\x18\x05 \x01(\x03H\x00R\x05depth\x88\x01\x01\x12!\n" +
+	"\fstored_total\x18\x06 \x01(\x04R\vstoredTotal\x12\x1b\n" +
+	"\tset_aside\x18\a \x01(\x03R\bsetAside\x12*\n" +
+	"\x11set_aside_message\x18\b \x01(\tR\x0fsetAsideMessage\x12\x1f\n" +
+	"\vconfig_hash\x18\t \x01(\tR\n" +
+	"configHashB\b\n" +
+	"\x06_depth\"\xbf\x01\n" +
 	"\tJobCounts\x12\x1c\n" +
 	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
@@ -5249,7 +5389,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -5297,19 +5437,20 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*UncordonRequest)(nil),          // 43: workpulling.v1.UncordonRequest
 	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
 	(*FlowStats)(nil),                // 45: workpulling.v1.FlowStats
-	(*JobCounts)(nil),                // 46: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 47: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 48: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 49: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 50: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 51: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 52: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 53: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 54: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 55: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 56: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 57: workpulling.v1.ScaleNumbers
-	nil,                              // 58: workpulling.v1.Job.HeadersEntry
+	(*SourceStatus)(nil),             // 46: workpulling.v1.SourceStatus
+	(*JobCounts)(nil),                // 47: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 48: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 49: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 50: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 51: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 52: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 53: workpulling.v1.FlowStatsAck
+	(*LookRequest)(nil),              // 54: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 55: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 56: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 57: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 58: workpulling.v1.ScaleNumbers
+	nil,                              // 59: workpulling.v1.Job.HeadersEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -5340,7 +5481,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	58, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	59, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -5358,37 +5499,38 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	33, // 43: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	51, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	49, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	50, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	48, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	47, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	46, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	57, // 52: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	57, // 53: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 54: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 55: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 56: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 57: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 58: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 59: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	53, // 60: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	45, // 61: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	55, // 62: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 63: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 64: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 65: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 66: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 67: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 68: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	54, // 69: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	52, // 70: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	56, // 71: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	63, // [63:72] is the sub-list for method output_type
-	54, // [54:63] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	52, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	50, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	51, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	49, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	48, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	47, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	46, // 52: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	58, // 53: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	58, // 54: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	3,  // 55: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 56: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 57: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 58: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 59: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 60: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	54, // 61: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	45, // 62: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	56, // 63: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 64: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 65: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 66: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 67: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 68: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 69: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	55, // 70: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	53, // 71: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	57, // 72: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	64, // [64:73] is the sub-list for method output_type
+	55, // [55:64] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -5428,13 +5570,14 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_DeliveryConfirmed)(nil),
 		(*GrantFrame_Batch)(nil),
 	}
+	file_protocol_v1_workpulling_proto_msgTypes[43].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

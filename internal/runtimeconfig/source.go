@@ -1,0 +1,91 @@
+package runtimeconfig
+
+// Paths inside the pod of a JobSource, which also has ConfigFile, CAFile and TokenFile. Both
+// volumes are optional, and are read again for each connection.
+const (
+	// SourceSecretDir holds the broker's credentials, one file for each key of the Secret.
+	SourceSecretDir = "/etc/workpulling/source"
+	// SourceTLSDir holds ca.crt, and tls.crt and tls.key for a client certificate.
+	SourceTLSDir = "/etc/workpulling/source-tls"
+)
+
+// ProducerSource is a JobSource as its flow's producer knows it.
+type ProducerSource struct {
+	Name string `json:"name"`
+	// ServiceAccount, in the flow's namespace, may submit jobs and report for the source without a
+	// Role. If it is empty, any submitter may report.
+	ServiceAccount string `json:"serviceAccount,omitempty"`
+}
+
+// Source is the document of a JobSource's pod. Exactly one broker is set. A change is applied
+// without a restart.
+type Source struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	Flow      string `json:"flow"`
+	// ProducerAddress is host:port of the flow's WorkPulling service, ProducerHost the server name.
+	ProducerAddress string `json:"producerAddress"`
+	ProducerHost    string `json:"producerHost"`
+	// Suspended stops the reading. The source still reports its depth.
+	Suspended bool `json:"suspended,omitempty"`
+
+	SQS        *SQSSource        `json:"sqs,omitempty"`
+	RabbitMQ   *RabbitMQSource   `json:"rabbitMQ,omitempty"`
+	JetStream  *JetStreamSource  `json:"jetStream,omitempty"`
+	PostgreSQL *PostgreSQLSource `json:"postgreSQL,omitempty"`
+}
+
+// SQSSource is a standard or FIFO queue. Without a Secret it uses the pod's workload identity.
+type SQSSource struct {
+	QueueURL string `json:"queueURL"`
+	// Region and Endpoint default to those of QueueURL.
+	Region   string `json:"region,omitempty"`
+	Endpoint string `json:"endpoint,omitempty"`
+}
+
+// RabbitMQSource is a queue. URL is used if the Secret has no key url.
+type RabbitMQSource struct {
+	URL   string `json:"url,omitempty"`
+	Queue string `json:"queue"`
+}
+
+// JetStreamSource is a durable pull consumer. URL is used if the Secret has no key url, and may
+// list several servers.
+type JetStreamSource struct {
+	URL    string `json:"url,omitempty"`
+	Stream string `json:"stream"`
+	// Consumer is created if it does not exist. The default is workpulling-<namespace>-<name>.
+	Consumer string `json:"consumer,omitempty"`
+	// Subjects filter a consumer that the source creates.
+	Subjects []string `json:"subjects,omitempty"`
+}
+
+// PostgreSQLSource is an outbox table. The Secret's key url holds the connection string.
+type PostgreSQLSource struct {
+	// Schema defaults to the connection's search path, and Table to workpulling_outbox.
+	Schema string `json:"schema,omitempty"`
+	Table  string `json:"table,omitempty"`
+}
+
+// Reasons in the status of a source. They are also the reasons of its conditions.
+const (
+	SourceReading = "Reading"
+	// SourceConnecting and SourcePaused are no failures. A source is paused while it or its flow is
+	// suspended, and while the flow is draining, loading, halted or out of space.
+	SourceConnecting = "Connecting"
+	SourcePaused     = "Paused"
+	// SourceNotReporting is set by the producer if no pod of the source is connected.
+	SourceNotReporting = "NotReporting"
+
+	SourceCredentialsRefused = "CredentialsRefused"
+	SourceQueueNotFound      = "QueueNotFound"
+	SourceBrokerUnreachable  = "BrokerUnreachable"
+	SourceTLSFailed          = "TLSFailed"
+	SourceMisconfigured      = "Misconfigured"
+	SourceNeedsStrictKeys    = "NeedsStrictOrdering"
+	SourceFlowNotDurable     = "FlowNotDurable"
+
+	// The producer cannot pass these on, so they appear only in the pod's log and metrics.
+	SourceProducerUnreachable = "ProducerUnreachable"
+	SourceProducerTooOld      = "ProducerTooOld"
+)

@@ -1,0 +1,36 @@
+package source
+
+import (
+	"crypto/tls"
+	"errors"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+// An adapter wraps one of these errors, as in fmt.Errorf("%w: %w", ErrCredentials, err). Any other
+// error means that the broker is unreachable, or that its certificate was not accepted.
+var (
+	ErrCredentials = errors.New("the broker refused the credentials")
+	ErrNotFound    = errors.New("the queue does not exist")
+	// ErrMisconfigured needs a text that says what to change.
+	ErrMisconfigured = errors.New("the source cannot work as configured")
+	ErrNeedsStrict   = errors.New("the queue has ordered groups")
+)
+
+// Diagnose returns the reason for an error of a Reader, and a message that ends with the remedy.
+func Diagnose(err error) (reason, message string) {
+	switch text := err.Error(); {
+	case errors.Is(err, ErrCredentials):
+		return runtimeconfig.SourceCredentialsRefused, text + "; correct the source's Secret or grant its user the missing right"
+	case errors.Is(err, ErrNotFound):
+		return runtimeconfig.SourceQueueNotFound, text + "; create it, or correct its name in the JobSource"
+	case errors.Is(err, ErrMisconfigured):
+		return runtimeconfig.SourceMisconfigured, text
+	case errors.Is(err, ErrNeedsStrict):
+		return runtimeconfig.SourceNeedsStrictKeys, text + "; set the flow's spec.keys.ordering to Strict"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return runtimeconfig.SourceTLSFailed, text + "; check the host name, and give the source the broker's CA as ca.crt"
+	default:
+		return runtimeconfig.SourceBrokerUnreachable, text + "; check that the broker is running and that the source can reach it"
+	}
+}

@@ -1,0 +1,101 @@
+package source
+
+import (
+	"context"
+	"time"
+
+	"github.com/go-logr/logr"
+)
+
+// Open connects to a broker. It reads the credentials from settings.Files on each call, and checks
+// that the queue exists. ctx bounds only the call.
+type Open func(ctx context.Context, settings Settings) (Reader, error)
+
+// Settings are what an adapter needs besides its part of the source's document. The loop opens a
+// new Reader when Strict or MaxPayload changes.
+type Settings struct {
+	Files Files
+	Log   logr.Logger
+	// Strict says that the flow runs the jobs of a key in store order. Receive must then return the
+	// messages of a key in the broker's order, also those that an earlier Reader left unacknowledged.
+	// An adapter whose queue has ordered groups fails with ErrNeedsStrict if Strict is false.
+	Strict bool
+	// MaxPayload is the largest body that can become a job.
+	MaxPayload int
+}
+
+// Timing of the calls of a Reader.
+const (
+	// KeepEvery is how often Keep is called for the messages that the loop holds.
+	KeepEvery = 2 * time.Second
+	// RetryAsideAfter is how long a message stays set aside before it is tried again.
+	RetryAsideAfter = 5 * time.Minute
+	// MaxReceiveWait is the longest that Receive may wait for a first message.
+	MaxReceiveWait = 20 * time.Second
+	// MaxBatch is the largest Limit.Messages.
+	MaxBatch = 128
+)
+
+// Reader is one connection to a broker. Each method has at most one call at a time, but different
+// methods run concurrently, except for Close. Every method returns promptly when ctx ends.
+//
+// After any error the loop closes the Reader and opens another, so an adapter neither reconnects nor
+// retries. Errors should wrap one of this package's, and must not contain credentials.
+type Reader interface {
+	// Receive returns up to limit.Messages messages, as soon as it has one. It returns none after a
+	// wait of its own choice. It should not return a message again while this Reader holds it.
+	Receive(ctx context.Context, limit Limit) ([]Message, error)
+	// Ack removes messages from the broker, and returns nil only if the broker has confirmed all of
+	// them. The messages of different keys may be acknowledged in any order.
+	Ack(ctx context.Context, messages []Message) error
+	// Keep prevents the redelivery of messages that the flow has not stored yet. One of them may be
+	// acknowledged or set aside during the call, which is no error.
+	Keep(ctx context.Context, messages []Message) error
+	// SetAside gives up a message that cannot become a job. The message must stay at the broker,
+	// must not be received again for RetryAsideAfter, and must hold up only its own ordered group.
+	SetAside(ctx context.Context, message Message, reason string) error
+	// Depth counts the messages at the broker. It is called about once a second, also while nothing
+	// is received.
+	Depth(ctx context.Context) (Depth, error)
+	// Close releases the messages that are neither acknowledged nor set aside, so that the broker
+	// delivers them again. It returns within a few seconds.
+	Close()
+}
+
+// Limit bounds one Receive.
+type Limit struct {
+	// Messages is between 1 and MaxBatch.
+	Messages int
+	// Bytes bounds the bodies together as closely as the broker allows. A first message is returned
+	// whatever its size.
+	Bytes int
+}
+
+// Message is one delivery of a broker.
+type Message struct {
+	// ID is the same in every delivery of the message, or empty if the broker has no such id.
+	ID string
+	// Generation tells queues apart whose ids could be equal: another queue, or a recreated one.
+	Generation string
+	// Key is the broker's ordered group. It replaces a key among the attributes.
+	Key         string
+	ContentType string
+	// Attributes are those of the publisher, including trace context and scheduling options. Values
+	// may be binary. Leave out what changes between deliveries: attributes are part of the job's id.
+	Attributes map[string]string
+	Body       []byte
+	// OmittedBytes is the size of a body above Settings.MaxPayload that the adapter did not keep.
+	OmittedBytes int64
+	// Handle is the adapter's own reference to this delivery, such as a receipt handle.
+	Handle string
+}
+
+// Depth is what a broker holds for a source.
+type Depth struct {
+	// Known is false if the broker does not tell, for example for lack of a permission.
+	Known bool
+	// Waiting counts the messages that Receive has not returned yet and could return now.
+	Waiting int64
+	// SetAside counts the messages that are set aside, or is 0 if the adapter cannot tell.
+	SetAside int64
+}
