@@ -18,7 +18,7 @@ import (
 // copies it, as JSON, into an annotation of at most 256 KiB.
 const maxCRDBytes = 128 << 10
 
-var crdFiles = []string{"workpulling.dev_workerpools.yaml", "workpulling.dev_workpullingflows.yaml"}
+var crdFiles = []string{"workpulling.dev_jobsources.yaml", "workpulling.dev_workerpools.yaml", "workpulling.dev_workpullingflows.yaml"}
 
 func readCRD(t *testing.T, file string) (crd apiextensionsv1.CustomResourceDefinition, size int) {
 	t.Helper()

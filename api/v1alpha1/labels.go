@@ -16,7 +16,9 @@ const (
 	// starts to drain: an autoscaler must not average over a pod that is leaving.
 	// A raised target that takes a draining pod back puts it on again.
 	LabelPoolUID = "workpulling.dev/pool-uid"
-	// LabelRole is what a pod does: producer or worker.
+	// LabelSource is the name of the JobSource an object belongs to.
+	LabelSource = "workpulling.dev/source"
+	// LabelRole is what a pod does: producer, worker or source.
 	LabelRole = "workpulling.dev/role"
 	// LabelRevision is the hash of the part of the spec a pod was made from.
 	LabelRevision = "workpulling.dev/revision"
@@ -48,6 +50,8 @@ const (
 	RoleProducer = "producer"
 	// RoleWorker marks a pod of a pool.
 	RoleWorker = "worker"
+	// RoleSource marks the pod of a JobSource.
+	RoleSource = "source"
 )
 
 // Annotations of pods.

@@ -3,10 +3,12 @@ package crd
 
 import _ "embed"
 
-// WorkPullingFlow and WorkerPool are the generated definitions, as YAML.
+// WorkPullingFlow, WorkerPool and JobSource are the generated definitions, as YAML.
 var (
 	//go:embed bases/workpulling.dev_workpullingflows.yaml
 	WorkPullingFlow []byte
 	//go:embed bases/workpulling.dev_workerpools.yaml
 	WorkerPool []byte
+	//go:embed bases/workpulling.dev_jobsources.yaml
+	JobSource []byte
 )

@@ -3,3 +3,4 @@ kind: Kustomization
 resources:
   - bases/workpulling.dev_workpullingflows.yaml
   - bases/workpulling.dev_workerpools.yaml
+  - bases/workpulling.dev_jobsources.yaml

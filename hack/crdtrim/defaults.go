@@ -9,11 +9,9 @@ func addDefaults(node any) {
 		if requests := property(n, "runtime", "resources", "requests"); requests != nil {
 			requests["default"] = map[string]any{}
 		}
-		// A producer's template needs no containers. The defaults keep its CEL rules simple.
-		if spec := property(n, "producer", "template", "spec"); spec != nil {
-			spec["default"] = map[string]any{}
-			property(spec, "containers")["default"] = []any{}
-			delete(spec, "required") // containers is the only required field of a pod
+		allowNoContainers(property(n, "producer", "template", "spec"))
+		if isSource := property(n, "flow") != nil; isSource {
+			allowNoContainers(property(n, "template", "spec"))
 		}
 		for _, child := range n {
 			addDefaults(child)
@@ -23,6 +21,17 @@ func addDefaults(node any) {
 			addDefaults(child)
 		}
 	}
+}
+
+// allowNoContainers makes the containers of a pod spec optional, if there is such a schema. The
+// defaults keep the template's CEL rules simple.
+func allowNoContainers(spec map[string]any) {
+	if spec == nil {
+		return
+	}
+	spec["default"] = map[string]any{}
+	property(spec, "containers")["default"] = []any{}
+	delete(spec, "required") // containers is the only required field of a pod
 }
 
 // property returns the schema of a nested property, or nil if there is none.

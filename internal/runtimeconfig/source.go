@@ -9,6 +9,12 @@ const (
 	SourceTLSDir = "/etc/workpulling/source-tls"
 )
 
+// ContainerSource is the container of a JobSource's pod.
+const ContainerSource = ReservedPrefix + "source"
+
+// SourceName names the Deployment, ServiceAccount and ConfigMap of a JobSource.
+func SourceName(source string) string { return source + "-source" }
+
 // ProducerSource is a JobSource as its flow's producer knows it.
 type ProducerSource struct {
 	Name string `json:"name"`
@@ -28,6 +34,12 @@ type Source struct {
 	ProducerHost    string `json:"producerHost"`
 	// Suspended stops the reading. The source still reports its depth.
 	Suspended bool `json:"suspended,omitempty"`
+	// CredentialsSecret names the Secret in SourceSecretDir; CASecret and ClientSecret name those of
+	// ca.crt and of the key pair in SourceTLSDir. While the files of a named Secret are absent, the
+	// source reports SourceSecretMissing and does not connect.
+	CredentialsSecret string `json:"credentialsSecret,omitempty"`
+	CASecret          string `json:"caSecret,omitempty"`
+	ClientSecret      string `json:"clientSecret,omitempty"`
 
 	SQS        *SQSSource        `json:"sqs,omitempty"`
 	RabbitMQ   *RabbitMQSource   `json:"rabbitMQ,omitempty"`
@@ -77,6 +89,7 @@ const (
 	// SourceNotReporting is set by the producer if no pod of the source is connected.
 	SourceNotReporting = "NotReporting"
 
+	SourceSecretMissing      = "SecretMissing"
 	SourceCredentialsRefused = "CredentialsRefused"
 	SourceQueueNotFound      = "QueueNotFound"
 	SourceBrokerUnreachable  = "BrokerUnreachable"
