@@ -246,8 +246,18 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	state, epoch, err := back.Load(ctx, owner, visit)
 	if err == nil {
 		q.loaded = owner
+		q.logMissingFeatures(back)
 	}
 	return state, epoch, err
+}
+
+// logMissingFeatures says why a database could not be given the columns of the newer features.
+func (q *lazyQueue) logMissingFeatures(back queue.WorkQueue) {
+	if database, ok := back.(interface{ MissingFeatures() error }); ok {
+		if why := database.MissingFeatures(); why != nil {
+			q.identity.log.Error(why, "The queue runs without scheduling, cancelling and results")
+		}
+	}
 }
 
 // errNotShared says that a back-end has no notion of an owner.

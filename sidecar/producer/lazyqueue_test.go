@@ -70,6 +70,41 @@ type fullQueue struct{ queue.WorkQueue }
 
 func (fullQueue) HasRoom(context.Context, queue.Epoch) error { return queue.ErrFull }
 
+func TestLazyQueueForwardsJobFeatures(t *testing.T) {
+	for _, want := range []error{nil, errors.ErrUnsupported} {
+		back, err := memory.New(memory.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		q := &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) {
+			if want != nil {
+				return struct{ queue.WorkQueue }{back}, nil
+			}
+			return back, nil
+		}}
+		ctx := t.Context()
+		_, epoch, err := q.Load(ctx, "owner", func(queue.Row) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		errs := map[string]error{"RemoveCallbacks": q.RemoveCallbacks(ctx, epoch, []int64{1})}
+		_, _, errs["Inspect"] = q.Inspect(ctx, "a")
+		_, errs["DescribeJobs"] = q.DescribeJobs(ctx, []int64{1})
+		_, _, errs["ScanJobs"] = q.ScanJobs(ctx, queue.JobScan{Limit: 1})
+		_, _, errs["ReadResult"] = q.ReadResult(ctx, "a")
+		_, _, errs["TrimResults"] = q.TrimResults(ctx, epoch, queue.ResultBounds{}, 1)
+		_, _, errs["ListCallbacks"] = q.ListCallbacks(ctx, 0, 1)
+		for method, err := range errs {
+			if !errors.Is(err, want) {
+				t.Errorf("%s: error %v, want %v", method, err, want)
+			}
+		}
+		if err := q.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestVolumeForwardsHasRoom(t *testing.T) {
 	for name, test := range map[string]struct {
 		back queue.WorkQueue

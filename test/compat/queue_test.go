@@ -13,8 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/onsi/gomega"
-
-	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
 // job is a submission and the state that it had when its queue was last closed.
@@ -117,23 +115,13 @@ func (r *run) expectFinished(jobs []*job, effects string) {
 // Each program opens what the one before it left after kill -9, runs the pending jobs, and leaves
 // pending, dead and confirmed jobs of its own.
 func TestQueuesSurviveUpgradeAndRollback(t *testing.T) {
-	for kind, queue := range map[string]string{
-		"Local":      "{type: Local}",
-		"PostgreSQL": "{type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: database, key: dsn}}}",
-	} {
+	for _, kind := range queueKinds {
 		for origin, programs := range map[string][]tree{
 			"created by the release": {released, current, released, current},
 			"created by this tree":   {current, released},
 		} {
 			t.Run(kind+" "+origin, func(t *testing.T) {
-				dir, err := os.MkdirTemp("", "compat") //nolint:usetesting // t.TempDir is too long for a socket's path
-				must(t, err)
-				t.Cleanup(func() { _ = os.RemoveAll(dir) })
-				flow := installation{dir: dir, queue: queue}
-				if kind == "PostgreSQL" {
-					server := postgrestest.Shared(t)
-					flow.dsn = server.URL(server.Database(t))
-				}
+				flow := install(t, kind)
 				var jobs []*job
 				for n, program := range programs {
 					t.Logf("step %d runs %s", n, program)

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -20,15 +21,23 @@ import (
 	"time"
 
 	"github.com/onsi/gomega"
+
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
 // effectsVariable makes the test binary act as a worker's app. It names the directory of effects.
 const effectsVariable = "COMPAT_EFFECTS"
 
+// outageFile makes the app fail every job while it exists in the directory of effects.
+const outageFile = "outage"
+
 // serveApp rejects payloads that begin with "invalid", and creates a file for every other one.
 func serveApp(dir string) error {
 	return http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, noOutage := os.Stat(filepath.Join(dir, outageFile))
 		switch payload, err := io.ReadAll(r.Body); {
+		case noOutage == nil:
+			http.Error(w, "out of order", http.StatusInternalServerError)
 		case bytes.HasPrefix(payload, []byte("invalid")):
 			http.Error(w, "not a document", http.StatusUnprocessableEntity)
 		case err != nil || os.WriteFile(effectFile(dir, string(payload)), nil, 0o600) != nil:
@@ -49,6 +58,7 @@ spec:
   queue: %s
   deduplicationWindowSeconds: 3600
   liveness: {heartbeatSeconds: 1, deadlineSeconds: 4}
+  %s
 ---
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool
@@ -66,7 +76,36 @@ stringData: {dsn: %q}
 `
 
 // installation is a flow whose data outlives the runs of several releases.
-type installation struct{ dir, queue, dsn string }
+type installation struct {
+	dir, queue, dsn string
+	spec            string    // one more field of the flow's spec
+	output          io.Writer // receives a copy of what a run prints, unless it is nil
+}
+
+var queueKinds = []string{"Local", "PostgreSQL"}
+
+func install(t *testing.T, kind string) installation {
+	dir, err := os.MkdirTemp("", "compat") //nolint:usetesting // t.TempDir is too long for a socket's path
+	must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if kind == "Local" {
+		return installation{dir: dir, queue: "{type: Local}"}
+	}
+	server := postgrestest.Shared(t)
+	return installation{
+		dir: dir, dsn: server.URL(server.Database(t)), queue: "{type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: database, key: dsn}}}",
+	}
+}
+
+// command returns a command of the program `workpulling` for the flow.
+func (i installation) command(t *testing.T, r tree, workers int, args ...string) *exec.Cmd {
+	app, err := os.Executable()
+	must(t, err)
+	cmd := exec.Command(r.path("bin/workpulling"), append(args, "-f", "-", "--data", filepath.Join(i.dir, "data"))...)
+	cmd.Env = append(os.Environ(), effectsVariable+"="+i.dir)
+	cmd.Stdin = strings.NewReader(fmt.Sprintf(flowManifest, i.queue, i.spec, workers, app, i.dsn))
+	return cmd
+}
 
 // run is one `workpulling run`.
 type run struct {
@@ -76,13 +115,9 @@ type run struct {
 }
 
 func (i installation) start(t *testing.T, r tree, workers int) *run {
-	app, err := os.Executable()
-	must(t, err)
-	data := filepath.Join(i.dir, "data")
-	cmd := exec.Command(r.path("bin/workpulling"), "run", "-f", "-", "--data", data, "--listen", "none")
-	cmd.Env = append(os.Environ(), effectsVariable+"="+i.dir)
-	cmd.Stdin = strings.NewReader(fmt.Sprintf(flowManifest, i.queue, workers, app, i.dsn))
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	cmd := i.command(t, r, workers, "run", "--listen", "none")
+	output := io.MultiWriter(t.Output(), cmp.Or(i.output, io.Discard))
+	cmd.Stdout, cmd.Stderr = output, output
 	must(t, cmd.Start())
 	var once sync.Once
 	started := &run{
@@ -91,7 +126,7 @@ func (i installation) start(t *testing.T, r tree, workers int) *run {
 		client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(data, "run", "intake.sock"))
+				return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(i.dir, "data", "run", "intake.sock"))
 			},
 		}},
 	}
