@@ -13,6 +13,8 @@
 //     is used again only when the tree has it all.
 //   - Every record carries a checksum that covers its key, every group one that covers its place in the journal. What does not decode, or
 //     contradicts another record, is queue.ErrConflict, never a guess; a file that is shorter than its own account of itself is not opened.
+//   - Below FormatJobFeatures the first release can read both files. What it does not know lies in attachments and in a row of the
+//     journal that it skips.
 //   - A file of a newer format or of another flow is not touched, nor are a tree and a journal
 //     that do not belong together. One process at a time holds the directory.
 //   - A full disk is a retriable error for stores: nothing is lost, and the next one succeeds as soon as there is space on the disk or
