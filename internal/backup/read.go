@@ -238,7 +238,8 @@ func (r *reader) result() (result queue.StoredResult, ok bool, err error) {
 		return result, false, nil
 	}
 	result = r.current.Result.result()
-	return result, true, result.Validate(r.header.Cursor)
+	err = result.Validate(r.header.Cursor)
+	return result, true, err
 }
 
 func (r *reader) callback() (callback queue.Callback, ok bool, err error) {

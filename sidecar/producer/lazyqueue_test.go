@@ -76,12 +76,10 @@ func TestLazyQueueForwardsJobFeatures(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		q := &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) {
-			if want != nil {
-				return struct{ queue.WorkQueue }{back}, nil
-			}
-			return back, nil
-		}}
+		q := &lazyQueue{back: back}
+		if errors.Is(want, errors.ErrUnsupported) {
+			q.back = struct{ queue.WorkQueue }{back}
+		}
 		ctx := t.Context()
 		_, epoch, err := q.Load(ctx, "owner", func(queue.Row) error { return nil })
 		if err != nil {

@@ -43,7 +43,7 @@ func (i installation) localFile(name string) string {
 	return filepath.Join(i.dir, "data", "flows", "default", "orders", "queue", name)
 }
 
-// localDetails counts the submitters and back-offs in the tree of a Local queue.
+// localDetails counts the records of submitters and back-offs in the tree of a Local queue.
 func (i installation) localDetails(t *testing.T) (n int) {
 	db, err := bolt.Open(i.localFile("queue.db"), 0, &bolt.Options{ReadOnly: true, Timeout: time.Minute})
 	must(t, err)
@@ -88,7 +88,7 @@ func TestRetriesSurviveRollbackAndUpgrade(t *testing.T) {
 				r.expectFinished(jobs, flow.dir)
 				r.stop(signal)
 				if kind == "Local" && signal == os.Interrupt {
-					g.Expect(flow.localDetails(t)).To(gomega.Equal(2))
+					g.Expect(flow.localDetails(t)).To(gomega.Equal(1))
 				}
 
 				r = flow.start(t, current, 0)

@@ -26,8 +26,9 @@ type attachmentKey struct {
 type kind byte
 
 const (
-	// These are numbered by the job's sequence.
+	// kindDetails is numbered by blockOf.
 	kindDetails kind = iota + 1
+	// These are numbered by the job's sequence.
 	kindHistory
 	kindCheckpoint
 	// These are numbered in the order of the outcomes.
@@ -46,9 +47,9 @@ var attachmentBuckets = [kinds]string{
 }
 
 // jobKinds are the attachments that end with their job.
-var jobKinds = [...]kind{kindDetails, kindHistory, kindCheckpoint}
+var jobKinds = [...]kind{kindHistory, kindCheckpoint}
 
-// lastsFor reports whether a job in the row's state still has attachments of one of the jobKinds.
+// lastsFor reports whether a job in the row's state still has attachments of a kind.
 func (k kind) lastsFor(r *row) bool { return !r.over() || k == kindHistory && !r.gone }
 
 func (k kind) key(number int64) attachmentKey { return attachmentKey{kind: k, number: number} }
@@ -142,10 +143,14 @@ func (t *table) attachment(key attachmentKey) ([]byte, error) {
 
 func (t *table) writeAttachments(attachments []attachment) error {
 	for _, a := range attachments {
-		t.deleteAttachment(a.attachmentKey)
-		t.addAttachment(a)
+		t.putAttachment(a)
 	}
 	return t.failure
+}
+
+func (t *table) putAttachment(a attachment) {
+	t.deleteAttachment(a.attachmentKey)
+	t.addAttachment(a)
 }
 
 // addAttachment writes an attachment that the tree does not have.

@@ -94,6 +94,35 @@ func TestOnlyJobFeaturesRaiseTheFormat(t *testing.T) {
 	}
 }
 
+func TestSubmittersFollowTheirJobsThroughTheTree(t *testing.T) {
+	const jobs = 300
+	random, dir := rand.New(rand.NewPCG(seeds.New(t), 4)), t.TempDir()
+	q := hastyQueue(t, dir, 50)
+	_, _, epoch := load(t, q)
+	want, stores := make([]string, jobs), queue.Batch{}
+	for i := range want {
+		store := request(refOf(int64(i+1)).MessageID, []byte("x"))
+		store.Submitter = []string{"", "ann", "ann", strings.Repeat("b", 900)}[random.IntN(4)]
+		want[i], stores.Stores = store.Submitter, append(stores.Stores, store)
+	}
+	apply(t, q, epoch, stores)
+	for chunk := range slices.Chunk(random.Perm(jobs), 100) {
+		var b queue.Batch
+		for _, i := range chunk {
+			want[i], b.Confirms = "", append(b.Confirms, refOf(int64(i+1)))
+		}
+		apply(t, q, epoch, b)
+		must(t, local.Drain(q))
+		for i := range want {
+			if got := inspect(t, q, int64(i+1)).Submitter; got != want[i] {
+				t.Fatalf("job %d has the submitter %.9q, want %.9q", i+1, got, want[i])
+			}
+		}
+	}
+	must(t, q.Close())
+	edit(t, dir, local.Check)
+}
+
 // test/compat does this with the real release.
 func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 	dir := t.TempDir()

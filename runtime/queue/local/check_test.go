@@ -65,7 +65,7 @@ func (t *table) check() error {
 	}); err != nil {
 		return err
 	}
-	for _, k := range jobKinds {
+	for _, k := range sweptKinds {
 		if stale, _ := t.staleAttachments(k, 1); len(stale) > 0 {
 			return fmt.Errorf("%s holds %v of ended jobs", attachmentBuckets[k], stale)
 		}

@@ -1,56 +1,135 @@
 package local
 
 import (
-	"bytes"
 	"encoding/binary"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 // The first release refuses an entry that holds ledger.Details. Until the queue has FormatJobFeatures,
-// the submitter and the end of a back-off therefore go into an attachment.
+// the submitter and the end of a back-off therefore go into attachments. Nearly every job has a
+// submitter, and a record for each would cost a sixth of the queue's time, so neighbours share one.
 
-// splitDetails returns the entry as its own record holds it, and the details for the attachment.
-func (t *table) splitDetails(e ledger.Entry) (ledger.Entry, *ledger.Details) {
-	d := e.Details
-	if d == nil || t.format >= FormatJobFeatures || e.Settled() ||
-		*d != (ledger.Details{Submitter: d.Submitter, Schedule: protocol.Schedule{NotBefore: d.Schedule.NotBefore}}) {
-		return e, nil
+// blockJobs is how many consecutive sequences share an attachment.
+const blockJobs = 64
+
+// detailsBlock is the attachment that was used last.
+type detailsBlock struct {
+	number int64
+	slots  []detailsSlot // nil if all are empty
+	dirty  bool
+}
+
+// detailsSlot has the counters of the entry if it has a back-off. If they differ later, the first
+// release has run the job since, and the back-off is over.
+type detailsSlot struct {
+	details             *ledger.Details
+	attempts, uncounted int
+}
+
+func slotOf(e *ledger.Entry) detailsSlot {
+	if e.Details == nil || e.Details.Schedule.NotBefore.IsZero() {
+		return detailsSlot{details: e.Details}
 	}
-	e.Details = nil
-	return e, d
+	return detailsSlot{e.Details, e.Attempts, e.Uncounted}
 }
 
-// encodeAttachedDetails records the counters of the entry too. If they differ later, the first release
-// has run the job since, and the back-off is over.
-func encodeAttachedDetails(e *ledger.Entry, d *ledger.Details) []byte {
-	b := binary.AppendUvarint(make([]byte, 0, 24+len(d.Submitter)), uint64(e.Attempts))
-	return ledger.AppendDetails(binary.AppendUvarint(b, uint64(e.Uncounted)), d)
+func (s detailsSlot) equal(other detailsSlot) bool {
+	return s == other || s.attempts == other.attempts && s.uncounted == other.uncounted && s.details.Value() == other.details.Value()
 }
 
-// detailsCache lets the consecutive jobs of one submitter share their details.
-type detailsCache struct {
-	encoded []byte
-	details *ledger.Details
+// blockOf returns the number of a sequence's block, from 1, and its slot there.
+func blockOf(seq int64) (number int64, slot int) { return seq/blockJobs + 1, int(seq % blockJobs) }
+
+// sameSlot marks the index of a slot that equals the one that was written before it.
+const sameSlot = 0x80
+
+func encodeSlots(slots []detailsSlot) (b []byte) {
+	var last detailsSlot
+	for i, s := range slots {
+		switch {
+		case s.details == nil:
+		case s.equal(last):
+			b = append(b, byte(i)|sameSlot)
+		default:
+			b = binary.AppendUvarint(append(b, byte(i)), uint64(s.attempts))
+			b, last = appendDetails(binary.AppendUvarint(b, uint64(s.uncounted)), s.details), s
+		}
+	}
+	return b
 }
 
-// complete adds the attached details to an entry. A job can run without them, so damage is ignored.
-func (c *detailsCache) complete(e *ledger.Entry, read attachmentReader) {
+// decodeSlots returns nil for a damaged block, because jobs can run without their details.
+func decodeSlots(value []byte) []detailsSlot {
+	if len(value) == 0 {
+		return nil
+	}
+	var last detailsSlot
+	slots := make([]detailsSlot, blockJobs)
+	for r := newReader(value); len(r.Rest) > 0; {
+		i := r.Byte()
+		if i&sameSlot == 0 {
+			last = detailsSlot{attempts: r.Count(), uncounted: r.Count(), details: r.details()}
+		}
+		if i &^= sameSlot; r.Failed || i >= blockJobs {
+			return nil
+		}
+		slots[i] = last
+	}
+	return slots
+}
+
+func (b *detailsBlock) load(number int64, read attachmentReader) {
+	if b.number != number {
+		value, _ := read(kindDetails.key(number))
+		*b = detailsBlock{number: number, slots: decodeSlots(value)}
+	}
+}
+
+// complete adds the attached details to an entry.
+func (b *detailsBlock) complete(e *ledger.Entry, read attachmentReader) {
 	if e.Details != nil || e.Settled() {
 		return
 	}
-	value, _ := read(kindDetails.key(e.StoreSeq))
-	r := newReader(value)
-	attempts, uncounted := r.Count(), r.Count()
-	if !bytes.Equal(r.Rest, c.encoded) {
-		c.encoded = r.Rest
-		c.details, _ = ledger.DecodeDetails(r.Rest)
+	number, i := blockOf(e.StoreSeq)
+	if b.load(number, read); b.slots == nil {
+		return
 	}
-	if e.Details = c.details; e.Details != nil && (attempts != e.Attempts || uncounted != e.Uncounted) {
-		d := *e.Details
+	if e.Details = b.slots[i].details; slotOf(e) != b.slots[i] {
+		d := e.Details.Value()
 		d.Schedule.NotBefore = time.Time{}
 		e.Details = ledger.NewDetails(d)
+	}
+}
+
+// readDetails is complete for a table, whose block may have changes.
+func (t *table) readDetails(e *ledger.Entry) {
+	if number, _ := blockOf(e.StoreSeq); number != t.details.number {
+		t.flushDetails()
+	}
+	t.details.complete(e, t.attachment)
+}
+
+// putDetails takes effect in the tree with flushDetails.
+func (t *table) putDetails(seq int64, slot detailsSlot) {
+	b := &t.details
+	number, i := blockOf(seq)
+	if number != b.number {
+		t.flushDetails()
+		b.load(number, t.attachment)
+	}
+	if b.slots == nil && slot.details != nil {
+		b.slots = make([]detailsSlot, blockJobs)
+	}
+	if len(b.slots) > 0 && !b.slots[i].equal(slot) {
+		b.slots[i], b.dirty = slot, true
+	}
+}
+
+func (t *table) flushDetails() {
+	if b := &t.details; b.dirty {
+		b.dirty = false
+		t.putAttachment(attachment{kindDetails.key(b.number), encodeSlots(b.slots)})
 	}
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"encoding/hex"
 	"reflect"
 	"testing"
@@ -110,10 +111,15 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 		t.Errorf("the state is read as %+v, error %v", got, err)
 	}
 
-	prefix := kindDetails.key(entry.StoreSeq).prefix()
-	details := &ledger.Details{Submitter: "ann", Schedule: protocol.Schedule{NotBefore: entry.Details.Schedule.NotBefore}}
-	golden(t, "the attachment", append(partKey(prefix, 0), encodeParts(prefix, encodeAttachedDetails(&entry, details))[0]...),
-		"01000000000000012c00000102000003616e6e0817979cfe362a0005f78d78bc")
+	number, i := blockOf(entry.StoreSeq)
+	prefix, slots := kindDetails.key(number).prefix(), make([]detailsSlot, blockJobs)
+	entry.Details = &ledger.Details{Submitter: "ann", Schedule: protocol.Schedule{NotBefore: entry.Details.Schedule.NotBefore}}
+	slots[i], slots[i+2] = slotOf(&entry), slotOf(&entry)
+	golden(t, "the attachment's key", partKey(prefix, 0), "0100000000000000050000")
+	stored = golden(t, "the attachment", encodeParts(prefix, encodeSlots(slots))[0], "012c02000e0003616e6e0817979cfe362a0005ae19bf1791")
+	if got, err := decodeParts(prefix, func([]byte) []byte { return stored }); err != nil || !cmp.Equal(slots, decodeSlots(got), allFields) {
+		t.Errorf("the attachment is read as %x, error %v", got, err)
+	}
 	if want := [kinds]string{"", "details", "history", "checkpoints", "results", "result-bodies", "callbacks", "result-ids"}; attachmentBuckets != want {
 		t.Errorf("the buckets are %q, want %q", attachmentBuckets, want)
 	}
@@ -138,7 +144,11 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 
 func FuzzDecodeChanges(f *testing.F) {
 	f.Add(appendChanges(nil, groupWithJobFeatures()))
+	f.Add(encodeSlots([]detailsSlot{{details: &ledger.Details{Submitter: "ann"}}}))
 	f.Fuzz(func(t *testing.T, fields []byte) {
+		if once := encodeSlots(decodeSlots(fields)); !bytes.Equal(once, encodeSlots(decodeSlots(once))) {
+			t.Errorf("the details %x do not survive another round", once)
+		}
 		first, err := decodeChanges(fields)
 		if err != nil {
 			return

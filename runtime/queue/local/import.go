@@ -154,7 +154,7 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 		return err
 	}
 	if err := st.update(func(t *table) error {
-		if extended || totals.Extended {
+		if extended {
 			t.raiseFormat(FormatJobFeatures)
 		}
 		return t.writeRest(&layer{audit: s.Audit, state: st.state})
@@ -173,6 +173,9 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 		refs := make([]queue.JobRef, len(batch))
 		for i, imported := range batch {
 			refs[i] = imported.JobRef
+			if imported.Extended && t.format < FormatJobFeatures {
+				t.raiseFormat(FormatJobFeatures)
+			}
 			r := row{Entry: imported.Entry, fresh: true}
 			if len(imported.Job.Payload) > 0 {
 				r.job = encodeJob(imported.Job)
@@ -183,6 +186,7 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			t.addAttachment(attachment{kindCheckpoint.key(r.StoreSeq), imported.Job.Checkpoint})
 			t.addAttachment(attachment{kindHistory.key(r.StoreSeq), ledger.AppendHistory(nil, imported.History)})
 		}
+		t.flushDetails()
 		return ids.add(refs)
 	})
 }

@@ -13,13 +13,13 @@ import (
 func (s *salvage) mergeTreeAttachments() {
 	t := s.tree
 	for key, at := range t.loose.attached {
-		// The parts of a history or a checkpoint may belong to different versions of it.
+		// The kinds before kindResult are rewritten, so their parts may belong to different versions.
 		_, live := t.live.attached[key]
-		if k := kind(key[0]); !live && !t.intact[attachmentBuckets[k]] && k != kindHistory && k != kindCheckpoint {
+		if k := kind(key[0]); !live && !t.intact[attachmentBuckets[k]] && k >= kindResult {
 			t.live.attached[key] = at
 		}
 	}
-	var details detailsCache
+	var details detailsBlock
 	for _, e := range s.entries {
 		details.complete(e, s.attachment)
 	}

@@ -137,7 +137,7 @@ func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
 		s.result = n
 		head, headErr := read.resultHead(n)
 		indexed, err := read.resultNumber(head.MessageID)
-		if err = errors.Join(headErr, err); err != nil {
+		if err := errors.Join(headErr, err); err != nil {
 			return false, err
 		}
 		if s.pages.spend(s.tx, head.bodyBytes); indexed == n {

@@ -9,7 +9,10 @@ import (
 // The first release ends jobs without removing their attachments. Every commit of this build records
 // its number under keySwept, so a commit without it shows that there may be such attachments.
 
-// sweepChunk is how many attachments one transaction removes.
+// sweptKinds are those that the first release can meet.
+var sweptKinds = [...]kind{kindDetails, kindHistory}
+
+// sweepChunk is how many attachments one transaction changes.
 const sweepChunk = 512
 
 func sweptRecord(tx *bolt.Tx) []byte { return seal(keySwept, seqKey(int64(tx.ID()))) }
@@ -25,7 +28,7 @@ func (q *Queue) sweep() error {
 	}); err != nil || q.swept {
 		return err
 	}
-	for _, k := range jobKinds {
+	for _, k := range sweptKinds {
 		for from := int64(1); from > 0; {
 			var stale []attachment
 			err := q.db.View(func(tx *bolt.Tx) error {
@@ -49,12 +52,27 @@ func (q *Queue) sweep() error {
 	return nil
 }
 
-// staleAttachments returns the next removals from a sequence on, and where to continue, or 0.
+// staleAttachments returns the next changes from a number on, and where to continue, or 0.
 func (t *table) staleAttachments(k kind, from int64) (stale []attachment, next int64) {
+	ended := func(seq int64) bool {
+		e, ok, err := t.entry(seqKey(seq))
+		return err == nil && !k.lastsFor(&row{Entry: e, gone: !ok})
+	}
 	var pages pageBudget
 	for next = t.nextAttachment(k, from); next > 0 && len(stale) < sweepChunk; next = t.nextAttachment(k, next+1) {
-		if e, ok, err := t.entry(seqKey(next)); err == nil && !k.lastsFor(&row{Entry: e, gone: !ok}) {
+		if k == kindHistory && ended(next) {
 			stale = append(stale, attachment{attachmentKey: k.key(next)})
+		} else if k == kindDetails {
+			value, err := t.attachment(k.key(next))
+			slots := decodeSlots(value)
+			for i := range slots {
+				if slots[i].details != nil && ended((next-1)*blockJobs+int64(i)) {
+					slots[i] = detailsSlot{}
+				}
+			}
+			if rest := encodeSlots(slots); err != nil || !bytes.Equal(rest, value) {
+				stale = append(stale, attachment{k.key(next), rest})
+			}
 		}
 		pages.spend(t.meta.Tx(), 0)
 	}

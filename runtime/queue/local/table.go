@@ -125,7 +125,7 @@ type table struct {
 		*bolt.Bucket
 		opened bool
 	}
-	details detailsCache
+	details detailsBlock
 
 	format  uint64
 	state   state
@@ -191,7 +191,7 @@ func (t *table) decode(b bucket, key, record []byte) (ledger.Entry, error) {
 	if bucketOf(e.Status) != b || e.StoreSeq > t.state.cursor {
 		return e, fmt.Errorf("%w: sequence %d, %s, is out of place; the cursor is %d", queue.ErrConflict, e.StoreSeq, e.Status, t.state.cursor)
 	}
-	t.details.complete(&e, t.attachment)
+	t.readDetails(&e)
 	return e, nil
 }
 
@@ -245,6 +245,7 @@ func (t *table) write(changed []*row, attachments []attachment, cursor int64) er
 	for _, r := range added {
 		t.put(t.ids, []byte(r.MessageID), seqKey(r.StoreSeq))
 	}
+	t.flushDetails()
 	return t.writeAttachments(attachments)
 }
 
@@ -265,9 +266,7 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 			t.deleteAttachment(k.key(r.StoreSeq))
 		}
 	}
-	if !r.gone {
-		t.putEntry(&r.Entry, &before)
-	}
+	t.putEntry(r, known && !before.Settled())
 	switch over := r.over(); {
 	case !known && !over:
 		if r.large() {
@@ -289,19 +288,18 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 	return known, nil
 }
 
-// putEntry writes an entry with its details. before is empty if the tree did not know the entry.
-func (t *table) putEntry(e, before *ledger.Entry) {
-	own, attached := t.splitDetails(*e)
-	t.put(t.bucket(bucketOf(e.Status)), seqKey(e.StoreSeq), encodeEntry(own))
-	key := kindDetails.key(e.StoreSeq)
-	if before.StoreSeq > 0 && !e.Settled() {
-		if attached != nil && attached.Schedule.IsZero() && *attached == before.Details.Value() {
-			return
-		}
-		t.deleteAttachment(key)
+// putEntry writes an entry with its details, unless it is gone. attached says that the tree may have
+// details of it in an attachment.
+func (t *table) putEntry(r *row, attached bool) {
+	own := r.Entry
+	if own.Details != nil && t.format < FormatJobFeatures && !r.over() {
+		t.putDetails(r.StoreSeq, slotOf(&own))
+		own.Details = nil
+	} else if attached {
+		t.putDetails(r.StoreSeq, detailsSlot{})
 	}
-	if attached != nil {
-		t.addAttachment(attachment{key, encodeAttachedDetails(e, attached)})
+	if !r.gone {
+		t.put(t.bucket(bucketOf(r.Status)), seqKey(r.StoreSeq), encodeEntry(own))
 	}
 }
 

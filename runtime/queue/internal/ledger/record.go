@@ -33,6 +33,8 @@ type Imported struct {
 	Entry
 	Job     protocol.Job
 	History []queue.Attempt
+	// Extended is as in Plan.
+	Extended bool
 }
 
 // ImportTotals describes the records of a snapshot.
@@ -73,7 +75,7 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		change := Change{After: entryOf(&r)}
 		stored, dead := change.Growth()
 		totals = ImportTotals{totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload)), totals.Extended || extended(&r)}
-		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r)})
+		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r), extended(&r)})
 		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
 			len(r.History)*importAttemptBytes
 		for key, value := range r.Headers {
