@@ -42,6 +42,11 @@ func (r *recoveryBarrier) beginSession(now Now, listed []protocol.Incarnation, p
 	}
 	r.awaited = awaited
 	r.jobs.backlog.Hold()
+	// A job that is not due yet may run all the same, if the previous producer's clock was ahead or a
+	// request to run it now was not written.
+	if due, ok := r.jobs.backlog.NextDeadline(); ok && due <= now+r.cfg.Deadline {
+		r.jobs.backlog.HoldIndexed()
+	}
 	for _, j := range r.jobs.byID {
 		if j.Key != 0 && j.cancel != notCancelled { // it is delayed, but may still run
 			r.jobs.backlog.HoldIndexed()

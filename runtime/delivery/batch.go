@@ -46,15 +46,21 @@ func (b batch) stage() Stage {
 
 // renew makes a write of counters current again after it failed.
 func (op settleOp) renew() {
-	if !op.end && (op.job.place == bound || op.job.Queued()) {
+	if !op.end && op.job.unsettled() {
 		op.job.dirty = true
 	}
 }
 
 // current reports whether the write is still needed. Counters of a job that has ended are not.
 func (op settleOp) current() bool {
-	return op.end == (op.job.place == settling) && (op.end || op.job.dirty)
+	if op.end {
+		return op.job.place == settling
+	}
+	return op.job.dirty && op.job.unsettled()
 }
+
+// unsettled reports whether the job is at a worker or in the backlog.
+func (j *job) unsettled() bool { return j.place == bound || j.Queued() }
 
 func (op settleOp) isEnd() bool { return op.end }
 

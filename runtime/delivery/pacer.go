@@ -103,6 +103,15 @@ func (b *binding) waitingJobs(limit int) (oldest *job, n int) {
 
 // attemptEnded learns from a settlement.
 func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement) {
+	// A limit may be set while the handler still hangs.
+	if m.Outcome == protocol.Abandoned && b.reported.Hung > 0 {
+		i := slices.IndexFunc(p.hung, func(h hungAttempts) bool { return h.pod == b.pod })
+		if i < 0 {
+			i, p.hung = len(p.hung), append(p.hung, hungAttempts{pod: b.pod})
+		}
+		p.hung[i].keys = append(p.hung[i].keys, j.Key)
+		p.jobs.backlog.OccupyKey(j.Key)
+	}
 	if !p.active() || m.Outcome == protocol.HandedBack {
 		return
 	}
@@ -111,14 +120,6 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 	if cmp.Or(m.Duration, took) < paceWindow {
 		b.pace.advance(now)
 		b.pace.current++
-	}
-	if m.Outcome == protocol.Abandoned && b.reported.Hung > 0 {
-		i := slices.IndexFunc(p.hung, func(h hungAttempts) bool { return h.pod == b.pod })
-		if i < 0 {
-			i, p.hung = len(p.hung), append(p.hung, hungAttempts{pod: b.pod})
-		}
-		p.hung[i].keys = append(p.hung[i].keys, j.Key)
-		p.jobs.backlog.OccupyKey(j.Key)
 	}
 }
 
