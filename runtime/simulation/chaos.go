@@ -182,7 +182,7 @@ func (w *flow) stickConfirm() {
 // reconfigure changes tunables of the active producer or of one worker; the storm's end restores those of the producer.
 func (w *world) reconfigure() {
 	w.count(Reconfigured)
-	t := w.profile.draw(w.rng)
+	t := w.drawTunables()
 	if p := w.anyFlow().active(); p != nil && w.chance(0.6) {
 		p.reconfigure(t.controller)
 		p.w.ledger.reconfigured(t.controller)

@@ -99,16 +99,24 @@ func (s *sidecar) runOf(f *flow, ref queue.JobRef) *run {
 
 // checkGuards is B-238 at a dispatch.
 func (v *controllerView) checkGuards(b *bindingView, ref queue.JobRef) {
+	if g := v.guarded(ref, b.incarnation.PodUID); g != nil {
+		v.w.violate("re-run", "%s dispatches %v to %s, %s of %s has it", v.p.name, ref, b.incarnation.PodUID, g.sidecar.name, g.sidecar.pod.name)
+	}
+}
+
+// guarded returns a guard that holds the job on another pod than except, or nil.
+func (v *controllerView) guarded(ref queue.JobRef, except string) *guard {
 	f := v.w.ledger.bySeq[ref.StoreSeq]
 	if f == nil || f.released {
-		return
+		return nil
 	}
-	for _, g := range v.guards[ref.StoreSeq] {
+	for i, g := range v.guards[ref.StoreSeq] {
 		told := v.gone[protocol.Incarnation{PodUID: g.sidecar.pod.uid, BootNonce: g.sidecar.name}] // that it is over, truly or not
-		if g.sidecar.pod.uid != b.incarnation.PodUID && g.holds(v.w, ref) && !v.replaced(g.sidecar) && !told {
-			v.w.violate("re-run", "%s dispatches %v to %s, %s of %s has it", v.p.name, ref, b.incarnation.PodUID, g.sidecar.name, g.sidecar.pod.name)
+		if g.sidecar.pod.uid != except && g.holds(v.w, ref) && !v.replaced(g.sidecar) && !told {
+			return &v.guards[ref.StoreSeq][i]
 		}
 	}
+	return nil
 }
 
 // replaced reports whether another process of its pod was bound here. A pod that has registered is back, even by a registration that a
@@ -131,6 +139,7 @@ func (v *controllerView) claimed(conn delivery.ConnID, claims []protocol.Claim) 
 		v.claims[conn] = append(v.claims[conn], c)
 		ref := queue.JobRef{MessageID: c.MessageID, StoreSeq: c.StoreSeq}
 		delete(v.returned, ref)
+		v.forgetDelay(c.StoreSeq)
 		switch c.State {
 		case protocol.ClaimConfirmed:
 			v.proven[c.StoreSeq] = true

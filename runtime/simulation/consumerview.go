@@ -25,6 +25,7 @@ type consumerView struct {
 	latest      []flowRef        // the order in which they were finished
 	settlements map[settlementKey]protocol.Settlement
 	appReady    bool
+	limits      map[deliveryKey]startLimits
 }
 
 // flowJob names a job among those of all flows.
@@ -55,7 +56,7 @@ func (r *run) ref() flowRef {
 func newConsumerView(s *sidecar) *consumerView {
 	v := &consumerView{
 		s: s, w: s.w, running: map[string]*run{}, runIDs: map[delivery.RunID]bool{}, succeeded: map[flowJob]bool{},
-		finished:    map[flowRef]bool{},
+		finished: map[flowRef]bool{}, limits: map[deliveryKey]startLimits{},
 		settlements: map[settlementKey]protocol.Settlement{},
 	}
 	v.reconfigured(s.config)
@@ -93,6 +94,9 @@ func (v *consumerView) heard(e delivery.FromController) {
 		return
 	}
 	l.lastHeard = v.w.now
+	if v.w.features != nil {
+		v.noteStartLimits(l, e.Message)
+	}
 	switch m := e.Message.(type) {
 	case protocol.RegistrationAck:
 		if m.Nonce == l.nonce {
@@ -201,6 +205,11 @@ func (v *consumerView) started(a delivery.StartHandler) {
 	if v.finished[r.ref()] && !f.released && !v.w.profile.Volatile {
 		v.w.violate("re-run", "%s starts %v, which it has finished", v.s.name, f.ref)
 	}
+	v.checkStartLimits(l, f, a.Delivery)
+	if l.flow.watch != nil {
+		l.flow.watch.started(f)
+	}
+	f.starts++
 	if f.running++; f.running > 1 {
 		v.w.counts.ConcurrentRuns++
 	}

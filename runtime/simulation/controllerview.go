@@ -53,6 +53,8 @@ type controllerView struct {
 	proven map[int64]bool                       // store sequences that a worker proved finished
 	lost   map[string]int                       // how often a run of a MessageID was claimed lost since its latest dispatch
 	guards map[int64][]guard
+
+	featureView
 }
 
 // bindingView is a binding as its messages show it.
@@ -118,6 +120,7 @@ func newControllerView(p *producer) *controllerView {
 		bindings: map[string]*bindingView{}, latest: map[string]*deliveryView{},
 		accepted: map[queue.JobRef]bool{}, finished: map[queue.JobRef]bool{}, owed: map[queue.JobRef]bool{}, returned: map[queue.JobRef]int{}, gone: map[protocol.Incarnation]bool{},
 		claims: map[delivery.ConnID][]protocol.Claim{}, proven: map[int64]bool{}, lost: map[string]int{}, guards: map[int64][]guard{},
+		featureView: newFeatureView(),
 	}
 }
 
@@ -162,7 +165,7 @@ func (v *controllerView) before(event delivery.Event) {
 			}
 		}
 	case delivery.Reconfigure:
-		v.reconfigured = true
+		v.reconfigured, v.starts = true, nil
 		v.mostMemory = max(v.mostMemory, e.Config.MemoryBytes)
 	case delivery.WorkerGone:
 		if len(v.processes[e.PodUID]) > 0 { // else it knows no such pod, and need not remember
@@ -170,6 +173,8 @@ func (v *controllerView) before(event delivery.Event) {
 		}
 	case delivery.Redriven:
 		v.redriven(e)
+	case delivery.RunNowRequested:
+		v.forgetDelay(e.Ref.StoreSeq)
 	}
 }
 
@@ -177,6 +182,7 @@ func (v *controllerView) before(event delivery.Event) {
 func (v *controllerView) redriven(e delivery.Redriven) {
 	delete(v.latest, e.Row.MessageID)
 	delete(v.finished, e.Row.JobRef)
+	v.forgetDelay(e.Row.StoreSeq)
 	f := v.w.ledger.bySeq[e.Row.StoreSeq]
 	if v.loading || e.Epoch != v.p.epoch || !v.newest() || f == nil || f.ref != e.Row.JobRef || f.settled {
 		return
@@ -214,6 +220,8 @@ func (v *controllerView) fromWorker(e delivery.WorkerMessage) {
 		if b := v.known(m.BindingRef); b != nil {
 			b.noteStarted(e.Conn, m.StartedSeq)
 		}
+	case protocol.JobReport:
+		v.reportHeard(e.Conn, m)
 	case protocol.Ack:
 		if b := v.known(m.BindingRef); b != nil {
 			b.noteStarted(e.Conn, m.StartedSeq)
@@ -264,6 +272,10 @@ func (b *bindingView) settle(s protocol.Settlement, sure bool) *deliveryView {
 func (v *controllerView) learned(d *deliveryView, s protocol.Settlement) {
 	if v.proven[d.ref.StoreSeq] {
 		return // it is complete by another worker's claim
+	}
+	v.delayOwed(d, s)
+	if s.Outcome == protocol.Abandoned {
+		v.abandoned = append(v.abandoned, d)
 	}
 	switch s.Outcome {
 	case protocol.Confirmed:
@@ -354,7 +366,10 @@ func (v *controllerView) checkAnswer(e delivery.Applied) {
 	switch {
 	case errors.Is(e.Err, queue.ErrFenced) && v.failures == 0:
 		v.w.violate("I-5", "%s was fenced and goes on", v.p.name)
-	case calm && e.Err == nil && v.applying == 0 && !v.loading && len(v.owed) > 0 && v.stats().IsolatedConfirms == 0:
+	case !calm || e.Err != nil || v.applying != 0 || v.loading || len(v.owed)+len(v.owedDelay) == 0 || v.stats().IsolatedConfirms > 0:
+	case len(v.owed) == 0:
+		v.w.violate("early", "%s does not write the delays of the jobs %v", v.p.name, sortedKeys(v.owedDelay))
+	default:
 		v.w.violate("attempts", "%s has %d failed tries that it does not write", v.p.name, len(v.owed))
 	}
 }
@@ -373,6 +388,7 @@ func (v *controllerView) loaded(e delivery.Loaded) {
 	v.bindings, v.latest = map[string]*bindingView{}, map[string]*deliveryView{}
 	clear(v.owed) // with the load, what the queue says of tries holds
 	clear(v.returned)
+	v.delaysLoaded(e.Rows)
 	for _, ep := range v.endpoints {
 		ep.session = ""
 		clear(ep.offers)
@@ -429,14 +445,17 @@ func (v *controllerView) apply(a delivery.ApplyBatch) {
 		}
 	}
 	v.applying, v.batch = a.Op, a.Batch
+	v.checkParts(a.Batch)
 	for _, r := range a.Batch.Attempts {
 		delete(v.owed, r.JobRef)
 	}
 	for _, r := range a.Batch.DeadLetters {
 		delete(v.owed, r.JobRef)
+		delete(v.owedDelay, r.StoreSeq)
 	}
 	for _, r := range a.Batch.Confirms {
 		delete(v.owed, r)
+		delete(v.owedDelay, r.StoreSeq)
 	}
 }
 
@@ -490,8 +509,9 @@ func (v *controllerView) checkStats(dispatched bool) {
 		v.w.violate("I-12", "%s has a negative figure: %s", v.p.name, describe(*s))
 	}
 	if v.newest() {
+		v.checkCounts(s)
 		held := s.BacklogJobs + s.DelayedJobs + s.InFlight + s.DirtyConfirms
-		if open := len(v.w.ledger.open); s.BacklogJobs+s.DelayedJobs+s.InFlight > open+len(v.batch.Confirms)+len(v.batch.DeadLetters) {
+		if open := len(v.w.ledger.open); s.BacklogJobs+s.DelayedJobs+s.InFlight > open+len(v.batch.Confirms)+len(v.batch.DeadLetters)+len(v.batch.Cancels) {
 			v.w.violate("I-12", "%s has %d jobs live, %d are open in the queue: %s", v.p.name, held, open, describe(*s))
 		}
 	}
@@ -675,6 +695,10 @@ func (v *controllerView) dispatched(b *bindingView, d protocol.Delivery) {
 	v.w.ledger.gave(b.incarnation.PodUID, ref, d.Attempt, d.Ticket)
 	v.checkGuards(b, ref)
 	v.checkElsewhere(fresh, d)
+	if v.w.features != nil && v.newest() {
+		v.checkDispatch(f, d)
+	}
+	v.touched[ref.StoreSeq] = true
 	v.latest[ref.MessageID] = fresh
 	v.dispatches = append(v.dispatches, fresh)
 	if v.finished[ref] && v.newest() {
@@ -695,7 +719,8 @@ func (v *controllerView) checkOrder() {
 	for earlier, waitsFor := range v.returned {
 		for _, d := range v.dispatches {
 			_, held := v.p.machine.Holds(earlier)
-			if held && earlier.StoreSeq < d.ref.StoreSeq && waitsFor == 1 && v.p.config.MemoryBytes >= 1<<20 && !v.reconfigured && v.stats().Pauses == 0 {
+			if held && earlier.StoreSeq < d.ref.StoreSeq && waitsFor == 1 && v.p.config.MemoryBytes >= 1<<20 && !v.reconfigured &&
+				v.w.features == nil && v.stats().Pauses == 0 {
 				v.w.violate("order", "%s dispatches %v before %v, which came back", v.p.name, d.ref, earlier)
 				return
 			}
@@ -827,6 +852,12 @@ func (v *controllerView) granted(ep *endpointView, m protocol.RequestNext) {
 		ahead += other.storing()
 	}
 	allowed := s.FreeDemand - ahead
+	if v.w.features != nil { // FreeDemand leaves out what the workers may not prefetch
+		allowed = -ahead
+		for _, b := range s.Bindings {
+			allowed += int(v.bindings[b.BindingID].demand - v.bindings[b.BindingID].sent)
+		}
+	}
 	if len(s.Paused) > 0 { // one job to sample
 		allowed = max(allowed, 1)
 	}
@@ -885,7 +916,10 @@ func (v *controllerView) jobSettled(a delivery.JobSettled) {
 		}
 		return
 	}
-	if !a.DeadLettered && !f.finished(v.w.ledger) {
+	if a.Cancelled && (!f.cancelStored || f.confirms > 0) {
+		v.w.violate("cancel", "%s says that %v is cancelled, which it is not", v.p.name, a.Ref)
+	}
+	if !a.DeadLettered && !a.Cancelled && !f.finished(v.w.ledger) {
 		v.w.violate("I-8", "%s says that %v is confirmed, no handler finished it", v.p.name, a.Ref)
 	}
 }

@@ -24,9 +24,10 @@ type decision struct {
 }
 
 // decide begins a decision about some dead letter at the active producer.
-func (w *flow) decide(f Fault) {
+func (w *flow) decide(f Fault) { w.decideAbout(w.ledger.anyDead(), f) }
+
+func (w *flow) decideAbout(l *life, f Fault) {
 	p := w.active()
-	l := w.ledger.anyDead()
 	if !p.serves() || p.epoch == 0 || l == nil || p.deciding[l.ref] {
 		return
 	}

@@ -29,6 +29,9 @@
 //
 // badjobs.go has the invariant that healthy jobs keep moving beside permanently bad ones.
 // rollback.go has the invariants of a store that forgets a suffix of its writes.
+// features.go adds scheduling, cancellations, results, checkpoints and callbacks to a third of the
+// seeds. featureview.go checks their rules at the machines, featureledger.go at the queue, and
+// faultless.go at handler starts.
 //
 // class.go lists the misfortunes of the contract and the faults that stand for them; docs/design/testing.md says what is not
 // modelled. The directory mutants holds deliberate bugs that the simulator must find (make mutants).

@@ -128,6 +128,8 @@ type Counts struct {
 	// Regressions are reports of a store that went back in time.
 	Regressions uint64
 	Profiles    map[string]uint64
+	// Situations counts how often the rules of the job features were put to the test.
+	Situations map[string]uint64
 }
 
 // Add adds another run's counts.
@@ -154,6 +156,12 @@ func (c *Counts) Add(o Counts) {
 	}
 	for name, n := range o.Profiles {
 		c.Profiles[name] += n
+	}
+	if c.Situations == nil {
+		c.Situations = map[string]uint64{}
+	}
+	for name, n := range o.Situations {
+		c.Situations[name] += n
 	}
 }
 

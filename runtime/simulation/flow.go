@@ -17,6 +17,7 @@ type flow struct {
 	ledger     *ledger
 	producers  []*producer // the living ones, oldest first; the last is the one that everybody should find
 	submitters []*submitter
+	watch      *scheduleWatch // nil unless the profile is faultless
 }
 
 func (w *world) addFlow() {
@@ -35,6 +36,12 @@ func (w *world) anyFlow() *flow { return w.flows[w.rng.IntN(len(w.flows))] }
 func (w *flow) begin() {
 	w.bootProducer()
 	w.addSubmitters()
+	if w.features != nil {
+		w.plan(w.someTime(w.features.requestEvery), w.useFeatures)
+	}
+	if w.profile.faultless {
+		w.watchSchedule()
+	}
 	if w.profile.Compact > 0 {
 		w.plan(w.profile.Compact, w.compactions)
 	}
@@ -43,7 +50,7 @@ func (w *flow) begin() {
 // heal ends the misfortunes of the queue and of whoever is not a worker.
 func (w *flow) heal() {
 	w.outageEnd = w.now
-	if w.profile.MustProgress {
+	if w.profile.MustProgress && w.features == nil { // a stuck job holds up its key
 		w.checkProgress()
 	}
 	clear(w.stuck)

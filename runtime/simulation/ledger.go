@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -33,6 +34,8 @@ type life struct {
 	running    int  // handlers running now, anywhere
 	lost       int  // runs of it that were claimed lost, perhaps of a time before a redrive
 	released   bool // its worker was told to forget it before its end was durable
+
+	featureLife
 }
 
 // ledger is the book of truth: it sees what the queue committed and what handlers did, and knows nothing of the machines.
@@ -53,6 +56,10 @@ type ledger struct {
 	settledIDs  map[string]bool // ids that ended well or among the dead letters, once
 	lost        map[string]bool // ids that a volatile queue forgot
 	succeeded   map[string]bool // ids that a handler finished, also before a volatile queue forgot them
+
+	byKey        map[string][]*life // in store order
+	outcomes     []outcome          // of the batch that is being booked
+	lastCallback int64
 }
 
 func newLedger(w *flow) *ledger {
@@ -66,6 +73,7 @@ func newLedger(w *flow) *ledger {
 func (l *ledger) begin() {
 	l.epoch, l.cursor, l.open = 0, 0, nil
 	l.byID, l.bySeq, l.given = map[string]*life{}, map[int64]*life{}, map[gift]proof{}
+	l.byKey = map[string][]*life{}
 }
 
 func (l *ledger) reconfigured(c delivery.ControllerConfig) {
@@ -179,12 +187,17 @@ func (l *ledger) applied(p *producer, epoch queue.Epoch, b queue.Batch, r queue.
 			f.accepted = true
 		}
 	}
+	l.partsApplied(b)
 	for _, d := range b.DeadLetters {
-		l.deadLettered(d)
+		l.deadLettered(p, d)
 	}
 	for _, ref := range b.Confirms {
 		l.confirmed(ref)
 	}
+	for _, c := range b.Cancels {
+		l.cancelled(c)
+	}
+	l.checkOutcomes()
 }
 
 func (l *ledger) life(ref queue.JobRef) *life {
@@ -210,6 +223,10 @@ func (l *ledger) stored(s queue.StoreRequest, r queue.StoreResult) {
 		f := &life{ref: queue.JobRef{MessageID: id, StoreSeq: r.StoreSeq}, digest: s.Digest, storedAt: l.w.now}
 		f.job = protocol.Job{MessageID: id, Headers: maps.Clone(s.Job.Headers), Payload: bytes.Clone(s.Job.Payload)}
 		l.byID[id], l.bySeq[r.StoreSeq] = f, f
+		if s.Schedule != nil {
+			f.schedule = *s.Schedule
+			l.byKey[f.schedule.Key] = append(l.byKey[f.schedule.Key], f)
+		}
 		l.add(f)
 		l.w.counts.Stored++
 		return
@@ -246,6 +263,12 @@ func (l *ledger) confirmed(ref queue.JobRef) {
 	if !f.finished(l) {
 		l.w.violate("I-8", "%v is confirmed and no handler ever finished it", ref)
 	}
+	if f.dead || !f.settled {
+		l.outcomes = append(l.outcomes, outcome{ref, queue.StatusConfirmed})
+		if f.cancelStored {
+			l.w.meet(metSuccessStood)
+		}
+	}
 	f.confirms++
 	f.dead = false
 	if !f.settled {
@@ -254,13 +277,20 @@ func (l *ledger) confirmed(ref queue.JobRef) {
 	}
 }
 
-func (l *ledger) deadLettered(d queue.DeadLetterRequest) {
+func (l *ledger) deadLettered(p *producer, d queue.DeadLetterRequest) {
 	f := l.life(d.JobRef)
 	if f == nil || f.settled {
 		return
 	}
 	l.w.count(DeadLettered)
+	l.outcomes = append(l.outcomes, outcome{f.ref, queue.StatusDeadLettered})
 	switch {
+	case f.cancelStored:
+		l.w.violate("cancel", "%v became a dead letter after its cancellation", f.ref)
+	case strings.Contains(d.Reason, "expired"):
+		if l.w.meet(metExpired); !f.mayExpire(p, d.Attempts) {
+			l.w.violate("expiry", "%v is said to have expired after %d attempts, its expiry is %v", f.ref, d.Attempts, f.schedule.Expires)
+		}
 	case d.Reason == "":
 		l.w.violate("I-10", "%v became a dead letter without a reason", d.JobRef)
 	case f.rejects == 0 && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
@@ -290,6 +320,7 @@ func (l *ledger) redriven(f *life) {
 	l.effects++
 	f.dead, f.settled, f.dispatches, f.rejects = false, false, 0, 0
 	f.uncounted = 0
+	f.schedule.NotBefore, f.schedule.Expires, f.retryAt = time.Time{}, time.Time{}, time.Time{}
 	f.redrives++
 	f.untold = true
 	l.add(f)

@@ -37,7 +37,7 @@ type Machines struct {
 // RealMachines are the machines of runtime/delivery over queue/memory, or over the reference queue, which has the same contract
 // in its plainest form: what differs between the two is a bug in one of them.
 func RealMachines(reference bool) Machines {
-	open := newMemoryQueue
+	open := newTwin
 	if reference {
 		open = func(now queueClock) (durable, error) { return newStore(now), nil }
 	}

@@ -21,19 +21,18 @@ type memoryQueue struct {
 }
 
 func newMemoryQueue(now queueClock) (durable, error) {
-	epoch := time.Unix(1_700_000_000, 0)
 	// A queue that was lost and made anew has another secret, in every replay the same.
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], uint64(now()))
 	q, err := memory.New(memory.Options{
 		Random:              rand.NewChaCha8(seed),
 		DeduplicationWindow: 24 * time.Hour,
-		Clock:               func() time.Time { return epoch.Add(now()) },
+		Clock:               func() time.Time { return wallEpoch.Add(now()) },
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &twin{real: &memoryQueue{inner: q}, reference: newStore(now)}, nil
+	return &memoryQueue{inner: q}, nil
 }
 
 func (q *memoryQueue) load() (queue.State, queue.Epoch, []queue.Row, error) {
@@ -94,6 +93,9 @@ func (q *memoryQueue) lookup(ref queue.JobRef) (queue.Row, string) {
 		return queue.Row{}, ""
 	}
 	row := queue.Row{JobRef: ref, Accepted: state.Accepted, Attempts: state.Attempts}
+	if details, ok, err := q.inner.Inspect(context.Background(), ref.MessageID); err == nil && ok {
+		row.Schedule = details.Schedule
+	}
 	if jobs, err := q.inner.ReadJobs(context.Background(), []int64{ref.StoreSeq}); err == nil && len(jobs) == 1 {
 		row.PayloadBytes = len(jobs[0].Payload)
 	}

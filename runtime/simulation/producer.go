@@ -20,6 +20,9 @@ type producer struct {
 	clock   localClock
 	view    *controllerView
 
+	wallStart time.Time // the wall time at which clock showed 0
+	wallPeak  time.Time // the latest wall time before a step
+
 	streams     map[delivery.ConnID]*stream
 	attachments map[delivery.ConnID]*attachment
 	conns       delivery.ConnID
@@ -51,6 +54,8 @@ func (w *flow) bootProducer() {
 	p.machine = w.machines.Controller(p.config, &machineRandom{owner: p.name, rng: w.childRandom()})
 	w.producers = append(w.producers, p)
 	w.note(p.name, "boots")
+	p.wallStart = wallEpoch.Add(w.now)
+	p.machine.Step(p.clock.read(w.now), delivery.ClockSet{Wall: p.wall()})
 	p.machine.Step(p.clock.read(w.now), delivery.WatermarkSeen{Watermark: w.watermark, Trusted: true})
 	p.take(delivery.Start{})
 }

@@ -44,6 +44,8 @@ type Profile struct {
 	rollback bool
 	// badJobs gives some jobs a permanent defect, and the world never heals.
 	badJobs bool
+	// faultless uses the job features, and checks their rules at handler starts.
+	faultless bool
 	// tune changes the machines' tunables.
 	tune func(*rand.Rand, *tunables)
 }
@@ -71,7 +73,7 @@ type queueFaults struct {
 
 type handlerFaults struct {
 	nack, reject, delay, unreachable, overrun float64
-	mean                                      time.Duration
+	mean, least                               time.Duration
 }
 
 type weighted struct {
@@ -272,6 +274,7 @@ var Profiles = []Profile{
 		Handler: handlerFaults{nack: 0.05, mean: 100 * time.Millisecond},
 	},
 	badJobsProfile,
+	faultlessProfile,
 	{
 		Name: "drain storm", Jobs: [2]int{20, 60}, Workers: [2]int{2, 6}, Submitters: [2]int{1, 2}, Storm: 40 * time.Second,
 		FaultEvery: 800 * time.Millisecond, Network: roughNetwork, Queue: quickQueue, Chaos: drainChaos,

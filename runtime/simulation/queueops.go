@@ -184,15 +184,23 @@ func (p *producer) resolve(a delivery.ResolveClaims) {
 				done.Ended, done.Confirmed = append(done.Ended, ref), append(done.Confirmed, ref)
 			case status != queue.StatusStored:
 				done.Ended = append(done.Ended, ref)
-				if status == queue.StatusDropped {
+				switch status {
+				case queue.StatusDropped:
 					done.Dropped = append(done.Dropped, ref)
+				case queue.StatusCancelled:
+					done.Cancelled = append(done.Cancelled, ref)
 				}
 			}
 		}
 		if len(letters) == 0 {
 			return nil
 		}
-		batch := queue.Batch{Confirms: letters}
+		batch := queue.Batch{Confirms: letters, Callbacks: a.Callbacks}
+		for _, result := range a.Results {
+			if slices.Contains(letters, result.JobRef) {
+				batch.Results = append(batch.Results, result)
+			}
+		}
 		result, err := w.store.apply(a.Epoch, batch)
 		w.ledger.applied(p, a.Epoch, batch, result, err)
 		if err == nil {
@@ -231,12 +239,14 @@ func (p *producer) resolve(a delivery.ResolveClaims) {
 func cloneBatch(b queue.Batch) queue.Batch {
 	b.Stores, b.Accepts, b.Attempts = slices.Clone(b.Stores), slices.Clone(b.Accepts), slices.Clone(b.Attempts)
 	b.DeadLetters, b.Confirms, b.Workers = slices.Clone(b.DeadLetters), slices.Clone(b.Confirms), slices.Clone(b.Workers)
+	b.Reschedules, b.Checkpoints, b.Cancels = slices.Clone(b.Reschedules), slices.Clone(b.Checkpoints), slices.Clone(b.Cancels)
 	return b
 }
 
 func sameBatch(a, b queue.Batch) bool {
 	return a.Cursor == b.Cursor && slices.Equal(a.Accepts, b.Accepts) && slices.Equal(a.Attempts, b.Attempts) &&
 		slices.Equal(a.DeadLetters, b.DeadLetters) && slices.Equal(a.Confirms, b.Confirms) && slices.Equal(a.Workers, b.Workers) &&
+		slices.Equal(a.Reschedules, b.Reschedules) && slices.Equal(a.Cancels, b.Cancels) &&
 		slices.EqualFunc(a.Stores, b.Stores, func(x, y queue.StoreRequest) bool {
 			return x.Job.MessageID == y.Job.MessageID && x.Digest == y.Digest
 		})

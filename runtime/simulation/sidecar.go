@@ -40,6 +40,11 @@ type run struct {
 	done     bool // it has ended, in whatever way
 	canceled bool
 	hung     bool // it ends only with its app
+
+	told        bool     // that its job is cancelled
+	abandoned   bool     // it is past its timeout
+	checkpoints []string // that it has saved
+	savedLate   bool     // the last one after it was abandoned
 }
 
 func newSidecar(p *pod) *sidecar {
@@ -165,6 +170,10 @@ func (s *sidecar) do(action delivery.ConsumerAction) {
 		s.invoke(a)
 	case delivery.CancelHandler:
 		s.cancel(a.Run)
+	case delivery.NotifyCancelled:
+		s.notifyCancelled(a.Run)
+	case delivery.CheckpointAnswered:
+		s.checkpointAnswered(a)
 	case delivery.ProducersEvicted, delivery.DeliveryRefused, delivery.HandlerHung: // for the log
 	case delivery.OrphanEnded: // nothing outlives a simulated process
 	case delivery.Drained:
@@ -187,6 +196,9 @@ func (s *sidecar) invoke(a delivery.StartHandler) {
 	w, h := s.w, s.w.profile.Handler
 	if w.healing {
 		h = handlerFaults{mean: 50 * time.Millisecond}
+	}
+	if w.features != nil && w.chance(w.features.checkpoints) {
+		s.saveCheckpoints(r)
 	}
 	sub := s.linkTo(a.Flow).flow.ledger.submission(a.Delivery.Job.MessageID)
 	switch {
@@ -232,12 +244,15 @@ func (s *sidecar) invoke(a delivery.StartHandler) {
 // finishIn ends a run after a while. The app's success is a fact at that moment, whatever becomes of the sidecar's knowledge.
 func (s *sidecar) finishIn(after time.Duration, r *run, done delivery.HandlerDone) {
 	done.Run = r.id
-	s.w.plan(after, func() {
+	s.w.plan(s.w.profile.Handler.least+after, func() {
 		if r.done || s.gone {
 			return
 		}
 		r.done = true
 		s.view.ended(r, done.Outcome)
+		if s.w.features != nil && done.Outcome == protocol.Confirmed {
+			done.Output = r.answer()
+		}
 		s.receive(func() {
 			delete(s.runs, r.id)
 			s.take(done)
@@ -249,7 +264,7 @@ func (s *sidecar) finishIn(after time.Duration, r *run, done delivery.HandlerDon
 func (s *sidecar) cancel(id delivery.RunID) {
 	if r := s.runs[id]; r != nil && !r.done {
 		s.w.count(HandlerOverran)
-		r.canceled = true
+		r.canceled, r.abandoned = true, true
 		if !r.hung && s.w.chance(0.5) {
 			s.finishIn(s.w.upTo(time.Second), r, delivery.HandlerDone{Outcome: pick(s.w.rng, protocol.Nacked, protocol.Confirmed)})
 		}

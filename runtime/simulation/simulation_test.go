@@ -23,6 +23,11 @@ func TestSeeds(t *testing.T) {
 		total.Add(r.Counts)
 	}
 	t.Logf("%d steps, %d jobs stored, %d redelivered", total.Steps, total.Stored, total.Redelivered)
+	for _, situation := range Situations {
+		if total.Situations[situation] == 0 && !testing.Short() {
+			t.Errorf("never happened: %s", situation)
+		}
+	}
 	if total.Confirmed == 0 || total.Redelivered == 0 || total.Reloads <= total.Runs {
 		t.Errorf("the runs did too little to prove anything: %+v", total)
 	}

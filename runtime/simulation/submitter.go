@@ -86,6 +86,7 @@ func (w *flow) newSubmission(number int) *submission {
 	default:
 		sub.due = w.upTo(w.profile.Storm)
 	}
+	w.addOptions(sub)
 	if w.chance(w.profile.Odd) {
 		w.spoil(sub)
 	}
@@ -386,7 +387,7 @@ func (a *attachment) toProducer(digest queue.Digest, m protocol.FromProducer) {
 // hear is a message's arrival at the producer.
 func (a *attachment) hear(digest queue.Digest, m protocol.FromProducer) {
 	if a.producer.attachments[a.conn] == a {
-		a.producer.take(delivery.ProducerMessage{Conn: a.conn, Digest: digest, Message: m})
+		a.producer.take(delivery.ProducerMessage{Conn: a.conn, Digest: digest, Message: a.producer.withSchedule(m)})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 
@@ -77,7 +78,7 @@ func describe(what any) string {
 	case delivery.StartHandler:
 		return fmt.Sprintf("StartHandler run %d %s", v.Run, describe(v.Delivery))
 	case protocol.Produced:
-		return fmt.Sprintf("Produced %s token %d %s", v.Session, v.Token, v.Job.MessageID)
+		return fmt.Sprintf("Produced %s token %d %s %v", v.Session, v.Token, v.Job.MessageID, v.Schedule)
 	case protocol.Delivery:
 		again := ""
 		if v.Redelivered {
@@ -97,12 +98,15 @@ func describe(what any) string {
 		for i, s := range v.Stores {
 			stores[i] = s.Job.MessageID
 		}
-		return fmt.Sprintf("cursor %d stores %v accepts %v attempts %v dead %v confirms %v",
-			v.Cursor, stores, v.Accepts, v.Attempts, v.DeadLetters, v.Confirms)
+		return fmt.Sprintf("cursor %d stores %v accepts %v attempts %v dead %v confirms %v cancels %v reschedules %v checkpoints %d",
+			v.Cursor, stores, v.Accepts, v.Attempts, v.DeadLetters, v.Confirms, v.Cancels, v.Reschedules, len(v.Checkpoints))
 	case delivery.JobsRead:
 		return fmt.Sprintf("JobsRead op %d, %d jobs, %v", v.Op, len(v.Jobs), v.Err)
 	default:
 		t := reflect.TypeOf(what)
-		return fmt.Sprintf("%s%+v", t.Name(), what)
+		return address.ReplaceAllString(fmt.Sprintf("%s%+v", t.Name(), what), ":set")
 	}
 }
+
+// address matches a field that is printed as a pointer, which would differ between two runs.
+var address = regexp.MustCompile(`:0x[0-9a-f]+`)

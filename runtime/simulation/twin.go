@@ -19,6 +19,11 @@ type twin struct {
 	reference *store
 }
 
+func newTwin(now queueClock) (durable, error) {
+	q, err := newMemoryQueue(now)
+	return &twin{real: q, reference: newStore(now)}, err
+}
+
 // disagreement is what a twin panics with.
 type disagreement string
 

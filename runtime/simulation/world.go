@@ -33,6 +33,7 @@ type world struct {
 	seed     uint64
 	profile  Profile
 	tunables tunables
+	features *features // nil if the flows use no job feature
 	machines Machines
 	rng      *rand.Rand
 
@@ -117,6 +118,7 @@ func (w *world) live() {
 func newWorld(seed uint64, options Options) *world {
 	rng := rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))
 	w := &world{seed: seed, rng: rng, machines: options.Machines, trace: newTrace(options.Trace)}
+	w.counts.Situations = map[string]uint64{}
 	if w.machines.Controller == nil {
 		w.machines = RealMachines(seed%2 == 0)
 	}
@@ -125,7 +127,11 @@ func newWorld(seed uint64, options Options) *world {
 	if options.Profile != nil {
 		w.profile = *options.Profile
 	}
-	w.tunables = w.profile.draw(rng)
+	if p := w.profile; p.faultless || seed%featureEvery == 0 && options.Machines.Queue == nil && !p.Volatile && !p.rollback && !p.badJobs {
+		// The reference queue has no job features. The model of runtime/queue/queuetest covers them.
+		w.features, w.machines.Queue = drawFeatures(rng, p), newMemoryQueue
+	}
+	w.tunables = w.drawTunables()
 	for range max(1, between(rng, w.profile.Flows)) {
 		w.addFlow()
 	}
@@ -238,6 +244,9 @@ func (w *world) settle() {
 	case w.now > w.profile.Storm+healLimit:
 		w.violate("I-10", "not finished %v after the storm: %s", w.now-w.profile.Storm, reason)
 	default:
+		for _, f := range w.flows {
+			f.unblockKeys()
+		}
 		w.plan(settlePoll, w.settle)
 	}
 }

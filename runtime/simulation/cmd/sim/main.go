@@ -99,6 +99,12 @@ func run(a arguments) int {
 		fmt.Printf("\nnever happened in %d seeds, so nothing was proven about it: %v\n", a.seeds, missing)
 		return 1
 	}
+	for _, situation := range simulation.Situations {
+		if options.Profile == nil && a.seeds >= enoughSeeds && total.Situations[situation] == 0 {
+			fmt.Printf("\nnever happened in %d seeds, so nothing was proven about it: %s\n", a.seeds, situation)
+			return 1
+		}
+	}
 	return 0
 }
 
@@ -206,5 +212,8 @@ func summary(c simulation.Counts, took time.Duration) {
 	fmt.Fprintln(w, "\t\t")
 	for f, n := range &c.Faults {
 		fmt.Fprintf(w, "%v\t%d\t\n", simulation.Fault(f), n)
+	}
+	for _, situation := range simulation.Situations {
+		fmt.Fprintf(w, "%s\t%d\t\n", situation, c.Situations[situation])
 	}
 }

@@ -1,0 +1,246 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// faultlessProfile uses the job features in a world where nothing fails but handlers. There the rules
+// hold exactly at handler starts, and within a time.
+var faultlessProfile = Profile{
+	Name: "faultless scheduling", Jobs: [2]int{40, 160}, Workers: [2]int{1, 3}, Submitters: [2]int{1, 2}, Storm: 16 * time.Second,
+	FaultEvery: time.Minute, Network: calmNetwork, Queue: quickQueue, faultless: true,
+	Handler: handlerFaults{nack: 0.02, reject: 0.01, delay: 0.03, mean: 200 * time.Millisecond, least: 60 * time.Millisecond},
+	tune: func(rng *rand.Rand, t *tunables) {
+		t.controller.BacklogJobs, t.controller.BacklogBytes, t.controller.MaxWindow = 1000, 1<<20, 10_000
+		t.controller.MaxBatch, t.credits = 1024, 100
+		t.consumer.Window, t.consumer.HandlerTimeout = pick(rng, 10, 50), 0
+	},
+}
+
+const (
+	// promptWithin is how long a job with options may wait beside a free slot.
+	promptWithin = 100 * time.Millisecond
+	// reactWithin is how long the flow may take to recall, expire or cancel a job.
+	reactWithin = 250 * time.Millisecond
+	// transit is how long a dispatch takes to become a start.
+	transit    = 5 * time.Millisecond
+	watchEvery = 25 * time.Millisecond
+	// round is the sum of the priorities' weights.
+	round      = 21
+	highWeight = 16
+)
+
+// group is the jobs of one priority and key, which take turns with the other keys. With anyKey it is
+// the whole priority.
+type group struct {
+	priority protocol.Priority
+	key      string
+}
+
+const anyKey = "*"
+
+// wait is the time for which a group has had a job that could start, and no start.
+type wait struct {
+	since  time.Duration
+	passed int // by other starts, after the flow has had time to react
+}
+
+// scheduleWatch checks handler starts in faultlessProfile.
+type scheduleWatch struct {
+	w         *flow
+	waits     map[group]*wait
+	highWaits bool
+	starts    []time.Duration
+	// idle is for how long a job could have started, idleWithOptions likewise for a job with options.
+	idle, idleWithOptions time.Duration
+}
+
+func (w *flow) watchSchedule() {
+	w.watch = &scheduleWatch{w: w, waits: map[group]*wait{}}
+	w.watch.poll()
+}
+
+// running counts the handlers of the flow, and of each key.
+func (s *scheduleWatch) running() (all int, byKey map[string]int) {
+	byKey = map[string]int{}
+	for _, f := range s.w.ledger.open {
+		all += f.running
+		byKey[f.schedule.Key] += f.running
+	}
+	return all, byKey
+}
+
+func (s *scheduleWatch) keyLimit(f *life) int {
+	switch c := s.w.tunables.controller; {
+	case f.schedule.Key == "":
+		return 0
+	case c.StrictKeys:
+		return 1
+	default:
+		return c.KeyConcurrency
+	}
+}
+
+// expiring reports whether a job of the key has expired and is not a dead letter yet. It holds a place
+// of the key until then.
+func (s *scheduleWatch) expiring(key string, wall time.Time) bool {
+	return slices.ContainsFunc(s.w.ledger.byKey[key], func(f *life) bool {
+		return !f.settled && f.running == 0 && !f.schedule.Expires.IsZero() && wall.After(f.schedule.Expires) && f.starts == 0
+	})
+}
+
+// look brings the waits up to date. It reports whether a job could start now, and whether one with
+// options could.
+func (s *scheduleWatch) look() (some, withOptions bool) {
+	w, c, wall := s.w, s.w.tunables.controller, s.w.active().wall()
+	all, byKey := s.running()
+	waiting := map[group]bool{}
+	for _, f := range w.ledger.open {
+		// A job that has run waits for a back-off, and for a worker that suits it.
+		switch o := f.schedule; {
+		case f.starts > 0 || f.cancelAsked || wall.Before(o.NotBefore):
+		case !o.Expires.IsZero() && wall.After(o.Expires):
+			if wall.Sub(o.Expires) > reactWithin && w.now-f.storedAt > reactWithin {
+				w.violate("expiry", "%v has expired and is still stored", f.ref)
+			}
+		case s.keyLimit(f) > 0 && s.expiring(o.Key, wall):
+		case s.keyLimit(f) > 0 && byKey[o.Key] >= s.keyLimit(f), w.ledger.blocker(f, c) != nil:
+		default:
+			waiting[group{o.Priority, o.Key}], waiting[group{o.Priority, anyKey}] = true, true
+			withOptions = withOptions || !o.IsZero()
+		}
+	}
+	highWaited := s.highWaits
+	s.highWaits = waiting[group{protocol.PriorityHigh, anyKey}]
+	for g, old := range s.waits {
+		if !waiting[g] {
+			delete(s.waits, g)
+		} else if g.key == anyKey && s.highWaits && !highWaited {
+			old.passed = 0 // high jobs that arrive begin a round
+		}
+	}
+	for g := range waiting {
+		if s.waits[g] == nil {
+			s.waits[g] = &wait{since: w.now}
+		}
+	}
+	free := slices.ContainsFunc(w.pods, func(p *pod) bool {
+		return p.sidecar.links[0].binding != "" && p.sidecar.view.runs < p.sidecar.config.Concurrency
+	})
+	n := len(s.starts)
+	paced := n > 0 && c.StartsPerSecond > 0 && (w.now-s.starts[n-1]).Seconds() < 1/c.StartsPerSecond
+	some = len(waiting) > 0 && free && !paced && (c.MaxConcurrency == 0 || all < c.MaxConcurrency)
+	return some, some && withOptions
+}
+
+// poll checks what must happen within a time, until the storm ends.
+func (s *scheduleWatch) poll() {
+	w := s.w
+	if w.healing {
+		w.watch = nil
+		return
+	}
+	w.plan(watchEvery, s.poll)
+	stats := w.active().view.stats()
+	some, withOptions := s.look()
+	s.idle, s.idleWithOptions = s.idle+watchEvery, s.idleWithOptions+watchEvery
+	if !some {
+		s.idle = 0
+	}
+	if !withOptions {
+		s.idleWithOptions = 0
+	}
+	if (s.idle > reactWithin || s.idleWithOptions > promptWithin) && stats.Pauses == 0 {
+		w.violate("prompt", "a job could have started for %v: %s", s.idle, describe(*stats))
+	}
+	s.checkWanted(stats.WantedSlots, stats.DirtyConfirms)
+	for _, p := range w.pods {
+		for _, id := range sortedKeys(p.sidecar.runs) {
+			r := p.sidecar.runs[id]
+			if f := r.job(); !r.done && !r.told && f.cancelStored && w.now-f.cancelStoredAt > reactWithin {
+				w.violate("cancel", "the handler of %v is not told of the cancellation", f.ref)
+			}
+		}
+	}
+}
+
+// checkWanted compares the wanted slots with what the keys and limits allow. settling jobs may have
+// left the queue already.
+func (s *scheduleWatch) checkWanted(wanted, settling int) {
+	w, c := s.w, s.w.tunables.controller
+	horizon, byKey, most := w.active().wall().Add(c.WakeAhead), map[string]int{}, settling
+	for _, f := range w.ledger.open {
+		if f.hurried || !f.schedule.NotBefore.After(horizon) {
+			if byKey[f.schedule.Key]++; s.keyLimit(f) == 0 || byKey[f.schedule.Key] <= s.keyLimit(f) {
+				most++
+			}
+		}
+	}
+	if wanted > most || c.MaxConcurrency > 0 && wanted > c.MaxConcurrency {
+		w.violate("counts", "the flow wants %d slots, its keys allow %d and its limit %d", wanted, most, c.MaxConcurrency)
+	}
+	for _, waiting := range s.waits {
+		if wanted == 0 && w.now-waiting.since > promptWithin {
+			w.violate("counts", "the flow wants no slot, and a job could start")
+		}
+	}
+}
+
+// started checks a handler start, before the job counts as running.
+func (s *scheduleWatch) started(f *life) {
+	w, c, o, wall := s.w, s.w.tunables.controller, f.schedule, s.w.active().wall()
+	s.look()
+	s.starts, s.idle, s.idleWithOptions = append(s.starts, w.now), 0, 0
+	all, byKey := s.running()
+	before := w.ledger.blocker(f, c)
+	switch {
+	case wall.Before(o.NotBefore) && !f.hurried:
+		w.violate("early", "%v starts %v before its time", f.ref, o.NotBefore.Sub(wall))
+	case f.starts == 0 && !o.Expires.IsZero() && wall.Sub(o.Expires) > transit:
+		w.violate("expiry", "%v starts %v after it has expired", f.ref, wall.Sub(o.Expires))
+	case f.cancelStored && w.now-f.cancelStoredAt > 2*transit:
+		w.violate("cancel", "%v starts %v after its cancellation", f.ref, w.now-f.cancelStoredAt)
+	case before != nil && before.redrives == 0:
+		w.violate("strict", "%v starts before %v of the same key has ended", f.ref, before.ref)
+	case c.MaxConcurrency > 0 && all >= c.MaxConcurrency, s.keyLimit(f) > 0 && byKey[o.Key] >= s.keyLimit(f):
+		w.violate("limit", "%v starts beside %d jobs, %d of them with its key", f.ref, all, byKey[o.Key])
+	case exceedsRate(s.starts, c.StartsPerSecond, rateSlack+transit):
+		w.violate("rate", "%v starts too soon for %v jobs a second", f.ref, c.StartsPerSecond)
+	}
+	s.checkTurns(f)
+}
+
+// checkTurns bounds how often a start may pass the jobs of another priority or key.
+func (s *scheduleWatch) checkTurns(f *life) {
+	w, o := s.w, f.schedule
+	delete(s.waits, group{o.Priority, o.Key})
+	delete(s.waits, group{o.Priority, anyKey})
+	for g, waiting := range s.waits {
+		if w.now-waiting.since < reactWithin || g.key != anyKey && g.priority != o.Priority {
+			continue
+		}
+		// A priority may be first in one round and last in the next. A key with a limit waits for a
+		// round of its own starts.
+		limit, rule := 2*round, "starvation"
+		if w.tunables.controller.KeyConcurrency > 0 {
+			limit += w.features.keys * round
+		}
+		if g.key != anyKey {
+			limit, rule = w.features.keys+1, "turns"
+			if w.tunables.controller.KeyConcurrency > 0 { // a key that is busy at its turn goes to the back
+				limit *= 2
+			}
+		} else if g.priority == protocol.PriorityHigh {
+			limit, rule = 2*(round-highWeight), "priority"
+			w.meet(metOvertaking)
+		}
+		// Jobs that are dispatched together start in any order.
+		if waiting.passed++; waiting.passed > limit+len(w.pods) {
+			w.violate(rule, "%v is start %d that passes the waiting jobs of priority %v and key %q", f.ref, waiting.passed, g.priority, g.key)
+		}
+	}
+}
