@@ -1,28 +1,59 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// clusterFlags say which cluster and which namespace is meant, by the names of kubectl's flags.
+// Without a kubeconfig, say so instead of trying localhost:8080 as kubectl does.
+func init() { clientcmd.ClusterDefaults.Server = "" }
+
+var errNoCluster = errors.New("no cluster is configured; set --kubeconfig or the variable KUBECONFIG")
+
+// clusterFlags are kubectl's flags, which select a cluster and a namespace.
 type clusterFlags struct {
-	loading   clientcmd.ClientConfigLoadingRules
-	overrides clientcmd.ConfigOverrides
+	kubectl *genericclioptions.ConfigFlags
+	set     *pflag.FlagSet
 }
 
 func (f *clusterFlags) add(cmd *cobra.Command) {
-	f.loading = *clientcmd.NewDefaultClientConfigLoadingRules()
-	flags := cmd.PersistentFlags()
-	flags.StringVar(&f.loading.ExplicitPath, "kubeconfig", "", "path of the kubeconfig; without it the variable KUBECONFIG counts, and then ~/.kube/config")
-	clientcmd.BindOverrideFlags(&f.overrides, flags, clientcmd.RecommendedConfigOverrideFlags(""))
+	f.kubectl, f.set = genericclioptions.NewConfigFlags(false).WithDeprecatedPasswordFlag(), &pflag.FlagSet{}
+	f.kubectl.AddFlags(f.set)
+	// Twenty more flags would bury a command's own in its help.
+	listed := map[string]string{
+		"namespace":  "namespace of the flow or pool",
+		"context":    "kubeconfig context to use",
+		"kubeconfig": "path of the kubeconfig; kubectl's other connection flags, such as --as, work too",
+	}
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		flag.Usage = listed[flag.Name]
+		flag.Hidden = flag.Usage == ""
+	})
+	cmd.PersistentFlags().AddFlagSet(f.set)
 	must(cmd.MarkPersistentFlagFilename("kubeconfig"))
-	must(cmd.RegisterFlagCompletionFunc("context", f.completeContexts))
-	must(cmd.RegisterFlagCompletionFunc("namespace", cobra.NoFileCompletions))
+	must(cmd.RegisterFlagCompletionFunc("context", completeNames(f.contexts)))
+	must(cmd.RegisterFlagCompletionFunc("namespace", completeNames(f.namespaces)))
+}
+
+// given returns the name of one of the flags that is set, or "".
+func (f *clusterFlags) given() (name string) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		if flag.Changed {
+			name = flag.Name
+		}
+	})
+	return name
 }
 
 // config is how to reach the cluster, and the namespace.
@@ -36,23 +67,47 @@ func (f *clusterFlags) config() (*rest.Config, string, error) {
 		}
 	}
 	if clientcmd.IsEmptyConfig(err) {
-		return nil, "", &usageError{errors.New("no cluster is configured; set --kubeconfig or the variable KUBECONFIG")}
+		return nil, "", &usageError{errNoCluster}
 	}
-	return nil, "", &usageError{fmt.Errorf("reading the kubeconfig: %w", err)}
+	return nil, "", usagef("reading the kubeconfig: %w", err)
 }
 
 func (f *clusterFlags) loader() clientcmd.ClientConfig {
-	return clientcmd.NewNonInteractiveDeferredLoadingClientConfig(&f.loading, &f.overrides)
+	if !f.set.Changed("password") {
+		f.kubectl.Password = nil // or the loader may ask for one on standard input, which can hold jobs
+	}
+	return f.kubectl.ToRawKubeConfigLoader()
 }
 
-func (f *clusterFlags) completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	raw, err := f.loader().RawConfig()
+// core returns a client for pods and namespaces, and the namespace.
+func (f *clusterFlags) core() (*corev1client.CoreV1Client, string, error) {
+	config, namespace, err := f.config()
 	if err != nil {
-		return nil, cobra.ShellCompDirectiveError
+		return nil, "", err
 	}
-	var names []string
-	for name := range raw.Contexts {
-		names = append(names, name)
+	core, err := corev1client.NewForConfig(config)
+	if err != nil {
+		return nil, "", fmt.Errorf("making a client: %w", err)
 	}
-	return names, cobra.ShellCompDirectiveNoFileComp
+	return core, namespace, nil
+}
+
+func (f *clusterFlags) contexts(context.Context) ([]string, error) {
+	raw, err := f.loader().RawConfig()
+	return slices.Sorted(maps.Keys(raw.Contexts)), err
+}
+
+func (f *clusterFlags) namespaces(ctx context.Context) (names []string, err error) {
+	core, _, err := f.core()
+	if err != nil {
+		return nil, err
+	}
+	list, err := core.Namespaces().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	for i := range list.Items {
+		names = append(names, list.Items[i].Name)
+	}
+	return names, nil
 }

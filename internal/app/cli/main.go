@@ -2,13 +2,12 @@
 //
 // Invariants:
 //   - Flags become options, and nothing else is decided here.
-//   - The exit code says how it went: 0 as it should, 1 it could not, 2 it was called wrongly, 3 dead letters are left,
-//     4 a salvage lost data, 130 a second signal.
+//   - The exit code says how it went, as exitCodesHelp lists.
+//   - Text from a job, a pod or a server passes through package terminal before it is shown.
 package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -20,14 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/launcher"
-)
-
-const (
-	exitFailed      = 1
-	exitUsage       = 2
-	exitDeadLetters = 3
-	exitDataLost    = 4
-	exitSignal      = 130
+	"github.com/workpulling/workpulling/internal/terminal"
 )
 
 // Main runs the command line in os.Args and exits the process if it fails. version is the release
@@ -40,17 +32,8 @@ func Main(version string) {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "workpulling:", err)
-	usage := new(usageError)
-	switch {
-	case errors.Is(err, standalone.ErrDeadLetters):
-		os.Exit(exitDeadLetters)
-	case errors.Is(err, errDataLost):
-		os.Exit(exitDataLost)
-	case errors.As(err, &usage):
-		os.Exit(exitUsage)
-	}
-	os.Exit(exitFailed)
+	fmt.Fprintln(os.Stderr, "workpulling:", terminal.Text(err.Error()))
+	os.Exit(exitCode(err))
 }
 
 // untilSignal is a context that ends with the first SIGINT or SIGTERM. The second one ends the process; its guard ends the apps.
@@ -66,9 +49,6 @@ func untilSignal() context.Context {
 	}()
 	return ctx
 }
-
-// usageError is a wrong call.
-type usageError struct{ error }
 
 func command(version string) *cobra.Command {
 	root := &cobra.Command{

@@ -4,84 +4,76 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
-	appsv1 "k8s.io/api/apps/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
+	"golang.org/x/term"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"sigs.k8s.io/yaml"
 
-	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/app/cli/rollout"
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/terminal"
 )
 
-// output prints objects as --output asks, and for people otherwise.
+const outputYAML = "yaml"
+
+// output is the flag --output. Its format is empty for text for people.
 type output struct{ format string }
 
+// add registers the flag, and refuses an unknown format before the command runs.
 func (o *output) add(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&o.format, "output", "o", "", "json or yaml; without it, text for people")
-	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)))
+	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{outputJSON, outputYAML}, cobra.ShellCompDirectiveNoFileComp)))
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if o.format != "" && o.format != outputJSON && o.format != outputYAML {
+			return usagef("--output %s: json and yaml are known", o.format)
+		}
+		return nil
+	}
 }
 
-// check refuses a format before anything is done.
-func (o *output) check() error {
-	if o.format != "" && o.format != "json" && o.format != "yaml" {
-		return &usageError{fmt.Errorf("--output %s: json and yaml are known", o.format)}
+// print writes a value as JSON or YAML. Like kubectl, it leaves out an object's managed fields.
+func (o *output) print(out io.Writer, value any) error {
+	if object, ok := value.(metav1.Object); ok {
+		object.SetManagedFields(nil)
 	}
-	return nil
-}
-
-// print writes an object as kubectl does: without the notes of who manages which field.
-func (o *output) print(out io.Writer, object runtime.Object) error {
-	if described, err := meta.Accessor(object); err == nil {
-		described.SetManagedFields(nil)
-	}
-	text, err := json.MarshalIndent(object, "", "    ")
-	if err == nil && o.format == "yaml" {
-		text, err = yaml.JSONToYAML(text)
+	text, err := json.MarshalIndent(value, "", "    ")
+	if err == nil && o.format == outputYAML {
+		text, err = terminal.YAML(text)
+	} else {
+		text = append(terminal.JSON(text), '\n')
 	}
 	if err != nil {
 		return fmt.Errorf("encoding the answer: %w", err)
 	}
-	_, err = fmt.Fprintln(out, strings.TrimSuffix(string(text), "\n"))
+	_, err = out.Write(text)
 	return err
 }
 
-func (o *output) history(out io.Writer, history rollout.History) error {
-	if o.format == "" {
-		return history.Print(out)
+// printNext writes one value of a stream: a line of JSON, or a YAML document.
+func (o *output) printNext(out io.Writer, value any) error {
+	if o.format == outputYAML {
+		fmt.Fprintln(out, "---")
+		return o.print(out, value)
 	}
-	list := &appsv1.ControllerRevisionList{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevisionList"}, Items: history}
-	for i := range list.Items {
-		list.Items[i].ManagedFields = nil
-		list.Items[i].TypeMeta = metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevision"}
+	text, err := json.Marshal(value)
+	if err == nil {
+		_, err = out.Write(append(terminal.JSON(text), '\n'))
 	}
-	return o.print(out, list)
-}
-
-// revision prints what a revision holds: as YAML for people too.
-func (o *output) revision(out io.Writer, revision *appsv1.ControllerRevision) error {
-	if o.format != "" {
-		revision.TypeMeta = metav1.TypeMeta{APIVersion: "apps/v1", Kind: "ControllerRevision"}
-		return o.print(out, revision)
-	}
-	return rollout.Describe(out, revision)
-}
-
-// change prints what became of a pool.
-func (o *output) change(cmd *cobra.Command, change rollout.Change, err error) error {
-	if err != nil {
-		return err
-	}
-	for _, note := range change.Notes {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Note:", note)
-	}
-	if o.format != "" {
-		change.Pool.TypeMeta = metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.KindWorkerPool}
-		return o.print(cmd.OutOrStdout(), change.Pool)
-	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "workerpool/%s %s\n", change.Pool.Name, change.Did)
 	return err
+}
+
+// printContent writes a payload or a result: escaped on a terminal, and otherwise byte for byte.
+func printContent(out io.Writer, content client.Content) error {
+	if isTerminal(out) && len(content.Body) > 0 {
+		content.Body = []byte(strings.TrimSuffix(terminal.Text(string(content.Body)), "\n") + "\n")
+	}
+	_, err := out.Write(content.Body)
+	return err
+}
+
+// isTerminal reports whether a command's input or output is a terminal. Tests replace it.
+var isTerminal = func(stream any) bool {
+	file, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
 }

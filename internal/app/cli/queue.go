@@ -59,16 +59,6 @@ func queueCommand() *cobra.Command {
 	return cmd
 }
 
-// usageArgs makes wrong arguments a usage error.
-func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if err := check(cmd, args); err != nil {
-			return &usageError{fmt.Errorf("%w; usage: %s", err, cmd.UseLine())}
-		}
-		return nil
-	}
-}
-
 func exportCommand() *cobra.Command {
 	var target queueFlags
 	cmd := &cobra.Command{Use: "export FLOW", Short: "Write a snapshot of a flow's queue", Long: queueLong, Args: usageArgs(cobra.ExactArgs(1))}

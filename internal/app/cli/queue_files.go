@@ -11,18 +11,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/workpulling/workpulling/internal/backup"
 )
 
 // stdio is the file name of standard input and output.
 const stdio = "-"
-
-func isTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
-}
 
 func outputFileFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().StringP("output", "o", stdio, "file to write, or - for standard output")

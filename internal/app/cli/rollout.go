@@ -15,9 +15,6 @@ import (
 const rolloutLong = `Rollout follows and steers the rollouts of a WorkerPool in a cluster, as kubectl rollout does for a Deployment. A rollout replaces
 the workers after a change of spec.template or spec.flows; each worker finishes its jobs before it goes.`
 
-// completionPatience is how long a shell waits for names.
-const completionPatience = 3 * time.Second
-
 // rolloutFlags are those of every command about rollouts.
 type rolloutFlags struct {
 	cluster clusterFlags
@@ -70,22 +67,15 @@ func (f *rolloutFlags) about(cmd *cobra.Command, do func(ctx context.Context, c 
 		}
 		return do(cmd.Context(), c, pool)
 	}
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		c, err := f.connect()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
-		defer cancel()
-		names, err := c.Names(ctx)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		return names, cobra.ShellCompDirectiveNoFileComp
+	cmd.ValidArgsFunction = completeFirst(f.poolNames)
+}
+
+func (f *rolloutFlags) poolNames(ctx context.Context) ([]string, error) {
+	c, err := f.connect()
+	if err != nil {
+		return nil, err
 	}
+	return c.Names(ctx)
 }
 
 // poolName takes a name as kubectl writes it, with its kind before a slash or without.
@@ -145,9 +135,6 @@ func (f *rolloutFlags) historyCommand() *cobra.Command {
   workpulling rollout history packers --revision 3`,
 	}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, name string) error {
-		if err := output.check(); err != nil {
-			return err
-		}
 		pool, err := c.Pool(ctx, name)
 		if err != nil {
 			return err
@@ -186,9 +173,6 @@ stays as it is. A pool that is paused is changed too, and its workers are replac
   workpulling rollout undo packers --to-revision 3`,
 	}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
-		if err := output.check(); err != nil {
-			return err
-		}
 		if number < 0 {
 			return &usageError{fmt.Errorf("--to-revision %d: a number of the history, or 0 for the one before the newest", number)}
 		}
@@ -208,9 +192,6 @@ func (f *rolloutFlags) restartCommand() *cobra.Command {
 	output := &output{}
 	cmd := &cobra.Command{Use: "restart", Short: "Replace every worker of a WorkerPool, each after its jobs, at the pace of spec.update"}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
-		if err := output.check(); err != nil {
-			return err
-		}
 		change, err := c.Restart(ctx, pool)
 		return output.change(cmd, change, err)
 	})
@@ -222,9 +203,6 @@ func (f *rolloutFlags) pauseCommand(verb, short string, paused v1alpha1.Switch) 
 	output := &output{}
 	cmd := &cobra.Command{Use: verb, Short: short}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
-		if err := output.check(); err != nil {
-			return err
-		}
 		change, err := c.Pause(ctx, pool, paused)
 		return output.change(cmd, change, err)
 	})

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/standalone"
+)
+
+// targetFlags select a namespace of a cluster, or with --data a standalone run.
+type targetFlags struct {
+	cluster              clusterFlags
+	data, serviceAccount string
+	standalone           func() bool
+}
+
+// add registers the flags for cmd and its subcommands.
+func (f *targetFlags) add(cmd *cobra.Command) {
+	flags := cmd.PersistentFlags()
+	flags.StringVar(&f.data, "data", "", "data `directory` of a run on this machine, instead of a cluster")
+	flags.StringVar(&f.serviceAccount, "service-account", "", "act as this ServiceAccount instead of those of the viewer, submitter and admin roles")
+	f.standalone = func() bool { return flags.Changed("data") }
+	must(cmd.MarkPersistentFlagDirname("data"))
+	f.cluster.add(cmd)
+}
+
+// connect returns a client, which the caller closes. It sends no request.
+func (f *targetFlags) connect() (*client.Client, error) {
+	if f.standalone() {
+		if f.data == "" { // an unset variable in a script must not select the cluster
+			return nil, usagef("--data is empty; name the data directory of a run")
+		}
+		if flag := f.clusterFlag(); flag != "" {
+			return nil, usagef("--data selects a run on this machine, and --%s a cluster; leave one out", flag)
+		}
+		return client.ForDataDirectory(f.data), nil
+	}
+	config, namespace, err := f.cluster.config()
+	if errors.Is(err, errNoCluster) {
+		return nil, usagef("%w, or select a run on this machine with --data %s", errNoCluster, standalone.DefaultData)
+	} else if err != nil {
+		return nil, err
+	}
+	return client.ForCluster(config, namespace, client.Options{ServiceAccount: f.serviceAccount})
+}
+
+// clusterFlag returns the name of a flag that is set and makes sense only for a cluster, or "".
+func (f *targetFlags) clusterFlag() string {
+	if f.serviceAccount != "" {
+		return "service-account"
+	}
+	return f.cluster.given()
+}
+
+// withFlow returns a RunE that calls run with the flow that the first argument names.
+func (f *targetFlags) withFlow(run func(cmd *cobra.Command, flow *client.Flow, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := f.connect()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return run(cmd, c.Flow(args[0]), args)
+	}
+}
+
+// flowNames lists the flows, for completeFirst.
+func (f *targetFlags) flowNames(ctx context.Context) (names []string, err error) {
+	c, err := f.connect()
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	flows, err := c.Flows(ctx)
+	for _, flow := range flows {
+		if flow.State != "Missing" {
+			names = append(names, flow.Name)
+		}
+	}
+	return names, err
+}
