@@ -3,7 +3,8 @@
 //
 // Labels: smoke is the short run of CI; bad is what goes wrong by a user's hand; drain is workers that leave under load; elastic is pools that
 // grow, shrink, are rolled and lose members, and operators that hand over, of which those with ci take less than five minutes together; flows
-// is a pool of several flows; dispatch is who gets the next job; postgres is several producers of a database, which the suite runs beside the
+// is a pool of several flows; dispatch is who gets the next job; jobs is scheduling, limits, cancelling and results
+// (-ordered-jobs sets the size of its backlog); postgres is several producers of a database, which the suite runs beside the
 // cluster, and recovery the end of a failure; identity is who may bind, fencing what becomes of those that lost the right to (zombie
 // and lock among them), and outage a control plane that goes away or back in time; long is what takes minutes by its nature; deletion,
 // partition and uninstall say themselves. Each spec has a namespace of its own, so that none depends on another.

@@ -5,8 +5,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -54,24 +52,13 @@ func (b *bed) near(ctx context.Context) {
 // load begins to submit a document every so often.
 func (b *bed) load(ctx context.Context, flow string, every time.Duration) *load {
 	GinkgoHelper()
-	words, err := b.get(ctx, "get", "service", flow+"-intake", "-o", "jsonpath={.spec.clusterIP}")
-	Expect(err).NotTo(HaveOccurred())
 	producer, err := b.get(ctx, "get", "pod", flow+"-producer-0", "-o", "jsonpath={.status.podIP}")
 	Expect(err).NotTo(HaveOccurred())
-	bundle, err := b.get(ctx, "get", "configmap", "workpulling-ca", "-o", `jsonpath={.data.ca\.crt}`)
-	Expect(err).NotTo(HaveOccurred())
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(bundle))
 	l := &load{
 		bed: b, url: "https://" + flow + "-intake." + b.namespace + ".svc/v1/flows/" + flow + "/jobs", producer: producer,
 		source:  "/e2e/" + strconv.FormatInt(time.Now().UnixNano(), 36),
 		stopped: make(chan struct{}), answers: map[string]int{},
-		client: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
-			MaxIdleConnsPerHost: 4, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13},
-			DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, net.JoinHostPort(words, "443"))
-			},
-		}},
+		client: &http.Client{Timeout: 10 * time.Second, Transport: b.intakeTransport(ctx, flow)},
 	}
 	l.renew(ctx)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
