@@ -42,9 +42,9 @@ const (
 
 // Condition types of a flow (present only while its spec needs them)
 const (
-	// ConditionFeaturesSupported is False when a pod runs an older runtime that
+	// ConditionFeaturesSupported is False when an older runtime or database schema
 	// ignores spec.keys, limits, results, callback or wakeAheadSeconds. The message
-	// holds the command that updates the pods.
+	// holds the command that updates it.
 	ConditionFeaturesSupported = "FeaturesSupported"
 	// ConditionHasBlockedKeys is True when the jobs of a strictly ordered key wait
 	// behind a dead letter.
@@ -361,6 +361,10 @@ const (
 	// ReasonProducerOutdated: the producer ignores fields of the spec. Ready is False
 	// with this reason, although jobs are still stored and run.
 	ReasonProducerOutdated = "ProducerOutdated"
+	// ReasonQueueOutdated: the producer could not extend the tables of a PostgreSQL
+	// queue; its log says why. Fix that and restart it. Ready is False with this
+	// reason, although jobs are still stored and run.
+	ReasonQueueOutdated = "QueueOutdated"
 	// ReasonStandbyOutdated: a standby would ignore fields of the spec after a
 	// takeover. Also a reason of Ready, which stays True.
 	ReasonStandbyOutdated = "StandbyOutdated"

@@ -59,7 +59,12 @@ func (o *observation) featuresSupported() conditions.Condition {
 		return o.unreported(kind)
 	}
 	ofProducer := func(f feature) protocol.Capabilities { return f.producer }
-	if fields := ignored(used, s.Capabilities, ofProducer); fields != "" {
+	switch fields := ignored(used, s.Capabilities, ofProducer); {
+	case fields != "" && s.Jobs != nil: // the runtime is not that of the first release
+		return conditions.False(kind, v1alpha1.ReasonQueueOutdated, fmt.Sprintf(
+			"the queue does not support %s, because its tables could not be extended; the producer's log gives the cause; "+
+				"remove it, then run: kubectl delete pod -n %s %s", fields, o.flow.Namespace, s.PodName))
+	case fields != "":
 		return conditions.False(kind, v1alpha1.ReasonProducerOutdated,
 			"the producer runs an older runtime that ignores "+fields+"; "+o.producerUpdate())
 	}

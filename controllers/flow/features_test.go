@@ -56,6 +56,11 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			edit: func(o *observation) { firstRelease(o); o.stats.Stats.State = "Loading" },
 			want: map[string]string{"Ready": "False/QueueLoading", "FeaturesSupported": "Unknown/ProducerSilent"},
 		},
+		"a database whose tables could not be extended": {
+			edit: func(o *observation) { o.stats.Stats.Capabilities, o.stats.Stats.PodName = nil, "orders-producer-0" },
+			want: map[string]string{"Ready": "False/QueueOutdated", "Stalled": "True/QueueOutdated"},
+			text: []string{"does not support spec.keys,", "kubectl delete pod -n shop orders-producer-0"},
+		},
 		"a standby of the first release": {
 			edit: func(o *observation) { o.stats.Standbys = []*protocolv1.FlowStats{{PodName: "orders-producer-1"}} },
 			want: map[string]string{"Ready": "True/StandbyOutdated", "FeaturesSupported": "False/StandbyOutdated"},

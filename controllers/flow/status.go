@@ -143,7 +143,7 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 	case tokens.Status == metav1.ConditionFalse:
 		tokens.Type = kind
 		return tokens
-	case features.Reason == v1alpha1.ReasonProducerOutdated:
+	case features.Reason == v1alpha1.ReasonProducerOutdated, features.Reason == v1alpha1.ReasonQueueOutdated:
 		return conditions.False(kind, features.Reason, features.Message)
 	case o.flow.IsSuspended():
 		return conditions.True(kind, v1alpha1.ReasonServing, "suspending: "+notTaken+", and goes on until then")

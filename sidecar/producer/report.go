@@ -186,7 +186,7 @@ func standbyReport(document runtimeconfig.Producer, hash, podUID string, v view)
 	out := &protocolv1.FlowStats{
 		Namespace: document.Namespace, Flow: document.Flow, FlowUid: document.FlowUID, PodUid: podUID,
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.trouble == "", QueueMessage: v.trouble, ConfigHash: hash,
-		Capabilities: protocol.AllCapabilities.Names(), // the only shared queue, PostgreSQL, has them all
+		Capabilities: protocol.AllCapabilities.Names(), // the runtime's: only a load tells the queue's
 	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing

@@ -24,6 +24,21 @@ func producer(stats endpoint.ProducerStats, err error) *telemetry.Producer {
 	return telemetry.NewProducer(func(context.Context) (endpoint.ProducerStats, error) { return stats, err })
 }
 
+func TestJobsAreCountedByState(t *testing.T) {
+	c := producer(endpoint.ProducerStats{Stats: delivery.Stats{Jobs: delivery.JobCounts{Scheduled: 1, Blocked: 2, Runnable: 3, Running: 4}}}, nil)
+	want := `
+# HELP workpulling_flow_jobs Unfinished jobs by state: scheduled, blocked, runnable or running.
+# TYPE workpulling_flow_jobs gauge
+workpulling_flow_jobs{state="scheduled"} 1
+workpulling_flow_jobs{state="blocked"} 2
+workpulling_flow_jobs{state="runnable"} 3
+workpulling_flow_jobs{state="running"} 4
+`
+	if err := testutil.CollectAndCompare(c, strings.NewReader(want), "workpulling_flow_jobs"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestProducerFigures(t *testing.T) {
 	c := producer(endpoint.ProducerStats{
 		Stats: delivery.Stats{
