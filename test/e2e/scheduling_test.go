@@ -15,7 +15,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var orderedJobs = flag.Int("ordered-jobs", 100_000, "how many jobs the spec about three ordered keys submits")
+var orderedJobs = flag.Int("ordered-jobs", 1_000_000, "how many jobs the spec about three ordered keys submits")
 
 // oneSlot is a pool of one worker that runs one job at a time, for two seconds.
 const oneSlot = `- {op: replace, path: /spec/replicas, value: 1}

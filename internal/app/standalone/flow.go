@@ -47,10 +47,6 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 	}
 	document := podbuilder.ProducerDocument(flow.WorkPullingFlow, intake)
 	document.FlowUID, document.QueueID, document.Replicas = uid, queueID, 1
-	if rate := document.StartsPerSecond; rate > 0 {
-		// Status.done tells limited jobs by their wanted slot, so the look-ahead must reach the next start.
-		document.WakeAheadSec = max(document.WakeAheadSec, int64(1/rate)+60)
-	}
 	options := producer.Options{
 		Log:         r.Log.WithValues("flow", flow.Name),
 		Incarnation: protocol.Incarnation{PodUID: runtimeconfig.ProducerName(flow.Name), BootNonce: rand.Text()},
