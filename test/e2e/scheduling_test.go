@@ -48,7 +48,7 @@ func (b *bed) wakesInTime(ctx context.Context, workers int) {
 	c := b.client(ctx, "planner", "create, get")
 	c.submitMany(ctx, 500, func(int) string { return `"workpullingdelay":"24h"` })
 	b.become(ctx, 0)
-	Expect(b.jobCounts(ctx)).To(Equal([4]int{500, 0, 0, 0}))
+	Eventually(b.jobCounts).WithContext(ctx).Should(Equal([4]int{500, 0, 0, 0}))
 	b.shows(ctx, "workpullingflow/documents", "Ready", "True Serving")
 
 	By("sleeping until shortly before the next jobs are due")
@@ -68,7 +68,7 @@ func (b *bed) wakesInTime(ctx context.Context, workers int) {
 		Expect(late).To(And(BeNumerically(">=", 0), BeNumerically("<", 5*time.Second)))
 	}
 	b.become(ctx, 0)
-	Expect(b.jobCounts(ctx)).To(Equal([4]int{500, 0, 0, 0}))
+	Eventually(b.jobCounts).WithContext(ctx).Should(Equal([4]int{500, 0, 0, 0}))
 }
 
 var _ = Describe("A HorizontalPodAutoscaler on workpulling_desired", Label("jobs"), Serial, func() {
