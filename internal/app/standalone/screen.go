@@ -170,12 +170,8 @@ func line(s Status) string {
 	if s.Lost > 0 && s.State != stateFailed { // a failure's message names what was lost
 		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
 	}
-	for _, trouble := range []string{s.Message, s.Stall, s.CallbackFailure} {
-		if trouble != "" {
-			text += ": " + printable(trouble)
-		}
-	}
-	return text
+	parts := []string{text, printable(s.Message), printable(s.Stall), printable(s.CallbackFailure)}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 
 // nonZero formats a count that most flows do not have, after a comma. It is empty for 0.
