@@ -11,9 +11,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
+// backupRole stands for the account workpulling-backup, which people create themselves for nothing
+// but backups, and otherwise for the admin role.
+const backupRole access.Role = "backup"
+
 // Export calls read with a snapshot of the flow's queue, as a queue.Exporter does.
 func (f *Flow) Export(ctx context.Context, read func(queue.Snapshot) error) error {
-	response, err := f.open(ctx, request{role: access.Admin, path: "export"})
+	response, err := f.open(ctx, request{role: backupRole, path: "export"})
 	if err != nil {
 		return err
 	}
@@ -32,7 +36,7 @@ func (f *Flow) Import(ctx context.Context, snapshot queue.Snapshot) error {
 	writing.Go(func() { out.CloseWithError(backup.Write(out, backup.Origin{}, snapshot)) })
 	defer writing.Wait()
 	defer in.Close()
-	response, err := f.open(ctx, request{role: access.Admin, method: http.MethodPost, path: "import", contentType: backup.MediaType, body: in})
+	response, err := f.open(ctx, request{role: backupRole, method: http.MethodPost, path: "import", contentType: backup.MediaType, body: in})
 	if err != nil {
 		return err
 	}

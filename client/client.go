@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -20,7 +21,9 @@ type Options struct {
 // Client reaches the flows of one namespace or one standalone run.
 type Client struct {
 	backend backend
-	clock   clock.Clock
+	clock   clock.WithTicker
+	// namespace is empty for a standalone run.
+	namespace string
 }
 
 // backend is a cluster or a standalone run. Its errors are of the type *Error.
@@ -43,10 +46,6 @@ type objects struct {
 	Pools []v1alpha1.WorkerPool      `json:"pools"`
 }
 
-func newClient(b backend) *Client {
-	return &Client{backend: b, clock: clock.RealClock{}}
-}
-
 // Close ends the Client's connections.
 func (c *Client) Close() { c.backend.close() }
 
@@ -66,10 +65,25 @@ type Flow struct {
 // kept. In a cluster it sets spec.suspend, which takes effect a moment later. In a standalone run it
 // lasts until Resume or the end of the run.
 func (f *Flow) Suspend(ctx context.Context) error {
-	return f.client.backend.setSuspended(ctx, f.name, true)
+	return f.setSuspended(ctx, true)
 }
 
 // Resume undoes Suspend.
 func (f *Flow) Resume(ctx context.Context) error {
-	return f.client.backend.setSuspended(ctx, f.name, false)
+	return f.setSuspended(ctx, false)
+}
+
+func (f *Flow) setSuspended(ctx context.Context, suspended bool) error {
+	if err := f.checkName(); err != nil {
+		return err
+	}
+	return f.client.backend.setSuspended(ctx, f.name, suspended)
+}
+
+// checkName makes sure that the name can be part of a path.
+func (f *Flow) checkName() error {
+	if len(validation.IsDNS1123Subdomain(f.name)) > 0 {
+		return errorf(ErrInvalid, "%q is not the name of a flow", f.name)
+	}
+	return nil
 }

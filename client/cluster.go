@@ -1,8 +1,253 @@
 package client
 
-import "k8s.io/client-go/rest"
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/types"
+	authenticationv1client "k8s.io/client-go/kubernetes/typed/authentication/v1"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+const (
+	// tokenLifetime is the shortest that Kubernetes grants. A token is used for half of it.
+	tokenLifetime = 10 * time.Minute
+	// apiTimeout bounds one request to the API server, unless the configuration has a timeout.
+	apiTimeout = 30 * time.Second
+
+	resourceFlows = "workpullingflows"
+	resourcePools = "workerpools"
+)
 
 // ForCluster returns a Client for the flows of a namespace. It does not contact the cluster yet.
 func ForCluster(config *rest.Config, namespace string, options Options) (*Client, error) {
-	return nil, ErrUnsupported
+	if namespace == "" {
+		return nil, errorf(ErrInvalid, "a namespace is required")
+	}
+	config = rest.CopyConfig(config)
+	config.Timeout = cmp.Or(config.Timeout, apiTimeout)
+	if config.QPS == 0 { // the default of 5 is too low for a console
+		config.QPS, config.Burst = 50, 100
+	}
+	c := &cluster{
+		config: config, namespace: namespace, options: options, clock: clock.RealClock{},
+		tokens: map[string]token{}, links: map[string]*link{},
+	}
+	scheme := runtime.NewScheme()
+	custom := rest.CopyConfig(config)
+	custom.APIPath, custom.GroupVersion, custom.ContentType = "/apis", &v1alpha1.GroupVersion, runtime.ContentTypeJSON
+	custom.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	var coreErr, authenticationErr, customErr error
+	c.core, coreErr = corev1client.NewForConfig(config)
+	c.authentication, authenticationErr = authenticationv1client.NewForConfig(config)
+	c.custom, customErr = rest.RESTClientFor(custom)
+	if err := cmp.Or(v1alpha1.AddToScheme(scheme), coreErr, authenticationErr, customErr); err != nil {
+		return nil, errorf(ErrInvalid, "the cluster's configuration cannot be used: %v", err)
+	}
+	return &Client{backend: c, clock: clock.RealClock{}, namespace: namespace}, nil
 }
+
+// cluster reaches producers through the API server.
+type cluster struct {
+	config         *rest.Config
+	namespace      string
+	options        Options
+	clock          clock.PassiveClock
+	core           corev1client.CoreV1Interface
+	authentication authenticationv1client.AuthenticationV1Interface
+	custom         rest.Interface
+
+	mu       sync.Mutex
+	username string
+	tokens   map[string]token // by account
+	links    map[string]*link // by flow
+}
+
+type token struct {
+	value   string
+	renewAt time.Time
+}
+
+func (c *cluster) objects(ctx context.Context) (objects, error) {
+	var flows v1alpha1.WorkPullingFlowList
+	var pools v1alpha1.WorkerPoolList
+	if err := c.list(ctx, resourceFlows, &flows); err != nil {
+		return objects{}, err
+	}
+	err := c.list(ctx, resourcePools, &pools)
+	return objects{Flows: flows.Items, Pools: pools.Items}, err
+}
+
+func (c *cluster) list(ctx context.Context, resource string, into runtime.Object) error {
+	err := c.custom.Get().Namespace(c.namespace).Resource(resource).Do(ctx).Into(into)
+	if apierrors.IsNotFound(err) {
+		return errorf(ErrNotFound, "the cluster has no resource %s; install Workpulling, or check the kubeconfig's context", resource)
+	}
+	return c.explain(ctx, err, "list "+resource, access.Viewer)
+}
+
+func (c *cluster) flow(ctx context.Context, name string) (*v1alpha1.WorkPullingFlow, error) {
+	var flow v1alpha1.WorkPullingFlow
+	err := c.custom.Get().Namespace(c.namespace).Resource(resourceFlows).Name(name).Do(ctx).Into(&flow)
+	return &flow, c.explainForFlow(ctx, err, "get", name, access.Viewer)
+}
+
+func (c *cluster) setSuspended(ctx context.Context, flow string, suspended bool) error {
+	value := v1alpha1.SwitchDisabled
+	if suspended {
+		value = v1alpha1.SwitchEnabled
+	}
+	err := c.custom.Patch(types.MergePatchType).Namespace(c.namespace).Resource(resourceFlows).Name(flow).
+		Body(fmt.Appendf(nil, `{"spec":{"suspend":%q}}`, value)).Do(ctx).Error()
+	return c.explainForFlow(ctx, err, "patch", flow, access.Admin)
+}
+
+func (c *cluster) user(ctx context.Context) (string, error) {
+	c.mu.Lock()
+	known := c.username
+	c.mu.Unlock()
+	if known != "" {
+		return known, nil
+	}
+	review, err := c.authentication.SelfSubjectReviews().Create(ctx, &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
+	if err != nil {
+		return "", c.explain(ctx, err, "create selfsubjectreviews", "")
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.username = review.Status.UserInfo.Username
+	return c.username, nil
+}
+
+func (c *cluster) send(flow string, role access.Role, request *http.Request) (*http.Response, error) {
+	token, err := c.tokenFor(request.Context(), flow, role)
+	if err != nil {
+		return nil, err
+	}
+	request.URL.Scheme, request.URL.Host, request.Host = "https", runtimeconfig.ProducerHost(flow, c.namespace), ""
+	request.Header.Set("Authorization", "Bearer "+token)
+	response, err := c.transport(flow).RoundTrip(request)
+	if e, ok := errors.AsType[*Error](err); ok {
+		explained := *e // several requests can share a dial
+		return nil, &explained
+	} else if err != nil {
+		return nil, connectionLost(flow, err)
+	}
+	return response, nil
+}
+
+// tokenFor returns a token that only producers accept.
+func (c *cluster) tokenFor(ctx context.Context, flow string, role access.Role) (string, error) {
+	if role == backupRole && c.options.ServiceAccount == "" {
+		if token, err := c.token(ctx, role.Name()); err == nil {
+			return token, nil
+		}
+		role = access.Admin
+	}
+	account := cmp.Or(c.options.ServiceAccount, role.Name())
+	token, err := c.token(ctx, account)
+	if apierrors.IsNotFound(err) {
+		if _, err := c.flow(ctx, flow); errors.Is(err, ErrNotFound) {
+			return "", err
+		}
+		if c.options.ServiceAccount != "" {
+			return "", errorf(ErrNotFound, "namespace %s has no ServiceAccount %s; create it, or correct --service-account", c.namespace, account)
+		}
+		return "", errorf(ErrUnavailable, "the operator has not created the ServiceAccount %s in namespace %s; "+
+			"check that it runs and is up to date, or use --service-account", account, c.namespace)
+	}
+	if c.options.ServiceAccount != "" {
+		role = ""
+	}
+	return token, c.explain(ctx, err, "create serviceaccounts/token for "+account, role)
+}
+
+func (c *cluster) token(ctx context.Context, account string) (string, error) {
+	c.mu.Lock()
+	cached := c.tokens[account]
+	c.mu.Unlock()
+	now := c.clock.Now().Round(0) // wall time, which also passes while a laptop sleeps
+	if now.Before(cached.renewAt) {
+		return cached.value, nil
+	}
+	issued, err := c.core.ServiceAccounts(c.namespace).CreateToken(ctx, account, &authenticationv1.TokenRequest{
+		Spec: authenticationv1.TokenRequestSpec{
+			Audiences: []string{runtimeconfig.TokenAudience}, ExpirationSeconds: ptr.To(int64(tokenLifetime / time.Second)),
+		},
+	}, metav1.CreateOptions{})
+	if err != nil {
+		return "", err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tokens[account] = token{value: issued.Status.Token, renewAt: now.Add(tokenLifetime / 2)}
+	return issued.Status.Token, nil
+}
+
+func (c *cluster) explainForFlow(ctx context.Context, err error, verb, flow string, role access.Role) error {
+	if apierrors.IsNotFound(err) {
+		return errorf(ErrNotFound, "there is no flow %s in namespace %s", flow, c.namespace)
+	}
+	return c.explain(ctx, err, verb+" "+resourceFlows, role)
+}
+
+// explain translates an error of the API server. right is what the request needs, and role the least
+// one that grants it, if any does.
+func (c *cluster) explain(ctx context.Context, err error, right string, role access.Role) error {
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case apierrors.IsUnauthorized(err):
+		return errorf(ErrForbidden, "the API server does not accept your credentials; log in again")
+	case apierrors.IsForbidden(err) && role == "":
+		return errorf(ErrForbidden, "you lack the right to %s: %v", right, err)
+	case apierrors.IsForbidden(err):
+		user := c.shellUser(ctx)
+		return errorf(ErrForbidden, "you lack the right to %s in namespace %s; an administrator grants it with: "+
+			"kubectl create rolebinding %s -n %s --clusterrole=%s --user=%s", right, c.namespace, c.bindingName(ctx, role.Name()), c.namespace, role.Name(), user)
+	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
+		return errorf(ErrInvalid, "the API server refuses to %s: %v", right, err)
+	}
+	return errorf(ErrUnavailable, "the API server failed to %s: %v", right, err)
+}
+
+// shellUser returns the caller's name as one word of a shell.
+func (c *cluster) shellUser(ctx context.Context) string {
+	user, _ := c.user(ctx)
+	if plainWord.MatchString(user) {
+		return user
+	}
+	return "'" + strings.ReplaceAll(cmp.Or(user, "USER"), "'", `'\''`) + "'"
+}
+
+// bindingName returns a name that differs from person to person.
+func (c *cluster) bindingName(ctx context.Context, prefix string) string {
+	user, _ := c.user(ctx)
+	return strings.TrimRight(prefix+"-"+notAlphanumeric.ReplaceAllString(strings.ToLower(user), "-"), "-")
+}
+
+var (
+	plainWord       = regexp.MustCompile(`^[\w@:./-]+$`)
+	notAlphanumeric = regexp.MustCompile(`[^a-z0-9]+`)
+)

@@ -34,12 +34,17 @@ type Error struct {
 	retryAfter time.Duration
 	// reconnect is set if a new connection or token may help.
 	reconnect bool
+	// noRun is set if nothing listens in the data directory.
+	noRun bool
 }
 
 func (e *Error) Error() string { return e.Message }
 
 // Unwrap returns the kind.
 func (e *Error) Unwrap() error { return e.Kind }
+
+// isBackPressure reports whether a producer works and has no room for a job.
+func (e *Error) isBackPressure() bool { return e.Problem == "no-credit" || e.Problem == "queue-full" }
 
 func errorf(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/access"
@@ -38,6 +37,8 @@ type request struct {
 	reason *string
 	// patient makes the call outlast an outage, instead of reconnecting only once.
 	patient bool
+	// timeout replaces callTimeout.
+	timeout time.Duration
 
 	contentType string
 	body        io.Reader
@@ -45,8 +46,8 @@ type request struct {
 
 // open sends a request once. It returns an *Error or the context's, unless the status is 2xx.
 func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
-	if problems := validation.IsDNS1123Subdomain(f.name); len(problems) > 0 {
-		return nil, errorf(ErrInvalid, "%q is not the name of a flow", f.name)
+	if err := f.checkName(); err != nil {
+		return nil, err
 	}
 	if r.reason != nil {
 		r.contentType, r.body = "application/json", f.auditBody(ctx, *r.reason)
@@ -85,24 +86,21 @@ func (f *Flow) auditBody(ctx context.Context, reason string) io.Reader {
 
 // call sends a request and reads the answer. Every operation is safe to repeat.
 func (f *Flow) call(ctx context.Context, r request) (Content, error) {
-	var outage outage
-	for first := true; ; first = false {
+	retries := retries{clock: f.client.clock, patient: r.patient}
+	for {
 		content, err := f.callOnce(ctx, r)
-		e, _ := errors.AsType[*Error](err)
-		switch {
-		case e != nil && e.reconnect && first:
-		case !r.patient || !errors.Is(err, ErrUnavailable):
-			return content, err
-		default:
-			if err := outage.pause(ctx, f.client.clock, e); err != nil {
-				return Content{}, err
-			}
+		if err == nil {
+			return content, nil
+		}
+		if err := retries.after(ctx, err); err != nil {
+			return Content{}, err
 		}
 	}
 }
 
 func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
-	ctx, cancel := f.withTimeout(ctx, callTimeout)
+	timeout := cmp.Or(r.timeout, callTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, noAnswer(f.name, timeout))
 	defer cancel()
 	response, err := f.open(ctx, r)
 	if err != nil {
@@ -116,34 +114,47 @@ func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
 	return Content{ContentType: response.Header.Get("Content-Type"), Body: body}, nil
 }
 
-func (f *Flow) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, timeout, errorf(ErrUnavailable, "the producer of flow %s did not answer within %s", f.name, timeout))
+func noAnswer(flow string, timeout time.Duration) *Error {
+	return errorf(ErrUnavailable, "the producer of flow %s did not answer within %s", flow, timeout)
 }
 
 func connectionLost(flow string, cause error) *Error {
-	if e, ok := errors.AsType[*url.Error](cause); ok {
-		cause = e.Err
-	}
 	e := errorf(ErrUnavailable, "the connection to the producer of flow %s failed: %v", flow, cause)
 	e.reconnect = true
 	return e
 }
 
-// outage paces the attempts while no producer answers.
-type outage struct{ since time.Time }
+// retries decides whether and when a failed request is repeated.
+type retries struct {
+	clock   clock.Clock
+	patient bool
+	// onWait may be nil.
+	onWait func(cause error)
+	// since is the time of the first failure in a row, or zero.
+	since time.Time
+}
 
-// pause waits before the next attempt. It returns cause once the outage has lasted too long.
-func (o *outage) pause(ctx context.Context, clock clock.Clock, cause *Error) error {
-	if o.since.IsZero() {
-		o.since = clock.Now()
+// after returns nil when it is time for another attempt, and otherwise the error to give up with.
+func (r *retries) after(ctx context.Context, err error) error {
+	cause, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
 	}
-	if clock.Since(o.since) >= outageTimeout {
+	if r.since.IsZero() || cause.isBackPressure() {
+		if r.since = r.clock.Now(); cause.reconnect {
+			return nil
+		}
+	}
+	if !r.patient || !errors.Is(cause, ErrUnavailable) || r.clock.Since(r.since) >= outageTimeout {
 		return cause
+	}
+	if r.onWait != nil {
+		r.onWait(cause)
 	}
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-clock.After(min(max(cause.retryAfter, time.Second), 5*time.Second)):
+	case <-r.clock.After(min(max(cause.retryAfter, time.Second), 5*time.Second)):
 		return nil
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"path/filepath"
+
+	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/access"
 )
@@ -21,12 +22,12 @@ const localUser = "local"
 // active there, its methods return ErrUnavailable.
 func ForDataDirectory(dir string) *Client {
 	socket := filepath.Join(dir, "run", "intake.sock")
-	return newClient(&standalone{dir: dir, transport: &http.Transport{
+	return &Client{clock: clock.RealClock{}, backend: &standalone{dir: dir, transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		},
 		MaxIdleConnsPerHost: decisionsAtOnce,
-	}})
+	}}}
 }
 
 // standalone reaches a run through its Unix socket, which grants every right.
@@ -44,7 +45,9 @@ func (s *standalone) send(flow string, _ access.Role, request *http.Request) (*h
 	case errors.Is(err, fs.ErrPermission):
 		return nil, errorf(ErrForbidden, "only the owner of %s can reach its run: %v", s.dir, err)
 	case dial != nil && dial.Op == "dial":
-		return nil, errorf(ErrUnavailable, "no run is active in %s (%v); start one with workpulling run, or correct --data", s.dir, dial.Err)
+		e := errorf(ErrUnavailable, "no run is active in %s (%v); start one with workpulling run, or correct --data", s.dir, dial.Err)
+		e.noRun = true
+		return nil, e
 	}
 	return nil, connectionLost(flow, err)
 }
@@ -83,7 +86,7 @@ func (s *standalone) setSuspended(ctx context.Context, flow string, suspended bo
 	if suspended {
 		operation = "/suspend"
 	}
-	return s.call(ctx, http.MethodPost, "/"+url.PathEscape(flow)+operation, nil)
+	return s.call(ctx, http.MethodPost, "/"+flow+operation, nil)
 }
 
 func (s *standalone) user(context.Context) (string, error) { return localUser, nil }

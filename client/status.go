@@ -1,13 +1,188 @@
 package client
 
-import "context"
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+// statusTimeout is short, because a producer that hangs is a case for the diagnosis.
+const statusTimeout = 10 * time.Second
+
+// The states of a flow besides those that a producer reports.
+const (
+	stateUnavailable = "Unavailable"
+	stateMissing     = "Missing"
+)
+
+// report is the answer of a producer's status route.
+type report struct {
+	Live
+	State           string `json:"state"`
+	Counts          Counts `json:"counts"`
+	Failure         string `json:"failure"`
+	QueueProblem    string `json:"queueProblem"`
+	Stall           string `json:"stall"`
+	CallbackFailure string `json:"callbackFailure"`
+}
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a
 // cluster it asks only the API server, so the statuses have no Live.
-func (c *Client) Flows(ctx context.Context) ([]Status, error) { return nil, ErrUnsupported }
+func (c *Client) Flows(ctx context.Context) ([]Status, error) {
+	all, err := c.backend.objects(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := all.flowNames()
+	for i := range all.Pools {
+		names = append(names, all.Pools[i].Spec.Flows...)
+	}
+	slices.Sort(names)
+	statuses := []Status{}
+	for _, name := range slices.Compact(names) {
+		statuses = append(statuses, c.Flow(name).status(ctx, all, c.namespace == ""))
+	}
+	return statuses, ctx.Err()
+}
 
 // Status returns the flow's status, also if no producer answers. If the flow does not exist, it
 // returns a status with a diagnosis along with ErrNotFound.
-func (f *Flow) Status(ctx context.Context) (Status, error) { return Status{}, ErrUnsupported }
+func (f *Flow) Status(ctx context.Context) (Status, error) {
+	all, err := f.client.backend.objects(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	status := f.status(ctx, all, true)
+	if status.State == stateMissing {
+		return status, errorf(ErrNotFound, "%s; %s", status.Diagnosis.Cause, status.Diagnosis.Remedy)
+	}
+	if status.Live == nil {
+		return status, ctx.Err()
+	}
+	return status, nil
+}
 
-func (f *Flow) defaultSource(ctx context.Context) (string, error) { return f.client.backend.user(ctx) }
+func (f *Flow) status(ctx context.Context, all objects, live bool) Status {
+	o := all.observe(f.client.namespace, f.name)
+	if live && o.flow != nil {
+		r, err := fetch[report](ctx, f, request{role: access.Viewer, path: "status", timeout: statusTimeout})
+		if o.liveError, _ = errors.AsType[*Error](err); err == nil {
+			o.report = &r
+		}
+	}
+	status := o.status()
+	status.Time = f.client.clock.Now()
+	return status
+}
+
+func (all objects) flowNames() []string {
+	names := make([]string, len(all.Flows))
+	for i := range all.Flows {
+		names[i] = all.Flows[i].Name
+	}
+	return names
+}
+
+// observation is all that a status is made from. Its methods are pure.
+type observation struct {
+	// namespace is empty for a standalone run.
+	namespace, name string
+	// flow is nil if it does not exist. others are the names of the flows that do.
+	flow   *v1alpha1.WorkPullingFlow
+	others []string
+	pools  []*v1alpha1.WorkerPool
+	// report is nil unless a producer has answered.
+	report    *report
+	liveError *Error
+}
+
+func (all objects) observe(namespace, name string) observation {
+	o := observation{namespace: namespace, name: name, others: all.flowNames()}
+	if i := slices.Index(o.others, name); i >= 0 {
+		o.flow = &all.Flows[i]
+	}
+	for i := range all.Pools {
+		if slices.Contains(all.Pools[i].Spec.Flows, name) {
+			o.pools = append(o.pools, &all.Pools[i])
+		}
+	}
+	return o
+}
+
+func (o observation) status() Status {
+	status := Status{
+		Name: o.name, Namespace: o.namespace, State: o.state(), Diagnosis: o.diagnose(), Counts: o.counts(),
+		Pools: []Pool{}, LiveError: o.liveError,
+	}
+	if o.flow != nil {
+		status.Queue = string(o.flow.Spec.Queue.Type)
+	}
+	if o.report != nil {
+		status.Live = &o.report.Live
+	}
+	for _, pool := range o.pools {
+		status.Pools = append(status.Pools, Pool{
+			Name: pool.Name, Desired: pool.DesiredReplicas(), Replicas: ptr.Deref(pool.Status.Replicas, 0),
+			Ready: ptr.Deref(pool.Status.Ready, 0), Draining: ptr.Deref(pool.Status.Draining, 0),
+			Problem: condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse).Message,
+		})
+	}
+	return status
+}
+
+// condition returns the condition of a type if it has the status, and otherwise the zero value.
+func condition(conditions []metav1.Condition, kind string, status metav1.ConditionStatus) metav1.Condition {
+	if c := meta.FindStatusCondition(conditions, kind); c != nil && c.Status == status {
+		return *c
+	}
+	return metav1.Condition{}
+}
+
+func (o observation) state() string {
+	switch {
+	case o.flow == nil:
+		return stateMissing
+	case o.report != nil:
+		return o.report.State
+	}
+	conditions := o.flow.Status.Conditions
+	ready := ptr.Deref(meta.FindStatusCondition(conditions, v1alpha1.ConditionReady), metav1.Condition{})
+	switch {
+	case ready.Reason == v1alpha1.ReasonSuspended:
+		return runtimeconfig.StateSuspended
+	case ready.Reason == v1alpha1.ReasonDeleting:
+		return runtimeconfig.StateDraining
+	case ready.Reason == v1alpha1.ReasonQueueLoading:
+		return runtimeconfig.StateLoading
+	case ready.Status == metav1.ConditionFalse && meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionDeliveryFailed):
+		return runtimeconfig.StateFailed
+	case meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionProducerAvailable):
+		return runtimeconfig.StateRunning
+	}
+	return stateUnavailable
+}
+
+func (o observation) counts() *Counts {
+	switch {
+	case o.report != nil:
+		return &o.report.Counts
+	case o.flow == nil || o.flow.Status.Backlog == nil:
+		return nil
+	}
+	status := o.flow.Status
+	// A producer of the first release does not tell the phases apart.
+	jobs := ptr.Deref(status.Jobs, v1alpha1.JobsStatus{Runnable: status.Backlog, Running: status.InFlight})
+	return &Counts{
+		Scheduled: ptr.Deref(jobs.Scheduled, 0), Blocked: ptr.Deref(jobs.Blocked, 0), Runnable: ptr.Deref(jobs.Runnable, 0),
+		Running: ptr.Deref(jobs.Running, 0), DeadLetters: ptr.Deref(status.DeadLetters, 0),
+	}
+}

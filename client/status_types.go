@@ -87,14 +87,15 @@ type Live struct {
 	// BacklogFull is set while new jobs have to wait for room.
 	BacklogFull bool `json:"backlogFull"`
 	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
-	BlockedKeys      int      `json:"blockedKeys"`
+	BlockedKeys int `json:"blockedKeys"`
+	// PendingCallbacks are the outcomes that the flow's callback has yet to deliver.
 	PendingCallbacks int64    `json:"pendingCallbacks"`
 	KeepsResults     bool     `json:"keepsResults"`
 	Workers          []Worker `json:"workers"`
 	Sources          []Source `json:"sources,omitempty"`
 }
 
-// Totals count events since the start of a session.
+// Totals count events since the start of a session. A rejection is no failed attempt.
 type Totals struct {
 	Stored         uint64 `json:"stored"`
 	Confirmed      uint64 `json:"confirmed"`
@@ -123,7 +124,7 @@ type Worker struct {
 type RunningJob struct {
 	ID       string `json:"id"`
 	Sequence int64  `json:"sequence"`
-	// Seconds is how long this attempt has run.
+	// Seconds is how long the worker has had the job.
 	Seconds  float64  `json:"seconds"`
 	Progress Progress `json:"progress,omitzero"`
 }

@@ -1,9 +1,16 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"iter"
+	"net/url"
+	"strings"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Submission is a job to submit.
@@ -66,5 +73,77 @@ type SubmitCounts struct {
 // Submit reads ahead in jobs on another goroutine, and copies each Submission before it asks for the
 // next. After an error it returns without waiting for a sequence that is blocked.
 func (f *Flow) Submit(ctx context.Context, jobs iter.Seq[Submission], options SubmitOptions) (SubmitCounts, error) {
-	return SubmitCounts{}, ErrUnsupported
+	source, err := options.Source, f.checkName()
+	if source == "" && err == nil {
+		source, err = f.defaultSource(ctx)
+	}
+	if err != nil {
+		return SubmitCounts{}, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s := &submitter{
+		flow: f, options: options, memory: semaphore.NewWeighted(readAheadBytes),
+		retries: retries{clock: f.client.clock, patient: true, onWait: options.OnWait},
+	}
+	encoded := make(chan *line, chunkLines)
+	go s.encode(ctx, jobs, source, encoded)
+	err = s.run(ctx, encoded)
+	return s.counts, err
+}
+
+// defaultSource returns the caller's name as a URI reference.
+func (f *Flow) defaultSource(ctx context.Context) (string, error) {
+	user, err := f.client.backend.user(ctx)
+	source := url.PathEscape(user)
+	if _, invalid := url.Parse(source); invalid != nil { // what precedes a colon is no scheme
+		source = strings.ReplaceAll(source, ":", "%3A")
+	}
+	return source, err
+}
+
+// event is a Submission as a CloudEvent.
+type event struct {
+	SpecVersion string `json:"specversion"`
+	Type        string `json:"type"`
+	Source      string `json:"source"`
+	ID          string `json:"id"`
+	ContentType string `json:"datacontenttype,omitempty"`
+	Data        []byte `json:"data_base64,omitempty"`
+	eventOptions
+}
+
+type eventOptions struct {
+	NotBefore string `json:"workpullingnotbefore,omitempty"`
+	Delay     string `json:"workpullingdelay,omitempty"`
+	Expires   string `json:"workpullingexpires,omitempty"`
+	Priority  string `json:"workpullingpriority,omitempty"`
+	Key       string `json:"workpullingkey,omitempty"`
+}
+
+// newLine encodes a job, or refuses one that the encoding would change.
+func newLine(index int, source string, job Submission) *line {
+	l := &line{keyed: job.Key != "", receipt: Receipt{Index: index}}
+	switch {
+	case !utf8.ValidString(job.ID) || !utf8.ValidString(job.Key):
+		l.receipt.Error = errorf(ErrInvalid, "the id and the key of a job must be UTF-8")
+	case !job.Expires.IsZero() && job.ExpiresIn != 0:
+		l.receipt.Error = errorf(ErrInvalid, "a job cannot expire both at a time and after a duration")
+	default:
+		options := eventOptions{
+			NotBefore: timeText(job.NotBefore), Delay: durationText(job.Delay), Priority: job.Priority, Key: job.Key,
+			Expires: cmp.Or(timeText(job.Expires), durationText(job.ExpiresIn)),
+		}
+		l.raw, _ = json.Marshal(event{"1.0", "dev.workpulling.job", source, job.ID, job.ContentType, job.Payload, options}) // strings cannot fail
+		l.raw, l.scheduled = append(l.raw, '\n'), options != eventOptions{}
+	}
+	l.answered = l.receipt.Error != nil
+	return l
+}
+
+func durationText(d time.Duration) string {
+	if d == 0 {
+		return ""
+	}
+	return d.String()
 }

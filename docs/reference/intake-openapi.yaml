@@ -358,6 +358,78 @@ paths:
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/status:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: getStatus
+      summary: Describe the flow and its workers
+      description: Needs the verb `browse`. The answer comes from memory, so its cost does not depend on the backlog.
+      responses:
+        '200':
+          description: The flow at this moment.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, session, counts, totals, waitSeconds, backlogFull, blockedKeys, keepsResults, pendingCallbacks, workers]
+                additionalProperties: false
+                properties:
+                  state: {type: string, enum: [Loading, Running, Draining, Suspended, Failed]}
+                  session: {type: string, description: 'Changes whenever the totals start again from zero.'}
+                  counts:
+                    type: object
+                    required: [scheduled, blocked, runnable, running, deadLetters]
+                    additionalProperties: {type: integer, minimum: 0}
+                  totals:
+                    type: object
+                    required: [stored, confirmed, failedAttempts, deadLettered, cancelled]
+                    additionalProperties: {type: integer, minimum: 0}
+                  waitSeconds: {type: number, minimum: 0, description: 'Roughly how long the oldest due job has waited.'}
+                  backlogFull: {type: boolean}
+                  blockedKeys: {type: integer, minimum: 0, description: 'Keys whose jobs wait behind a dead letter.'}
+                  keepsResults: {type: boolean}
+                  pendingCallbacks: {type: integer, minimum: 0}
+                  failure: {type: string, description: 'Why the flow is halted.'}
+                  queueProblem: {type: string, description: 'Why operations of the queue fail.'}
+                  stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
+                  callbackFailure: {type: string}
+                  workers:
+                    type: array
+                    items:
+                      type: object
+                      required: [name, pool, slots, busy, idle, draining, connected, jobs]
+                      additionalProperties: false
+                      properties:
+                        name: {type: string}
+                        pool: {type: string}
+                        slots: {type: integer, minimum: 0, description: "The worker's concurrency."}
+                        busy: {type: integer, minimum: 0, description: 'Slots that run a job of this flow.'}
+                        idle: {type: integer, minimum: 0, description: 'Slots that could start one.'}
+                        draining: {type: boolean}
+                        connected: {type: boolean}
+                        jobs:
+                          type: array
+                          description: The running jobs, oldest first. The workers share a limit of about 1,000.
+                          items:
+                            type: object
+                            required: [id, sequence, seconds]
+                            additionalProperties: false
+                            properties:
+                              id: {type: string}
+                              sequence: {type: integer, minimum: 1}
+                              seconds: {type: number, description: 'How long the worker has had the job.'}
+                              progress:
+                                type: object
+                                required: [percent]
+                                properties:
+                                  percent: {type: number}
+                                  message: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/capabilities:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     get:

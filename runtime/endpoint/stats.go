@@ -89,3 +89,17 @@ func invalidRefusal(m wire.Malformed) protocol.Refused {
 		Code: protocol.RefusedInvalid, Reason: m.Err.Error(),
 	}
 }
+
+// Activity describes the bound workers with about maxJobs of their running jobs. It returns
+// ErrUnavailable after Run has ended.
+func (p *Producer) Activity(ctx context.Context, maxJobs int) ([]delivery.WorkerActivity, error) {
+	var workers []delivery.WorkerActivity
+	if err := p.loop.call(ctx, func() {
+		if p.controller != nil {
+			workers = p.controller.Activity(p.loop.now(), maxJobs)
+		}
+	}); err != nil {
+		return nil, err
+	}
+	return workers, nil
+}

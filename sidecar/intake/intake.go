@@ -150,6 +150,7 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("GET /v1/flows/{flow}/jobs/{id}", i.look, jobs.ToLookUp...)
 	route("GET /v1/flows/{flow}/capabilities", i.onJobs(showCapabilities), jobs.ToGetCapabilities...)
 	route("GET /v1/flows/{flow}/jobs", i.onJobs(listJobs), jobs.ToList...)
+	route("GET /v1/flows/{flow}/status", i.onJobs(i.showStatus), jobs.ToList...)
 	route("GET /v1/flows/{flow}/keys", i.onJobs(listKeys), jobs.ToList...)
 	route("GET /v1/flows/{flow}/jobs/{id}/payload", i.onJob(i.readJobPayload), jobs.ToReadPayload...)
 	route("GET /v1/flows/{flow}/jobs/{id}/result", i.onJob(i.readResult), jobs.ToReadResult...)

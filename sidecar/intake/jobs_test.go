@@ -119,6 +119,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "GET jobs?state=running", 200, `{"items":[]}`},
 		{"admin", "GET jobs?state=asleep", 400, "asleep"},
 		{"admin", "GET keys", 200, `{"key":"t1","waiting":2,"running":0}`},
+		{"admin", "GET status", 200, `"state":"Running"`},
 		{"admin", "GET keys?limit=0", 400, "limit"},
 		{"admin", "GET jobs/a/payload", 200, "one"},
 		{"admin", "GET jobs/a/result", 409, "not-finished"},

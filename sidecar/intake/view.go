@@ -50,7 +50,7 @@ type failureView struct {
 type progressView struct {
 	Percent float64   `json:"percent"`
 	Message string    `json:"message,omitempty"`
-	At      time.Time `json:"at"`
+	At      time.Time `json:"at,omitzero"`
 }
 
 type attemptView struct {

@@ -16,8 +16,7 @@ const envCallbackToken = "CALLBACK_TOKEN"
 // Callbacks returns how many outcomes the flow's callback has not delivered, and why if it fails.
 // Call it after Stats: it then counts the outcome of every job whose end Stats showed as durable.
 func (s *Sidecar) Callbacks() (pending int64, failure string) {
-	status := s.parts.member.callbackStatus()
-	return status.Pending, status.Failure
+	return flow{s.parts.member}.Callbacks()
 }
 
 // newSender makes the callback sender of the term that begins.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -210,7 +211,7 @@ const mostQuarantined = 100
 func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.ProducerStats) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Namespace: document.Namespace, Flow: document.Flow, FlowUid: document.FlowUID, PodUid: podUID,
-		Session: s.Session, Epoch: uint64(s.Epoch), State: stateOf(s),
+		Session: s.Session, Epoch: uint64(s.Epoch), State: jobs.FlowState(s),
 		BacklogJobs: int64(s.BacklogJobs + s.DelayedJobs), BacklogBytes: s.BacklogBytes, InFlight: int64(s.InFlight),
 		DeadLetters: s.DeadLetters, OldestBacklogAgeSeconds: int64(s.OldestBacklogAge / time.Second), FreeDemand: int64(s.FreeDemand),
 		AcceptedTotal: s.Accepted, ConfirmedTotal: s.Confirmed, RedeliveredTotal: s.Redelivered, LostVolatileTotal: uint64(max(s.LostVolatile, 0)),
@@ -277,19 +278,4 @@ func codeOf(failure delivery.Failed) string {
 		return runtimeconfig.FailureConflict
 	}
 	return ""
-}
-
-func stateOf(s endpoint.ProducerStats) string {
-	switch {
-	case s.Failure != nil || s.Phase == delivery.PhaseFailed:
-		return runtimeconfig.StateFailed
-	case s.Phase == delivery.PhaseLoading:
-		return runtimeconfig.StateLoading
-	case s.Intake.Open:
-		return runtimeconfig.StateRunning
-	case s.Intake.Dispatch:
-		return runtimeconfig.StateDraining
-	default:
-		return runtimeconfig.StateSuspended
-	}
 }

@@ -90,6 +90,15 @@ func (s *Sidecar) Stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	return s.parts.member.stats(ctx)
 }
 
+// SetSuspended suspends or resumes the flow until the configuration file changes. Calls must not overlap.
+func (s *Sidecar) SetSuspended(suspended bool) {
+	next := *s.parts.wanted.Load()
+	if next.Value.Intake = runtimeconfig.IntakeOpen; suspended {
+		next.Value.Intake = runtimeconfig.IntakeSuspended
+	}
+	s.parts.apply(next)
+}
+
 // QueueError returns why a shared queue could not be read at the last try, or nil.
 func (s *Sidecar) QueueError() error { return s.parts.member.view.Load().cause }
 

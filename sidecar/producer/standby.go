@@ -120,10 +120,17 @@ var _ interface {
 	intake.Flow
 	intake.ProgressReporter
 	intake.ProducerSource
+	intake.CallbackReporter
 } = flow{}
 
 // Producer implements intake.ProducerSource.
 func (f flow) Producer() *endpoint.Producer { return f.member.producer() }
+
+// Callbacks implements intake.CallbackReporter.
+func (f flow) Callbacks() (pending int64, failure string) {
+	status := f.member.callbackStatus()
+	return status.Pending, status.Failure
+}
 
 // Progress implements intake.ProgressReporter.
 func (f flow) Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error) {

@@ -46,6 +46,8 @@ type app struct {
 	hung          func() bool // reports whether the worker asks for a restart; may be nil
 
 	since atomic.Pointer[time.Time] // nil while the app does not run
+	// lastExit says how the app ended last. It is nil before the first restart.
+	lastExit atomic.Pointer[string]
 }
 
 // runningSince is when the app that runs was started; zero while none does.
@@ -72,7 +74,9 @@ func (a *app) run(ctx context.Context) {
 			wait = firstRestart
 		}
 		pause := time.Duration(float64(wait) * (0.75 + a.random()/2))
-		a.say("%s: the app %s; starting it again in %s", a.name, describe(err), pause.Round(time.Millisecond))
+		exit := describe(err)
+		a.lastExit.Store(&exit)
+		a.say("%s: the app %s; starting it again in %s", a.name, exit, pause.Round(time.Millisecond))
 		select {
 		case <-ctx.Done():
 			return

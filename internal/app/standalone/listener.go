@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -26,10 +27,10 @@ type listener struct {
 }
 
 func listenForJobs(
-	flows map[string]http.Handler, metrics http.Handler, token, tokenFile, socket, listen string, open bool,
+	flows map[string]http.Handler, metrics http.Handler, control *control, token, tokenFile, socket, listen string, open bool,
 ) (*listener, error) {
 	l := &listener{flows: flows, token: token, socket: socket}
-	beside, err := intake.ListenUnix(socket, withMetrics(l.trusting(l.route()), metrics))
+	beside, err := intake.ListenUnix(socket, withMetrics(withControl(l.trusting(l.route()), control), metrics))
 	if err != nil {
 		return nil, fmt.Errorf("%w (the path of a socket is limited to about 100 bytes: a shorter --data helps)", err)
 	}
@@ -69,8 +70,22 @@ func (l *listener) route() http.Handler {
 			flow.ServeHTTP(w, r)
 			return
 		}
-		problem(w, http.StatusNotFound, "unknown-flow", "No such flow here", "this run has "+orElse(strings.Join(l.names(), ", "), "none"))
+		l.unknownFlow(w)
 	})
+	return mux
+}
+
+func (l *listener) unknownFlow(w http.ResponseWriter) {
+	problem(w, http.StatusNotFound, "unknown-flow", "No such flow here", "this run has "+orElse(strings.Join(l.names(), ", "), "none"))
+}
+
+// withControl adds the routes that only the owner of the data directory has.
+func withControl(next http.Handler, c *control) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", next)
+	mux.HandleFunc("GET /v1/flows", c.describe)
+	mux.HandleFunc("POST /v1/flows/{flow}/suspend", c.setSuspend(v1alpha1.SwitchEnabled))
+	mux.HandleFunc("POST /v1/flows/{flow}/resume", c.setSuspend(v1alpha1.SwitchDisabled))
 	return mux
 }
 

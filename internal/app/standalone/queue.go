@@ -6,14 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/manifest"
 	"github.com/workpulling/workpulling/internal/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -140,13 +139,9 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 	if err := spec.Export(ctx, read); !errors.Is(err, local.ErrLocked) {
 		return err
 	}
-	client := backup.Client{URL: "http://localhost", Flow: q.flow.Name, HTTP: &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", q.data.run("intake.sock"))
-		},
-	}}}
-	return client.Export(ctx, read)
+	run := client.ForDataDirectory(q.data.dir)
+	defer run.Close()
+	return run.Flow(q.flow.Name).Export(ctx, read)
 }
 
 // Import fills the queue of a flow that is not running, and creates the queue if needed.

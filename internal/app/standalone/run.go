@@ -93,7 +93,8 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.listener, err = listenForJobs(flows, r.metrics(), token, r.data.run("token"), r.data.run("intake.sock"), r.Listen, r.OpenIntake); err != nil {
+	control := &control{run: r, suspend: map[string]v1alpha1.Switch{}}
+	if r.listener, err = listenForJobs(flows, r.metrics(), control, token, r.data.run("token"), r.data.run("intake.sock"), r.Listen, r.OpenIntake); err != nil {
 		return err
 	}
 	if r.guard, err = startGuard(r.Guard, r.Clock, r.Screen.warn); err != nil {

@@ -1,0 +1,234 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"iter"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/workpulling/workpulling/internal/access"
+)
+
+const (
+	// chunkLines is the most jobs of one request.
+	chunkLines = 1000
+	// readAheadBytes bounds the encoded jobs without a receipt. A larger job is sent alone.
+	readAheadBytes = 8 << 20
+	// slowAnswer is how long Submit waits for an answer before it tells OnWait.
+	slowAnswer = 3 * time.Second
+)
+
+// line is a job on its way to its receipt.
+type line struct {
+	raw              []byte
+	keyed, scheduled bool
+	answered         bool
+	receipt          Receipt
+}
+
+func (l *line) weight() int64 { return min(int64(len(l.raw)), readAheadBytes) }
+
+// lineAnswer is a producer's answer to one line.
+type lineAnswer struct {
+	Line     int      `json:"line"`
+	ID       string   `json:"id"`
+	Sequence int64    `json:"sequence"`
+	State    string   `json:"state"`
+	New      bool     `json:"new"`
+	Problem  *problem `json:"problem"`
+}
+
+// submitter is one call of Submit. It sends a chunk of lines at a time, which keeps their order, and
+// repeats the lines without a final answer.
+type submitter struct {
+	flow    *Flow
+	options SubmitOptions
+	memory  *semaphore.Weighted
+	retries retries
+	counts  SubmitCounts
+	// reached is set once a producer has answered.
+	reached bool
+}
+
+// encode runs on a goroutine of its own, and closes out.
+func (s *submitter) encode(ctx context.Context, jobs iter.Seq[Submission], source string, out chan<- *line) {
+	defer close(out)
+	index := 0
+	for job := range jobs {
+		l := newLine(index, source, job)
+		if index++; s.memory.Acquire(ctx, l.weight()) != nil {
+			return
+		}
+		select {
+		case out <- l:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *submitter) run(ctx context.Context, encoded <-chan *line) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case first, open := <-encoded:
+			if !open {
+				return context.Cause(ctx)
+			}
+			chunk := []*line{first}
+			for range min(len(encoded), chunkLines-1) {
+				chunk = append(chunk, <-encoded)
+			}
+			if err := s.store(ctx, chunk); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// store reports the receipts of a chunk, and after an error those that it has.
+func (s *submitter) store(ctx context.Context, chunk []*line) error {
+	reportReady := func() {
+		for ; len(chunk) > 0 && chunk[0].answered; chunk = chunk[1:] {
+			s.report(chunk[0])
+		}
+	}
+	for reportReady(); len(chunk) > 0; {
+		err := s.send(ctx, slices.DeleteFunc(slices.Clone(chunk), func(l *line) bool { return l.answered }), reportReady)
+		if e, ok := errors.AsType[*Error](err); ok && (s.reached || !e.noRun) {
+			err = s.retries.after(ctx, err)
+		}
+		if err != nil {
+			for _, l := range chunk {
+				if l.answered {
+					s.report(l)
+				}
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *submitter) report(l *line) {
+	s.memory.Release(l.weight())
+	switch {
+	case l.receipt.Error != nil:
+		s.counts.Refused++
+	case l.receipt.New:
+		s.counts.New++
+	default:
+		s.counts.Known++
+	}
+	if s.options.OnReceipt != nil {
+		s.options.OnReceipt(l.receipt)
+	}
+}
+
+// send sends lines once, and calls progress after each final answer. It returns nil if all have one.
+func (s *submitter) send(ctx context.Context, lines []*line, progress func()) error {
+	if slices.ContainsFunc(lines, func(l *line) bool { return l.scheduled }) {
+		if err := s.flow.checkScheduling(ctx); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan lineAnswer, len(lines))
+	var broken, deferred error
+	go func() {
+		defer close(answers)
+		broken = s.flow.postLines(ctx, lines, answers)
+	}()
+	clock := s.flow.client.clock
+	ticker := clock.NewTicker(slowAnswer)
+	defer ticker.Stop()
+	for silent := time.Duration(0); ; {
+		select {
+		case answer, open := <-answers:
+			if !open {
+				return cmp.Or(deferred, broken)
+			}
+			l := lines[answer.Line-1]
+			silent, s.reached = 0, true
+			if err := l.take(answer); err == nil {
+				s.retries.since = time.Time{}
+				progress()
+			} else if deferred = cmp.Or(deferred, err); l.keyed {
+				return deferred // later jobs of the key must not overtake this one
+			}
+		case <-ticker.C():
+			if silent >= callTimeout {
+				return noAnswer(s.flow.name, callTimeout)
+			}
+			if silent == slowAnswer && s.options.OnWait != nil {
+				s.options.OnWait(errorf(ErrUnavailable, "flow %s is slow to take jobs; its backlog may be full", s.flow.name))
+			}
+			silent += slowAnswer
+		}
+	}
+}
+
+// take makes an answer the line's receipt, unless the problem is the flow's and not the job's.
+func (l *line) take(answer lineAnswer) error {
+	if answer.Problem != nil {
+		e := answer.Problem.toError()
+		if errors.Is(e, ErrUnavailable) || errors.Is(e, ErrUnsupported) || e.Problem == "suspended" || e.Problem == "truncated" {
+			return e
+		}
+		l.receipt.Error = e
+	}
+	l.receipt.ID, l.receipt.Sequence, l.receipt.State, l.receipt.New = answer.ID, answer.Sequence, answer.State, answer.New
+	l.answered = true
+	return nil
+}
+
+// postLines sends lines as one stream and passes the answers on. answers has room for all of them.
+func (f *Flow) postLines(ctx context.Context, lines []*line, answers chan<- lineAnswer) error {
+	parts := make([][]byte, len(lines))
+	for i, l := range lines {
+		parts[i] = l.raw
+	}
+	response, err := f.open(ctx, request{
+		role: access.Submitter, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson",
+		body: bytes.NewReader(bytes.Join(parts, nil)),
+	})
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	decoder := json.NewDecoder(io.LimitReader(response.Body, maxAnswerBytes))
+	for i := range lines {
+		var answer lineAnswer
+		err := decoder.Decode(&answer)
+		if err == nil && answer.Line != i+1 {
+			err = errors.New("its answers are out of order")
+		}
+		if err != nil {
+			return cmp.Or(context.Cause(ctx), error(connectionLost(f.name, err)))
+		}
+		answers <- answer
+	}
+	_, _ = decoder.Token() // reads to the end, which keeps the connection
+	return nil
+}
+
+// checkScheduling refuses a producer that would ignore a job's options and run it at once.
+func (f *Flow) checkScheduling(ctx context.Context) error {
+	supported, err := fetch[struct {
+		Capabilities []string `json:"capabilities"`
+	}](ctx, f, request{role: access.Submitter, path: "capabilities"})
+	if err == nil && !slices.Contains(supported.Capabilities, "scheduling") {
+		return errorf(ErrUnsupported, "the queue of flow %s does not support scheduling options", f.name)
+	}
+	return err
+}
