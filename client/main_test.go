@@ -110,6 +110,7 @@ func (f *fixture) start(spec string, replicas int) {
 	running.Go(func() {
 		if err := standalone.Run(ctx, standalone.Options{
 			Manifests: []string{file}, Data: filepath.Join(f.dir, "data"), Listen: standalone.NoListen, Guard: []string{self, "guard"},
+			Screen: &standalone.Screen{Out: f.t.Output(), Quiet: true},
 		}); err != nil {
 			f.t.Error(err)
 		}
