@@ -54,7 +54,7 @@ const (
 	ConditionCallbackFailing = "CallbackFailing"
 )
 
-// Condition types of flows and pools for kstatus (present only while True)
+// Condition types of every kind for kstatus (present only while True)
 const (
 	// ConditionReconciling is True while the object has not reached its spec and can
 	// still do so without a person, such as during a rollout.
@@ -87,6 +87,19 @@ const (
 	// ConditionServiceAccountDedicated is False while pods other than workers run as
 	// the pool's ServiceAccount. Ready does not follow.
 	ConditionServiceAccountDedicated = "ServiceAccountDedicated"
+)
+
+// Condition types of a source (besides Ready and FlowAccepted)
+const (
+	// ConditionSourceAvailable is True when a pod of the source is ready. Otherwise
+	// its reason is one of the problems with pods.
+	ConditionSourceAvailable = "SourceAvailable"
+	// ConditionBrokerConnected is True when the source reads from its broker, False
+	// when it cannot, and Unknown while it is paused or not reporting.
+	ConditionBrokerConnected = "BrokerConnected"
+	// ConditionHasSetAsideMessages is True when the broker holds messages that cannot
+	// become jobs. Ready does not follow.
+	ConditionHasSetAsideMessages = "HasSetAsideMessages"
 )
 
 // Reasons of Ready
@@ -359,7 +372,8 @@ const (
 	// ReasonFeaturesSupported: the producers and the bound workers support the spec.
 	ReasonFeaturesSupported = "FeaturesSupported"
 	// ReasonProducerOutdated: the producer ignores fields of the spec. Ready is False
-	// with this reason, although jobs are still stored and run.
+	// with this reason, although jobs are still stored and run. On a source: the
+	// producer of its flow predates sources.
 	ReasonProducerOutdated = "ProducerOutdated"
 	// ReasonQueueOutdated: the producer could not extend the tables of a PostgreSQL
 	// queue; its log says why. Fix that and restart it. Ready is False with this
@@ -404,10 +418,14 @@ const (
 	// ReasonFlowNotFound: a flow that the pool names is not in the namespace. The
 	// pool makes workers as soon as one of its flows is there, and none before that
 	// (then it is also the reason of Progressing). Create the flow or correct
-	// spec.flows.
+	// spec.flows. A source runs no pod until its flow exists.
 	ReasonFlowNotFound = "FlowNotFound"
 	// ReasonFlowDeleting: a flow is being deleted; the workers finish its jobs.
+	// A source stops reading.
 	ReasonFlowDeleting = "FlowDeleting"
+	// ReasonFlowNotDurable: the flow of a source has a Memory queue, so no pod runs.
+	// Use a flow with a Local or PostgreSQL queue.
+	ReasonFlowNotDurable = "FlowNotDurable"
 )
 
 // Reasons of Progressing
@@ -516,4 +534,45 @@ const (
 	// ReasonConfigurationPending: the producer has not taken the flow's new
 	// configuration yet.
 	ReasonConfigurationPending = "ConfigurationPending"
+)
+
+// Reasons of SourceAvailable, BrokerConnected and HasSetAsideMessages
+const (
+	// ReasonSourceReady: a pod of the source is ready.
+	ReasonSourceReady = "SourceReady"
+	// ReasonReading: the source is connected, and reads as the flow has room.
+	ReasonReading = "Reading"
+	// ReasonConnecting: the source is connecting to its broker.
+	ReasonConnecting = "Connecting"
+	// ReasonReadingPaused: the source or its flow is suspended, or the flow takes no
+	// jobs. Messages stay at the broker.
+	ReasonReadingPaused = "ReadingPaused"
+	// ReasonNotReporting: no pod of the source is connected to the flow's producer.
+	// If this lasts, read the pod's log and check the NetworkPolicies.
+	ReasonNotReporting = "NotReporting"
+	// ReasonSecretMissing: a Secret that the source names, or a key of it, does not
+	// exist. Create it; the pod needs no restart.
+	ReasonSecretMissing = "SecretMissing"
+	// ReasonCredentialsRefused: the broker refuses the credentials, or they lack a
+	// permission. Correct the Secret or the broker's policy.
+	ReasonCredentialsRefused = "CredentialsRefused"
+	// ReasonQueueNotFound: the queue, stream or table does not exist. Create it or
+	// correct the spec.
+	ReasonQueueNotFound = "QueueNotFound"
+	// ReasonBrokerUnreachable: the broker does not answer. The source keeps trying.
+	ReasonBrokerUnreachable = "BrokerUnreachable"
+	// ReasonTLSFailed: the TLS handshake with the broker failed. Check caSecretRef and
+	// clientCertificateSecretRef.
+	ReasonTLSFailed = "TLSFailed"
+	// ReasonNeedsStrictOrdering: the broker orders its messages in groups. Set the
+	// flow's keys.ordering to Strict.
+	ReasonNeedsStrictOrdering = "NeedsStrictOrdering"
+	// ReasonMisconfigured: the spec, a Secret or a setting at the broker cannot be
+	// used. The message names it.
+	ReasonMisconfigured = "Misconfigured"
+	// ReasonNothingSetAside: every message so far could become a job.
+	ReasonNothingSetAside = "NothingSetAside"
+	// ReasonMessagesSetAside: messages cannot become jobs, for example because they
+	// exceed the flow's payload.maxBytes. The message names the latest.
+	ReasonMessagesSetAside = "MessagesSetAside"
 )

@@ -56,8 +56,8 @@ type JobSourceList struct {
 	Items []JobSource `json:"items"`
 }
 
-// JobSourceSpec names a flow and one broker. A change of flow, template or the
-// name of a Secret replaces the source's pod.
+// JobSourceSpec names a flow and one broker. A change of flow, template,
+// serviceAccountMetadata or a reference to a Secret replaces the source's pod.
 //
 // +kubebuilder:validation:XValidation:rule="[has(self.sqs), has(self.rabbitMQ), has(self.jetStream), has(self.postgreSQL)].exists_one(set, set)",message="exactly one of sqs, rabbitMQ, jetStream and postgreSQL must be set"
 // +kubebuilder:validation:XValidation:rule="!has(self.serviceAccountMetadata) || !has(self.template) || !has(self.template.spec.serviceAccountName)",message="serviceAccountMetadata is for the account that the operator creates: leave out either it or template.spec.serviceAccountName"

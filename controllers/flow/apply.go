@@ -2,17 +2,14 @@ package flow
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
@@ -38,7 +35,7 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 	var a applied
 	if err := r.protectQueue(ctx, o, p); err != nil {
 		if !apierrors.IsConflict(err) {
-			a.obstacle = obstacleOf(v1alpha1.ReasonReconcileFailed, err)
+			a.obstacle = children.Obstacle(v1alpha1.ReasonReconcileFailed, err)
 		}
 		return a, err
 	}
@@ -46,7 +43,7 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 	a.renewIn, a.certificateTrouble = issued.RenewIn, issued.Trouble
 	switch {
 	case err != nil:
-		a.obstacle = obstacleOf(v1alpha1.ReasonCertificatePending, err)
+		a.obstacle = children.Obstacle(v1alpha1.ReasonCertificatePending, err)
 		return a, err
 	case issued.Missing != "":
 		a.obstacle = podhealth.Problem{Reason: v1alpha1.ReasonCertificatePending, Message: issued.Missing}
@@ -56,24 +53,22 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 	}
 	for _, object := range p.unwanted {
 		if err := o.ownership.Remove(ctx, object); err != nil {
-			a.obstacle = obstacleOf(v1alpha1.ReasonReconcileFailed, err)
+			a.obstacle = children.Obstacle(v1alpha1.ReasonReconcileFailed, err)
 			return a, err
 		}
 	}
 	for _, object := range p.objects {
 		wrote, err := o.ownership.Ensure(ctx, object)
 		if err != nil {
-			a.obstacle = obstacleOf(networkpolicy.RefusalReason(object, err), err)
+			a.obstacle = children.Obstacle(networkpolicy.RefusalReason(object, err), err)
 			return a, err
 		}
 		if _, document := object.(*corev1.ConfigMap); wrote && document {
-			for i := range o.pods {
-				r.hurry(ctx, &o.pods[i], p.configHash)
-			}
+			children.RefreshConfiguration(ctx, r.Client, o.pods, p.configHash)
 		}
 	}
 	if err := r.ensureStatefulSet(ctx, o, p.set); err != nil {
-		a.obstacle = obstacleOf(podhealth.WriteRefusal(err, v1alpha1.ReasonTemplateInvalid).Reason, err)
+		a.obstacle = children.Obstacle(podhealth.WriteRefusal(err, v1alpha1.ReasonTemplateInvalid).Reason, err)
 		return a, err
 	}
 	if err := r.unblockPods(ctx, o); err != nil {
@@ -94,29 +89,6 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		return a, fmt.Errorf("patching the volume's claim: %w", err)
 	}
 	return a, nil
-}
-
-// hurry makes kubelet look at the producer's configuration now. By itself it does so about once a minute, which is long for a suspended
-// flow and for a deletion that waits for the intake to close. A failure costs that minute and nothing else.
-func (r *Reconciler) hurry(ctx context.Context, pod *corev1.Pod, configHash string) {
-	if pod.DeletionTimestamp != nil {
-		return
-	}
-	after := pod.DeepCopy()
-	metav1.SetMetaDataAnnotation(&after.ObjectMeta, v1alpha1.AnnotationConfiguration, configHash)
-	if err := client.IgnoreNotFound(r.Client.Patch(ctx, after, client.MergeFrom(pod))); err != nil {
-		log.FromContext(ctx).Info("Cannot hurry the producer's configuration", "pod", pod.Name, "error", err.Error())
-	}
-}
-
-func obstacleOf(reason string, err error) podhealth.Problem {
-	if taken := (*children.NameConflictError)(nil); errors.As(err, &taken) {
-		reason = v1alpha1.ReasonNameConflict
-	}
-	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
-		return problem
-	}
-	return podhealth.Problem{Reason: reason, Message: err.Error()}
 }
 
 // protectQueue takes the volume and the producer out of the garbage collector's reach and records

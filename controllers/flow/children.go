@@ -34,12 +34,14 @@ type Settings struct {
 	TokenReviewerClusterRole string
 	// Confined says that the operator has rights in namespaces alone: it looks at no node, class or namespace, and binds no ClusterRole.
 	Confined bool
+	// Sources says that the cluster has the CRD of JobSources.
+	Sources bool
 	// Network says who may open connections to the producers.
 	Network networkpolicy.Settings
 }
 
 // objects are the children of a flow besides the StatefulSet, in the order in which they are needed.
-func objects(flow *v1alpha1.WorkPullingFlow, config string, settings Settings) []client.Object {
+func objects(flow *v1alpha1.WorkPullingFlow, config string, settings Settings, sources ...runtimeconfig.ProducerSource) []client.Object {
 	list := []client.Object{
 		configMap(flow, config), role(flow), roleBinding(flow), producerService(flow), intakeService(flow),
 	}
@@ -53,7 +55,11 @@ func objects(flow *v1alpha1.WorkPullingFlow, config string, settings Settings) [
 		list = append(list, serviceAccount(flow))
 	}
 	if settings.Network.Enabled {
-		list = append(list, networkpolicy.Producer(flow, settings.Network))
+		policy := networkpolicy.Producer(flow, settings.Network)
+		if len(sources) > 0 {
+			networkpolicy.AdmitSources(policy, flow)
+		}
+		list = append(list, policy)
 	}
 	return list
 }

@@ -84,7 +84,7 @@ func (o *observation) featuresSupported() conditions.Condition {
 	if len(pools) > 0 {
 		return conditions.False(kind, v1alpha1.ReasonWorkersOutdated, fmt.Sprintf(
 			"workers run an older runtime that ignores %s; to replace them, run: %s",
-			fields, o.updateNow("wpool", slices.Compact(slices.Sorted(slices.Values(pools)))...)))
+			fields, conditions.UpdateCommand(o.flow.Namespace, "wpool", slices.Compact(slices.Sorted(slices.Values(pools)))...)))
 	}
 	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
 }
@@ -107,15 +107,9 @@ func (o *observation) producerUpdate() string {
 	case o.flow.Spec.Runtime.UpdatePolicy == v1alpha1.UpdateRolling:
 		return "its pod is replaced as soon as the operator has a newer runtime image"
 	case o.flow.Spec.Queue.Type == v1alpha1.QueueMemory:
-		return "to replace its pod, which loses the jobs in its Memory queue, run: " + o.updateNow("wpf", o.flow.Name)
+		return "to replace its pod, which loses the jobs in its Memory queue, run: " + conditions.UpdateCommand(o.flow.Namespace, "wpf", o.flow.Name)
 	}
-	return "to replace its pod, run: " + o.updateNow("wpf", o.flow.Name)
-}
-
-// updateNow is the command that gives the pods of flows or pools the current runtime.
-func (o *observation) updateNow(resource string, names ...string) string {
-	return fmt.Sprintf(`kubectl patch -n %s %s %s --type merge -p '{"spec":{"runtime":{"updatePolicy":"Rolling"}}}'`,
-		o.flow.Namespace, resource, strings.Join(names, " "))
+	return "to replace its pod, run: " + conditions.UpdateCommand(o.flow.Namespace, "wpf", o.flow.Name)
 }
 
 func (o *observation) hasBlockedKeys() conditions.Condition {

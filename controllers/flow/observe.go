@@ -10,7 +10,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -44,7 +43,9 @@ type observation struct {
 	pod   *corev1.Pod
 	claim *corev1.PersistentVolumeClaim
 	pools []v1alpha1.WorkerPool
-	stats flowstats.Snapshot
+	// sources are the JobSources that the producer admits.
+	sources []runtimeconfig.ProducerSource
+	stats   flowstats.Snapshot
 	// silent says that the producer has not reported for longer than a reconnect takes.
 	silent bool
 	// refusal is why a pod of the StatefulSet, or its claim, is not made.
@@ -69,7 +70,7 @@ func (r *Reconciler) observe(ctx context.Context, flow *v1alpha1.WorkPullingFlow
 		return nil, err
 	}
 	o.orphaning = o.ownership.Orphaning
-	if o.set, err = get(ctx, r.Client, producer, &appsv1.StatefulSet{}); err != nil {
+	if o.set, err = children.Get(ctx, r.Client, producer, &appsv1.StatefulSet{}); err != nil {
 		return nil, err
 	}
 	if err := r.observePods(ctx, o); err != nil {
@@ -85,6 +86,13 @@ func (r *Reconciler) observe(ctx context.Context, flow *v1alpha1.WorkPullingFlow
 		return nil, fmt.Errorf("listing the pools: %w", err)
 	}
 	o.pools = pools.Items
+	if r.Settings.Sources {
+		var sources v1alpha1.JobSourceList
+		if err := r.Client.List(ctx, &sources, client.InNamespace(flow.Namespace), asTheyAre, client.UnsafeDisableDeepCopy); err != nil {
+			return nil, fmt.Errorf("listing the sources: %w", err)
+		}
+		o.sources = podbuilder.ProducerSources(flow, sources.Items)
+	}
 	r.observeReports(o)
 	if err := r.observeVolume(ctx, o); err != nil {
 		return nil, err
@@ -105,7 +113,7 @@ func (r *Reconciler) namespaceOf(ctx context.Context, flow *v1alpha1.WorkPulling
 		return meta, nil
 	}
 	meta.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Namespace"))
-	return get(ctx, r.Client, types.NamespacedName{Name: flow.Namespace}, meta)
+	return children.Get(ctx, r.Client, types.NamespacedName{Name: flow.Namespace}, meta)
 }
 
 // observePods lists the pods of the producer, by the index: the cache would compare the labels of every pod of the namespace.
@@ -174,12 +182,12 @@ func (r *Reconciler) observeVolume(ctx context.Context, o *observation) error {
 		return nil
 	}
 	var err error
-	if o.claim, err = get(ctx, r.Client, types.NamespacedName{Namespace: o.flow.Namespace, Name: claimName(o.flow)}, &corev1.PersistentVolumeClaim{}); err != nil {
+	if o.claim, err = children.Get(ctx, r.Client, types.NamespacedName{Namespace: o.flow.Namespace, Name: claimName(o.flow)}, &corev1.PersistentVolumeClaim{}); err != nil {
 		return err
 	}
 	if o.claim == nil {
 		// One that a person restored has not our labels yet, and the cache does not hold it.
-		if o.claim, err = get(ctx, r.Live, types.NamespacedName{Namespace: o.flow.Namespace, Name: claimName(o.flow)}, &corev1.PersistentVolumeClaim{}); err != nil {
+		if o.claim, err = children.Get(ctx, r.Live, types.NamespacedName{Namespace: o.flow.Namespace, Name: claimName(o.flow)}, &corev1.PersistentVolumeClaim{}); err != nil {
 			return err
 		}
 	}
@@ -193,7 +201,7 @@ func (r *Reconciler) observeVolume(ctx context.Context, o *observation) error {
 	o.storage = storageOf(o.flow, classes.Items)
 	// A name with a slash, such as that of a provisioner in Kubernetes' own tree, cannot be a CSI driver's.
 	if o.set == nil && o.storage.provisioner != "" && !strings.Contains(o.storage.provisioner, "/") {
-		driver, err := get(ctx, r.Live, types.NamespacedName{Name: o.storage.provisioner}, &storagev1.CSIDriver{})
+		driver, err := children.Get(ctx, r.Live, types.NamespacedName{Name: o.storage.provisioner}, &storagev1.CSIDriver{})
 		if err != nil {
 			return err
 		}
@@ -219,7 +227,7 @@ func (r *Reconciler) observeTrouble(ctx context.Context, o *observation) error {
 	if podhealth.IsReady(o.pod) || o.pod.Spec.NodeName == "" || r.Settings.Confined {
 		return nil
 	}
-	node, err := get(ctx, r.Live, types.NamespacedName{Name: o.pod.Spec.NodeName}, &corev1.Node{})
+	node, err := children.Get(ctx, r.Live, types.NamespacedName{Name: o.pod.Spec.NodeName}, &corev1.Node{})
 	if err != nil {
 		return err
 	}
@@ -239,19 +247,6 @@ func nodeReady(node *corev1.Node) bool {
 		}
 	}
 	return false
-}
-
-// get returns nil for an object that is not there.
-func get[T client.Object](ctx context.Context, from client.Reader, key types.NamespacedName, into T) (T, error) {
-	var none T
-	err := from.Get(ctx, key, into)
-	if apierrors.IsNotFound(err) {
-		return none, nil
-	}
-	if err != nil {
-		return none, fmt.Errorf("reading %T %s: %w", into, key.Name, err)
-	}
-	return into, nil
 }
 
 const (

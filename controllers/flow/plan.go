@@ -35,14 +35,16 @@ func makePlan(o *observation, settings Settings) (plan, error) {
 		metav1.SetMetaDataAnnotation(&flow.ObjectMeta, v1alpha1.AnnotationQueueID, o.queueID())
 	}
 	p := plan{annotations: flow.Annotations}
-	text, hash, err := runtimeconfig.Marshal(document(flow, intakeOf(o), settings))
+	doc := document(flow, intakeOf(o), settings)
+	doc.Sources = o.sources
+	text, hash, err := runtimeconfig.Marshal(doc)
 	if err != nil {
 		return plan{}, err
 	}
 	if flow.DeletionTimestamp != nil {
 		p.ending = endingOf(o, hash)
 	}
-	p.objects, p.unwanted, p.configHash = objects(flow, text, settings), unwanted(flow, settings), hash
+	p.objects, p.unwanted, p.configHash = objects(flow, text, settings, o.sources...), unwanted(flow, settings), hash
 	if p.set, err = o.builder(settings).ProducerStatefulSet(flow); err != nil {
 		return plan{}, err
 	}

@@ -127,11 +127,11 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 // read returns nil for a flow that is gone. One that is being deleted is read from the API server: the cache may not have seen yet that it
 // was let go, and what is made then, nobody would remove.
 func (r *Reconciler) read(ctx context.Context, key types.NamespacedName) (*v1alpha1.WorkPullingFlow, error) {
-	flow, err := get(ctx, r.Client, key, &v1alpha1.WorkPullingFlow{})
+	flow, err := children.Get(ctx, r.Client, key, &v1alpha1.WorkPullingFlow{})
 	if err != nil || flow == nil || flow.DeletionTimestamp == nil {
 		return flow, err
 	}
-	return get(ctx, r.Live, key, &v1alpha1.WorkPullingFlow{})
+	return children.Get(ctx, r.Live, key, &v1alpha1.WorkPullingFlow{})
 }
 
 // nextLook is when the flow has to be looked at without an event of the API.

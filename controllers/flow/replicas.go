@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -26,7 +27,7 @@ func (r *Reconciler) observeLost(ctx context.Context, o *observation) error {
 		if podhealth.IsReady(pod) || pod.Spec.NodeName == "" {
 			continue
 		}
-		node, err := get(ctx, r.Live, types.NamespacedName{Name: pod.Spec.NodeName}, &corev1.Node{})
+		node, err := children.Get(ctx, r.Live, types.NamespacedName{Name: pod.Spec.NodeName}, &corev1.Node{})
 		if err != nil {
 			return err
 		}

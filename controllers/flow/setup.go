@@ -52,6 +52,9 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 	if !r.Settings.Confined {
 		made = made.Watches(&rbacv1.ClusterRoleBinding{}, handler.EnqueueRequestsFromMapFunc(flowOfBinding))
 	}
+	if r.Settings.Sources {
+		made = made.Watches(&v1alpha1.JobSource{}, handler.EnqueueRequestsFromMapFunc(flowOfSource), generation)
+	}
 	if err := made.Complete(r); err != nil {
 		return fmt.Errorf("setting up the controller of flows: %w", err)
 	}
@@ -74,6 +77,13 @@ func flowOfProducer(_ context.Context, obj client.Object) []reconcile.Request {
 
 func flowOfBinding(_ context.Context, obj client.Object) []reconcile.Request {
 	return request(obj.GetAnnotations()[annotationNamespace], obj.GetLabels()[v1alpha1.LabelFlow])
+}
+
+func flowOfSource(_ context.Context, obj client.Object) []reconcile.Request {
+	if source, ok := obj.(*v1alpha1.JobSource); ok {
+		return request(source.Namespace, source.Spec.Flow)
+	}
+	return nil
 }
 
 func flowsOfPool(_ context.Context, obj client.Object) []reconcile.Request {

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
@@ -169,11 +170,11 @@ func TestConditions(t *testing.T) {
 		},
 		"certificate": {
 			edits:   []edit{func(o *observation) { o.pod, o.stats.Connected = nil, false }},
-			applied: applied{obstacle: obstacleOf(v1alpha1.ReasonCertificatePending, errors.New("the Secret cannot be written"))},
+			applied: applied{obstacle: children.Obstacle(v1alpha1.ReasonCertificatePending, errors.New("the Secret cannot be written"))},
 			want:    map[string]string{"Ready": "False/CertificatePending", "ProducerAvailable": "False/CertificatePending"}, text: "Secret",
 		},
 		"unable": {
-			applied: applied{obstacle: obstacleOf(v1alpha1.ReasonReconcileFailed, errors.New("etcd is away"))},
+			applied: applied{obstacle: children.Obstacle(v1alpha1.ReasonReconcileFailed, errors.New("etcd is away"))},
 			want:    map[string]string{"Ready": "False/ReconcileFailed", "ProducerAvailable": "False/ReconcileFailed"}, text: "etcd",
 		},
 		"resized":  {edits: []edit{volume("2Gi", "2Gi")}, want: map[string]string{"QueueAvailable": "True/QueueReady"}},

@@ -45,6 +45,18 @@ func Workers(pool *v1alpha1.WorkerPool, s Settings) *networkingv1.NetworkPolicy 
 	}, map[string]string{v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: pool.Name}, rules)
 }
 
+// Source is the policy of a JobSource's pod, which opens all of its connections itself.
+func Source(source *v1alpha1.JobSource, s Settings) *networkingv1.NetworkPolicy {
+	labels := podbuilder.SourceLabels(source)
+	return policy(metav1.ObjectMeta{Namespace: source.Namespace, Name: runtimeconfig.SourceName(source.Name), Labels: labels}, labels, scraping(s))
+}
+
+// AdmitSources opens a producer's policy to the pods of the flow's JobSources.
+func AdmitSources(producer *networkingv1.NetworkPolicy, flow *v1alpha1.WorkPullingFlow) {
+	sources := Peers{pods(map[string]string{v1alpha1.LabelRole: v1alpha1.RoleSource, v1alpha1.LabelFlow: flow.Name})}
+	producer.Spec.Ingress = append(producer.Spec.Ingress, rule(sources, tcp(runtimeconfig.PortTransport)))
+}
+
 func policy(meta metav1.ObjectMeta, selected map[string]string, rules []networkingv1.NetworkPolicyIngressRule) *networkingv1.NetworkPolicy {
 	return &networkingv1.NetworkPolicy{ObjectMeta: meta, Spec: networkingv1.NetworkPolicySpec{
 		PodSelector: metav1.LabelSelector{MatchLabels: selected},

@@ -24,19 +24,22 @@ func queueVolume(queue v1alpha1.PostgreSQLQueueSpec) corev1.Volume {
 			SecretName: connection.Name, DefaultMode: ptr.To[int32](0o444), Optional: ptr.To(true),
 		}}}
 	}
-	secret := func(name string, items ...corev1.KeyToPath) corev1.VolumeProjection {
-		return corev1.VolumeProjection{Secret: &corev1.SecretProjection{
-			LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items, Optional: ptr.To(true),
-		}}
-	}
-	return corev1.Volume{Name: volumeQueue, VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
-		Sources: []corev1.VolumeProjection{
-			secret(connection.Name),
-			// The authority's private key may be in the same Secret.
-			secret(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, "ca.crt"), Path: serverCAFile}),
-		},
-		DefaultMode: ptr.To[int32](0o444),
-	}}}
+	// The authority's private key may be in the same Secret.
+	return secretsVolume(volumeQueue, secretFiles(connection.Name),
+		secretFiles(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, "ca.crt"), Path: serverCAFile}))
+}
+
+// secretFiles projects items, or else all keys, of a Secret that may be missing.
+func secretFiles(name string, items ...corev1.KeyToPath) corev1.VolumeProjection {
+	return corev1.VolumeProjection{Secret: &corev1.SecretProjection{
+		LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items, Optional: ptr.To(true),
+	}}
+}
+
+func secretsVolume(name string, secrets ...corev1.VolumeProjection) corev1.Volume {
+	return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{
+		Projected: &corev1.ProjectedVolumeSource{Sources: secrets, DefaultMode: ptr.To[int32](0o444)},
+	}}
 }
 
 // verifyServer returns the libpq variables that make caSecretRef the default of the connection

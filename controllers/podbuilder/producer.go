@@ -112,16 +112,11 @@ func (v Volume) claimTemplate(flow *v1alpha1.WorkPullingFlow, pod *corev1.PodSpe
 
 // producerTemplate is the pod of the producer: the runtime alone, or the runtime as a sidecar of the user's app.
 func (b Builder) producerTemplate(flow *v1alpha1.WorkPullingFlow, rt Runtime) corev1.PodTemplateSpec {
-	template := corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{}, Annotations: defaultAnnotations()}}
+	annotations := defaultAnnotations()
 	if b.EvictionHints {
-		maps.Copy(template.Annotations, evictionHints(&flow.Spec.Queue))
+		maps.Copy(annotations, evictionHints(&flow.Spec.Queue))
 	}
-	if user := flow.Spec.Producer.Template; user != nil {
-		maps.Copy(template.Labels, user.Labels)
-		maps.Copy(template.Annotations, user.Annotations)
-		user.Spec.DeepCopyInto(&template.Spec)
-	}
-	maps.Copy(template.Labels, ProducerLabels(flow))
+	template := templateFrom(flow.Spec.Producer.Template, annotations, ProducerLabels(flow))
 
 	spec := &template.Spec
 	if spec.ServiceAccountName == "" {

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -53,6 +54,8 @@ type zeroFlow struct {
 	Name string
 	// Unknown is why its numbers are not known; the numbers say nothing then.
 	Unknown string
+	// UnknownDepth is why more jobs may wait at the broker of one of its sources.
+	UnknownDepth string
 	// Suspended says that its jobs go to no worker.
 	Suspended bool
 	// Waiting counts the jobs that a worker could start now or shortly.
@@ -198,8 +201,8 @@ func (v zeroView) sleepsWhenIdle() string {
 func (v zeroView) unknownFlows() string {
 	var texts []string
 	for _, f := range v.Flows {
-		if f.Unknown != "" {
-			texts = append(texts, f.Unknown)
+		if why := cmp.Or(f.Unknown, f.UnknownDepth); why != "" {
+			texts = append(texts, why)
 		}
 	}
 	return strings.Join(texts, "; ")

@@ -69,6 +69,7 @@ func (s pullSource) zero(live flowstats.Snapshot, now time.Time) zeroFlow {
 	}
 	f.Suspended = s.flow.IsSuspended() || live.Stats.State == runtimeconfig.StateSuspended
 	f.Waiting, f.InFlight = flowstats.Startable(live.Stats), live.Stats.InFlight
+	f.UnknownDepth = flowstats.UnknownDepth(live.Stats)
 	if !live.QuietSince.IsZero() {
 		f.Quiet = now.Sub(live.QuietSince)
 	}

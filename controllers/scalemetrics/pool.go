@@ -18,7 +18,19 @@ func (w World) Snapshot() Snapshot {
 		subject := Subject{Kind: Flow, Namespace: flow.Namespace, Name: flow.Name}
 		report, _ := w.Report(types.NamespacedName{Namespace: flow.Namespace, Name: flow.Name})
 		flows[subject] = listen(flow, report, w.Now)
-		out[subject] = flows[subject].numbers()
+	}
+	for i := range w.Sources {
+		source := &w.Sources[i]
+		subject := Subject{Kind: Flow, Namespace: source.Namespace, Name: source.Spec.Flow}
+		if h, found := flows[subject]; found {
+			flows[subject] = h.expect(source)
+		}
+	}
+	for subject, h := range flows {
+		out[subject] = h.numbers()
+		if h.unknownDepth != "" {
+			out[subject] = Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
+		}
 	}
 	takers := w.takers(flows)
 	for i := range w.Pools {
@@ -50,7 +62,7 @@ func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
 func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
 	sum, slots := Numbers{UID: pool.UID}, int64(0)
-	var why []string
+	var why, unknownDepths []string
 	exists, unheard := false, true
 	for _, source := range sources(pool) {
 		h, found := flows[source]
@@ -64,6 +76,9 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 			continue
 		}
 		if h.givesOut() && takes(pool, h.flow) {
+			if h.unknownDepth != "" {
+				unknownDepths = append(unknownDepths, fmt.Sprintf("flow %s: %s", source.Name, h.unknownDepth))
+			}
 			of := h.numbers()
 			waiting, startable := ceil(of.Backlog, takers[source]), ceil(h.startable(), takers[source])
 			sum.Backlog += waiting
@@ -82,6 +97,10 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
 	}
 	sum.Desired = ceil(slots, max(int64(pool.Spec.Concurrency), 1))
+	// Without a depth the numbers are a lower bound. They may add workers, but must remove none.
+	if adds := sum.Backlog > 0 && sum.Desired > int64(pool.DesiredReplicas()); len(unknownDepths) > 0 && !adds {
+		return Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}
+	}
 	return sum
 }
 

@@ -1,6 +1,7 @@
 package scalemetrics
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -20,6 +21,8 @@ type heard struct {
 	// unknown is why there is no report to go by, unheard that none has come yet.
 	unknown string
 	unheard bool
+	// unknownDepth is why more jobs may wait at a broker than the report shows.
+	unknownDepth string
 }
 
 func listen(flow *v1alpha1.WorkPullingFlow, report flowstats.Snapshot, now time.Time) heard {
@@ -29,7 +32,7 @@ func listen(flow *v1alpha1.WorkPullingFlow, report flowstats.Snapshot, now time.
 	}
 	switch report.Doubt(string(flow.UID), now) {
 	case flowstats.NoDoubt:
-		return heard{flow: flow, report: report.Stats}
+		return heard{flow: flow, report: report.Stats, unknownDepth: flowstats.UnknownDepth(report.Stats)}
 	case flowstats.Silent:
 		return heard{flow: flow, unknown: "its producer does not report to the operator any more"}
 	case flowstats.Stale:
@@ -43,12 +46,29 @@ func listen(flow *v1alpha1.WorkPullingFlow, report flowstats.Snapshot, now time.
 	return heard{flow: flow, unknown: fmt.Sprintf("its producer is in state %q", report.Stats.State)}
 }
 
-// numbers are those of the flow itself: facts, whatever its pools can do about them.
+// expect marks the depth as unknown if the producer does not know one of the flow's sources, because
+// it has not read its new document or is too old for sources.
+func (h heard) expect(source *v1alpha1.JobSource) heard {
+	feeds := h.report.GetState() == runtimeconfig.StateRunning && !source.IsSuspended() && h.flow.Spec.Queue.Type != v1alpha1.QueueMemory
+	if feeds && flowstats.Source(h.report, source.Name) == nil {
+		// The least text, because sources are listed in any order.
+		why := fmt.Sprintf("the depth of source %s is not known (its flow's producer does not report it)", source.Name)
+		h.unknownDepth = min(cmp.Or(h.unknownDepth, why), why)
+	}
+	return h
+}
+
+// numbers are those of the flow itself: facts, whatever its pools can do about them. The backlog
+// includes the brokers' depths, because a source stores only a few jobs ahead of the workers.
 func (h heard) numbers() Numbers {
+	backlog := bounded(h.report.GetBacklogJobs())
+	for _, source := range flowstats.FeedingSources(h.report) {
+		backlog += bounded(source.GetDepth())
+	}
 	return Numbers{
 		UID: h.flow.UID, Unknown: h.unknown, Unheard: h.unheard,
-		Deferred: max(bounded(h.report.GetBacklogJobs())-h.startable(), 0),
-		Backlog:  bounded(h.report.GetBacklogJobs()), InFlight: bounded(h.report.GetInFlight()), OldestAge: bounded(h.report.GetOldestBacklogAgeSeconds()),
+		Deferred: max(backlog-h.startable(), 0),
+		Backlog:  backlog, InFlight: bounded(h.report.GetInFlight()), OldestAge: bounded(h.report.GetOldestBacklogAgeSeconds()),
 	}
 }
 

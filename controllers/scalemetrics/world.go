@@ -15,9 +15,10 @@ import (
 
 // World is all that a Snapshot depends on. Nothing in it is changed.
 type World struct {
-	Now   time.Time
-	Flows []v1alpha1.WorkPullingFlow
-	Pools []v1alpha1.WorkerPool
+	Now     time.Time
+	Flows   []v1alpha1.WorkPullingFlow
+	Pools   []v1alpha1.WorkerPool
+	Sources []v1alpha1.JobSource
 	// Report returns the newest report of a flow.
 	Report func(types.NamespacedName) (flowstats.Snapshot, bool)
 }
@@ -29,6 +30,8 @@ type Observer struct {
 	// Report returns the newest report of a flow.
 	Report func(types.NamespacedName) (flowstats.Snapshot, bool)
 	Clock  clock.PassiveClock
+	// Sources says that the cluster has the CRD of JobSources.
+	Sources bool
 }
 
 // Snapshot returns the numbers of this moment. It fails where the cache does.
@@ -41,5 +44,11 @@ func (o *Observer) Snapshot(ctx context.Context) (Snapshot, error) {
 	if err := o.Objects.List(ctx, &pools, client.UnsafeDisableDeepCopy); err != nil {
 		return nil, fmt.Errorf("listing the pools: %w", err)
 	}
-	return World{Now: o.Clock.Now(), Flows: flows.Items, Pools: pools.Items, Report: o.Report}.Snapshot(), nil
+	var sources v1alpha1.JobSourceList
+	if o.Sources {
+		if err := o.Objects.List(ctx, &sources, client.UnsafeDisableDeepCopy); err != nil {
+			return nil, fmt.Errorf("listing the sources: %w", err)
+		}
+	}
+	return World{Now: o.Clock.Now(), Flows: flows.Items, Pools: pools.Items, Sources: sources.Items, Report: o.Report}.Snapshot(), nil
 }

@@ -48,6 +48,13 @@ func Merge(observed, desired client.Object) bool {
 		replicas := set(&got.Spec.Replicas, want.Spec.Replicas)
 		retention := set(&got.Spec.PersistentVolumeClaimRetentionPolicy, want.Spec.PersistentVolumeClaimRetentionPolicy)
 		return replicas || retention || changed
+	case *appsv1.Deployment:
+		got := observed.(*appsv1.Deployment)
+		// The template holds its own hash, so a removed field shows as a difference too.
+		if !equality.Semantic.DeepDerivative(want.Spec.Template, got.Spec.Template) {
+			got.Spec.Template, changed = want.Spec.Template, true
+		}
+		return set(&got.Spec.Replicas, want.Spec.Replicas) || changed
 	}
 	return changed
 }

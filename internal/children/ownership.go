@@ -56,6 +56,14 @@ func (k Keeper) Ownership(ctx context.Context, owner client.Object, anchor Ancho
 	return o, nil
 }
 
+// SourceOwnership ties children to a JobSource. It has no anchor, because they need not outlive it.
+func (k Keeper) SourceOwnership(source *v1alpha1.JobSource) *Ownership {
+	return &Ownership{
+		keeper: k, owner: source, anchor: Anchor{role: v1alpha1.RoleSource, nameLabel: v1alpha1.LabelSource},
+		controller: *metav1.NewControllerRef(source, v1alpha1.GroupVersion.WithKind(v1alpha1.KindJobSource)),
+	}
+}
+
 func (o *Ownership) deleting() bool { return o.owner.GetDeletionTimestamp() != nil }
 
 // EnsureAnchor creates the anchor and its marker. Call it before writing any child.

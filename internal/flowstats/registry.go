@@ -297,6 +297,9 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	if v.Jobs != nil {
 		v.Jobs.WantedSlots = min(Startable(stats), 1)
 	}
+	for _, s := range v.Sources {
+		s.StoredTotal = 0
+	}
 	for _, p := range v.PausedRevisions {
 		p.Failures, p.Reason = 0, ""
 	}
@@ -331,7 +334,7 @@ func urgent(a, b Snapshot) bool {
 		(x.StallMessage == "") != (y.StallMessage == "") || len(x.StrandedQueues) != len(y.StrandedQueues) || wantsRestart(x) != wantsRestart(y) ||
 		(x.DeadLetters == 0) != (y.DeadLetters == 0) || empty(x) != empty(y) || !slices.Equal(podUIDs(x), podUIDs(y)) ||
 		idle(x) != idle(y) || (x.Jobs.GetBlockedKeys() == 0) != (y.Jobs.GetBlockedKeys() == 0) ||
-		(x.CallbackMessage == "") != (y.CallbackMessage == "")
+		(x.CallbackMessage == "") != (y.CallbackMessage == "") || !sameSourceStates(x, y)
 }
 
 func wantsRestart(s *protocolv1.FlowStats) bool {

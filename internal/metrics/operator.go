@@ -18,6 +18,7 @@ type Operator struct {
 	flowJobs     *prometheus.GaugeVec
 	flowReports  *prometheus.GaugeVec
 	flowLosses   *prometheus.GaugeVec
+	sources      *prometheus.GaugeVec
 	statusWrites *prometheus.CounterVec
 	certificates *prometheus.GaugeVec
 }
@@ -48,6 +49,9 @@ func NewOperator(registry crmetrics.RegistererGatherer, authority Authority) *Op
 		flowLosses: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "workpulling_operator_flow_lost_jobs", Help: "The flow's status.lostJobs, which includes the jobs of replaced producer pods.",
 		}, []string{"namespace", "flow"}),
+		sources: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "workpulling_operator_source_ready", Help: "1 if a JobSource has Ready=True, and otherwise 0.",
+		}, []string{"namespace", "source"}),
 		statusWrites: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "workpulling_operator_status_writes_total", Help: "Writes of a status, by kind. At rest it does not move.",
 		}, []string{"kind"}),
@@ -56,7 +60,7 @@ func NewOperator(registry crmetrics.RegistererGatherer, authority Authority) *Op
 			Help: "When the certificate that the producer of a flow, or the workers of a pool, serve with expires. It is renewed at half of its life.",
 		}, []string{"namespace", "kind", "name"}),
 	}
-	registry.MustRegister(m.workers, m.workerSteps, m.flowJobs, m.flowReports, m.flowLosses, m.statusWrites, m.certificates)
+	registry.MustRegister(m.workers, m.workerSteps, m.flowJobs, m.flowReports, m.flowLosses, m.sources, m.statusWrites, m.certificates)
 	registerAuthority(registry, authority)
 	return m
 }
@@ -140,6 +144,20 @@ func (m *Operator) ForgetFlow(namespace, flow string) {
 	m.flowReports.DeletePartialMatch(labels)
 	m.flowLosses.DeletePartialMatch(labels)
 	m.certificates.DeleteLabelValues(namespace, v1alpha1.KindWorkPullingFlow, flow)
+}
+
+// Source sets whether a JobSource is ready.
+func (m *Operator) Source(namespace, source string, ready bool) {
+	var value float64
+	if ready {
+		value = 1
+	}
+	m.sources.WithLabelValues(namespace, source).Set(value)
+}
+
+// ForgetSource removes the series of a JobSource.
+func (m *Operator) ForgetSource(namespace, source string) {
+	m.sources.DeleteLabelValues(namespace, source)
 }
 
 // StatusWrite counts one write of a status.

@@ -161,7 +161,7 @@ func AppSilent(pod *corev1.Pod) (since time.Time, silent bool) {
 
 func runtimeStatus(pod *corev1.Pod) (corev1.ContainerStatus, bool) {
 	for _, status := range statuses(pod) {
-		if status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway {
+		if slices.Contains([]string{runtimeconfig.ContainerSidecar, runtimeconfig.ContainerGateway, runtimeconfig.ContainerSource}, status.Name) {
 			return status, true
 		}
 	}

@@ -84,7 +84,7 @@ func quotaRemedy(text string, pod *corev1.Pod) string {
 		return "check the quotas of the namespace"
 	case !podCount.MatchString(text):
 		return "raise the quota or lower " + allResourceFields(pod)
-	case isProducer(pod):
+	case isProducer(pod), pod.Labels[v1alpha1.LabelRole] == v1alpha1.RoleSource:
 		return "raise the quota"
 	}
 	return "raise the quota, or lower spec.replicas or spec.update.maxSurge"

@@ -55,6 +55,7 @@ rules:
   - apps
   resources:
   - controllerrevisions
+  - deployments
   - statefulsets
   verbs:
   - create
@@ -165,6 +166,31 @@ rules:
 - apiGroups:
   - workpulling.dev
   resources:
+  - jobsources
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - workpulling.dev
+  resources:
+  - jobsources/finalizers
+  - workerpools/finalizers
+  - workerpools/scale
+  - workpullingflows/finalizers
+  verbs:
+  - update
+- apiGroups:
+  - workpulling.dev
+  resources:
+  - jobsources/status
+  - workerpools/status
+  - workpullingflows/status
+  verbs:
+  - patch
+- apiGroups:
+  - workpulling.dev
+  resources:
   - workerpools
   - workpullingflows
   verbs:
@@ -175,23 +201,8 @@ rules:
 - apiGroups:
   - workpulling.dev
   resources:
-  - workerpools/finalizers
-  - workerpools/scale
-  - workpullingflows/finalizers
-  verbs:
-  - update
-- apiGroups:
-  - workpulling.dev
-  resources:
   - workerpools/leases
   verbs:
   - hold
   - hold-any
   - hold-own
-- apiGroups:
-  - workpulling.dev
-  resources:
-  - workerpools/status
-  - workpullingflows/status
-  verbs:
-  - patch

@@ -68,7 +68,21 @@ func (a *absent) NeedLeaderElection() bool { return false }
 
 // Start looks until ctx ends, and returns an error when a namespace can be watched. An API server that does not answer says nothing.
 func (a *absent) Start(ctx context.Context) error {
-	ticker := a.clock.NewTicker(absentEvery)
+	return checkEvery(ctx, a.clock, func() error {
+		arrived := slices.IndexFunc(a.namespaces, func(namespace string) bool {
+			may, err := mayWatch(ctx, a.reader, namespace)
+			return err == nil && may
+		})
+		if arrived >= 0 {
+			return fmt.Errorf("%w: %s; starting anew", errArrived, a.namespaces[arrived])
+		}
+		return nil
+	})
+}
+
+// checkEvery calls check at intervals of absentEvery, until it fails or ctx ends.
+func checkEvery(ctx context.Context, c clock.WithTicker, check func() error) error {
+	ticker := c.NewTicker(absentEvery)
 	defer ticker.Stop()
 	for {
 		select {
@@ -76,12 +90,8 @@ func (a *absent) Start(ctx context.Context) error {
 			return nil
 		case <-ticker.C():
 		}
-		arrived := slices.IndexFunc(a.namespaces, func(namespace string) bool {
-			may, err := mayWatch(ctx, a.reader, namespace)
-			return err == nil && may
-		})
-		if arrived >= 0 {
-			return fmt.Errorf("%w: %s; starting anew", errArrived, a.namespaces[arrived])
+		if err := check(); err != nil {
+			return err
 		}
 	}
 }

@@ -40,6 +40,7 @@ func cacheOptions(namespaces []string, confined bool) (cache.Options, error) {
 			&corev1.ConfigMap{}:             ours,
 			&corev1.Service{}:               ours,
 			&corev1.ServiceAccount{}:        ours,
+			&appsv1.Deployment{}:            ours,
 			&appsv1.StatefulSet{}:           ours,
 			&appsv1.ControllerRevision{}:    ours,
 			&coordinationv1.Lease{}:         {Label: labels.NewSelector().Add(*oursOrWorkers)},

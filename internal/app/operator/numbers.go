@@ -17,14 +17,18 @@ import (
 // observeNumbers prepares the numbers that autoscalers go by, and learns of everything that may change them.
 func (o *Operator) observeNumbers(ctx context.Context) error {
 	objects := o.manager.GetCache()
-	o.numbers = &scalemetrics.Observer{Objects: objects, Report: o.Registry.Live, Clock: clock.RealClock{}}
+	o.numbers = &scalemetrics.Observer{Objects: objects, Report: o.Registry.Live, Clock: clock.RealClock{}, Sources: o.sources}
 	o.Registry.OnReport(o.changes.Set)
 	handler := cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(any) { o.changes.Set() },
 		UpdateFunc: func(any, any) { o.changes.Set() },
 		DeleteFunc: func(any) { o.changes.Set() },
 	}
-	for _, kind := range []client.Object{&v1alpha1.WorkPullingFlow{}, &v1alpha1.WorkerPool{}} {
+	kinds := []client.Object{&v1alpha1.WorkPullingFlow{}, &v1alpha1.WorkerPool{}}
+	if o.sources {
+		kinds = append(kinds, &v1alpha1.JobSource{})
+	}
+	for _, kind := range kinds {
 		informer, err := objects.GetInformer(ctx, kind, crcache.BlockUntilSynced(false))
 		if err != nil {
 			return fmt.Errorf("watching %T: %w", kind, err)

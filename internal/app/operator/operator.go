@@ -27,8 +27,10 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/flow"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/controllers/pool"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
+	"github.com/workpulling/workpulling/controllers/source"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
@@ -61,6 +63,8 @@ type Operator struct {
 	// Authority is the certificate authority.
 	Authority *certs.Authority
 
+	// sources says that the cluster had the CRD of JobSources at the start.
+	sources bool
 	numbers *scalemetrics.Observer
 	// changes is set whenever numbers may have changed.
 	changes scalemetrics.Signal
@@ -92,8 +96,12 @@ func New(ctx context.Context, config *rest.Config, options Options, parts Parts,
 		return nil, fmt.Errorf("making a client: %w", err)
 	}
 	authority := certs.NewAuthority(direct, types.NamespacedName{Namespace: options.Namespace, Name: options.AuthoritySecret}, clock.RealClock{}, log)
-	if err := reach(ctx, log, func(ctx context.Context) error {
+	var sources bool
+	if err := reach(ctx, log, func(ctx context.Context) (err error) {
 		if err := authority.Sync(ctx); err != nil {
+			return err
+		}
+		if sources, err = hasSources(g.mapper); err != nil {
 			return err
 		}
 		return g.lookUp()
@@ -113,7 +121,7 @@ func New(ctx context.Context, config *rest.Config, options Options, parts Parts,
 	if err != nil {
 		return nil, err
 	}
-	o := &Operator{manager: manager, Authority: authority, Registry: flowstats.NewRegistry(clock.RealClock{}, options.StatusInterval)}
+	o := &Operator{manager: manager, Authority: authority, Registry: flowstats.NewRegistry(clock.RealClock{}, options.StatusInterval), sources: sources}
 	if err := o.addReconcilers(ctx, direct, options, parts); err != nil {
 		return nil, err
 	}
@@ -123,6 +131,12 @@ func New(ctx context.Context, config *rest.Config, options Options, parts Parts,
 	metrics.RegisterScaleMetrics(parts.Metrics, o.measure)
 	if err := o.addServers(g, direct, options, parts, log); err != nil {
 		return nil, err
+	}
+	if !sources {
+		log.Info("The CRD jobsources.workpulling.dev is not installed; upgrade the CRDs to use JobSources")
+		if err := manager.Add(sourcesAwaited{g.mapper, clock.RealClock{}}); err != nil {
+			return nil, fmt.Errorf("adding the wait for the CRD of JobSources: %w", err)
+		}
 	}
 	if len(left) > 0 {
 		if err := manager.Add(&absent{left, direct, clock.RealClock{}}); err != nil {
@@ -241,11 +255,20 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 	if err := pools.SetupWithManager(ctx, manager, control, o.flows(o.Registry.OnPublish), o.flows(o.Registry.OnWaiting)); err != nil {
 		return err
 	}
+	if o.sources {
+		sources := &source.Reconciler{
+			Keeper: issuer.Keeper, Direct: direct, Recorder: recorder, Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
+			Builder: podbuilder.Builder{Options: pods, Image: options.RuntimeImage}, Network: options.network(),
+		}
+		if err := sources.SetupWithManager(manager, control, o.flows(o.Registry.OnPublish)); err != nil {
+			return err
+		}
+	}
 	flows := &flow.Reconciler{
 		Client: manager.GetClient(), Live: manager.GetAPIReader(), Direct: direct, Recorder: recorder, Issuer: issuer,
 		Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
 		Settings: flow.Settings{
-			Image: options.RuntimeImage, Pods: pods, OperatorAddress: options.Address, OperatorHost: host,
+			Image: options.RuntimeImage, Pods: pods, OperatorAddress: options.Address, OperatorHost: host, Sources: o.sources,
 			TokenReviewerClusterRole: options.TokenReviewerClusterRole, Confined: options.Confined, Network: options.network(),
 		},
 	}

@@ -1,0 +1,153 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/client-go/tools/events"
+	"k8s.io/utils/clock"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	crsource "sigs.k8s.io/controller-runtime/pkg/source"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/networkpolicy"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/metrics"
+	"github.com/workpulling/workpulling/internal/patch"
+	"github.com/workpulling/workpulling/internal/podhealth"
+)
+
+// +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources,verbs=get;list;watch
+// +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources/status,verbs=patch
+// +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources/finalizers,verbs=update
+// +kubebuilder:rbac:groups=apps,resources=deployments,verbs=get;list;watch;create;patch;delete
+
+// How often a source is checked without an event: while something is wrong, and otherwise.
+const retryEvery, restEvery = 15 * time.Second, 10 * time.Minute
+
+// Reconciler reconciles JobSources.
+type Reconciler struct {
+	// Keeper writes children. Direct has no cache, for dry runs.
+	Keeper   children.Keeper
+	Direct   client.Client
+	Recorder events.EventRecorder
+	Stats    *flowstats.Registry
+	Metrics  *metrics.Operator
+	Clock    clock.PassiveClock
+	// Builder holds the operator's image and pod options.
+	Builder podbuilder.Builder
+	Network networkpolicy.Settings
+
+	started time.Time
+}
+
+// SetupWithManager registers the reconciler. reports carries the flows whose published statistics
+// changed.
+func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Options, reports <-chan event.GenericEvent) error {
+	r.started = r.Clock.Now()
+	ofFlow := handler.EnqueueRequestsFromMapFunc(r.sourcesOfFlow)
+	err := ctrl.NewControllerManagedBy(mgr).
+		Named("jobsource").
+		For(&v1alpha1.JobSource{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		Owns(&appsv1.Deployment{}).Owns(&corev1.ConfigMap{}).Owns(&corev1.ServiceAccount{}).Owns(&networkingv1.NetworkPolicy{}).
+		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(sourceOfPod)).
+		Watches(&v1alpha1.WorkPullingFlow{}, ofFlow).
+		WatchesRawSource(crsource.Channel(reports, ofFlow)).
+		WithOptions(options).
+		Complete(r)
+	if err != nil {
+		return fmt.Errorf("setting up the controller of sources: %w", err)
+	}
+	return nil
+}
+
+func sourceOfPod(_ context.Context, pod client.Object) []ctrl.Request {
+	name := pod.GetLabels()[v1alpha1.LabelSource]
+	if name == "" {
+		return nil
+	}
+	return []ctrl.Request{{NamespacedName: client.ObjectKey{Namespace: pod.GetNamespace(), Name: name}}}
+}
+
+func (r *Reconciler) sourcesOfFlow(ctx context.Context, flow client.Object) (requests []ctrl.Request) {
+	var sources v1alpha1.JobSourceList
+	err := r.Keeper.Client.List(ctx, &sources, client.InNamespace(flow.GetNamespace()), asTheyAre, client.UnsafeDisableDeepCopy)
+	if err != nil {
+		ctrl.LoggerFrom(ctx).Error(err, "Cannot list the sources of a flow")
+	}
+	for i := range sources.Items {
+		if source := &sources.Items[i]; source.Spec.Flow == flow.GetName() {
+			requests = append(requests, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(source)})
+		}
+	}
+	return requests
+}
+
+// Reconcile brings one source in line with its spec.
+func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
+	source := &v1alpha1.JobSource{}
+	err := r.Keeper.Client.Get(ctx, request.NamespacedName, source)
+	if apierrors.IsNotFound(err) || source.DeletionTimestamp != nil {
+		r.Metrics.ForgetSource(request.Namespace, request.Name)
+		return ctrl.Result{}, nil
+	}
+	if err != nil {
+		return ctrl.Result{}, fmt.Errorf("reading the source: %w", err)
+	}
+	o, err := r.observe(ctx, source)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	p, err := makePlan(o, r.Builder, r.Network)
+	if err != nil {
+		return ctrl.Result{}, err
+	}
+	obstacle, applyErr := r.apply(ctx, o, p)
+	switch {
+	case children.NamespaceTerminating(applyErr):
+		return ctrl.Result{}, nil
+	case errors.Is(applyErr, children.ErrStale):
+		return ctrl.Result{RequeueAfter: time.Second}, nil
+	case obstacle.Reason != v1alpha1.ReasonReconcileFailed:
+		applyErr = nil // the back-off of errors would notice the remedy minutes late
+	}
+	ready, statusErr := r.writeStatus(ctx, o, p, obstacle)
+	if err := errors.Join(applyErr, statusErr); err != nil {
+		return ctrl.Result{}, err
+	}
+	if ready && !o.reconnecting && o.refusal.Reason == "" {
+		return ctrl.Result{RequeueAfter: restEvery}, nil
+	}
+	return ctrl.Result{RequeueAfter: retryEvery}, nil
+}
+
+func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, obstacle podhealth.Problem) (ready bool, err error) {
+	after := o.source.DeepCopy()
+	var changed []conditions.Transition
+	after.Status, changed = makeStatus(o, p, obstacle)
+	ready = meta.IsStatusConditionTrue(after.Status.Conditions, v1alpha1.ConditionReady)
+	r.Metrics.Source(after.Namespace, after.Name, ready)
+	wrote, err := patch.Status(ctx, r.Keeper.Client, o.source, after)
+	if wrote {
+		r.Metrics.StatusWrite(v1alpha1.KindJobSource)
+		setAside := []string{v1alpha1.ConditionHasSetAsideMessages}
+		conditions.Announce(r.Recorder, o.source, changed, append(setAside, v1alpha1.ConditionReady), setAside)
+	}
+	return ready, client.IgnoreNotFound(err)
+}

@@ -1,0 +1,205 @@
+package source
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// failures maps the reasons that a source reports to those of BrokerConnected=False.
+var failures = map[string]string{
+	runtimeconfig.SourceConnecting:         v1alpha1.ReasonConnecting,
+	runtimeconfig.SourceSecretMissing:      v1alpha1.ReasonSecretMissing,
+	runtimeconfig.SourceCredentialsRefused: v1alpha1.ReasonCredentialsRefused,
+	runtimeconfig.SourceQueueNotFound:      v1alpha1.ReasonQueueNotFound,
+	runtimeconfig.SourceBrokerUnreachable:  v1alpha1.ReasonBrokerUnreachable,
+	runtimeconfig.SourceTLSFailed:          v1alpha1.ReasonTLSFailed,
+	runtimeconfig.SourceNeedsStrictKeys:    v1alpha1.ReasonNeedsStrictOrdering,
+}
+
+// makeStatus computes the whole status. obstacle is what kept the plan from being applied.
+func makeStatus(o *observation, p plan, obstacle podhealth.Problem) (v1alpha1.JobSourceStatus, []conditions.Transition) {
+	status := *o.source.Status.DeepCopy()
+	status.ObservedGeneration, status.Type = o.source.Generation, o.source.Type()
+
+	report := flowstats.Source(o.stats, o.source.Name)
+	accepted, available := o.flowAccepted(), o.sourceAvailable(p, obstacle)
+	broker := o.brokerConnected(report)
+	setAside := conditions.Unknown(v1alpha1.ConditionHasSetAsideMessages, broker.Reason, "")
+	last := meta.FindStatusCondition(status.Conditions, broker.Type)
+	switch {
+	case o.reconnecting && last != nil && last.ObservedGeneration == o.source.Generation:
+		// The last report stays, so that an operator restart changes no condition.
+		broker, setAside = o.previous(broker), o.previous(setAside)
+	case report == nil || report.Reason == runtimeconfig.SourceNotReporting:
+		status.Depth, status.SetAside = nil, nil
+	default:
+		status.Depth, status.SetAside, setAside = nil, ptr.To(max(report.SetAside, 0)), hasSetAside(report)
+		if report.Depth != nil {
+			status.Depth = ptr.To(max(*report.Depth, 0))
+		}
+	}
+	ready := o.ready(accepted, available, broker)
+	changed := conditions.Set(&status.Conditions, o.source.Generation, ready, accepted, available, broker, setAside)
+	conditions.SetProgress(&status.Conditions, o.source.Generation, o.progress(p, ready, report))
+	// A new source's first report that nothing is set aside is worth no Event.
+	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool {
+		return t.Reason == v1alpha1.ReasonNothingSetAside && t.FromReason != v1alpha1.ReasonMessagesSetAside
+	})
+}
+
+// previous returns the condition of c's type from the last status, or c if that has none.
+func (o *observation) previous(c conditions.Condition) conditions.Condition {
+	if last := meta.FindStatusCondition(o.source.Status.Conditions, c.Type); last != nil {
+		c.Status, c.Reason, c.Message = last.Status, last.Reason, last.Message
+	}
+	return c
+}
+
+func (o *observation) flowAccepted() conditions.Condition {
+	const kind = v1alpha1.ConditionFlowAccepted
+	name := o.source.Spec.Flow
+	switch {
+	case o.flow == nil:
+		return conditions.False(kind, v1alpha1.ReasonFlowNotFound,
+			fmt.Sprintf("there is no flow %q in namespace %s; create it or correct spec.flow", name, o.source.Namespace))
+	case o.flow.Spec.Queue.Type == v1alpha1.QueueMemory:
+		return conditions.False(kind, v1alpha1.ReasonFlowNotDurable, fmt.Sprintf(
+			"flow %q has a Memory queue, which could lose a message after the broker has removed it; use a flow with queue.type Local or PostgreSQL", name))
+	case o.flow.DeletionTimestamp != nil:
+		return conditions.False(kind, v1alpha1.ReasonFlowDeleting, fmt.Sprintf("flow %q is being deleted; messages stay at the broker", name))
+	case o.stats != nil && o.stats.Jobs == nil: // only the first release reports no job counts
+		return conditions.False(kind, v1alpha1.ReasonProducerOutdated, fmt.Sprintf(
+			"the producer of flow %q runs an older runtime without sources; to replace its pod, run: %s",
+			name, conditions.UpdateCommand(o.source.Namespace, "wpf", name)))
+	}
+	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
+}
+
+func (o *observation) sourceAvailable(p plan, obstacle podhealth.Problem) conditions.Condition {
+	const kind = v1alpha1.ConditionSourceAvailable
+	switch {
+	case obstacle.Reason != "":
+		return conditions.False(kind, obstacle.Reason, obstacle.Message)
+	case !o.wantsPod():
+		return conditions.False(kind, o.flowAccepted().Reason, "no pod runs until the flow can take the source's jobs")
+	case slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool { return podhealth.IsReady(&pod) }):
+		return conditions.True(kind, v1alpha1.ReasonSourceReady, "")
+	}
+	problem := cmp.Or(o.podProblem(p), podhealth.Problem{Reason: v1alpha1.ReasonPodStarting, Message: "the source's pod is starting"})
+	return conditions.False(kind, problem.Reason, problem.Message)
+}
+
+// podProblem is what keeps a pod of the planned template from running. A problem of an earlier
+// template does not count, because the plan may be its remedy.
+func (o *observation) podProblem(p plan) podhealth.Problem {
+	planned := templateHash(&p.deployment.Spec.Template.ObjectMeta)
+	if o.refusal.Reason != "" && templateHash(&o.deployment.Spec.Template.ObjectMeta) == planned {
+		return o.refusal
+	}
+	for i := range o.pods {
+		if problem := podhealth.Diagnose(&o.pods[i]); problem.Reason != "" && templateHash(&o.pods[i].ObjectMeta) == planned {
+			return problem
+		}
+	}
+	return podhealth.Problem{}
+}
+
+func (o *observation) brokerConnected(report *protocolv1.SourceStatus) conditions.Condition {
+	const kind = v1alpha1.ConditionBrokerConnected
+	source := o.source
+	switch accepted := o.flowAccepted(); {
+	case accepted.Status != metav1.ConditionTrue:
+		return conditions.Unknown(kind, accepted.Reason, "")
+	case o.stats == nil:
+		return conditions.Unknown(kind, v1alpha1.ReasonProducerSilent, fmt.Sprintf(
+			"the producer of flow %q is not reporting or has not loaded its queue; see kubectl describe -n %s wpf %[1]s", source.Spec.Flow, source.Namespace))
+	case report == nil:
+		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the flow's producer has not learned of this source yet")
+	case report.Reason == runtimeconfig.SourceNotReporting:
+		return conditions.Unknown(kind, v1alpha1.ReasonNotReporting, fmt.Sprintf(
+			"the source's pod is not connected to the flow's producer; if this lasts, see kubectl logs -n %s deployment/%s",
+			source.Namespace, runtimeconfig.SourceName(source.Name)))
+	case report.Reason == runtimeconfig.SourceReading:
+		return conditions.True(kind, v1alpha1.ReasonReading, "")
+	case report.Reason == runtimeconfig.SourcePaused:
+		return conditions.Unknown(kind, v1alpha1.ReasonReadingPaused, report.Message)
+	}
+	// A reason from a later version becomes Misconfigured, and keeps its message.
+	return conditions.False(kind, cmp.Or(failures[report.Reason], v1alpha1.ReasonMisconfigured), report.Message)
+}
+
+func hasSetAside(report *protocolv1.SourceStatus) conditions.Condition {
+	const kind = v1alpha1.ConditionHasSetAsideMessages
+	if report.SetAside <= 0 {
+		return conditions.False(kind, v1alpha1.ReasonNothingSetAside, "")
+	}
+	return conditions.True(kind, v1alpha1.ReasonMessagesSetAside,
+		"messages that cannot become jobs stay at the broker; remove the cause, or remove them there. The latest: "+report.SetAsideMessage)
+}
+
+func (o *observation) ready(accepted, available, broker conditions.Condition) conditions.Condition {
+	const kind = v1alpha1.ConditionReady
+	for _, c := range []conditions.Condition{accepted, available} {
+		if c.Status != metav1.ConditionTrue {
+			return conditions.False(kind, c.Reason, c.Message)
+		}
+	}
+	switch {
+	// A suspended source is Ready whatever its broker does, so that suspending it ends the alert.
+	case broker.Status != metav1.ConditionTrue && o.source.IsSuspended():
+		return conditions.True(kind, v1alpha1.ReasonSuspended, "spec.suspend is Enabled; messages stay at the broker")
+	case broker.Status != metav1.ConditionTrue && o.flow.IsSuspended():
+		return conditions.True(kind, v1alpha1.ReasonSuspended, fmt.Sprintf("flow %q is suspended; messages stay at the broker", o.flow.Name))
+	case broker.Status != metav1.ConditionTrue:
+		return conditions.False(kind, broker.Reason, broker.Message)
+	}
+	return conditions.True(kind, v1alpha1.ReasonReading, "")
+}
+
+// progress returns Reconciling or Stalled, or the zero Condition for a source that matches its spec.
+func (o *observation) progress(p plan, ready conditions.Condition, report *protocolv1.SourceStatus) conditions.Condition {
+	planned := templateHash(&p.deployment.Spec.Template.ObjectMeta)
+	outdated := func(pod corev1.Pod) bool { return templateHash(&pod.ObjectMeta) != planned }
+	configured := report.GetConfigHash() == p.configHash
+	switch problem := o.podProblem(p); {
+	case o.needsFlowEdit(ready.Reason, configured):
+		return conditions.True(v1alpha1.ConditionStalled, ready.Reason, ready.Message)
+	case ready.Status != metav1.ConditionTrue:
+		return conditions.Unfinished(ready.Reason, ready.Message)
+	case problem.Reason != "":
+		return conditions.Unfinished(problem.Reason, problem.Message)
+	case slices.ContainsFunc(o.pods, outdated):
+		return conditions.Unfinished(v1alpha1.ReasonRollingOut, "the source's pod is being replaced")
+	case report != nil && !configured:
+		return conditions.Unfinished(v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
+	}
+	return conditions.Condition{}
+}
+
+// needsFlowEdit reports whether reason lasts until a person changes the flow.
+func (o *observation) needsFlowEdit(reason string, configured bool) bool {
+	switch reason {
+	case v1alpha1.ReasonFlowNotDurable:
+		return true
+	case v1alpha1.ReasonNeedsStrictOrdering:
+		return configured && (o.flow.Spec.Keys == nil || o.flow.Spec.Keys.Ordering != v1alpha1.OrderingStrict)
+	case v1alpha1.ReasonProducerOutdated:
+		status := &o.flow.Status
+		return o.flow.Spec.Runtime.UpdatePolicy != v1alpha1.UpdateRolling && status.ObservedGeneration == o.flow.Generation &&
+			!meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReconciling)
+	}
+	return false
+}
