@@ -17,6 +17,8 @@ var allowedChanges = []string{
 	// A corrected result: the CRD has always allowed payloads of 16 MiB.
 	"./runtime/protocol.MaxPayloadBytes: value changed from 8388608 to 16777216",
 	"./runtime/protocol/wire.MaxMessageBytes: value changed",
+	// A frame has to hold a result. Apps learn the limit from the sidecar's welcome.
+	"./sidecar/handler.MaxAppFrameBytes: value changed from 4194304 to 12582912",
 	// Fixtures that spell out the schema's defaults. The operator now derives the drain timeout and
 	// the runtime's resources instead.
 	"./test/integration/apicases.DefaultedFlow: value changed",
