@@ -61,6 +61,7 @@ func command(version string) *cobra.Command {
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
+	root.AddCommand(uiCommand())
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl workpulling"}
 		prefixExamples(root)

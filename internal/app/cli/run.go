@@ -43,7 +43,7 @@ const runExample = `  # The flow and the pool of one directory, with two workers
 type runFlags struct {
 	manifests, replicas, commands, ports, environment, connections []string
 	producerCommands, producerEnvironment, queueIDs                []string
-	data, listen, intakeToken, output, logLevel                    string
+	data, listen, console, intakeToken, output, logLevel           string
 	quiet, skipProbes                                              bool
 	grace, exitWhenEmpty                                           time.Duration
 }
@@ -79,6 +79,7 @@ func runCommand() *cobra.Command {
 	flags.StringArrayVar(&f.queueIDs, "queue-id", nil, "FLOW=ID: adopt the stored queue with this id; the data directory remembers it")
 	flags.StringVar(&f.data, "data", standalone.DefaultData, "directory of the queues and of what one run needs")
 	flags.StringVar(&f.listen, "listen", standalone.DefaultListen, "loopback address of the intake, or none for the Unix socket alone")
+	flags.StringVar(&f.console, "console", "", consoleAddressUsage+"; none turns it off, as --quiet and --listen none do by default")
 	flags.StringVar(&f.intakeToken, "intake-token", tokenPerRun, "per-run, or none: everybody on this machine may then submit")
 	flags.DurationVar(&f.exitWhenEmpty, "exit-when-empty", 0, "end when no job is left and none has come for so long (5s if no time is given)")
 	flags.Lookup("exit-when-empty").NoOptDefVal = "5s"
@@ -119,7 +120,7 @@ func must(err error) {
 // options translates the flags.
 func (f *runFlags) options(cmd *cobra.Command) (o standalone.Options, err error) {
 	o = standalone.Options{
-		Manifests: f.manifests, Stdin: cmd.InOrStdin(), Data: f.data, Listen: f.listen, OpenIntake: f.intakeToken == tokenNone,
+		Manifests: f.manifests, Stdin: cmd.InOrStdin(), Data: f.data, Listen: f.listen, Console: f.console, OpenIntake: f.intakeToken == tokenNone,
 		Grace: f.grace, ExitWhenEmpty: f.exitWhenEmpty, SkipProbes: f.skipProbes, Environ: os.Environ(),
 	}
 	if len(f.manifests) == 0 {

@@ -64,6 +64,11 @@ func Run(ctx context.Context, options Options) error {
 	defer r.ports.close()
 	defer r.guard.close()
 	r.greet()
+	stopConsole, err := r.startConsole()
+	if err != nil {
+		return err
+	}
+	defer stopConsole()
 	return r.serve(ctx)
 }
 

@@ -1,0 +1,155 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/terminal"
+)
+
+// maxPayloadBytes is above the limit of any flow, which gives the more helpful refusal.
+const maxPayloadBytes = 64 << 20
+
+// outcome is the answer to an action that succeeded.
+type outcome struct {
+	Message string `json:"message"`
+	// Location is the page to show next, or empty for the same.
+	Location string `json:"location,omitempty"`
+}
+
+// serveAction takes its parameters from the query, where a browser leaves line breaks alone.
+func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxPayloadBytes)
+	done, err := act(r, s.client.Flow(r.PathValue("flow")))
+	s.cache.expire(r.PathValue("flow")) // a bulk action can fail halfway
+	if err != nil {
+		http.Error(w, terminal.Line(err.Error()), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(done) // the tab may be closed
+}
+
+func act(r *http.Request, flow *client.Flow) (outcome, error) {
+	// Closing the tab must not leave a bulk action half done.
+	ctx, query := context.WithoutCancel(r.Context()), r.URL.Query()
+	id, reason := query.Get("id"), query.Get("reason")
+	switch action := r.PathValue("action"); action {
+	case "suspend":
+		return outcome{Message: "Suspending the flow. Running jobs finish."}, flow.Suspend(ctx)
+	case "resume":
+		return outcome{Message: "Resuming the flow."}, flow.Resume(ctx)
+	case "run":
+		return outcome{Message: "The job is due now."}, flow.RunNow(ctx, id, reason)
+	case "cancel":
+		return cancelled(flow.Cancel(ctx, id, reason))
+	case "cancel-matching":
+		return cancelled(flow.CancelJobs(ctx, jobFilterOf(r), reason))
+	case "redrive":
+		return decide(ctx, r, "Redrove", flow.Redrive)
+	case "drop":
+		return decide(ctx, r, "Dropped", flow.Drop)
+	case "submit":
+		return submit(r, flow)
+	default:
+		return outcome{}, invalid("there is no action %q", action)
+	}
+}
+
+func cancelled(c client.Cancellation, err error) (outcome, error) {
+	var sentences []string
+	if c.Cancelled > 0 || c.Requested == 0 {
+		sentences = append(sentences, "Cancelled "+plural(c.Cancelled, "job")+".")
+	}
+	if c.Requested > 0 {
+		sentences = append(sentences, "Asked "+plural(c.Requested, "running job")+" to stop.")
+	}
+	return counted(strings.Join(sentences, " "), c.Cancelled+c.Requested, err)
+}
+
+// decide redrives or drops one dead letter, or those before a cut-off.
+func decide(ctx context.Context, r *http.Request, verb string, apply func(context.Context, client.DeadLetterFilter, string) (int, error)) (outcome, error) {
+	query := r.URL.Query()
+	filter := client.DeadLetterFilter{ID: query.Get("id"), Group: query.Get("group")}
+	if filter.ID == "" {
+		var err error
+		if filter.To, err = time.Parse(time.RFC3339Nano, query.Get("before")); err != nil || filter.To.IsZero() {
+			return outcome{}, invalid("name a dead letter, or a time before which to select them")
+		}
+	}
+	n, err := apply(ctx, filter, query.Get("reason"))
+	return counted(verb+" "+plural(n, "dead letter")+".", n, err)
+}
+
+// counted also reports what a bulk action did before it failed.
+func counted(message string, n int, err error) (outcome, error) {
+	if err != nil && n > 0 {
+		err = fmt.Errorf("%s Then it stopped: %w", message, err)
+	}
+	return outcome{Message: message}, err
+}
+
+func (s *Server) submitView(r *http.Request) (string, any) {
+	// The form has its id from the start, so that sending it twice adds one job.
+	return "submit", struct {
+		flowPage
+		ID string
+	}{s.flowPage(r, "submit"), "console-" + strings.ToLower(rand.Text()[:10])}
+}
+
+func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
+	query := r.URL.Query()
+	job := client.Submission{ID: query.Get("id"), ContentType: query.Get("type"), Key: query.Get("key"), Priority: query.Get("priority")}
+	if job.Delay, err = time.ParseDuration(cmp.Or(query.Get("delay"), "0")); err != nil || job.Delay < 0 {
+		return outcome{}, invalid("the delay %q is not a duration such as 90s or 2h", query.Get("delay"))
+	}
+	if job.Payload, err = io.ReadAll(r.Body); err != nil {
+		return outcome{}, invalid("reading the payload: %v", err)
+	}
+	// A person at a form wants to know why the flow takes no job, rather than wait for it.
+	ctx, stop := context.WithCancelCause(r.Context())
+	defer stop(nil)
+	var receipt client.Receipt
+	_, err = flow.Submit(ctx, slices.Values([]client.Submission{job}), client.SubmitOptions{
+		OnReceipt: func(r client.Receipt) { receipt = r }, OnWait: stop,
+	})
+	switch {
+	case err != nil:
+		return outcome{}, cmp.Or(context.Cause(ctx), err)
+	case receipt.Error != nil:
+		return outcome{}, receipt.Error
+	}
+	done := outcome{Message: "Stored the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
+	if !receipt.New {
+		done.Message = "The flow already knows this id, so no job was added."
+	}
+	return done, nil
+}
+
+func invalid(format string, args ...any) error {
+	return &client.Error{Kind: client.ErrInvalid, Message: fmt.Sprintf(format, args...)}
+}
+
+func statusOf(err error) int {
+	switch {
+	case errors.Is(err, client.ErrInvalid):
+		return http.StatusBadRequest
+	case errors.Is(err, client.ErrForbidden):
+		return http.StatusForbidden
+	case errors.Is(err, client.ErrNotFound):
+		return http.StatusNotFound
+	case errors.Is(err, client.ErrConflict):
+		return http.StatusConflict
+	}
+	return http.StatusBadGateway
+}

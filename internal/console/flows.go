@@ -1,0 +1,118 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+const (
+	maxWorkers = 60
+	maxKeys    = 8
+	// maxSlotMarks is the most marks that a worker's slots are drawn with.
+	maxSlotMarks = 32
+)
+
+func (s *Server) flowsView(r *http.Request) (string, any) {
+	return "flows", cached(r.Context(), s.cache, cacheKey{kind: "flows"}, lookup, s.client.Flows)
+}
+
+// flowPage is what all pages of a flow show above their own content.
+type flowPage struct {
+	Flow string
+	// Tab is the path of the current tab.
+	Tab    string
+	Status answer[flowStatus]
+}
+
+type flowStatus struct {
+	client.Status
+	samples []sample
+}
+
+func (s *Server) flowPage(r *http.Request, tab string) flowPage {
+	name := r.PathValue("flow")
+	status := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "status"}, lookup, func(ctx context.Context) (flowStatus, error) {
+		status, err := s.client.Flow(name).Status(ctx)
+		if errors.Is(err, client.ErrNotFound) && status.Diagnosis.Cause != "" {
+			err = &client.Error{Kind: client.ErrNotFound, Message: status.Diagnosis.String()}
+		}
+		if err != nil {
+			return flowStatus{}, err
+		}
+		return flowStatus{status, s.history.record(status)}, nil
+	})
+	return flowPage{Flow: name, Tab: tab, Status: status}
+}
+
+type overviewPage struct {
+	flowPage
+	Rates  *client.Rates
+	Charts []chart
+	// Workers leaves out OtherWorkers, which are the least interesting.
+	Workers              []client.Worker
+	OtherWorkers         int
+	Busy, Idle, Draining int
+	Keys                 answer[[]client.Key]
+}
+
+func (s *Server) overviewView(r *http.Request) (string, any) {
+	page := overviewPage{flowPage: s.flowPage(r, "")}
+	if page.Status.Err != nil {
+		return "overview", page
+	}
+	status := page.Status.Value
+	page.Rates, page.Charts = recentRates(status.samples), chartsOf(status.samples)
+	if status.Live != nil {
+		page.addWorkers(status.Live.Workers)
+		page.Keys = cached(r.Context(), s.cache, cacheKey{flow: page.Flow, kind: "keys"}, scan, func(ctx context.Context) ([]client.Key, error) {
+			return s.client.Flow(page.Flow).Keys(ctx, maxKeys)
+		})
+	}
+	return "overview", page
+}
+
+// addWorkers counts the slots and lists the workers by name. If there are too many, it prefers those
+// that drain or are disconnected.
+func (p *overviewPage) addWorkers(workers []client.Worker) {
+	var unusual, usual []client.Worker
+	for _, w := range workers {
+		if p.Idle += w.Idle; w.Draining {
+			p.Draining += w.Busy
+		} else {
+			p.Busy += w.Busy
+		}
+		if w.Draining || !w.Connected {
+			unusual = append(unusual, w)
+		} else {
+			usual = append(usual, w)
+		}
+	}
+	p.Workers = slices.Concat(unusual, usual)[:min(len(workers), maxWorkers)]
+	p.OtherWorkers = len(workers) - len(p.Workers)
+	slices.SortFunc(p.Workers, func(a, b client.Worker) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// slotsOf returns the class of each mark: busy, draining, idle, or closed for a slot that this flow
+// cannot use. Where a mark stands for several slots, one busy slot is enough to show.
+func slotsOf(w client.Worker) []string {
+	slots := max(w.Slots, w.Busy+w.Idle, 1)
+	marks := make([]string, min(slots, maxSlotMarks))
+	for i := range marks {
+		switch slot := i * slots / len(marks); {
+		case slot < w.Busy && w.Draining:
+			marks[i] = "draining"
+		case slot < w.Busy:
+			marks[i] = "busy"
+		case slot < w.Busy+w.Idle:
+			marks[i] = "idle"
+		default:
+			marks[i] = "closed"
+		}
+	}
+	return marks
+}

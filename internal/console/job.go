@@ -1,0 +1,122 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/terminal"
+)
+
+const (
+	maxTextPreview   = 64 << 10
+	maxBinaryPreview = 512
+)
+
+type jobPage struct {
+	flowPage
+	Job      answer[client.Job]
+	Timeline []timelineEntry
+}
+
+func (s *Server) jobView(r *http.Request) (string, any) {
+	page := jobPage{flowPage: s.flowPage(r, "jobs")}
+	flow, id := s.client.Flow(page.Flow), r.URL.Query().Get("id")
+	page.Job = cached(r.Context(), s.cache, cacheKey{page.Flow, "job", id}, lookup, func(ctx context.Context) (client.Job, error) {
+		return flow.Job(ctx, id)
+	})
+	page.Timeline = timelineOf(page.Job.Value)
+	return "job", page
+}
+
+// timelineEntry is an attempt and its bar, in percent of the time from the job's arrival to the end
+// of its last attempt.
+type timelineEntry struct {
+	client.Attempt
+	Left, Width float64
+}
+
+func timelineOf(job client.Job) []timelineEntry {
+	const minWidth = 1
+	if len(job.History) == 0 {
+		return nil
+	}
+	start := job.History[0].StartedAt
+	if !job.StoredAt.IsZero() && job.StoredAt.Before(start) {
+		start = job.StoredAt
+	}
+	total := time.Millisecond.Seconds()
+	for _, attempt := range job.History {
+		total = max(total, attempt.StartedAt.Sub(start).Seconds()+attempt.DurationSeconds)
+	}
+	entries := make([]timelineEntry, len(job.History))
+	for i, attempt := range job.History {
+		width := max(100*attempt.DurationSeconds/total, minWidth)
+		entries[i] = timelineEntry{attempt, min(max(100*attempt.StartedAt.Sub(start).Seconds()/total, 0), 100-width), width}
+	}
+	return entries
+}
+
+// preview is the start of a payload or result, as text or as a hexadecimal dump.
+type preview struct {
+	ContentType, Text string
+	Size              int
+	Binary, Truncated bool
+}
+
+// previewOf judges by the bytes alone, because the content type is the sender's claim.
+func previewOf(content client.Content) preview {
+	body := content.Body
+	p := preview{ContentType: content.ContentType, Size: len(body)}
+	if !utf8.Valid(body) || bytes.IndexByte(body, 0) >= 0 {
+		p.Binary, p.Truncated, p.Text = true, len(body) > maxBinaryPreview, hex.Dump(body[:min(len(body), maxBinaryPreview)])
+		return p
+	}
+	// Indentation grows with the square of the depth, so deeply nested JSON stays as it is.
+	var indented bytes.Buffer
+	if nesting := bytes.Count(body, []byte("{")) + bytes.Count(body, []byte("[")); len(body) <= maxTextPreview && nesting <= 500 &&
+		json.Indent(&indented, body, "", "  ") == nil && indented.Len() <= maxTextPreview {
+		body = indented.Bytes()
+	}
+	p.Truncated, p.Text = len(body) > maxTextPreview, string(bytes.ToValidUTF8(body[:min(len(body), maxTextPreview)], nil))
+	return p
+}
+
+func readContent(ctx context.Context, flow *client.Flow, part, id string) (client.Content, error) {
+	if part == "result" {
+		return flow.Result(ctx, id)
+	}
+	return flow.Payload(ctx, id)
+}
+
+type contentPage struct {
+	answer[preview]
+	Download, FileName string
+}
+
+// contentView is apart from the job's page, so that a refresh does not read the content again.
+func (s *Server) contentView(r *http.Request) (string, any) {
+	flow, part, id := r.PathValue("flow"), r.PathValue("part"), r.URL.Query().Get("id")
+	// The query also has the job's sequence, which tells apart two jobs that had the same id.
+	content := cached(r.Context(), s.cache, cacheKey{flow, part, r.URL.RawQuery}, lookup, func(ctx context.Context) (preview, error) {
+		content, err := readContent(ctx, s.client.Flow(flow), part, id)
+		return previewOf(content), err
+	})
+	return "content", contentPage{content, "/download" + link(flow, part, "id", id), flow + "-" + r.URL.Query().Get("sequence") + "." + part}
+}
+
+func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
+	content, err := readContent(r.Context(), s.client.Flow(r.PathValue("flow")), r.PathValue("part"), r.URL.Query().Get("id"))
+	if err != nil {
+		http.Error(w, terminal.Line(err.Error()), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Disposition", "attachment")
+	_, _ = w.Write(content.Body) // the tab may be closed
+}

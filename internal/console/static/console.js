@@ -1,0 +1,71 @@
+// Starts the console, and connects clicks, forms and keys to what they do.
+
+import { download, runAction, submitJob } from "./actions.js";
+import { drawCharts } from "./charts.js";
+import { navigate, poll, refresh, togglePause } from "./page.js";
+import { takeToken } from "./server.js";
+
+function start() {
+  takeToken();
+  refresh();
+}
+
+addEventListener("popstate", start);
+addEventListener("storage", poll); // another tab has signed in
+document.addEventListener("visibilitychange", poll);
+document.getElementById("live").addEventListener("click", togglePause);
+document.getElementById("show-keys").addEventListener("click", () => document.querySelector("dialog#keys").showModal());
+
+document.getElementById("theme").addEventListener("click", () => {
+  const root = document.documentElement;
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const next = (root.dataset.theme || system) === "dark" ? "light" : "dark";
+  root.dataset.theme = next === system ? "" : next;
+  localStorage.setItem("theme", root.dataset.theme);
+  drawCharts(document.body);
+});
+
+document.addEventListener("click", (event) => {
+  const target = /** @type {HTMLElement | null} */ (event.target.closest("a[href], [data-action], [data-download]"));
+  if (target?.dataset.action) {
+    runAction(target);
+  } else if (target?.dataset.download) {
+    download(target);
+  } else if (target && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+    event.preventDefault();
+    navigate(target.getAttribute("href"));
+  }
+});
+
+document.addEventListener("submit", (event) => {
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  if (form.method === "dialog") return;
+  event.preventDefault();
+  if (form.method === "post") submitJob(form);
+  else navigate(`${form.getAttribute("action")}?${new URLSearchParams(new FormData(form))}`);
+});
+
+document.addEventListener("keydown", (event) => {
+  if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]")) return;
+  if (event.target.matches("input, textarea, select")) {
+    if (event.key === "Escape") event.target.blur();
+    return;
+  }
+  const target = event.key === "j" || event.key === "k" ? nextRow(event.key === "j") : document.querySelector(`[data-key="${CSS.escape(event.key)}"]`);
+  if (!target) return;
+  event.preventDefault();
+  if (target.matches("input, .row")) target.focus();
+  else target.click();
+});
+
+/**
+ * @param {boolean} down
+ * @returns {HTMLElement | undefined} the link of the row below or above the focused one
+ */
+function nextRow(down) {
+  const rows = [...document.querySelectorAll("a.row")];
+  const current = rows.findIndex((row) => row.closest("tr").contains(document.activeElement));
+  return rows[current < 0 ? 0 : current + (down ? 1 : -1)];
+}
+
+start();

@@ -1,0 +1,128 @@
+// Shows the page of the current address, and keeps it up to date.
+
+import { drawCharts } from "./charts.js";
+import { loadView } from "./server.js";
+
+const refreshInterval = 2000;
+const loadingInterval = 300;
+
+const page = document.getElementById("page");
+const live = document.getElementById("live");
+const offline = document.getElementById("offline");
+
+let timer = 0;
+let paused = false;
+/** Counts the refreshes, so that an answer that was overtaken is ignored. */
+let latest = 0;
+/** The address whose content is on the page. */
+let shown = "";
+
+/** @param {string} address */
+export function navigate(address) {
+  if (address !== location.pathname + location.search) history.pushState(null, "", address);
+  return refresh();
+}
+
+export function togglePause() {
+  paused = !paused;
+  poll();
+}
+
+/** Refreshes the page unless nobody sees it, or a change would disturb the reader. */
+export function poll() {
+  clearTimeout(timer);
+  if (document.hidden) return;
+  if (held()) schedule(refreshInterval);
+  else refresh(true);
+}
+
+function held() {
+  const selection = getSelection();
+  return paused || (selection.type === "Range" && page.contains(selection.anchorNode) && !document.activeElement.matches("input, textarea"));
+}
+
+/** @param {number} delay */
+function schedule(delay) {
+  live.dataset.state = live.textContent = !offline.hidden ? "Offline" : held() ? "Paused" : "Live";
+  clearTimeout(timer);
+  timer = setTimeout(poll, delay);
+}
+
+/** @param {boolean} [background] whether the reader did not ask for this refresh */
+export async function refresh(background = false) {
+  clearTimeout(timer);
+  const turn = ++latest;
+  const address = location.pathname + location.search;
+  try {
+    const content = await loadView(address);
+    if (turn !== latest) return;
+    if (!content) {
+      page.replaceChildren(document.querySelector("template#signed-out").content.cloneNode(true));
+      shown = "";
+    } else if (address !== shown || !(background && held())) {
+      show(address, content);
+    }
+    document.title = `${page.querySelector("[data-title]")?.dataset.title ?? "Console"} · Workpulling`;
+    await Promise.all([...page.querySelectorAll("[data-load]")].map(loadOnce));
+    offline.hidden = true;
+  } catch (error) {
+    if (turn !== latest) return;
+    console.warn(error);
+    offline.hidden = false;
+  }
+  page.classList.toggle("stale", !offline.hidden);
+  if (turn === latest) schedule(offline.hidden && page.querySelector(".loading") ? loadingInterval : refreshInterval);
+}
+
+/**
+ * @param {string} address
+ * @param {DocumentFragment} content
+ */
+function show(address, content) {
+  content.querySelectorAll("time").forEach(describeTime);
+  if (address === shown) {
+    // Morphing changes only what differs, so focus and scroll positions stay.
+    Idiomorph.morph(page, [...content.childNodes], { morphStyle: "innerHTML", callbacks: { beforeNodeMorphed: keepOwnContent } });
+  } else {
+    const focused = document.activeElement.matches("a") ? document.activeElement.id : "";
+    page.replaceChildren(content);
+    (document.getElementById(focused) ?? page).focus({ preventScroll: true });
+    scrollTo(0, 0);
+    shown = address;
+  }
+  drawCharts(page);
+}
+
+/**
+ * Spares the elements whose content comes from the reader or a script: forms, charts and payloads.
+ * @param {Node} current
+ * @param {Node} next
+ * @returns {boolean} whether to morph the node
+ */
+function keepOwnContent(current, next) {
+  if (!(current instanceof HTMLElement && current.hasAttribute("data-keep") && next.hasAttribute("data-keep"))) return true;
+  if (next.dataset.chart) current.dataset.chart = next.dataset.chart;
+  return false;
+}
+
+/**
+ * Fills an element with the view that it names, until that has a lasting answer.
+ * @param {HTMLElement} element
+ */
+async function loadOnce(element) {
+  if (element.firstElementChild && !element.querySelector(".loading, .unavailable")) return;
+  element.replaceChildren((await loadView(element.dataset.load)) ?? "");
+}
+
+const relative = new Intl.RelativeTimeFormat("en", { style: "narrow" });
+/** @type {[Intl.RelativeTimeFormatUnit, number][]} */
+const units = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
+
+/** @param {HTMLTimeElement} element */
+function describeTime(element) {
+  const time = new Date(element.dateTime);
+  const seconds = (time.getTime() - Date.now()) / 1000;
+  const unit = units.find(([, length]) => Math.abs(seconds) >= 2 * length);
+  element.textContent = unit ? relative.format(Math.trunc(seconds / unit[1]), unit[0]) : "just now";
+  element.title = time.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
+}

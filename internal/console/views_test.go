@@ -1,0 +1,181 @@
+package console
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/net/html"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// pagesWith returns data for each template, with text wherever a flow or a person supplies some.
+func pagesWith(text string) map[string]any {
+	status := client.Status{
+		Name: "a", Diagnosis: client.Diagnosis{Cause: text}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Problem: text}},
+		Live: &client.Live{
+			Workers: []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
+			Sources: []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200)}},
+		},
+	}
+	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
+	job := client.Job{
+		ID: text, State: "stored", Phase: "running", Key: text, Worker: text, Reason: text, Progress: client.Progress{Message: text},
+		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}},
+	}
+	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1}}}}
+	overview.addWorkers(status.Live.Workers)
+	jobs := jobsPage{flowPage: page, Filter: client.JobFilter{State: "stored", Key: text}}
+	jobs.Jobs.Value.Items = []client.Job{job}
+	letters := deadLettersPage{flowPage: page, Group: text}
+	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text}}
+	letters.Groups.Value = summarizeGroups([]client.DeadLetterGroup{{Reason: text, Count: 1}}, epoch)
+	return map[string]any{
+		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
+		"job": jobPage{page, answer[client.Job]{Value: job}, timelineOf(job)}, "dead-letters": letters,
+		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},
+		"content": contentPage{answer: answer[preview]{Value: previewOf(client.Content{ContentType: text, Body: []byte("x" + text)})}},
+	}
+}
+
+// structureOf renders a template, and returns its elements with the names of their attributes, and its text.
+func structureOf(t *testing.T, name string, data any) (elements []string, text string) {
+	t.Helper()
+	var page, words strings.Builder
+	if err := templates.ExecuteTemplate(&page, name, data); err != nil {
+		t.Fatal(err)
+	}
+	root, err := html.Parse(strings.NewReader(page.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node := range root.Descendants() {
+		if node.Type == html.TextNode {
+			words.WriteString(node.Data)
+			continue
+		}
+		elements = append(elements, node.Data)
+		for _, attribute := range node.Attr {
+			if attribute.Key != "class" { // a binary preview has one more
+				elements = append(elements, "@"+attribute.Key)
+			}
+		}
+	}
+	return elements, words.String()
+}
+
+func FuzzTextStaysText(f *testing.F) {
+	for _, text := range []string{`"><img src=x onerror=alert(1)>`, "' autofocus='", "</pre></table><!--", "a\u202eb\x1b", "\xff\x00", "../..?a=b#c"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if text == "" {
+			return
+		}
+		plain := pagesWith("plain")
+		for name, data := range pagesWith(text) {
+			want, _ := structureOf(t, name, plain[name])
+			got, words := structureOf(t, name, data)
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s: the text changed the elements:\n%s", name, diff)
+			}
+			if !utf8.ValidString(words) || strings.ContainsAny(words, "\u202e\x1b") {
+				t.Errorf("%s shows a control character", name)
+			}
+		}
+		if got, err := url.Parse(link("a", "job", "id", text)); err != nil || got.Path != "/flows/a/job" || got.Query().Get("id") != text {
+			t.Errorf("the link is %v: %v", got, err)
+		}
+	})
+}
+
+func TestOverviewShowsSources(t *testing.T) {
+	if _, text := structureOf(t, "overview", pagesWith("Reading")["overview"]); !strings.Contains(text, "Reading1,200") {
+		t.Errorf("no state and depth in %q", text)
+	}
+}
+
+func TestPreviewJudgesByTheBytes(t *testing.T) {
+	deep := strings.Repeat("[", 600) + strings.Repeat("]", 600)
+	long := "a" + strings.Repeat("é", maxTextPreview)
+	for body, want := range map[string]preview{
+		`{"a":1}`: {Text: "{\n  \"a\": 1\n}"},
+		"<b>":     {Text: "<b>"},
+		deep:      {Text: deep},
+		long:      {Text: long[:maxTextPreview-1], Truncated: true},
+		"\x89PNG": {Text: "00000000  89 50 4e 47" + strings.Repeat(" ", 39) + "|.PNG|\n", Binary: true},
+	} {
+		want.ContentType, want.Size = "image/png", len(body)
+		if diff := cmp.Diff(want, previewOf(client.Content{ContentType: "image/png", Body: []byte(body)})); diff != "" {
+			t.Error(diff)
+		}
+	}
+}
+
+func TestSlotsOfAWorker(t *testing.T) {
+	for want, worker := range map[string]client.Worker{
+		"busy idle idle":                     {Slots: 3, Busy: 1, Idle: 2},
+		"draining draining closed":           {Slots: 3, Busy: 2, Draining: true},
+		"busy" + strings.Repeat(" idle", 31): {Slots: 1000, Busy: 1, Idle: 999},
+	} {
+		if got := strings.Join(slotsOf(worker), " "); got != want {
+			t.Errorf("%+v: %s, want %s", worker, got, want)
+		}
+	}
+}
+
+func TestLargePoolStillShowsDrainingWorkers(t *testing.T) {
+	workers := make([]client.Worker, 1000)
+	for i := range workers {
+		workers[i] = client.Worker{Name: fmt.Sprintf("w-%03d", i), Connected: true, Busy: 1, Draining: i == 999}
+	}
+	var page overviewPage
+	page.addWorkers(workers)
+	if last := page.Workers[maxWorkers-1]; last.Name != "w-999" || page.OtherWorkers != 1000-maxWorkers || page.Busy != 999 || page.Draining != 1 {
+		t.Errorf("the last is %s, with %d others, %d busy and %d draining", last.Name, page.OtherWorkers, page.Busy, page.Draining)
+	}
+}
+
+func TestChartsLeaveGapsWhereTheRateIsUnknown(t *testing.T) {
+	var (
+		h       history
+		samples []sample
+	)
+	for _, s := range []struct {
+		at        time.Duration
+		session   string
+		confirmed uint64
+	}{
+		{-time.Hour, "a", 0}, // forgotten
+		{0, "a", 0},
+		{2 * time.Second, "a", 20},
+		{2100 * time.Millisecond, "a", 30}, // too soon
+		{4 * time.Second, "b", 5},          // a restart
+		{time.Minute, "b", 100},            // a hidden tab
+		{62 * time.Second, "b", 106},
+	} {
+		samples = h.record(client.Status{Time: epoch.Add(s.at), Live: &client.Live{Session: s.session, Totals: client.Totals{Confirmed: s.confirmed}}})
+	}
+	if diff := cmp.Diff([]*float64{nil, ptr.To(10.0), nil, nil, nil, ptr.To(3.0)}, chartsOf(samples)[1].Series[0].Values); diff != "" {
+		t.Error(diff)
+	}
+	if got := recentRates(samples); got == nil || got.Confirmed != 3 {
+		t.Errorf("recent rates %+v", got)
+	}
+}
+
+func TestListContinuesPastEmptyPages(t *testing.T) {
+	pages := map[int64]client.Page[int]{0: {Next: 10}, 10: {Next: 20}, 20: {Items: []int{21}}}
+	got, err := fillPage(newServer(t), 0, func(after int64, _ int) (client.Page[int], error) { return pages[after], nil })
+	if diff := cmp.Diff(pages[20], got); err != nil || diff != "" {
+		t.Error(err, diff)
+	}
+}
