@@ -93,6 +93,7 @@ for need in "$@"; do
 		want chromium chromium fonts-dejavu-core
 		;;
 	brokers)
+		want nats-server nats-server
 		want rabbitmq-server rabbitmq-server
 		no_services=true
 		;;
