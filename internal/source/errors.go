@@ -17,11 +17,15 @@ var (
 	ErrNeedsStrict   = errors.New("the queue has ordered groups")
 )
 
+var errSecretMissing = errors.New("a Secret or its key is missing")
+
 // Diagnose returns the reason for an error of a Reader, and a message that ends with the remedy.
 func Diagnose(err error) (reason, message string) {
 	switch text := err.Error(); {
 	case errors.Is(err, ErrCredentials):
 		return runtimeconfig.SourceCredentialsRefused, text + "; correct the source's Secret or grant its user the missing right"
+	case errors.Is(err, errSecretMissing):
+		return runtimeconfig.SourceSecretMissing, text + "; create it in the source's namespace"
 	case errors.Is(err, ErrNotFound):
 		return runtimeconfig.SourceQueueNotFound, text + "; create it, or correct its name in the JobSource"
 	case errors.Is(err, ErrMisconfigured):
@@ -34,3 +38,7 @@ func Diagnose(err error) (reason, message string) {
 		return runtimeconfig.SourceBrokerUnreachable, text + "; check that the broker is running and that the source can reach it"
 	}
 }
+
+// ErrReopen is no failure: it makes the loop forget its messages and open another Reader at once.
+// SetAside returns it if later messages of the same key must stay behind the message.
+var ErrReopen = errors.New("the source reconnects")

@@ -9,11 +9,36 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // Files are the mounted Secrets of a source. A directory may be missing.
-type Files struct{ SecretDir, TLSDir string }
+type Files struct {
+	SecretDir, TLSDir string
+	// The names of the Secrets that the JobSource refers to; empty for none.
+	CredentialsSecret, CASecret, ClientSecret string
+}
+
+// check returns an error if a Secret is missing. Without its files an adapter would connect without
+// TLS, or under the pod's own identity.
+func (f Files) check() error {
+	credentials, _ := os.ReadDir(f.SecretDir)
+	exists := func(name string) bool {
+		_, err := os.Stat(filepath.Join(f.TLSDir, name))
+		return err == nil
+	}
+	switch {
+	// The kubelet's own entries begin with two dots.
+	case f.CredentialsSecret != "" && !slices.ContainsFunc(credentials, func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "..") }):
+		return fmt.Errorf("%w: %s, with the credentials", errSecretMissing, f.CredentialsSecret)
+	case f.CASecret != "" && !exists("ca.crt"):
+		return fmt.Errorf("%w: %s, with the CA certificate", errSecretMissing, f.CASecret)
+	case f.ClientSecret != "" && !(exists("tls.crt") && exists("tls.key")):
+		return fmt.Errorf("%w: %s, with tls.crt and tls.key", errSecretMissing, f.ClientSecret)
+	}
+	return nil
+}
 
 // Secret returns the value of a key without a final line break, or "" if there is no such key.
 func (f Files) Secret(key string) (string, error) {

@@ -96,6 +96,8 @@ type Depth struct {
 	Known bool
 	// Waiting counts the messages that Receive has not returned yet and could return now.
 	Waiting int64
-	// SetAside counts the messages that are set aside, or is 0 if the adapter cannot tell.
-	SetAside int64
+	// SetAside counts the messages that are set aside, as far as the adapter can tell. Unless
+	// CountsAside says that this is all of them, the loop also counts those that it has seen lately.
+	SetAside    int64
+	CountsAside bool
 }

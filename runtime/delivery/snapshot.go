@@ -68,6 +68,8 @@ func (c *Controller) Snapshot(s *Stats) {
 		OldestBacklogStoreSeq: c.jobs.backlog.Oldest(),
 		LongestOverdue:        c.jobs.backlog.LongestOverdue(c.now),
 		WantedSlots:           c.wantedSlots(),
+		SlotLimit:             c.dispatcher.slotLimit(),
+		Startable:             waiting.Runnable + waiting.Held,
 		BlockedKeys:           c.jobs.backlog.KeyCounts().BlockedKeys,
 		Capabilities:          c.capabilities,
 		LoadFailing:           c.loader.failing,
@@ -98,6 +100,11 @@ func (c *Controller) Snapshot(s *Stats) {
 		TrackedStreams:        len(c.streams.conns),
 	}
 	s.Jobs = c.jobCounts(waiting, s.Bindings)
+	for _, b := range c.roster.ring {
+		if b.conn != nil && !b.draining {
+			s.Slots += max(0, b.usableSlots())
+		}
+	}
 }
 
 // jobCounts counts the jobs as ListJobs names their phases.

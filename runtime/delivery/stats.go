@@ -47,6 +47,11 @@ type Stats struct {
 	// WantedSlots is how many handler slots the flow could use: for the running jobs, and for those
 	// that the keys and limits would let start now or within WakeAhead.
 	WantedSlots int
+	// Slots counts the handler slots that the workers offer this flow. SlotLimit is the most that the
+	// flow's limits can keep busy.
+	Slots, SlotLimit int
+	// Startable counts the jobs of the backlog that neither their time nor their key holds back.
+	Startable int
 	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
 	BlockedKeys int
 	// Capabilities are those of the queue.

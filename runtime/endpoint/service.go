@@ -3,11 +3,13 @@ package endpoint
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -235,8 +237,8 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 		p.NoteRefusal(refusal)
 		return refusal.Status()
 	}
-	conn, out := p.nextConn(), transport.NewOutbox[protocol.ToProducer]()
-	if !p.loop.post(func() { p.attachProducer(conn, out) }) {
+	conn, out, credits := p.nextConn(), transport.NewOutbox[protocol.ToProducer](), p.streamCredits(stream.Context())
+	if !p.loop.post(func() { p.attachProducer(conn, out, credits) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	defer p.loop.post(func() {
@@ -298,13 +300,27 @@ func (s service) identify(ctx context.Context) (transport.Submitter, error) {
 	return s.producer.options.Authenticator.AuthenticateSubmitter(ctx, token, transport.VerbCreate)
 }
 
-func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[protocol.ToProducer]) {
+// maxCreditsFactor is how many times StreamCredits a stream may ask for.
+const maxCreditsFactor = 4
+
+// streamCredits returns the bound on a stream's open submissions. A source needs more than other
+// submitters, because each stays open until its broker has confirmed an acknowledgement.
+func (p *Producer) streamCredits(ctx context.Context) int {
+	if values := metadata.ValueFromIncomingContext(ctx, transport.CreditsKey); len(values) == 1 {
+		if asked, err := strconv.Atoi(values[0]); err == nil && asked > 0 {
+			return min(asked, maxCreditsFactor*p.options.StreamCredits)
+		}
+	}
+	return p.options.StreamCredits
+}
+
+func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[protocol.ToProducer], credits int) {
 	if p.stopping || p.controller == nil || p.failure != nil {
 		out.Close()
 		return
 	}
 	p.producers[conn] = out
-	p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: p.options.StreamCredits, Notify: true})
+	p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: credits, Notify: true})
 }
 
 // fromProducer hands the messages of a frame to the loop. What breaks a limit is refused alone; an error ends the stream.

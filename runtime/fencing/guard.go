@@ -43,6 +43,9 @@ type Options struct {
 	AllowedServiceAccounts func() []string
 	// TrustNamespace says whether pods of the namespace may submit without a token; it may change. nil: never.
 	TrustNamespace func() bool
+	// IsSource says whether a ServiceAccount of the namespace is that of one of the flow's JobSources. Its
+	// pods may submit without a Role. nil: none is.
+	IsSource func(serviceAccount string) bool
 	// OnPodGone is told the UID of every deleted pod of the namespace: positive evidence that its process is over.
 	OnPodGone func(podUID string)
 	// OnIncarnationOver is told which process of a pod is over, because a newer one holds the pod's Lease or the Lease was deleted.
@@ -422,10 +425,17 @@ func (g *Guard) AuthenticateSubmitter(ctx context.Context, token, verb string) (
 	if g.isMember(ctx, who, verb) {
 		return transport.Submitter{Subject: who.user.Username, Member: true}, nil
 	}
+	if verb == transport.VerbCreate && g.isSource(who) {
+		return transport.Submitter{Subject: who.user.Username}, nil
+	}
 	if err := g.submitters.allowed(ctx, token, verb, who); err != nil {
 		return transport.Submitter{}, err
 	}
 	return transport.Submitter{Subject: who.user.Username}, nil
+}
+
+func (g *Guard) isSource(who identity) bool {
+	return g.options.IsSource != nil && who.namespace == g.options.Namespace && who.podUID != "" && g.options.IsSource(who.serviceAccount)
 }
 
 // isMember says whether a token is that of another producer of this flow, which may do what the app in its pod may.

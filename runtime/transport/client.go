@@ -22,6 +22,10 @@ import (
 // DefaultDialTimeout bounds one attempt, name look-up and TLS handshake included. A dead address must not hold up the next try.
 const DefaultDialTimeout = 3 * time.Second
 
+// CreditsKey, in the metadata of a Produce stream, asks for another bound on its submissions without
+// a StoredAck. A producer may grant fewer.
+const CreditsKey = "workpulling-credits"
+
 // Peer says where a server is and how to talk to it.
 type Peer struct {
 	// Address is host:port; the host is looked up on every dial, because a pod's address changes with its restart.
@@ -148,7 +152,7 @@ func (s *WorkerStream) Send(messages ...protocol.FromWorker) error {
 func (s *WorkerStream) Recv() (protocol.ToWorker, error) {
 	frame, err := s.stream.Recv()
 	if err != nil {
-		s.route.learn(activeOf(s.stream))
+		s.route.learn(ActiveOf(s.stream))
 		return nil, err
 	}
 	return wire.DecodeToWorker(frame)

@@ -26,8 +26,9 @@ func RefuseAsStandby(stream grpc.ServerStream, active string) error {
 	return status.Error(codes.Unavailable, "this producer stands by")
 }
 
-// activeOf returns the hint in the trailer of a stream that has ended, or "".
-func activeOf(stream grpc.ClientStream) string {
+// ActiveOf returns the address that a standby named when it refused a stream, or "". The stream must
+// have ended.
+func ActiveOf(stream grpc.ClientStream) string {
 	if values := stream.Trailer().Get(activeKey); len(values) == 1 && len(values[0]) <= maxHint {
 		return values[0]
 	}

@@ -69,6 +69,7 @@ type member struct {
 	turns  fencedTurns // that ended so
 	// refused are the callers that were turned away while standing by.
 	refused transport.Refusals
+	sources sourceRegistry
 }
 
 // leaderTerm is one period in which this member leads and owns the queue.
@@ -389,6 +390,7 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	if err == nil && m.shared && stats.Failure != nil && errors.Is(stats.Failure.Cause, queue.ErrFenced) {
 		return endpoint.ProducerStats{}, errStandby // it is about to resign
 	}
+	stats.WantedSlots = m.sources.wantedSlots(stats)
 	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())
 	return stats, err
 }

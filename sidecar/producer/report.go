@@ -159,6 +159,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		return nil, err
 	default:
 		out = report(document, hash, m.self.PodUID, stats)
+		out.Sources = m.sources.statuses()
 		callbacks := m.callbackStatus()
 		out.PendingCallbacks, out.CallbackMessage = callbacks.Pending, callbacks.Failure
 		if document.CallbackURL != "" {

@@ -185,6 +185,7 @@ func (s *sidecar) authenticator(document runtimeconfig.Producer) (transport.Auth
 		Audience:               runtimeconfig.TokenAudience,
 		AllowedServiceAccounts: func() []string { return s.document.Load().Value.AllowedServiceAccounts },
 		TrustNamespace:         s.trustsNamespace,
+		IsSource:               s.isSourceAccount,
 		OnPodGone:              func(uid string) { s.member.podGone(uid) },
 		StateDir:               s.DataDir, FlowUID: document.FlowUID,
 		OnIncarnationOver: func(uid, boot, reason string) { s.member.incarnationOver(uid, boot, reason) },

@@ -23,6 +23,8 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		configure: s.configure,
 		self:      fencing.Member{Pod: s.PodName, PodUID: s.Incarnation.PodUID, BootNonce: s.Incarnation.BootNonce},
 	}
+	m.sources.document = func() runtimeconfig.Producer { return s.document.Load().Value }
+	m.sources.volatile = document.QueueType == queueMemory
 	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
 	m.nonce = func() int64 { return s.wanted.Load().Value.RecoverNonce }
 	m.take = func(owner, word string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {

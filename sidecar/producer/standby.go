@@ -25,6 +25,7 @@ import (
 type services struct {
 	protocolv1.UnimplementedWorkPullingServer
 	protocolv1.UnimplementedProducerMemberServer
+	protocolv1.UnimplementedSourcesServer
 	member *member
 	// peer is the member at an address; on the socket with this pod's own token.
 	peer func(address string) transport.Peer
@@ -37,6 +38,7 @@ type services struct {
 func (s *services) register(server *grpc.Server) {
 	s.registerBeside(server)
 	protocolv1.RegisterProducerMemberServer(server, s)
+	protocolv1.RegisterSourcesServer(server, s)
 }
 
 // registerBeside is register for the socket.

@@ -70,6 +70,7 @@ var table = []row{
 
 	{producerStreams, "workpulling.v1.WorkPulling/Pull", forWorkers},
 	{producerStreams, "workpulling.v1.WorkPulling/Produce", forProducers},
+	{producerStreams, "workpulling.v1.Sources/Report", forProducers},
 	{producerStreams, "workpulling.v1.Jobs/GetCapabilities", forProducers},
 	{producerStreams, "workpulling.v1.Jobs/GetJob", forProducers},
 	{producerStreams, "workpulling.v1.Jobs/ListJobs", forJobs},

@@ -1,0 +1,24 @@
+package source
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/source"
+	"github.com/workpulling/workpulling/internal/source/jetstream"
+	"github.com/workpulling/workpulling/internal/source/outbox"
+)
+
+// adapterOf returns the adapter for the broker that a document names.
+func adapterOf(document runtimeconfig.Source) source.Open {
+	switch {
+	case document.JetStream != nil:
+		return jetstream.New(*document.JetStream, "workpulling-"+document.Namespace+"-"+document.Name)
+	case document.PostgreSQL != nil:
+		return outbox.New(*document.PostgreSQL)
+	}
+	return func(context.Context, source.Settings) (source.Reader, error) {
+		return nil, fmt.Errorf("%w: this release does not know the source's broker; upgrade its image", source.ErrMisconfigured)
+	}
+}

@@ -1,0 +1,87 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+const (
+	reportEvery = time.Second
+	// grantLifetime is how long a pod stays active without its producer. It is shorter than the
+	// keepalive with which the producer gives a silent pod up.
+	grantLifetime = 8 * time.Second
+)
+
+// report keeps a report stream open until ctx ends.
+func (l *Loop) report(ctx context.Context) {
+	expiry := time.AfterFunc(grantLifetime, l.state.expireGrant)
+	defer expiry.Stop()
+	for hint, wait := "", firstRetry; ; wait = min(2*wait, reportEvery) {
+		producer := l.Producer
+		producer.Address = cmp.Or(hint, producer.Address)
+		var err error
+		hint, err = l.exchange(ctx, producer, func() {
+			wait = firstRetry
+			expiry.Reset(grantLifetime)
+		})
+		if ctx.Err() != nil {
+			return
+		}
+		l.state.noteProducer(diagnoseProducer(err))
+		sleep(ctx, wait)
+	}
+}
+
+// exchange trades reports for grants until the stream ends. If a standby refused the stream, hint is
+// the address of the active producer.
+func (l *Loop) exchange(ctx context.Context, producer transport.Peer, granted func()) (hint string, err error) {
+	conn, err := producer.Connect()
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	stream, err := pb.NewSourcesClient(conn).Report(ctx)
+	if err != nil {
+		return "", err
+	}
+	address := producer.Address
+	if remote, ok := peer.FromContext(stream.Context()); ok {
+		address = remote.Addr.String() // the name also leads to standbys
+	}
+	for {
+		report, decided := l.state.report()
+		_ = stream.Send(report) // Recv returns the cause
+		grant, err := stream.Recv()
+		if err != nil {
+			return transport.ActiveOf(stream), err
+		}
+		granted()
+		l.state.noteGrant(grant, decided, address)
+		if report.GetWait() && grant.GetRoom() == 0 {
+			continue // the producer has waited already
+		}
+		select {
+		case <-l.state.reportDue:
+		case <-time.After(reportEvery):
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+}
+
+func diagnoseProducer(err error) (reason, message string) {
+	if status.Code(err) == codes.Unimplemented {
+		return runtimeconfig.SourceProducerTooOld,
+			"the flow's producer is of a release without job sources; replace its pod, and nothing is read until then"
+	}
+	return runtimeconfig.SourceProducerUnreachable, "no report reaches the flow's producer: " + status.Convert(err).Message()
+}

@@ -1,0 +1,210 @@
+package source
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// maxRemembered bounds how many set-aside messages a pod counts by itself.
+const maxRemembered = 10_000
+
+// state is what the sessions and the reports of a Loop share.
+type state struct {
+	options Options
+	// granted wakes the session after each grant, and reportDue asks for a report at once.
+	granted, reportDue chan struct{}
+
+	mu      sync.Mutex
+	latest  *pb.SourceGrant // nil if there is none, or it has expired
+	address string
+	// received counts the messages of all sessions, and may grow up to limit. Of those, unstored are
+	// not part of the producer's counts yet.
+	received, limit, unstored int
+
+	broker, producer condition // producer is zero while the reports arrive
+	depth            Depth
+	stored           uint64
+	// aside has the time at which each message was last set aside, by generation and id.
+	aside        map[[2]string]time.Time
+	asideMessage string
+}
+
+type condition struct{ reason, message string }
+
+func newState(options Options) *state {
+	return &state{
+		options: options, granted: make(chan struct{}, 1), reportDue: make(chan struct{}, 1),
+		broker: condition{reason: runtimeconfig.SourceConnecting}, aside: map[[2]string]time.Time{},
+	}
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func (s *state) grant() *pb.SourceGrant {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.latest
+}
+
+func (s *state) producerAddress() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.address
+}
+
+// room notes how many messages are not stored yet, and returns how many more may be received.
+func (s *state) room(unstored int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if unstored < s.unstored && s.wantsRoom() {
+		signal(s.reportDue)
+	}
+	s.unstored = unstored
+	return s.limit - s.received
+}
+
+// wantsRoom reports whether half of the latest grant is used.
+func (s *state) wantsRoom() bool {
+	return !s.options.Suspended && s.limit-s.received <= int(s.latest.GetRoom()/2)
+}
+
+func (s *state) noteReceived(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.received += n
+	s.unstored += n
+}
+
+// report returns the next report, and how many messages the producer's answer will have counted.
+func (s *state) report() (report *pb.SourceReport, decided int) {
+	status := s.status(false)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &pb.SourceReport{Status: status, Wait: s.latest != nil && s.wantsRoom()}, s.received - s.unstored
+}
+
+func (s *state) noteGrant(grant *pb.SourceGrant, decided int, address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest == nil || s.latest.GetActive() != grant.GetActive() {
+		s.options.Log.Info("Connected to the flow's producer", "active", grant.GetActive())
+	}
+	s.latest, s.address, s.producer = grant, address, condition{}
+	if !s.options.Suspended {
+		s.limit = decided + int(grant.GetRoom())
+		if grant.GetRoom() > 0 && s.limit <= s.received && s.unstored == 0 {
+			signal(s.reportDue) // the grant was used up while it was under way
+		}
+	}
+	signal(s.granted)
+}
+
+func (s *state) expireGrant() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.latest, s.limit = nil, 0
+	signal(s.granted)
+}
+
+func (s *state) noteProducer(reason, message string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if reason != s.producer.reason {
+		s.options.Log.Info("The source cannot read", "reason", reason, "cause", message)
+	}
+	s.producer, s.limit = condition{reason, message}, 0
+}
+
+// noteBroker records why there is no Reader, and returns whether the source was reading until now.
+func (s *state) noteBroker(reason, message string) (worked bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if reason != s.broker.reason {
+		if message != "" {
+			s.options.Log.Info("The source cannot read", "reason", reason, "cause", message)
+		}
+		signal(s.reportDue)
+	}
+	worked = s.broker.reason == runtimeconfig.SourceReading
+	s.broker, s.depth.Known = condition{reason, protocol.ClipReason(message)}, false
+	return worked
+}
+
+// noteDepth records a measurement. It ends a failure only if the session has lasted.
+func (s *state) noteDepth(depth Depth, lasted bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.broker.reason != runtimeconfig.SourceReading {
+		if !lasted && s.broker.reason != runtimeconfig.SourceConnecting {
+			return
+		}
+		s.options.Log.Info("Connected to the broker")
+		s.broker = condition{reason: runtimeconfig.SourceReading}
+		signal(s.reportDue)
+	}
+	s.depth = depth
+	// A message that has not come back was removed from the broker.
+	maps.DeleteFunc(s.aside, func(_ [2]string, at time.Time) bool {
+		return time.Since(at) > 2*RetryAsideAfter //nolint:forbidigo // for a report
+	})
+}
+
+func (s *state) noteStored(messages []Message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stored += uint64(len(messages))
+	for _, m := range messages {
+		delete(s.aside, [2]string{m.Generation, m.ID})
+	}
+}
+
+func (s *state) noteAside(m Message, reason string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.aside) < maxRemembered {
+		s.aside[[2]string{m.Generation, m.ID}] = time.Now() //nolint:forbidigo // for a report
+	}
+	s.asideMessage = protocol.ClipReason(fmt.Sprintf("message %.100q cannot become a job: %s", m.ID, reason))
+	signal(s.reportDue)
+}
+
+// status returns the source's status. A report leaves out the failures of earlier reports.
+func (s *state) status(withProducer bool) *pb.SourceStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.broker
+	paused := condition{s.latest.GetPausedReason(), s.latest.GetPausedMessage()}
+	switch reading := now.reason == runtimeconfig.SourceReading; {
+	case withProducer && s.producer.reason != "":
+		now = s.producer
+	case paused.reason == runtimeconfig.SourceFlowNotDurable, reading && paused.reason != "":
+		now = paused
+	case reading && s.options.Suspended:
+		now = condition{runtimeconfig.SourcePaused, "the source is suspended"}
+	}
+	status := &pb.SourceStatus{
+		Name: s.options.Name, PodName: s.options.Pod, ConfigHash: s.options.ConfigHash,
+		Reason: now.reason, Message: now.message, StoredTotal: s.stored, SetAside: s.depth.SetAside,
+	}
+	if !s.depth.CountsAside {
+		status.SetAside = max(status.GetSetAside(), int64(len(s.aside)))
+	}
+	if status.GetSetAside() > 0 {
+		status.SetAsideMessage = s.asideMessage
+	}
+	if s.depth.Known {
+		status.Depth = new(s.depth.Waiting + int64(s.unstored))
+	}
+	return status
+}

@@ -1,0 +1,203 @@
+package source
+
+import (
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// entry is one message from its receipt until its StoredAck.
+type entry struct {
+	message Message
+	job     protocol.Job
+	key     string
+	bytes   int
+	// invalid says why the message cannot become a job.
+	invalid string
+
+	// token is 0 until the job is submitted in the current session, and answered is true once that
+	// session has said Stored.
+	token    uint64
+	answered bool
+	// stored is true once any session has said Stored.
+	stored bool
+	// settling is true once the entry was given to the broker's side, and settled once the broker has
+	// confirmed that it is acknowledged or set aside.
+	settling, settled bool
+}
+
+func newEntry(source string, m Message, maxPayload int) *entry {
+	job, err := jobOf(source, m, maxPayload)
+	e := &entry{message: m, job: job, key: protocol.KeyOf(job.Headers), bytes: len(m.Body)}
+	for name, value := range m.Attributes {
+		e.bytes += len(name) + len(value)
+	}
+	if err != nil {
+		e.invalid = err.Error()
+	}
+	return e
+}
+
+// window is the producer endpoint of one Reader. It does no I/O.
+type window struct {
+	strict  bool
+	entries []*entry // in the order of receipt
+
+	session    string
+	used, upTo uint64
+	free       []uint64 // granted tokens whose job was refused
+	byToken    map[uint64]*entry
+	// paused stops the submissions after a refusal that will pass.
+	paused bool
+	// conflicts are the acknowledgements of submissions whose id another job has.
+	conflicts []protocol.FromProducer
+}
+
+// restart begins a session, or ends one if session is empty. Stored jobs are submitted again too,
+// because a StoredAck needs a token of the current session.
+func (w *window) restart(session string) {
+	w.session, w.used, w.upTo, w.free, w.conflicts = session, 0, 0, nil, nil
+	w.byToken = map[uint64]*entry{}
+	for _, e := range w.entries {
+		e.token, e.answered = 0, false
+	}
+}
+
+// receive takes one message of the producer.
+func (w *window) receive(message protocol.ToProducer) {
+	switch m := message.(type) {
+	case protocol.RequestNext:
+		if m.Session != w.session {
+			w.restart(m.Session)
+		}
+		w.upTo = max(w.upTo, m.UpTo)
+	case protocol.Stored:
+		e := w.byToken[m.Token]
+		switch {
+		case e == nil || m.Session != w.session:
+		case m.Verdict == protocol.BodyMismatch: // another submitter has used the id
+			w.conflicts = append(w.conflicts, w.storedAck(e))
+			w.withdraw(e)
+			e.job.MessageID += "+"
+		default:
+			e.answered, e.stored = true, true
+		}
+	case protocol.Refused:
+		if e := w.byToken[m.Token]; e != nil && m.Session == w.session {
+			w.refused(e, m)
+		}
+	}
+}
+
+func (w *window) refused(e *entry, m protocol.Refused) {
+	switch m.Code {
+	case protocol.RefusedUndecided, protocol.RefusedStaleSession:
+		return // the next session submits the job again
+	case protocol.RefusedInvalid, protocol.RefusedUnsupported:
+		e.invalid, w.free = m.Reason, append(w.free, e.token)
+	case protocol.RefusedQueueFull, protocol.RefusedTokenReused:
+		w.paused = true
+	default:
+		w.paused, w.free = true, append(w.free, e.token)
+	}
+	w.withdraw(e)
+}
+
+func (w *window) withdraw(e *entry) {
+	delete(w.byToken, e.token)
+	e.token = 0
+}
+
+func (w *window) storedAck(e *entry) protocol.FromProducer {
+	return protocol.StoredAck{Session: w.session, Token: e.token, MessageID: e.job.MessageID}
+}
+
+// send returns the messages for the producer, and forgets the entries that are finished.
+func (w *window) send() []protocol.FromProducer {
+	out := w.conflicts
+	w.conflicts = nil
+	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool {
+		if e.settled && e.answered {
+			out = append(out, w.storedAck(e))
+			w.withdraw(e)
+			return true
+		}
+		return e.settled && e.invalid != ""
+	})
+	// The producer may refuse one job and store the next, so a strict key has one job under way.
+	busy := map[string]bool{}
+	for _, e := range w.entries {
+		if e.token == 0 && e.invalid == "" && !w.paused && !busy[e.key] {
+			if e.token = w.takeToken(); e.token == 0 {
+				break
+			}
+			w.byToken[e.token] = e
+			out = append(out, protocol.Produced{Session: w.session, Token: e.token, Job: e.job})
+		}
+		if w.strict && e.key != "" && !e.stored {
+			busy[e.key] = true
+		}
+	}
+	return out
+}
+
+// takeToken returns an unused token, or 0.
+func (w *window) takeToken() uint64 {
+	if n := len(w.free); n > 0 {
+		token := w.free[n-1]
+		w.free = w.free[:n-1]
+		return token
+	}
+	if w.used >= w.upTo {
+		return 0
+	}
+	w.used++
+	return w.used
+}
+
+// takeDecided returns the entries that the broker must now acknowledge or set aside. In a strict
+// key, an entry is set aside only after the ones before it are stored.
+func (w *window) takeDecided() (decided []settlement) {
+	busy := map[string]bool{}
+	for _, e := range w.entries {
+		if !e.settling && (e.stored || e.invalid != "" && !busy[e.key]) {
+			e.settling = true
+			decided = append(decided, settlement{entry: e, aside: !e.stored, reason: e.invalid})
+		}
+		if w.strict && e.key != "" && !e.stored {
+			busy[e.key] = true
+		}
+	}
+	return decided
+}
+
+// settlement is an entry on its way to the broker. Of the entry, only the message may be read.
+type settlement struct {
+	entry  *entry
+	aside  bool
+	reason string
+}
+
+// held returns the messages that the broker's side has not been given yet.
+func (w *window) held() (messages []Message) {
+	for _, e := range w.entries {
+		if !e.settling {
+			messages = append(messages, e.message)
+		}
+	}
+	return messages
+}
+
+// load is what a window holds.
+type load struct{ messages, bytes, unstored int }
+
+func (w *window) load() (l load) {
+	for _, e := range w.entries {
+		l.messages++
+		l.bytes += e.bytes
+		if !e.stored && e.invalid == "" {
+			l.unstored++
+		}
+	}
+	return l
+}

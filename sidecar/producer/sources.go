@@ -1,0 +1,228 @@
+package producer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+const (
+	// grantWait bounds the wait of a report for room, which is checked every grantPoll.
+	grantWait = time.Second
+	grantPoll = 20 * time.Millisecond
+)
+
+// sourceRegistry has the latest report of the active pod of each source.
+type sourceRegistry struct {
+	document func() runtimeconfig.Producer
+	volatile bool
+
+	mu     sync.Mutex
+	active map[string]*sourcePod
+	rate   finishRate
+}
+
+// sourcePod is one report stream.
+type sourcePod struct{ status *protocolv1.SourceStatus }
+
+// note records a report, and returns whether its pod is the active one of its source.
+func (r *sourceRegistry) note(pod *sourcePod, report *protocolv1.SourceStatus) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.active == nil {
+		r.active = map[string]*sourcePod{}
+	}
+	if r.active[report.GetName()] == nil {
+		r.active[report.GetName()] = pod
+	}
+	pod.status = report
+	return r.active[report.GetName()] == pod
+}
+
+func (r *sourceRegistry) leave(pod *sourcePod) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if name := pod.status.GetName(); r.active[name] == pod {
+		delete(r.active, name)
+	}
+}
+
+// statuses returns one status for each source of the document. The caller must not change them.
+func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
+	if r.document == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, source := range r.document().Sources {
+		if pod := r.active[source.Name]; pod != nil {
+			statuses = append(statuses, pod.status)
+			continue
+		}
+		statuses = append(statuses, &protocolv1.SourceStatus{
+			Name: source.Name, Reason: runtimeconfig.SourceNotReporting,
+			Message: "no pod of the source is connected to the producer; check that one is running, and read its log",
+		})
+	}
+	return statuses
+}
+
+// wantedSlots returns the flow's wanted slots with the known depths of the sources that read.
+func (r *sourceRegistry) wantedSlots(stats endpoint.ProducerStats) int {
+	var depth int64
+	for _, source := range r.statuses() {
+		if source.GetReason() == runtimeconfig.SourceReading {
+			depth += min(max(source.GetDepth(), 0), math.MaxInt32)
+		}
+	}
+	if reason, _ := r.paused(stats); reason != "" {
+		return stats.WantedSlots
+	}
+	return wantedWithDepth(stats, depth)
+}
+
+// paused says why the flow takes no jobs from sources, or returns empty strings.
+func (r *sourceRegistry) paused(stats endpoint.ProducerStats) (reason, message string) {
+	switch {
+	case r.volatile:
+		return runtimeconfig.SourceFlowNotDurable,
+			"the flow keeps its jobs in memory and would lose acknowledged messages; use a flow with a Local or PostgreSQL queue"
+	case stats.Phase == delivery.PhaseFailed:
+		message = "the flow is halted"
+	case stats.Phase == delivery.PhaseLoading:
+		message = "the flow is loading its queue"
+	case !stats.Intake.Open && stats.Intake.Dispatch:
+		message = "the flow is draining"
+	case !stats.Intake.Open:
+		message = "the flow is suspended"
+	case stats.QueueFull:
+		message = "the flow's queue is out of space"
+	default:
+		return "", ""
+	}
+	return runtimeconfig.SourcePaused, message
+}
+
+// grant answers a report.
+func (r *sourceRegistry) grant(active bool, stats endpoint.ProducerStats, now time.Time) *protocolv1.SourceGrant {
+	document := r.document()
+	grant := &protocolv1.SourceGrant{Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys}
+	if grant.PausedReason, grant.PausedMessage = r.paused(stats); active && grant.GetPausedReason() == "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		grant.Room = int64(roomForSources(stats, r.rate.update(now, stats.Confirmed+stats.DeadLettered)))
+	}
+	return grant
+}
+
+// admit returns an error unless a caller may report for the named source.
+func (r *sourceRegistry) admit(caller transport.Submitter, name string) error {
+	document := r.document()
+	i := slices.IndexFunc(document.Sources, func(s runtimeconfig.ProducerSource) bool { return s.Name == name })
+	if i < 0 {
+		return status.Errorf(codes.NotFound, "the flow has no source %.253q; a new one is known within about a minute", name)
+	}
+	account := document.Sources[i].ServiceAccount
+	if account != "" && caller.Subject != "system:serviceaccount:"+document.Namespace+":"+account {
+		return status.Errorf(codes.PermissionDenied, "only the ServiceAccount %s may report for the source %s", account, name)
+	}
+	return nil
+}
+
+// Report serves one pod of a source, or tells it where the active producer is.
+func (s *services) Report(stream protocolv1.Sources_ReportServer) error {
+	producer, sources := s.member.producer(), &s.member.sources
+	if producer == nil {
+		return transport.RefuseAsStandby(stream, s.active())
+	}
+	caller, err := s.access(stream.Context(), transport.VerbCreate)
+	if err != nil {
+		refusal := transport.AsRefusal(err)
+		producer.NoteRefusal(refusal)
+		return refusal.Status()
+	}
+	pod := &sourcePod{}
+	defer sources.leave(pod)
+	for {
+		report, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		reported := clipStatus(report.GetStatus())
+		if pod.status != nil {
+			reported.Name = pod.status.GetName()
+		}
+		if err := sources.admit(caller, reported.GetName()); err != nil {
+			return err
+		}
+		grant, err := s.awaitGrant(stream.Context(), pod, reported, report.GetWait())
+		if err != nil {
+			return status.Error(codes.Unavailable, "the producer is stopping or stands by")
+		}
+		if err := stream.Send(grant); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *protocolv1.SourceStatus, wait bool) (*protocolv1.SourceGrant, error) {
+	sources := &s.member.sources
+	for waited := time.Duration(0); ; waited += grantPoll {
+		producer := s.member.producer()
+		if producer == nil {
+			return nil, errStandby
+		}
+		stats, err := producer.Stats(ctx)
+		if err != nil {
+			return nil, err
+		}
+		grant := sources.grant(sources.note(pod, report), stats, time.Now()) //nolint:forbidigo // pacing of sources
+		if !wait || grant.GetRoom() > 0 || waited >= grantWait {
+			return grant, nil
+		}
+		select {
+		case <-time.After(grantPoll):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// clipStatus bounds what a source can add to the producer's own reports.
+func clipStatus(s *protocolv1.SourceStatus) *protocolv1.SourceStatus {
+	clipped := &protocolv1.SourceStatus{
+		Name: s.GetName(), PodName: protocol.ClipReason(s.GetPodName()), ConfigHash: protocol.ClipReason(s.GetConfigHash()),
+		Reason: protocol.ClipReason(s.GetReason()), Message: protocol.ClipReason(s.GetMessage()), StoredTotal: s.GetStoredTotal(),
+		SetAside: s.GetSetAside(), SetAsideMessage: protocol.ClipReason(s.GetSetAsideMessage()),
+	}
+	if s != nil {
+		clipped.Depth = s.Depth
+	}
+	return clipped
+}
+
+// Sources returns the status of each of the flow's sources. The caller must not change them.
+func (s *Sidecar) Sources() []*protocolv1.SourceStatus { return s.parts.member.sources.statuses() }
+
+// isSourceAccount reports whether a ServiceAccount of the flow's namespace is that of a source.
+func (s *sidecar) isSourceAccount(name string) bool {
+	return slices.ContainsFunc(s.document.Load().Value.Sources, func(source runtimeconfig.ProducerSource) bool {
+		return source.ServiceAccount == name
+	})
+}
