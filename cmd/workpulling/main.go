@@ -1,13 +1,7 @@
-// Command workpulling runs flows and their worker pools on one machine, without Kubernetes, from the manifests that a cluster would get, and
-// follows and steers the rollouts of pools in a cluster:
+// Command workpulling runs flows and their worker pools on one machine, and inspects and steers them
+// there or in a cluster. docs/cli.md lists its commands.
 //
-//	workpulling run -f FILE|DIR       start the producers and the workers, with their apps as child processes
-//	workpulling rollout status POOL   show how a rollout goes on; history, undo, pause, resume and restart beside
-//	workpulling queue export FLOW     back up a queue; also import, check and salvage
-//	workpulling version               print the version
-//	workpulling completion SHELL      print the completions of a shell
-//
-// Called kubectl-workpulling, by a link, it is a plugin: kubectl workpulling rollout status POOL.
+// Called kubectl-workpulling, by a link, it is a kubectl plugin.
 package main
 
 import "github.com/workpulling/workpulling/internal/app/cli"

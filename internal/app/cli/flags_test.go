@@ -39,6 +39,11 @@ func TestWrongCalls(t *testing.T) {
 		"no cluster is configured":                                        {"rollout", "status", "wpool/x"},
 		"reading the kubeconfig":                                          {"rollout", "status", "x", "--kubeconfig", "/none"},
 		`invalid argument "soon"`:                                         {"run", "-f", "x", "--exit-when-empty=soon"},
+		"did you mean status?":                                            {"stats"},
+		"--data workpulling-data":                                         {"status"},
+		"--data is empty":                                                 {"suspend", "x", "--data="},
+		"write one IMAGE":                                                 {"set", "image", "x", "a", "b"},
+		"commands, not images":                                            {"set", "image", "x", "a", "--data", "d"},
 	} {
 		usage := new(usageError)
 		if _, err := called(t, arguments...); !errors.As(err, &usage) || !strings.Contains(err.Error(), want) {

@@ -28,12 +28,22 @@ func Main(version string) {
 	if filepath.Base(os.Args[0]) == launcher.HelperName {
 		os.Exit(launcher.Helper(os.Args[1:]))
 	}
-	err := command(version).ExecuteContext(untilSignal())
-	if err == nil {
-		return
+	root := command(version)
+	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl_complete-") { // how kubectl asks a plugin for completions
+		root.SetArgs(append([]string{cobra.ShellCompRequestCmd}, os.Args[1:]...))
 	}
-	fmt.Fprintln(os.Stderr, "workpulling:", terminal.Text(err.Error()))
-	os.Exit(exitCode(err))
+	if code := execute(untilSignal(), root); code != 0 {
+		os.Exit(code)
+	}
+}
+
+// execute runs a command, prints its error, and returns the exit code.
+func execute(ctx context.Context, root *cobra.Command) int {
+	err := root.ExecuteContext(ctx)
+	if err != nil {
+		fmt.Fprintln(root.ErrOrStderr(), "workpulling:", terminal.Text(err.Error()))
+	}
+	return exitCode(err)
 }
 
 // untilSignal is a context that ends with the first SIGINT or SIGTERM. The second one ends the process; its guard ends the apps.
@@ -51,30 +61,28 @@ func untilSignal() context.Context {
 }
 
 func command(version string) *cobra.Command {
-	root := &cobra.Command{
-		Use:           "workpulling",
-		Short:         "Run flows and worker pools on this machine, steer rollouts in a cluster, and back up queues",
+	root := group(&cobra.Command{
+		Use:   "workpulling",
+		Short: "Run, inspect and steer flows of jobs",
+		Long: "Workpulling runs, inspects and steers flows of jobs. Commands reach the cluster of your kubeconfig,\n" +
+			"or with --data DIR a run on this machine.\n\n" + exitCodesHelp,
+		Example: `  workpulling status -n shop
+  workpulling dead-letters list orders -n shop
+  workpulling status orders --data workpulling-data --watch`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-	}
+	}, statusCommand(), jobsCommand(), deadLettersCommand(), logsCommand(), suspendCommand(), resumeCommand(), setCommand())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
 	root.AddCommand(uiCommand())
+	sortIntoSections(root)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl workpulling"}
 		prefixExamples(root)
 	}
 	return root
-}
-
-// prefixExamples rewrites the examples for a kubectl plugin, whose users have no workpulling command.
-func prefixExamples(cmd *cobra.Command) {
-	cmd.Example = strings.ReplaceAll(cmd.Example, "  workpulling ", "  kubectl workpulling ")
-	for _, sub := range cmd.Commands() {
-		prefixExamples(sub)
-	}
 }
 
 // guardCommand is what `run` starts beside itself.

@@ -50,6 +50,15 @@ func (o *output) print(out io.Writer, value any) error {
 	return err
 }
 
+// printOr prints a value if a format is set, and otherwise text, which is escaped already.
+func (o *output) printOr(out io.Writer, value any, text string) error {
+	if o.format != "" {
+		return o.print(out, value)
+	}
+	_, err := io.WriteString(out, text)
+	return err
+}
+
 // printNext writes one value of a stream: a line of JSON, or a YAML document.
 func (o *output) printNext(out io.Writer, value any) error {
 	if o.format == outputYAML {

@@ -21,8 +21,8 @@ import (
 const queueLong = `An export holds a queue's pending jobs with their attempts, its dead letters, the ids that it
 remembers and its audit trail. It can be imported into a Local or a PostgreSQL queue.
 
-FLOW is a flow in the cluster. With -f it is a flow of "workpulling run" on this machine; pass the
-same -f, --data and --dsn as to that command.`
+FLOW is a flow in the cluster, or with --data one of an active run on this machine. If the run is
+stopped, pass the same -f, --data and --dsn as to "workpulling run".`
 
 const queueExample = `  # Back up a running flow in the cluster, and verify the file
   workpulling queue export orders -n shop -o orders.ndjson
@@ -62,6 +62,8 @@ func queueCommand() *cobra.Command {
 func exportCommand() *cobra.Command {
 	var target queueFlags
 	cmd := &cobra.Command{Use: "export FLOW", Short: "Write a snapshot of a flow's queue", Long: queueLong, Args: usageArgs(cobra.ExactArgs(1))}
+	cmd.Example = "  workpulling queue export orders -n shop -o orders.ndjson"
+	cmd.ValidArgsFunction = completeFirst(target.flowNames)
 	target.add(cmd)
 	file := outputFileFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -82,9 +84,21 @@ func importCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import FLOW FILE|-", Short: "Fill a flow's empty queue from an export", Args: usageArgs(cobra.ExactArgs(2)),
 		Long: queueLong + "\n\nThe queue must never have stored a job. Suspend the flow in a cluster; stop the run on this machine.",
+		Example: `  workpulling suspend orders -n shop
+  workpulling queue import orders orders.ndjson -n shop
+  workpulling resume orders -n shop`,
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return completeNames(target.flowNames)(cmd, args, prefix)
+		},
 	}
 	target.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if target.standalone() && len(target.manifests) == 0 {
+			return usagef("an import on this machine needs a stopped run and the flow's manifest: add -f")
+		}
 		file, err := openVerified(cmd, args[1])
 		if err != nil {
 			return fmt.Errorf("nothing was imported: %w", err)
@@ -111,9 +125,12 @@ func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check FILE|-|DIR|--flow FLOW", Args: usageArgs(cobra.MaximumNArgs(1)),
 		Short: "Verify an export, a Local queue's directory or a flow's queue without changing it",
+		Example: `  workpulling queue check orders.ndjson
+  workpulling queue check --flow orders -n shop`,
 	}
 	target.add(cmd)
 	flow := cmd.Flags().String("flow", "", "check the queue of this flow")
+	must(cmd.RegisterFlagCompletionFunc("flow", completeNames(target.flowNames)))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (*flow == "") == (len(args) == 0) {
 			return &usageError{errors.New("name one thing to check: an export, a directory, or --flow FLOW")}
@@ -154,6 +171,7 @@ func salvageCommand() *cobra.Command {
 		Use: "salvage DIR", Short: "Export what can be read of a damaged Local queue", Args: usageArgs(cobra.ExactArgs(1)),
 		Long: "Salvage reads queue.db and queue.log in DIR, changes neither, and lists what is lost.\n" +
 			"Exit code 4 means that the export is valid, but data may be missing from it.",
+		Example: "  workpulling queue salvage workpulling-data/flows/default/orders/queue -o rescued.ndjson",
 	}
 	file := outputFileFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -36,6 +36,9 @@ func writeOutput(cmd *cobra.Command, path string, write func(io.Writer) error) e
 		if err != nil {
 			return err
 		}
+		if isTerminal(file) {
+			return errors.Join(usagef("%s is a terminal; name a file with -o", path), file.Close())
+		}
 		return errors.Join(write(file), file.Close())
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/internal/terminal"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -83,7 +84,7 @@ func (p *progress) clear() {
 
 func (p *progress) println(text string) {
 	p.clear()
-	fmt.Fprintln(p.out, text)
+	fmt.Fprintln(p.out, terminal.Line(text))
 }
 
 // finish prints the result with the counts if err is nil. It returns err.

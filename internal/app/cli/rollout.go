@@ -26,7 +26,7 @@ func rolloutCommand() *cobra.Command {
 		Use:   "rollout",
 		Short: "Follow and steer the rollouts of a WorkerPool in a cluster",
 		Long:  rolloutLong,
-		Args:  cobra.NoArgs,
+		Args:  usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return &usageError{fmt.Errorf("say what to do: status, history, undo, pause, resume or restart; see %s --help", cmd.CommandPath())}
 		},
@@ -35,6 +35,7 @@ func rolloutCommand() *cobra.Command {
 	cmd.AddCommand(f.statusCommand(), f.historyCommand(), f.undoCommand(), f.restartCommand(),
 		f.pauseCommand("pause", "Hold the rollouts of a WorkerPool; scaling and the replacement of lost workers go on", v1alpha1.SwitchEnabled),
 		f.pauseCommand("resume", "Let a held rollout go on", v1alpha1.SwitchDisabled))
+	cmd.Example = firstExamples(cmd.Commands())
 	return cmd
 }
 
@@ -191,6 +192,7 @@ stays as it is. A pool that is paused is changed too, and its workers are replac
 func (f *rolloutFlags) restartCommand() *cobra.Command {
 	output := &output{}
 	cmd := &cobra.Command{Use: "restart", Short: "Replace every worker of a WorkerPool, each after its jobs, at the pace of spec.update"}
+	cmd.Example = "  workpulling rollout restart packers"
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
 		change, err := c.Restart(ctx, pool)
 		return output.change(cmd, change, err)
@@ -201,7 +203,7 @@ func (f *rolloutFlags) restartCommand() *cobra.Command {
 
 func (f *rolloutFlags) pauseCommand(verb, short string, paused v1alpha1.Switch) *cobra.Command {
 	output := &output{}
-	cmd := &cobra.Command{Use: verb, Short: short}
+	cmd := &cobra.Command{Use: verb, Short: short, Example: "  workpulling rollout " + verb + " packers"}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
 		change, err := c.Pause(ctx, pool, paused)
 		return output.change(cmd, change, err)

@@ -55,7 +55,7 @@ func runCommand() *cobra.Command {
 		Short:   "Run flows and their workers from manifests",
 		Long:    runLong,
 		Example: runExample,
-		Args:    cobra.NoArgs,
+		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			options, err := f.options(cmd)
 			if err != nil {

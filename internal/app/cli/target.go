@@ -3,11 +3,15 @@ package cli
 import (
 	"context"
 	"errors"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/terminal"
 )
 
 // targetFlags select a namespace of a cluster, or with --data a standalone run.
@@ -67,18 +71,70 @@ func (f *targetFlags) withFlow(run func(cmd *cobra.Command, flow *client.Flow, a
 	}
 }
 
-// flowNames lists the flows, for completeFirst.
-func (f *targetFlags) flowNames(ctx context.Context) (names []string, err error) {
+// addForFlows is add for a command whose first argument is a flow, or whose subcommands' is.
+func (f *targetFlags) addForFlows(cmd *cobra.Command) {
+	f.add(cmd)
+	leaves := cmd.Commands()
+	if len(leaves) == 0 {
+		leaves = append(leaves, cmd)
+	}
+	for _, leaf := range leaves {
+		leaf.ValidArgsFunction = completeFirst(f.flowNames)
+	}
+}
+
+// flows returns the flows that exist.
+func (f *targetFlags) flows(ctx context.Context) ([]client.Status, error) {
 	c, err := f.connect()
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	flows, err := c.Flows(ctx)
+	return slices.DeleteFunc(flows, func(s client.Status) bool { return s.State == "Missing" }), err
+}
+
+func (f *targetFlags) flowNames(ctx context.Context) (names []string, err error) {
+	flows, err := f.flows(ctx)
 	for _, flow := range flows {
-		if flow.State != "Missing" {
-			names = append(names, flow.Name)
-		}
+		names = append(names, flow.Name)
 	}
 	return names, err
+}
+
+func (f *targetFlags) poolNames(ctx context.Context) (names []string, err error) {
+	flows, err := f.flows(ctx)
+	for _, flow := range flows {
+		for _, pool := range flow.Pools {
+			names = append(names, pool.Name)
+		}
+	}
+	return distinct(names), err
+}
+
+var (
+	quotedCommand = regexp.MustCompile("`(workpulling|kubectl) [^`]*`")
+	plainWord     = regexp.MustCompile(`^[\w@:./-]+$`)
+)
+
+// hint escapes a line, and makes each `command` in it reach the same target as cmd.
+func (f *targetFlags) hint(cmd *cobra.Command, line string) string {
+	return terminal.Line(quotedCommand.ReplaceAllStringFunc(line, func(quoted string) string {
+		command := strings.Trim(quoted, "`")
+		if rest, ours := strings.CutPrefix(command, "workpulling"); ours {
+			command = cmd.Root().DisplayName() + rest
+		}
+		for _, name := range []string{"data", "kubeconfig", "context", "namespace"} {
+			flag := cmd.Flag(name)
+			if !flag.Changed || name == "namespace" && strings.Contains(command, " -n ") {
+				continue
+			}
+			value := flag.Value.String()
+			if !plainWord.MatchString(value) {
+				value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+			}
+			command += " --" + name + " " + value
+		}
+		return "`" + command + "`"
+	}))
 }

@@ -58,6 +58,7 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	defer r.data.close()
+	defer r.Screen.keepOutput(options.Data)()
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/terminal"
 )
 
 // Screen shows a run to a person, and to a program if one listens.
@@ -25,6 +27,7 @@ type Screen struct {
 	Quiet bool
 
 	mu       sync.Mutex
+	log      outputLog
 	status   []string          // what is shown last
 	troubles map[string]string // by flow: the label that announce saw last
 }
@@ -52,11 +55,19 @@ func (s *Screen) warn(format string, args ...any) {
 	s.print(fmt.Sprintf(format, args...) + "\n")
 }
 
-// print puts text, which ends with a line, above the status.
+// printOutput prints lines of an app or of the runtime, and keeps them in the output log.
+func (s *Screen) printOutput(lines string) {
+	s.print(lines)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log.write(lines)
+}
+
+// print puts text, which ends with a line, above the status. An app may quote a job, so it is escaped.
 func (s *Screen) print(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.write(s.erase() + text + s.draw())
+	s.write(s.erase() + terminal.Text(text) + s.draw())
 }
 
 func (s *Screen) write(text string) { _, _ = io.WriteString(s.Out, text) } // a terminal that is gone ends nothing
@@ -82,9 +93,9 @@ func (s *Screen) show(statuses []Status) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Machine != nil {
-		encoder := json.NewEncoder(s.Machine)
 		for _, status := range statuses {
-			_ = encoder.Encode(status) // a reader that is gone ends nothing
+			line, _ := json.Marshal(status)                           // numbers and strings cannot fail
+			_, _ = s.Machine.Write(append(terminal.JSON(line), '\n')) // a reader that is gone ends nothing
 		}
 		return
 	}
@@ -211,7 +222,7 @@ func (o *output) Write(data []byte) (int, error) {
 		rest = after
 	}
 	if out.Len() > 0 {
-		o.screen.print(out.String())
+		o.screen.printOutput(out.String())
 	}
 	return len(data), nil
 }
@@ -221,7 +232,7 @@ func (o *output) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.line) > 0 {
-		o.screen.print(o.prefix + string(o.line) + "\n")
+		o.screen.printOutput(o.prefix + string(o.line) + "\n")
 		o.line = nil
 	}
 }

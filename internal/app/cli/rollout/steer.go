@@ -130,7 +130,7 @@ func notes(pool *v1alpha1.WorkerPool) (list []string) {
 		list = append(list, fmt.Sprintf("the pool is paused; `workpulling rollout resume %s` lets the workers be replaced, and new ones be of this revision", pool.Name))
 	}
 	if _, applied := pool.Annotations[corev1.LastAppliedConfigAnnotation]; applied {
-		list = append(list, "the pool was made with kubectl apply: change your manifest too, or the next apply brings the undone template back")
+		list = append(list, "the pool was made with kubectl apply: change your manifest too, or the next apply brings its template back")
 	}
 	return list
 }

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+func deadLettersCommand() *cobra.Command {
+	target := &targetFlags{}
+	redrive := &cobra.Command{
+		Use: "redrive FLOW [ID...]", Short: "Give dead letters new attempts",
+		Example: `  # See what would run again, then redrive it
+  workpulling dead-letters redrive orders --reason timeout --since 2h --dry-run
+  workpulling dead-letters redrive orders --reason timeout --since 2h
+
+  workpulling dead-letters redrive orders --all --note 'fixed in 1.4.2'`,
+	}
+	drop := &cobra.Command{
+		Use: "drop FLOW [ID...]", Short: "Delete dead letters permanently",
+		Example: `  workpulling dead-letters drop orders order-17
+
+  # In a script: those older than a week
+  workpulling dead-letters drop orders --before 168h --yes`,
+	}
+	(&decision{verb: "redrive", done: "Redrove", apply: (*client.Flow).Redrive}).bind(redrive, target)
+	(&decision{verb: "drop", done: "Dropped", apply: (*client.Flow).Drop, confirm: &confirmation{}}).bind(drop, target)
+	cmd := group(&cobra.Command{
+		Use: "dead-letters", Aliases: []string{"dead-letter", "dl"}, Short: "See why jobs failed, and redrive or drop them",
+	}, listDeadLettersCommand(target), redrive, drop)
+	target.addForFlows(cmd)
+	return cmd
+}
+
+// pastTime is a flag that takes a time, or a duration before now.
+type pastTime struct{ at *time.Time }
+
+func (p pastTime) Type() string   { return "time" }
+func (p pastTime) String() string { return "" }
+
+func (p pastTime) Set(text string) (err error) {
+	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+		*p.at = time.Now().Add(-d)
+		return nil
+	}
+	if *p.at, err = time.Parse(time.RFC3339, text); err != nil {
+		return errors.New("write a duration such as 90m, or a time such as 2026-01-31T12:00:00Z")
+	}
+	return nil
+}
+
+// addDeadLetterFilter registers the filters. It returns a function that checks them.
+func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (check func() error) {
+	flags := cmd.Flags()
+	flags.StringVar(&filter.Reason, "reason", "", "only those whose reason contains this text")
+	flags.StringVar(&filter.IDPrefix, "id-prefix", "", "only those whose full id starts with this text")
+	flags.Var(pastTime{&filter.From}, "since", "only those that failed since this time, or within this duration")
+	flags.Var(pastTime{&filter.To}, "before", "only those that failed before this time, or longer ago than this duration")
+	return func() error { return refuseEmpty(cmd, "reason", "id-prefix") }
+}
+
+func listDeadLettersCommand(target *targetFlags) *cobra.Command {
+	var filter client.DeadLetterFilter
+	var pages paging
+	var out output
+	cmd := &cobra.Command{
+		Use: "list FLOW", Aliases: []string{"ls"}, Short: "List dead letters, grouped by reason", Args: usageArgs(cobra.ExactArgs(1)),
+		Example: `  workpulling dead-letters list orders
+
+  # The jobs of one reason
+  workpulling dead-letters list orders --reason 'answered 500' --jobs`,
+	}
+	checkFilter := addDeadLetterFilter(cmd, &filter)
+	each := cmd.Flags().Bool("jobs", false, "list each job instead of the groups; --limit and --after imply it")
+	pages.add(cmd)
+	out.add(cmd)
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
+		if err := checkFilter(); err != nil {
+			return err
+		}
+		if *each || cmd.Flags().Changed("limit") || cmd.Flags().Changed("after") {
+			page, err := collect(cmd.Context(), pages, filter, flow.DeadLetters)
+			if err != nil {
+				return err
+			}
+			return printPage(cmd, out, page, "dead letters", listDeadLetters)
+		}
+		groups, err := findGroups(cmd.Context(), flow, []client.DeadLetterFilter{filter})
+		if err != nil {
+			return err
+		}
+		return printPage(cmd, out, client.Page[client.DeadLetterGroup]{Items: groups}, "dead letters", listGroups)
+	})
+	return cmd
+}
+
+func listDeadLetters(letters []client.DeadLetter) table {
+	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON"}}
+	for _, letter := range letters {
+		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), letter.Reason)
+	}
+	return t.compact()
+}
+
+func listGroups(groups []client.DeadLetterGroup) table {
+	t := table{{"COUNT", "REASON", "LATEST", "FAILED", "ITS RESPONSE"}}
+	for _, g := range groups {
+		response := strings.TrimPrefix(strings.TrimPrefix(g.Latest.Reason, g.Reason), "; response: ")
+		t.add(fmt.Sprint(g.Count), g.Reason, g.Latest.ID, age(g.Latest.Since)+" ago", response)
+	}
+	return t.compact()
+}
+
+// findGroups returns the groups of the dead letters that any of the filters matches.
+func findGroups(ctx context.Context, flow *client.Flow, filters []client.DeadLetterFilter) ([]client.DeadLetterGroup, error) {
+	all := []client.DeadLetterGroup{}
+	for i, filter := range filters {
+		groups, err := flow.DeadLetterGroups(ctx, filter)
+		if err != nil {
+			return nil, err
+		} else if i == 0 {
+			all = append(all, groups...)
+			continue
+		}
+		for _, g := range groups {
+			at := slices.IndexFunc(all, func(known client.DeadLetterGroup) bool { return known.Reason == g.Reason })
+			if at < 0 {
+				all = append(all, g)
+			} else if all[at].Count += g.Count; g.Latest.Since.After(all[at].Latest.Since) {
+				all[at].Latest = g.Latest
+			}
+		}
+	}
+	return all, nil
+}
+
+// decision is the command redrive or drop.
+type decision struct {
+	verb, done string
+	apply      func(*client.Flow, context.Context, client.DeadLetterFilter, string) (int, error)
+	confirm    *confirmation // nil if the command loses nothing
+
+	filter client.DeadLetterFilter
+	flags  bulkFlags
+}
+
+// decisionReport is what a decision matched and did.
+type decisionReport struct {
+	Groups  []client.DeadLetterGroup `json:"groups"`
+	Matched int                      `json:"matched"`
+	Done    int                      `json:"done"`
+	DryRun  bool                     `json:"dryRun,omitempty"`
+}
+
+func (d *decision) bind(cmd *cobra.Command, target *targetFlags) {
+	checkFilter := addDeadLetterFilter(cmd, &d.filter)
+	d.flags.add(cmd, "dead letters")
+	if d.confirm != nil {
+		d.confirm.add(cmd)
+	}
+	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+		ids := distinct(args[1:])
+		if err := cmp.Or(checkFilter(), d.flags.checkSelection(ids, d.filter != client.DeadLetterFilter{}, "filters such as --reason")); err != nil {
+			return err
+		}
+		var filters []client.DeadLetterFilter
+		for _, id := range ids {
+			filters = append(filters, client.DeadLetterFilter{ID: id})
+		}
+		if len(ids) == 0 {
+			filters = append(filters, d.filter)
+		}
+		return d.run(cmd, flow, args[0], filters)
+	})
+}
+
+func (d *decision) run(cmd *cobra.Command, flow *client.Flow, name string, filters []client.DeadLetterFilter) error {
+	groups, err := findGroups(cmd.Context(), flow, filters)
+	if err != nil {
+		return err
+	}
+	report, out := decisionReport{Groups: groups, DryRun: d.flags.dryRun}, cmd.OutOrStdout()
+	var newest time.Time
+	for _, g := range groups {
+		if report.Matched += g.Count; g.Latest.Since.After(newest) {
+			newest = g.Latest.Since
+		}
+	}
+	matched, text := plural(report.Matched, "dead letter"), listGroups(groups).String()
+	switch {
+	case report.Matched == 0:
+		return d.flags.output.printOr(out, report, "No dead letter matches.\n")
+	case d.flags.dryRun:
+		return d.flags.output.printOr(out, report, paragraphs(text, fmt.Sprintf("Would %s %s.\n", d.verb, matched)))
+	case d.confirm != nil && !d.confirm.yes:
+		fmt.Fprintln(cmd.ErrOrStderr(), text)
+		if err := d.confirm.ask(cmd, fmt.Sprintf("Permanently %s %s of flow %s?", d.verb, matched, name)); err != nil {
+			return err
+		}
+		text = ""
+	}
+	for _, filter := range filters {
+		if filter.ID == "" { // a job that has failed since was not shown
+			filter.To = newest.Add(time.Nanosecond)
+		}
+		n, failure := d.apply(flow, cmd.Context(), filter, *d.flags.note)
+		report.Done, err = report.Done+n, errors.Join(err, failure)
+	}
+	if err != nil && report.Done == 0 {
+		return err
+	}
+	return errors.Join(err, d.flags.output.printOr(out, report, paragraphs(text, fmt.Sprintf("%s %s.\n", d.done, plural(report.Done, "dead letter")))))
+}

@@ -1,0 +1,276 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+var (
+	unfinishedStates = []string{queue.StatusStored, "scheduled", "blocked", "runnable", "running"}
+	jobStates        = append(slices.Clone(unfinishedStates), queue.StatusConfirmed, "cancelled", queue.StatusDeadLettered, "dropped")
+)
+
+func jobsCommand() *cobra.Command {
+	target := &targetFlags{}
+	cmd := group(&cobra.Command{
+		Use: "jobs", Aliases: []string{"job"}, Short: "List, inspect, cancel and retry jobs",
+		Long: `An ID is a job's id as "jobs list" prints it; quote it, because it contains a "|". For a job that you
+submitted yourself, the part after the last "|" is enough.`,
+	}, listJobsCommand(target), getJobCommand(target), payloadCommand(target), resultCommand(target), cancelCommand(target), retryCommand(target))
+	target.addForFlows(cmd)
+	return cmd
+}
+
+// addJobFilter registers --state and --key. It returns a function that checks them.
+func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string) (check func() error) {
+	known := strings.Join(states, ", ")
+	cmd.Flags().StringVar(&filter.State, "state", "", "only jobs in this state: "+known)
+	cmd.Flags().StringVar(&filter.Key, "key", "", "only jobs with this key")
+	must(cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp)))
+	return func() error {
+		if filter.State != "" && !slices.Contains(states, filter.State) {
+			return usagef("--state %s: choose one of %s", filter.State, known)
+		}
+		return refuseEmpty(cmd, "state", "key")
+	}
+}
+
+func listJobsCommand(target *targetFlags) *cobra.Command {
+	var filter client.JobFilter
+	var pages paging
+	var out output
+	cmd := &cobra.Command{
+		Use: "list FLOW", Aliases: []string{"ls"}, Short: "List a flow's jobs, oldest first", Args: usageArgs(cobra.ExactArgs(1)),
+		Example: `  # What is running now
+  workpulling jobs list orders --state running
+
+  # Every unfinished job of one customer
+  workpulling jobs list orders --state stored --key acme --limit 0`,
+	}
+	checkFilter := addJobFilter(cmd, &filter, jobStates)
+	pages.add(cmd)
+	out.add(cmd)
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
+		if err := checkFilter(); err != nil {
+			return err
+		}
+		page, err := collect(cmd.Context(), pages, filter, flow.Jobs)
+		if err != nil {
+			return err
+		}
+		return printPage(cmd, out, page, "jobs", listJobs)
+	})
+	return cmd
+}
+
+func getJobCommand(target *targetFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "get FLOW ID", Short: "Show a job's state, progress and attempts", Args: usageArgs(cobra.ExactArgs(2)),
+		Example: `  # Why does this job fail?
+  workpulling jobs get orders order-17
+
+  # Wait until it has finished, however it ends
+  workpulling jobs get orders order-17 --wait -o json`,
+	}
+	out.add(cmd)
+	wait := cmd.Flags().Bool("wait", false, "wait until the job has finished")
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+		if *wait {
+			if _, err := flow.Wait(cmd.Context(), args[1]); err != nil {
+				return err
+			}
+		}
+		job, err := flow.Job(cmd.Context(), args[1])
+		if err != nil {
+			return err
+		}
+		return out.printOr(cmd.OutOrStdout(), job, describeJob(job))
+	})
+	return cmd
+}
+
+const contentLong = "A file or pipe receives the exact bytes. On a terminal, control characters are escaped."
+
+func payloadCommand(target *targetFlags) *cobra.Command {
+	return &cobra.Command{
+		Use: "payload FLOW ID", Short: "Print the payload of an unfinished job or a dead letter", Long: contentLong,
+		Example: "  workpulling jobs payload orders order-17 > order.json",
+		Args:    usageArgs(cobra.ExactArgs(2)),
+		RunE: target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+			content, err := flow.Payload(cmd.Context(), args[1])
+			if err != nil {
+				return err
+			}
+			return printContent(cmd.OutOrStdout(), content)
+		}),
+	}
+}
+
+func resultCommand(target *targetFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "result FLOW ID", Short: "Print a job's result", Long: "The flow needs spec.results. " + contentLong,
+		Example: "  workpulling jobs result orders order-17 --wait > invoice.pdf",
+		Args:    usageArgs(cobra.ExactArgs(2)),
+	}
+	wait := cmd.Flags().Bool("wait", false, "wait until the job has finished")
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+		if *wait {
+			// A result can outlive its job's record, so Result reports a job that is not found.
+			job, err := flow.Wait(cmd.Context(), args[1])
+			if err != nil && !errors.Is(err, client.ErrNotFound) {
+				return err
+			} else if err == nil && job.State != queue.StatusConfirmed {
+				return fmt.Errorf("%w: job %q is %s%s", errJobsFailed, job.ID, job.State, unlessZero(": %q", job.Reason))
+			}
+		}
+		content, err := flow.Result(cmd.Context(), args[1])
+		if err != nil {
+			return err
+		}
+		return printContent(cmd.OutOrStdout(), content)
+	})
+	return cmd
+}
+
+// cancellation is the report of jobs cancel.
+type cancellation struct {
+	client.Cancellation
+	Matched int  `json:"matched"`
+	DryRun  bool `json:"dryRun,omitempty"`
+}
+
+func (c cancellation) String() string {
+	switch {
+	case c.Matched == 0:
+		return "No unfinished job matches.\n"
+	case c.DryRun:
+		return fmt.Sprintf("Would cancel %s.\n", plural(c.Matched, "job"))
+	case c.Requested == 0:
+		return fmt.Sprintf("Cancelled %s.\n", plural(c.Cancelled, "job"))
+	}
+	return unlessZero("Cancelled %d. ", c.Cancelled) + fmt.Sprintf("Asked %s to stop; one that succeeds first is confirmed.\n", plural(c.Requested, "running job"))
+}
+
+func cancelCommand(target *targetFlags) *cobra.Command {
+	var filter client.JobFilter
+	var flags bulkFlags
+	var confirm confirmation
+	cmd := &cobra.Command{
+		Use: "cancel FLOW [ID...]", Short: "Cancel unfinished jobs", Args: usageArgs(cobra.MinimumNArgs(1)),
+		Long: "A waiting job never runs. The handler of a running job is told to stop, and the job is not retried.",
+		Example: `  workpulling jobs cancel orders order-17
+
+  # Count a customer's jobs, then cancel them
+  workpulling jobs cancel orders --key acme --dry-run
+  workpulling jobs cancel orders --key acme --note 'account closed'`,
+	}
+	checkFilter := addJobFilter(cmd, &filter, unfinishedStates)
+	flags.add(cmd, "unfinished jobs")
+	confirm.add(cmd)
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
+		ctx, ids, report := cmd.Context(), distinct(args[1:]), cancellation{DryRun: flags.dryRun}
+		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state or --key")); err != nil {
+			return err
+		}
+		filter.State = cmp.Or(filter.State, queue.StatusStored)
+		if report.Matched, err = countCancellable(ctx, flow, ids, filter); err != nil {
+			return err
+		}
+		if report.Matched > 0 && !flags.dryRun {
+			what := plural(report.Matched, "job")
+			if len(ids) == 0 {
+				what = fmt.Sprintf("all matching jobs (now %d)", report.Matched)
+			}
+			if err := confirm.ask(cmd, fmt.Sprintf("Cancel %s of flow %s?", what, args[0])); err != nil {
+				return err
+			}
+			report.Cancellation, err = cancelJobs(ctx, flow, ids, filter, *flags.note)
+		}
+		return errors.Join(err, flags.output.printOr(cmd.OutOrStdout(), report, report.String()))
+	})
+	return cmd
+}
+
+// countCancellable counts the jobs that match the filter, or checks that those with ids can be cancelled.
+func countCancellable(ctx context.Context, flow *client.Flow, ids []string, filter client.JobFilter) (n int, err error) {
+	if len(ids) == 0 {
+		_, err = eachPage(ctx, paging{}, filter, flow.Jobs, func(jobs []client.Job) { n += len(jobs) })
+		return n, err
+	}
+	for _, id := range ids {
+		job, err := flow.Job(ctx, id)
+		if err != nil {
+			return 0, err
+		} else if job.State != queue.StatusStored && job.State != "cancelled" {
+			return 0, fmt.Errorf("nothing was cancelled: job %q is already %s", job.ID, job.State)
+		}
+	}
+	return len(ids), nil
+}
+
+func cancelJobs(ctx context.Context, flow *client.Flow, ids []string, filter client.JobFilter, note string) (total client.Cancellation, err error) {
+	if len(ids) == 0 {
+		return flow.CancelJobs(ctx, filter, note)
+	}
+	for _, id := range ids {
+		one, failure := flow.Cancel(ctx, id, note)
+		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
+	}
+	return total, err
+}
+
+// retried is one line of the report of jobs retry.
+type retried struct {
+	ID     string `json:"id"`
+	Action string `json:"action"`
+}
+
+func retryCommand(target *targetFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "retry FLOW ID...", Short: "Run jobs now that are delayed, backing off or dead letters", Args: usageArgs(cobra.MinimumNArgs(2)),
+		Long:    "Retry ends a job's delay or back-off, or redrives a dead letter. Keys and limits still apply.",
+		Example: "  workpulling jobs retry orders order-17 order-18",
+	}
+	out.add(cmd)
+	note := noteFlag(cmd)
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
+		report := client.Page[retried]{Items: []retried{}}
+		var text table
+		for _, id := range distinct(args[1:]) {
+			done, failure := retryJob(cmd.Context(), flow, id, *note)
+			if err = errors.Join(err, failure); failure == nil {
+				report.Items = append(report.Items, done)
+				text.add(done.ID, done.Action)
+			}
+		}
+		return errors.Join(err, out.printOr(cmd.OutOrStdout(), report, text.String()))
+	})
+	return cmd
+}
+
+func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried, error) {
+	job, err := flow.Job(ctx, id)
+	switch {
+	case err != nil:
+		return retried{}, err
+	case job.State == queue.StatusDeadLettered:
+		_, err = flow.Redrive(ctx, client.DeadLetterFilter{ID: job.ID}, note)
+		return retried{job.ID, "redriven"}, err
+	case job.State != queue.StatusStored:
+		return retried{}, fmt.Errorf("job %q is %s, and its payload is gone; submit it again under a new id", job.ID, job.State)
+	case job.Phase != "scheduled":
+		return retried{job.ID, "already " + job.Phase}, nil
+	}
+	return retried{job.ID, "due now"}, flow.RunNow(ctx, job.ID, note)
+}

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/terminal"
+)
+
+func listJobs(jobs []client.Job) table {
+	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON"}}
+	for _, job := range jobs {
+		t.add(job.ID, cmp.Or(job.Phase, job.State), job.Key, job.Priority, age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
+			cmp.Or(job.Reason, job.BlockedBy, job.LastFailure.Reason))
+	}
+	return t.compact()
+}
+
+func describeJob(job client.Job) string {
+	state := cmp.Or(job.Phase, job.State) + unlessZero(" (%s)", job.BlockedBy)
+	if job.CancelRequested {
+		state += ", asked to cancel"
+	}
+	var t table
+	t.addField("ID", job.ID)
+	t.addField("State", state)
+	t.addField("Reason", job.Reason)
+	t.addField("Worker", job.Worker)
+	t.addField("Progress", progressText(job.Progress))
+	t.addField("Key", job.Key)
+	t.addField("Priority", job.Priority)
+	t.addField("Stored", moment(job.StoredAt))
+	t.addField("Not before", moment(job.NotBefore))
+	t.addField("Expires", moment(job.Expires))
+	t.addField("Next try", moment(job.NextTry))
+	t.addField("Failures", unlessZero("%d", job.Attempts))
+	if len(job.History) == 0 && job.LastFailure.Reason != job.Reason {
+		t.addField("Last failure", job.LastFailure.Reason)
+	}
+	t.addField("Payload", unlessZero("%d bytes", job.PayloadBytes))
+	t.addField("Checkpoint", unlessZero("%d bytes", job.CheckpointBytes))
+
+	attempts, output := table{{"ATTEMPT", "STARTED", "TOOK", "WORKER", "OUTCOME", "REASON"}}, ""
+	for _, a := range job.History {
+		attempts.add(fmt.Sprint(a.Number), age(a.StartedAt)+" ago", span(a.DurationSeconds), a.Worker, a.Outcome, a.Reason)
+		if a.Output != nil && a.Output.Text != "" {
+			text := strings.TrimRight(terminal.Text(a.Output.Text), "\n")
+			output = fmt.Sprintf("Output of attempt %d (%d bytes):\n  %s\n", a.Number, a.Output.Size, strings.ReplaceAll(text, "\n", "\n  "))
+		}
+	}
+	return paragraphs(t.String(), attempts.compact().String(), output)
+}

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/terminal"
+)
+
+const runLogInterval = 200 * time.Millisecond
+
+// printRunLog prints from the output log of a standalone run, in which all sidecars share one log.
+func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []string) error {
+	for i, pool := range pools {
+		pools[i] = regexp.QuoteMeta(pool)
+	}
+	pattern := `^\[(` + strings.Join(pools, "|") + `)-\d+\] `
+	if f.sidecar {
+		pattern = `^[^[]`
+	} else if f.producer {
+		pattern = `^[^[]|^\[` + regexp.QuoteMeta(flow) + `-producer(-\d+)?\] `
+	}
+	selected := regexp.MustCompile(pattern)
+	older, current := standalone.OutputLogs(f.target.data)
+	log := &rotatingLog{path: current}
+	log.unread, _ = os.ReadFile(older) // a young run has none
+	defer func() { _ = log.file.Close() }()
+	for tail := f.tail; ; tail = -1 {
+		text, err := log.read()
+		if err != nil {
+			return err
+		}
+		var lines []string
+		for line := range strings.Lines(text) {
+			if selected.MatchString(line) {
+				lines = append(lines, terminal.Text(line))
+			}
+		}
+		if tail >= 0 {
+			lines = lines[max(len(lines)-int(tail), 0):]
+		}
+		if _, err := fmt.Fprint(cmd.OutOrStdout(), strings.Join(lines, "")); err != nil || !f.follow || !pause(cmd.Context(), runLogInterval) {
+			return err
+		}
+	}
+}
+
+// rotatingLog follows a file that may be replaced, or missing between two runs.
+type rotatingLog struct {
+	path   string
+	file   *os.File
+	unread []byte
+}
+
+// read returns the complete lines that were written since the last call.
+func (l *rotatingLog) read() (string, error) {
+	next, err := os.Open(l.path)
+	if err != nil && (l.file == nil || !errors.Is(err, os.ErrNotExist)) {
+		return "", fmt.Errorf("reading the run's output: %w", err)
+	}
+	if l.file == nil {
+		l.file, next = next, nil
+	}
+	fresh, err := io.ReadAll(l.file)
+	if next != nil {
+		was, _ := l.file.Stat()
+		if is, _ := next.Stat(); !os.SameFile(was, is) {
+			l.file, next = next, l.file
+		}
+		_ = next.Close()
+	}
+	text := append(l.unread, fresh...) //nolint:gocritic // unread is replaced below
+	end := bytes.LastIndexByte(text, '\n') + 1
+	l.unread = bytes.Clone(text[end:])
+	return string(text[:end]), err
+}

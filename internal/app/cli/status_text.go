@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+// jobsPerWorker is how many of a worker's running jobs the text shows.
+const jobsPerWorker = 4
+
+func listFlows(flows []client.Status) table {
+	t := table{{"FLOW", "STATE", "HEALTH", "WAITING", "RUNNING", "DEAD LETTERS", "WORKERS"}}
+	for _, flow := range flows {
+		waiting, running, dead := "-", "-", "-"
+		if c := flow.Counts; c != nil {
+			waiting, running, dead = fmt.Sprint(c.Waiting()), fmt.Sprint(c.Running), fmt.Sprint(c.DeadLetters)
+		}
+		var ready, desired int32
+		for _, pool := range flow.Pools {
+			ready, desired = ready+pool.Ready, desired+pool.Desired
+		}
+		t.add(flow.Name, flow.State, string(flow.Diagnosis.Health), waiting, running, dead, fmt.Sprintf("%d/%d", ready, desired))
+	}
+	return t
+}
+
+// describeFlow returns the text of one flow's status. diagnosis is escaped already.
+func describeFlow(s flowStatus, diagnosis string) string {
+	pools := table{{"POOL", "READY", "DRAINING", "PROBLEM"}}
+	for _, pool := range s.Pools {
+		pools.add(pool.Name, fmt.Sprintf("%d/%d", pool.Ready, pool.Desired), unlessZero("%d", pool.Draining), pool.Problem)
+	}
+	blocks := []string{diagnosis, summarizeFlow(s).String(), pools.compact().String()}
+	if s.Live != nil {
+		blocks = append(blocks, listWorkers(s.Live.Workers).String(), listSources(s.Live.Sources).String())
+	}
+	return paragraphs(blocks...)
+}
+
+func summarizeFlow(s flowStatus) (t table) {
+	t.addField("Flow", s.Name+unlessZero(" in namespace %s", s.Namespace))
+	t.addField("State", s.State+unlessZero(", %s queue", s.Queue))
+	if c := s.Counts; c != nil {
+		t.addField("Jobs", fmt.Sprintf("%d running, %d runnable, %d blocked, %d scheduled", c.Running, c.Runnable, c.Blocked, c.Scheduled))
+		t.addField("Dead letters", fmt.Sprint(c.DeadLetters))
+	}
+	if r := s.Rates; r != nil {
+		t.addField("Per second", fmt.Sprintf("%s stored, %s confirmed, %s failed", rateText(r.Stored), rateText(r.Confirmed), rateText(r.FailedAttempts)))
+		if r.SecondsToEmpty > 0 {
+			t.addField("Empty in", "about "+span(r.SecondsToEmpty))
+		} else if s.Counts != nil && s.Counts.Runnable > 0 {
+			t.addField("Empty in", "unknown: the backlog is not shrinking")
+		}
+	}
+	if live := s.Live; live != nil {
+		if live.WaitSeconds > 0 {
+			t.addField("Longest wait", span(live.WaitSeconds))
+		}
+		t.addField("Callbacks", unlessZero("%d pending", live.PendingCallbacks))
+		t.addField("Since start", fmt.Sprintf("%d stored, %d confirmed", live.Totals.Stored, live.Totals.Confirmed)+
+			unlessZero(", %d cancelled", live.Totals.Cancelled)+unlessZero(", %d dead-lettered", live.Totals.DeadLettered))
+	}
+	if s.LiveError != nil {
+		t.addField("No live data", s.LiveError.Message)
+	}
+	return t
+}
+
+func rateText(rate float64) string {
+	if rate >= 10 {
+		return fmt.Sprintf("%.0f", rate)
+	}
+	return strconv.FormatFloat(math.Round(rate*100)/100, 'f', -1, 64)
+}
+
+func listWorkers(workers []client.Worker) table {
+	t := table{{"WORKER", "STATE", "BUSY", "JOB", "FOR", "PROGRESS"}}
+	for _, w := range workers {
+		first := len(t)
+		shown := w.Jobs[:min(len(w.Jobs), jobsPerWorker)]
+		for _, job := range shown {
+			t.add("", "", "", job.ID, span(job.Seconds), progressText(job.Progress))
+		}
+		if more := w.Busy - len(shown); more > 0 {
+			t.add("", "", "", fmt.Sprintf("(%d more)", more), "", "")
+		} else if len(shown) == 0 {
+			t.add("", "", "", "", "", "")
+		}
+		copy(t[first], []string{w.Name, workerState(w), fmt.Sprintf("%d/%d", w.Busy, w.Slots)})
+	}
+	return t.compact()
+}
+
+func workerState(w client.Worker) string {
+	switch {
+	case !w.Connected:
+		return "disconnected"
+	case w.Draining:
+		return "draining"
+	case w.Busy > 0:
+		return "busy"
+	case w.Idle == 0:
+		return "no free slot"
+	}
+	return "idle"
+}
+
+func listSources(sources []client.Source) table {
+	t := table{{"SOURCE", "STATE", "AT THE BROKER", "MESSAGE"}}
+	for _, source := range sources {
+		depth := "unknown"
+		if source.Depth != nil {
+			depth = fmt.Sprint(*source.Depth)
+		}
+		t.add(source.Name, source.State, depth, source.Message)
+	}
+	return t.compact()
+}

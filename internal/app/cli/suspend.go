@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+func suspendCommand() *cobra.Command {
+	return switchCommand(&cobra.Command{
+		Use: "suspend FLOW", Short: "Stop a flow from storing and starting jobs",
+		Long: `Running jobs finish, stored jobs wait, and submitters receive 503. In a cluster this sets spec.suspend.
+A standalone flow stays suspended until it is resumed or the run ends.`,
+		Example: "  workpulling suspend orders -n shop",
+	}, (*client.Flow).Suspend, "suspended; `workpulling resume %[1]s` undoes this")
+}
+
+func resumeCommand() *cobra.Command {
+	return switchCommand(&cobra.Command{
+		Use: "resume FLOW", Short: "Let a suspended flow continue",
+		Example: "  workpulling resume orders -n shop",
+	}, (*client.Flow).Resume, "resumed")
+}
+
+// switchCommand completes a command that calls change. done is a format for the flow's name.
+func switchCommand(cmd *cobra.Command, change func(*client.Flow, context.Context) error, done string) *cobra.Command {
+	target := &targetFlags{}
+	target.addForFlows(cmd)
+	cmd.Args = usageArgs(cobra.ExactArgs(1))
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+		if err := change(flow, cmd.Context()); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), target.hint(cmd, fmt.Sprintf("Flow %[1]s is "+done+".", args[0])))
+		return err
+	})
+	return cmd
+}
