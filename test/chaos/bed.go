@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -70,6 +72,8 @@ type Bed struct {
 	nodes     []string
 	operators int // replicas
 	database  *harness.Database
+	callbacks *http.ServeMux
+	receiver  string // the address of callbacks
 	flows     []*flow
 	view      *view
 	// submits is the token of the submitters, a string.
@@ -81,7 +85,7 @@ type Bed struct {
 func Start(ctx context.Context, options Options) (*Bed, error) {
 	b := &Bed{Options: options}
 	log.SetLogger(logr.Discard())
-	for _, step := range []func(context.Context) error{b.startCluster, b.connect, b.startDatabase, b.objects, b.books, b.serving} {
+	for _, step := range []func(context.Context) error{b.startCluster, b.connect, b.startDatabase, b.startReceiver, b.objects, b.books, b.serving} {
 		if err := step(ctx); err != nil {
 			return b, err
 		}
@@ -173,6 +177,19 @@ func (b *Bed) startDatabase(ctx context.Context) error {
 	return errors.Join(d.Encrypt(ctx, password), d.Secret(ctx, b.kubectl, b.namespace, secretName, d.DSN(d.Role, password)))
 }
 
+// startReceiver listens for the flows' callbacks, at the address under which pods reach the database.
+func (b *Bed) startReceiver(ctx context.Context) error {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(b.database.Host, "0"))
+	if err != nil {
+		return fmt.Errorf("listening for callbacks: %w", err)
+	}
+	b.callbacks, b.receiver = http.NewServeMux(), listener.Addr().String()
+	server := &http.Server{Handler: b.callbacks, ReadHeaderTimeout: requestLimit}
+	go func() { _ = server.Serve(listener) }() // the judge finds the callbacks that are missing
+	b.undo = append(b.undo, func(context.Context) error { return server.Close() })
+	return nil
+}
+
 // books begins the load's books.
 func (b *Bed) books(ctx context.Context) error {
 	b.view = newView(b)
@@ -191,9 +208,10 @@ func (b *Bed) books(ctx context.Context) error {
 			Jobs:   "https://" + b.intakeHost(f) + "/v1/flows/" + f.name + "/jobs",
 			Client: b.submitter(f),
 			Token:  b.bearer,
-			Seed:   2*b.Seed + uint64(i), Rate: b.Rate, Outstanding: 2000, Journal: journal,
+			Seed:   2*b.Seed + uint64(i), Rate: b.Rate, Outstanding: 2000, Journal: journal, Features: true,
 		}
 		f.load.Begin()
+		b.callbacks.HandleFunc("POST /"+f.name, f.load.ReceiveCallback)
 	}
 	return nil
 }

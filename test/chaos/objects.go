@@ -154,6 +154,7 @@ func (b *Bed) flow(f *flow) client.Object {
 	}
 	object := builder.Obj()
 	object.Spec.DeduplicationWindowSeconds = int32(prober.DeduplicationWindow / time.Second)
+	prober.UseFeatures(object, "http://"+b.receiver+"/"+f.name)
 	return object
 }
 

@@ -18,12 +18,13 @@ import (
 // FlowReport is what became of the jobs of one flow.
 type FlowReport struct {
 	Flow string `json:"flow"`
-	// Accepted jobs; of them Confirmed, Effects with a run that ended well, and DeadLetters, all of jobs that always fail.
+	// Accepted jobs; of them Confirmed, Effects with a run that ended well, and DeadLetters, all of jobs that always fail or had expired.
 	Submitted   int `json:"submitted"`
 	Accepted    int `json:"accepted"`
 	Confirmed   int `json:"confirmed"`
 	Effects     int `json:"effects"`
 	DeadLetters int `json:"deadLetters"`
+	Cancelled   int `json:"cancelled"`
 	Lost        int `json:"lost"`
 	Runs        int `json:"runs"`
 	// Repeats are runs that began after one had ended well, Late those of them after the confirmation was read.
@@ -60,6 +61,8 @@ type Manifest struct {
 	Length    time.Duration `json:"length"`
 	Grace     time.Duration `json:"grace"`
 	LeastRate float64       `json:"leastRate"`
+	// Features says that the loads used the job features.
+	Features bool `json:"features,omitempty"`
 	// Wrong is what went wrong beside the jobs.
 	Wrong []string `json:"wrong,omitempty"`
 }
@@ -128,6 +131,9 @@ func judge(m Manifest, acts []Act, books map[string]map[string]prober.Record, le
 	for _, flow := range m.Flows {
 		verdict := prober.Judge(books[flow], only(ledgers, owner, flow), Pasts(acts))
 		r.flow(m, flow, verdict, Reruns(flow, runs[flow], acts))
+		if m.Features {
+			r.Wrong = append(r.Wrong, prober.JudgeFeatures(books[flow], runs[flow])...)
+		}
 		stalls = append(stalls, Stalls(flow, books[flow], runs[flow], acts, m.Ended, m.Grace)...)
 	}
 	r.stalls(stalls)
@@ -176,7 +182,7 @@ func (r *Report) acts(acts []Act) {
 func (r *Report) flow(m Manifest, name string, v prober.Verdict, reruns []Rerun) {
 	f := FlowReport{
 		Flow: name, Submitted: v.Submitted, Accepted: v.Accepted, Confirmed: v.Confirmed + v.Forgotten, Effects: v.Effects,
-		DeadLetters: v.DeadLetters, Lost: v.Lost, Runs: v.Runs, Repeats: v.Repeats, Late: v.Late, Reasons: map[Reason]int{},
+		DeadLetters: v.DeadLetters, Cancelled: v.Cancelled, Lost: v.Lost, Runs: v.Runs, Repeats: v.Repeats, Late: v.Late, Reasons: map[Reason]int{},
 	}
 	unexplained := 0
 	for _, rerun := range reruns {
@@ -237,7 +243,8 @@ func (r *Report) Text() string {
 	row("submitted", func(f FlowReport) int { return f.Submitted })
 	row("accepted", func(f FlowReport) int { return f.Accepted })
 	row("confirmed", func(f FlowReport) int { return f.Confirmed })
-	row("dead letters, all of jobs that always fail", func(f FlowReport) int { return f.DeadLetters })
+	row("dead letters, all of jobs that always fail or had expired", func(f FlowReport) int { return f.DeadLetters })
+	row("cancelled", func(f FlowReport) int { return f.Cancelled })
 	row("**lost**", func(f FlowReport) int { return f.Lost })
 	row("runs", func(f FlowReport) int { return f.Runs })
 	row("of them after one that had ended well", func(f FlowReport) int { return f.Repeats })
@@ -269,10 +276,11 @@ func (r *Report) Summary() string {
 	if len(r.Wrong) > 0 {
 		verdict = "**The run failed.**"
 	}
-	return fmt.Sprintf("%s Jobs: %s stored, %s confirmed, %s dead letters, **%s lost**.\n"+
+	return fmt.Sprintf("%s Jobs: %s stored, %s confirmed, %s cancelled, %s dead letters, **%s lost**.\n"+
 		"Reruns after a success: %s. Unexplained reruns: %s.\n\n%s", verdict,
 		total(func(f FlowReport) int { return f.Accepted }),
 		total(func(f FlowReport) int { return f.Confirmed }),
+		total(func(f FlowReport) int { return f.Cancelled }),
 		total(func(f FlowReport) int { return f.DeadLetters }),
 		total(func(f FlowReport) int { return f.Lost }),
 		total(func(f FlowReport) int { return f.Repeats }),

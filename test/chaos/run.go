@@ -61,7 +61,7 @@ func (m Manifest) write(dir string) error {
 
 // ride loads the flows while faults come, and waits until everything is settled.
 func (b *Bed) ride(ctx context.Context) Manifest {
-	m := Manifest{Seed: b.Seed, Grace: b.Grace, LeastRate: b.LeastRate, Began: prober.Now()}
+	m := Manifest{Seed: b.Seed, Grace: b.Grace, LeastRate: b.LeastRate, Began: prober.Now(), Features: true}
 	began := time.Now()
 	restarts := b.restarts()
 	following, stop := context.WithCancel(ctx)
@@ -84,6 +84,7 @@ func (b *Bed) ride(ctx context.Context) Manifest {
 	loads.Wait()
 	m.Length, m.Ended = time.Since(began), prober.Now()
 	for i, f := range b.flows {
+		f.load.AwaitCallbacks(ctx)
 		_, _, wrong := f.load.Books()
 		failed[i] = errors.Join(failed[i], wrong)
 	}

@@ -36,7 +36,7 @@ var sharedWeights = Weights{
 }
 
 // newSharedBed starts a bed with several producers on one database, of which it returns the connection string.
-func newSharedBed(t *testing.T) (context.Context, *Bed, *postgrestest.Server, string) {
+func newSharedBed(t *testing.T, edits ...func(*v1alpha1.WorkPullingFlow)) (context.Context, *Bed, *postgrestest.Server, string) {
 	t.Helper()
 	server := postgrestest.Start(t)
 	dsn := server.URL(server.Database(t))
@@ -45,6 +45,9 @@ func newSharedBed(t *testing.T) (context.Context, *Bed, *postgrestest.Server, st
 		Flow: func(flow *v1alpha1.WorkPullingFlow) {
 			shared := builders.MakeFlow(flow.Name, flow.Namespace).PostgreSQL(secret, producers).Obj()
 			flow.Spec.Queue, flow.Spec.Producer.Replicas = shared.Spec.Queue, shared.Spec.Producer.Replicas
+			for _, edit := range edits {
+				edit(flow)
+			}
 		},
 		Objects: []client.Object{&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: secret}, StringData: map[string]string{"dsn": dsn}}},
 	})

@@ -39,6 +39,7 @@ const HandlerTimeout = 4 * time.Second
 type conduct struct {
 	takes  time.Duration
 	status int
+	saves  bool // a checkpoint
 }
 
 // conductOf follows from the seed, the mean of the times that most jobs take, the job and the attempt alone. A poisoned job always fails.
@@ -109,21 +110,29 @@ func (a *app) ServeHTTP(answer http.ResponseWriter, request *http.Request) {
 	conduct, run := conductOf(a.seed, a.takes, id, attempt), a.runs.Add(1)
 	if run%400 == 0 { // not by the attempt, which this does not change
 		conduct.status = http.StatusServiceUnavailable
-		answer.Header().Set("Retry-After", "1")
 	}
 	start := Entry{Boot: a.boot, Run: run, MessageID: id, Attempt: attempt, SHA256: hex.EncodeToString(sum[:])}
 	// What has started goes on when the sidecar goes away, as apps do that are not told.
-	if err := a.run(context.WithoutCancel(request.Context()), start, conduct); err != nil {
+	ctx := context.WithoutCancel(request.Context())
+	if !useFeature(ctx, request, &start, &conduct) {
+		http.Error(answer, "the sidecar does not tell the checkpoint", http.StatusServiceUnavailable)
+		return
+	}
+	if err := a.run(ctx, request, start, conduct); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1) // an app without a ledger proves nothing
 	}
-	answer.WriteHeader(conduct.status)
+	conduct.answerWith(answer, start.SHA256)
 }
 
 // run is one run: its start and its end are in the ledger before the sidecar gets an answer.
-func (a *app) run(ctx context.Context, start Entry, conduct conduct) error {
+func (a *app) run(ctx context.Context, delivery *http.Request, start Entry, conduct conduct) error {
 	if err := a.ledger.write(start); err != nil {
 		return err
+	}
+	end := Entry{Boot: start.Boot, Run: start.Run, Status: conduct.status}
+	if conduct.saves {
+		_, end.Saved = checkpoint(ctx, delivery, http.MethodPut, start.SHA256)
 	}
 	timer := time.NewTimer(conduct.takes)
 	defer timer.Stop()
@@ -131,5 +140,5 @@ func (a *app) run(ctx context.Context, start Entry, conduct conduct) error {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return a.ledger.write(Entry{Boot: start.Boot, Run: start.Run, Status: conduct.status})
+	return a.ledger.write(end)
 }

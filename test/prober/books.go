@@ -12,6 +12,13 @@ type Record struct {
 	State string
 	// SettledAt is when the observer had read State, 0 if never.
 	SettledAt Moment
+
+	// Sequence is the job's place in the queue.
+	Sequence int64
+	// CancelledAt is when the answer to a cancellation was read, 0 if never.
+	CancelledAt Moment
+	// Result is what the intake returned for a confirmed job, Callback the state in its callback.
+	Result, Callback string
 }
 
 // Event is what happened to a job, as its submitter saw it.
@@ -19,9 +26,11 @@ type Event string
 
 // The events of the books.
 const (
-	Submitted Event = "submitted"
-	Accepted  Event = "accepted"
-	Settled   Event = "settled"
+	Submitted  Event = "submitted"
+	Accepted   Event = "accepted"
+	Settled    Event = "settled"
+	Cancelled  Event = "cancelled"
+	CalledBack Event = "called back"
 )
 
 // Note is one line of the books.
@@ -33,6 +42,9 @@ type Note struct {
 	SHA256 string `json:"sha256"`
 	// State is that of a settled job.
 	State string `json:"state,omitempty"`
+	// Sequence is that of an accepted job, Result that of a settled one.
+	Sequence int64  `json:"sequence,omitempty"`
+	Result   string `json:"result,omitempty"`
 }
 
 // apply brings a record up to date.
@@ -42,9 +54,13 @@ func (n Note) apply(r Record) Record {
 	case Submitted:
 		r.SubmittedAt = n.At
 	case Accepted:
-		r.Accepted, r.AcceptedAt = true, n.At
+		r.Accepted, r.AcceptedAt, r.Sequence = true, n.At, n.Sequence
 	case Settled:
-		r.State, r.SettledAt = n.State, n.At
+		r.State, r.SettledAt, r.Result = n.State, n.At, n.Result
+	case Cancelled:
+		r.CancelledAt = n.At
+	case CalledBack:
+		r.Callback = n.State
 	}
 	return r
 }

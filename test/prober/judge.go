@@ -12,7 +12,7 @@ type Verdict struct {
 	Submitted, Accepted int
 	// Confirmed counts accepted jobs of which the intake says so, Effects those of them with a run that ended well on the right content.
 	Confirmed, Effects int
-	// DeadLetters counts accepted jobs that became one, as those do that always fail.
+	// DeadLetters counts accepted jobs that became one, as those do that always fail or have expired.
 	DeadLetters int
 	// Runs counts starts; Reruns those after the first of each job; Repeats those that began after an earlier run had ended well.
 	Runs, Reruns, Repeats int
@@ -33,6 +33,8 @@ type Verdict struct {
 	Forgotten int
 	// Lost counts accepted jobs that are neither confirmed nor a rightful dead letter, or have no effect though confirmed.
 	Lost int
+	// Cancelled counts the jobs that the load cancelled.
+	Cancelled int
 }
 
 // good is an answer that confirms.
@@ -153,7 +155,9 @@ func (v *Verdict) judgeJob(id string, r Record, h *history) {
 	}
 	v.Accepted++
 	switch {
-	case r.State == StateDeadLettered && Poisoned(id):
+	case r.State == StateCancelled && featureOf(id) == cancelled:
+		v.Cancelled++
+	case r.State == StateDeadLettered && (Poisoned(id) || featureOf(id) == expired):
 		v.DeadLetters++
 		if h.effect {
 			v.fault("%s always fails and has an effect", id)

@@ -23,6 +23,10 @@ type Entry struct {
 
 	// Status is what an end answered, 0 in a start.
 	Status int `json:"status,omitempty"`
+
+	// Resumed marks a start that received its checkpoint, Saved the end of a run that stored one.
+	Resumed bool `json:"resumed,omitempty"`
+	Saved   bool `json:"saved,omitempty"`
 }
 
 // write appends one entry.

@@ -7,11 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,7 @@ import (
 const (
 	StateConfirmed    = "confirmed"
 	StateDeadLettered = "dead-lettered"
+	StateCancelled    = "cancelled"
 	StateVanished     = "vanished"
 )
 
@@ -50,6 +52,9 @@ type Load struct {
 	StandsBy func(host string) bool
 	// Journal is where the books are kept too, if it is not nil.
 	Journal *Journal
+	// Features gives some jobs options, cancels some and reads results; see JudgeFeatures. The flow needs
+	// UseFeatures.
+	Features bool
 
 	next                         atomic.Int64
 	accepted, settled, submitted atomic.Int64
@@ -142,18 +147,21 @@ func (l *Load) settle(ctx context.Context) error {
 
 // one submits one new job.
 func (l *Load) one(ctx context.Context) {
-	job := JobOf(l.Seed, int(l.next.Add(1)))
-	l.submitted.Add(1)
-	l.note(job, Submitted, "")
-	if !l.submit(ctx, job) {
-		return
+	n := int(l.next.Add(1))
+	job := JobOf(l.Seed, n)
+	if l.Features {
+		job = job.withFeature(n)
 	}
-	l.accept(job)
+	l.submitted.Add(1)
+	l.note(job, Submitted)
+	if sequence, ok := l.submit(ctx, job); ok {
+		l.accept(job, sequence)
+	}
 }
 
-func (l *Load) accept(job Job) {
+func (l *Load) accept(job Job, sequence int64) {
 	l.accepted.Add(1)
-	l.note(job, Accepted, "")
+	l.enter(Note{At: Now(), Event: Accepted, ID: job.MessageID(), SHA256: job.SHA256(), Sequence: sequence})
 	l.later(job, lookFirst)
 }
 
@@ -161,15 +169,25 @@ func (l *Load) accept(job Job) {
 func (l *Load) Claim() {
 	job := JobOf(l.Seed, -1)
 	l.submitted.Add(1)
-	l.note(job, Submitted, "")
-	l.accept(job)
+	l.note(job, Submitted)
+	l.accept(job, 0)
 }
 
 func (l *Load) later(job Job, wait time.Duration) { l.queue <- look{job, time.Now().Add(wait), wait} }
 
 // note enters what happened into the books.
-func (l *Load) note(job Job, event Event, state string) {
-	n := Note{At: Now(), Event: event, ID: job.MessageID(), SHA256: job.SHA256(), State: state}
+func (l *Load) note(job Job, event Event) {
+	l.enter(Note{At: Now(), Event: event, ID: job.MessageID(), SHA256: job.SHA256()})
+}
+
+func (l *Load) record(messageID string) (Record, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r, known := l.records[messageID]
+	return r, known
+}
+
+func (l *Load) enter(n Note) {
 	l.mu.Lock()
 	l.records[n.ID] = n.apply(l.records[n.ID])
 	l.mu.Unlock()
@@ -190,7 +208,7 @@ func (l *Load) Progress() Progress {
 }
 
 // submit repeats a submission until the intake has taken the job, and returns false if ctx ends before.
-func (l *Load) submit(ctx context.Context, job Job) bool {
+func (l *Load) submit(ctx context.Context, job Job) (sequence int64, ok bool) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		if tries > 0 {
 			l.Repeats.Add(1)
@@ -198,12 +216,13 @@ func (l *Load) submit(ctx context.Context, job Job) bool {
 		request, err := http.NewRequestWithContext(ctx, http.MethodPost, l.Jobs, bytes.NewReader(job.Payload))
 		if err != nil {
 			l.complain("%v", err)
-			return false
+			return 0, false
 		}
 		request.Header.Set("Ce-Specversion", "1.0")
 		request.Header.Set("Ce-Id", job.EventID)
 		request.Header.Set("Ce-Source", Source)
 		request.Header.Set("Ce-Type", "dev.workpulling.prober")
+		featureOf(job.EventID).setOptions(request.Header)
 		from := ""
 		trace := httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { from = c.Conn.RemoteAddr().String() }}
 		status, a, err := l.send(request.WithContext(httptrace.WithClientTrace(ctx, &trace)))
@@ -213,14 +232,14 @@ func (l *Load) submit(ctx context.Context, job Job) bool {
 				l.complain("%s was taken as %+v", job.EventID, a)
 			}
 			l.took(a, from)
-			return true
+			return a.Sequence, true
 		case err == nil && status != http.StatusTooManyRequests && status < 500:
 			l.complain("%s was refused with %d", job.EventID, status)
-			return false
+			return 0, false
 		}
 		Pause(ctx, 50*time.Millisecond+rand.N(200*time.Millisecond))
 	}
-	return false
+	return 0, false
 }
 
 // took notes an accepted job and the address of who accepted it.
@@ -251,7 +270,11 @@ func (l *Load) observe(ctx context.Context) {
 }
 
 func (l *Load) look(ctx context.Context, job Job, wait time.Duration) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, l.Jobs+"/"+url.PathEscape(job.MessageID()), http.NoBody)
+	id := job.MessageID()
+	if featureOf(id) == cancelled {
+		l.cancel(ctx, job)
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, l.urlOf(id), http.NoBody)
 	if err != nil {
 		l.complain("%v", err)
 		return
@@ -261,13 +284,16 @@ func (l *Load) look(ctx context.Context, job Job, wait time.Duration) {
 	if err == nil && status == http.StatusNotFound {
 		state = StateVanished // an accepted job is known until long after it is settled
 	}
-	switch state {
-	case StateConfirmed, StateDeadLettered, StateVanished:
-		l.note(job, Settled, state)
-		l.settled.Add(1)
-	default:
-		l.later(job, wait)
+	result, settled := "", slices.Contains([]string{StateConfirmed, StateDeadLettered, StateCancelled, StateVanished}, state)
+	if state == StateConfirmed && featureOf(id) != "" {
+		result, settled = l.Result(ctx, id)
 	}
+	if !settled {
+		l.later(job, wait)
+		return
+	}
+	l.enter(Note{At: Now(), Event: Settled, ID: id, SHA256: job.SHA256(), State: state, Result: result})
+	l.settled.Add(1)
 }
 
 func (l *Load) send(request *http.Request) (status int, a answer, err error) {
@@ -317,5 +343,5 @@ func (l *Load) Books() (records map[string]Record, maxSeq int64, wrong error) {
 	for _, line := range l.wrong {
 		errs = append(errs, errors.New(line))
 	}
-	return l.records, l.maxSeq, errors.Join(errs...)
+	return maps.Clone(l.records), l.maxSeq, errors.Join(errs...)
 }

@@ -14,6 +14,8 @@ type Run struct {
 	// Ended is 0 for a run that ended with its app.
 	Ended  Moment
 	Status int
+	// Resumed and Saved are those of the Entry.
+	Resumed, Saved bool
 }
 
 // Good says whether it ended well.
@@ -31,10 +33,10 @@ func Runs(ledgers map[string][]Entry) map[string][]Run {
 		for _, e := range ledgers[worker] {
 			k := key{worker, e.Boot, e.Run}
 			if e.Status == 0 {
-				open[k] = &Run{Worker: worker, Attempt: e.Attempt, Began: e.At}
+				open[k] = &Run{Worker: worker, Attempt: e.Attempt, Began: e.At, Resumed: e.Resumed}
 				found[e.MessageID] = append(found[e.MessageID], open[k])
 			} else if r := open[k]; r != nil {
-				r.Ended, r.Status = e.At, e.Status
+				r.Ended, r.Status, r.Saved = e.At, e.Status, e.Saved
 			}
 		}
 	}
