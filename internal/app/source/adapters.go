@@ -8,11 +8,17 @@ import (
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/internal/source/jetstream"
 	"github.com/workpulling/workpulling/internal/source/outbox"
+	"github.com/workpulling/workpulling/internal/source/rabbitmq"
+	"github.com/workpulling/workpulling/internal/source/sqs"
 )
 
 // adapterOf returns the adapter for the broker that a document names.
 func adapterOf(document runtimeconfig.Source) source.Open {
 	switch {
+	case document.SQS != nil:
+		return sqs.New(*document.SQS)
+	case document.RabbitMQ != nil:
+		return rabbitmq.New(*document.RabbitMQ)
 	case document.JetStream != nil:
 		return jetstream.New(*document.JetStream, "workpulling-"+document.Namespace+"-"+document.Name)
 	case document.PostgreSQL != nil:

@@ -1,0 +1,153 @@
+package rabbitmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/workpulling/workpulling/internal/source"
+)
+
+const (
+	// maxAsideBytes of messages that wait for their move stop the reading. Each also counts as
+	// deliveryOverhead.
+	maxAsideBytes    = 8 << 20
+	deliveryOverhead = 1 << 10
+	// movePause lies between two moves, and moveRetry after a failed one.
+	movePause = 200 * time.Millisecond
+	moveRetry = 10 * time.Second
+	// releaseTimeout bounds the moves of Close.
+	releaseTimeout = 4 * time.Second
+)
+
+// SetAside implements source.Reader. The move runs in the background: a broker with a memory or disk
+// alarm blocks publishers, and only further reading ends the alarm.
+func (r *reader) SetAside(_ context.Context, message source.Message, _ string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if d := r.held[tagOf(message)]; d != nil {
+		d.aside = true
+	}
+	wake(r.toMove)
+	return r.failure
+}
+
+func (r *reader) moveAside(ctx context.Context) {
+	for {
+		select {
+		case <-r.toMove:
+		case <-ctx.Done():
+			return
+		}
+		// A move that Close interrupted would leave two copies, so it gets time to finish.
+		move, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		stop := context.AfterFunc(ctx, func() { time.AfterFunc(releaseTimeout/2, cancel) })
+		err := r.move(move, r.aside.name, r.selectHeld(isAside))
+		stop()
+		cancel()
+		pause := movePause
+		if err != nil {
+			r.settings.Log.Error(err, "Messages that are set aside stay unacknowledged until they can be moved", "queue", r.aside.name)
+			pause = moveRetry
+			wake(r.toMove)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func isAside(d *delivery) bool { return d.aside }
+
+// selectHeld returns held messages in the order of their delivery.
+func (r *reader) selectHeld(wanted func(*delivery) bool) (deliveries []*delivery) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, d := range r.held {
+		if wanted(d) {
+			deliveries = append(deliveries, d)
+		}
+	}
+	slices.SortFunc(deliveries, func(a, b *delivery) int { return cmp.Compare(a.DeliveryTag, b.DeliveryTag) })
+	return deliveries
+}
+
+// Close implements source.Reader. If a quorum queue has counted a requeueing of one of the held
+// messages, they all move to the queue of returned messages, which keeps their order.
+func (r *reader) Close() {
+	defer hangUp(r.conn)
+	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+	defer cancel()
+	r.stopMoving()
+	if r.channel.IsClosed() {
+		return
+	}
+	err := r.move(ctx, r.aside.name, r.selectHeld(isAside))
+	held := r.selectHeld(func(d *delivery) bool { return d.batch.from == &r.main })
+	if slices.ContainsFunc(held, func(d *delivery) bool { return d.Redelivered && d.Headers[headerDeliveryCount] != nil }) {
+		err = errors.Join(err, r.move(ctx, r.returned.name, held))
+	}
+	if err != nil {
+		r.settings.Log.Error(err, "Messages could not be moved and are requeued, which counts towards the queue's delivery limit")
+	}
+}
+
+// move publishes copies to a queue and then acknowledges the originals.
+func (r *reader) move(ctx context.Context, to string, deliveries []*delivery) error {
+	if len(deliveries) == 0 {
+		return nil
+	}
+	if err := r.broker.publish(ctx, to, deliveries); err != nil {
+		return classify(err)
+	}
+	tags := make([]uint64, len(deliveries))
+	for i, d := range deliveries {
+		tags[i] = d.DeliveryTag
+	}
+	return r.call(ctx, func() error { return r.acknowledge(tags) })
+}
+
+// publish has a connection of its own, because the broker stops reading from one that it blocks.
+func (b broker) publish(ctx context.Context, to string, deliveries []*delivery) error {
+	conn, err := b.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	defer context.AfterFunc(ctx, func() { hangUp(conn) })()
+	channel, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	if err := channel.Confirm(false); err != nil {
+		return err
+	}
+	closed := channel.NotifyClose(make(chan *amqp.Error, 1))
+	unroutable := channel.NotifyReturn(make(chan amqp.Return, len(deliveries)))
+	confirmations := make([]*amqp.DeferredConfirmation, len(deliveries))
+	for i, d := range deliveries {
+		if confirmations[i], err = channel.PublishWithDeferredConfirm("", to, true, false, copyOf(&d.Delivery)); err != nil {
+			return err
+		}
+	}
+	for _, confirmation := range confirmations {
+		if confirmation.Wait() {
+			continue
+		}
+		if len(closed) > 0 {
+			return <-closed
+		}
+		return fmt.Errorf("the queue %s did not confirm a message", to)
+	}
+	if len(unroutable) > 0 { // the broker confirms these too, after it has returned them
+		return fmt.Errorf("%w: %s", source.ErrNotFound, to)
+	}
+	return nil
+}

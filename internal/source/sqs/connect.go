@@ -1,0 +1,159 @@
+// Package sqs reads a standard or FIFO queue of Amazon SQS.
+package sqs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/smithy-go"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/source"
+)
+
+// New returns the adapter for a queue.
+func New(config runtimeconfig.SQSSource) source.Open {
+	return func(ctx context.Context, settings source.Settings) (source.Reader, error) {
+		queue, err := queueOf(config)
+		if err != nil {
+			return nil, err
+		}
+		if queue.fifo && !settings.Strict {
+			return nil, source.ErrNeedsStrict
+		}
+		identity, err := identityOf(ctx, queue.region, settings.Files)
+		if err != nil {
+			return nil, err
+		}
+		client, err := httpClientOf(queue.endpoint, settings.Files)
+		if err != nil {
+			return nil, err
+		}
+		r := &reader{
+			queue: queue, maxPayload: settings.MaxPayload, held: map[string]*receipt{}, hangUp: client.CloseIdleConnections,
+			client: sqs.New(sqs.Options{Region: queue.region, BaseEndpoint: &queue.endpoint, Credentials: identity, HTTPClient: client}),
+		}
+		if _, err := r.Depth(ctx); err != nil {
+			r.Close()
+			return nil, err
+		}
+		return r, nil
+	}
+}
+
+type queue struct {
+	url, region, endpoint string
+	// path is /<account>/<name>, which is the same at every endpoint.
+	path string
+	fifo bool
+}
+
+// regionLabel finds the region in hosts such as sqs.eu-west-1.amazonaws.com,
+// eu-west-1.queue.amazonaws.com and vpce-1.sqs.eu-west-1.vpce.amazonaws.com.
+var regionLabel = regexp.MustCompile(`(?:^|\.)([a-z]{2,4}(?:-[a-z]+)+-\d+)\.`)
+
+func queueOf(config runtimeconfig.SQSSource) (queue, error) {
+	address, err := url.Parse(config.QueueURL)
+	if err != nil || address.Host == "" || strings.Trim(address.Path, "/") == "" {
+		return queue{}, fmt.Errorf("%w: spec.sqs.queueURL must look like https://sqs.eu-west-1.amazonaws.com/123456789012/orders", source.ErrMisconfigured)
+	}
+	q := queue{
+		url: strings.TrimSuffix(config.QueueURL, "/"), path: strings.TrimSuffix(address.Path, "/"),
+		region: config.Region, endpoint: cmp.Or(config.Endpoint, address.Scheme+"://"+address.Host),
+	}
+	q.fifo = strings.HasSuffix(q.path, ".fifo")
+	if match := regionLabel.FindStringSubmatch(address.Host); match != nil {
+		q.region = cmp.Or(q.region, match[1])
+	} else if address.Host == "queue.amazonaws.com" {
+		q.region = cmp.Or(q.region, "us-east-1")
+	}
+	if q.region == "" {
+		return queue{}, fmt.Errorf("%w: spec.sqs.queueURL names no region; set spec.sqs.region", source.ErrMisconfigured)
+	}
+	return q, nil
+}
+
+// identityOf returns the keys of the Secret. Only a source without a Secret uses the pod's identity.
+func identityOf(ctx context.Context, region string, files source.Files) (aws.CredentialsProvider, error) {
+	id, idErr := files.Secret("AWS_ACCESS_KEY_ID")
+	key, keyErr := files.Secret("AWS_SECRET_ACCESS_KEY")
+	token, tokenErr := files.Secret("AWS_SESSION_TOKEN")
+	if err := errors.Join(idErr, keyErr, tokenErr); err != nil {
+		return nil, err
+	}
+	if id != "" && key != "" {
+		return credentials.NewStaticCredentialsProvider(id, key, token), nil
+	}
+	// The kubelet keeps entries that begin with two dots also in the volume of an absent Secret.
+	entries, _ := os.ReadDir(files.SecretDir)
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), "..") {
+			return nil, fmt.Errorf("%w: the Secret needs the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", source.ErrMisconfigured)
+		}
+	}
+	config, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(region))
+	if err == nil {
+		_, err = config.Credentials.Retrieve(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: the source has neither a Secret nor a working workload identity: %w", source.ErrCredentials, err)
+	}
+	return config.Credentials, nil
+}
+
+func httpClientOf(endpoint string, files source.Files) (*http.Client, error) {
+	tlsConfig, err := files.TLS()
+	if err != nil {
+		return nil, err
+	}
+	transport := awshttp.NewBuildableClient().GetTransport()
+	transport.MaxIdleConnsPerHost = 2 * source.MaxBatch / maxEntries
+	if tlsConfig != nil {
+		if !strings.HasPrefix(endpoint, "https://") {
+			return nil, fmt.Errorf("%w: the source has TLS certificates, so its address must begin with https://", source.ErrMisconfigured)
+		}
+		transport.TLSClientConfig = tlsConfig
+	}
+	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+}
+
+// codeOf returns the service's error code without the prefix of its older protocol, or "".
+func codeOf(err error) string {
+	var reply smithy.APIError
+	if !errors.As(err, &reply) {
+		return ""
+	}
+	return strings.TrimPrefix(reply.ErrorCode(), "AWS.SimpleQueueService.")
+}
+
+func isDenied(err error) bool { return strings.HasPrefix(codeOf(err), "AccessDenied") }
+
+// classify wraps the error of package source that fits a reply of the service.
+func classify(err error) error {
+	var response *awshttp.ResponseError
+	switch code := codeOf(err); {
+	case code == "QueueDoesNotExist" || code == "NonExistentQueue":
+		return fmt.Errorf("%w: %w", source.ErrNotFound, err)
+	case code == "InvalidAddress":
+		return fmt.Errorf("%w: correct spec.sqs.queueURL: %w", source.ErrMisconfigured, err)
+	case strings.Contains(code, "Throttl") || code == "OverLimit": // these can have status 403 too
+		return err
+	case isDenied(err), strings.HasPrefix(code, "ExpiredToken"), strings.HasPrefix(strings.ToLower(code), "kms"),
+		code == "UnrecognizedClientException", code == "InvalidSignatureException",
+		errors.As(err, &response) && (response.HTTPStatusCode() == http.StatusForbidden || response.HTTPStatusCode() == http.StatusUnauthorized):
+		return fmt.Errorf("%w: %w", source.ErrCredentials, err)
+	}
+	return err
+}
