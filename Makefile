@@ -103,6 +103,13 @@ test: test-unit ## Run the unit tests and a short run of the simulator (needs Go
 	@$(MAKE) bench-smoke
 	@$(MAKE) sim SEEDS=500
 
+.PHONY: test-sources
+test-sources: ## Test each job source against its broker, and kill all parts under load (FOCUS=regexp)
+	@hack/setup.sh go postgres brokers
+	@go build -o bin/ ./cmd/source
+	@WORKPULLING_SOURCE_BIN=$(abspath bin/source) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "source tests" \
+		go test -v -tags sources -count=1 -timeout 40m -parallel 10 ./test/sources -run '$(or $(FOCUS),.)'
+
 .PHONY: test-monitoring
 test-monitoring: ## Provoke the job alerts and run the dashboard's queries with a real Prometheus
 	@hack/setup.sh go prometheus

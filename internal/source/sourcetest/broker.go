@@ -1,4 +1,4 @@
-// Package sourcetest is the conformance suite of the adapters, and defines their fixtures.
+// Package sourcetest defines the fixtures on which test/sources runs its suites for each adapter.
 package sourcetest
 
 import (
@@ -31,6 +31,8 @@ type Queue struct {
 	Publish func(messages []Outgoing) error
 	// Delete removes the queue, and Create makes it again under the same name.
 	Delete, Create func() error
+	// Count returns how many messages the broker has in any state, or -1 after an error. It may be nil.
+	Count func() int
 	// EmptyBodies says that the broker accepts a message without a body.
 	EmptyBodies bool
 }

@@ -1,0 +1,171 @@
+//go:build sources
+
+package sources
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/source/sourcetest"
+	"github.com/workpulling/workpulling/sidecar/producer"
+)
+
+const (
+	// envProducer makes the test binary a producer, of the bed in that directory.
+	envProducer = "WORKPULLING_TEST_PRODUCER"
+	// envSource is the path of the program cmd/source.
+	envSource = "WORKPULLING_SOURCE_BIN"
+)
+
+func TestMain(m *testing.M) {
+	dir := os.Getenv(envProducer)
+	if dir == "" {
+		os.Exit(m.Run())
+	}
+	options, err := producerOptions(dir, os.Args[1])
+	if err == nil {
+		err = producer.Run(context.Background(), options)
+	}
+	fmt.Fprintln(os.Stderr, "the producer ended:", err)
+	os.Exit(1)
+}
+
+// process is a program that a test kills and starts again.
+type process struct {
+	t    *testing.T
+	argv []string
+	env  []string
+	log  *os.File
+	cmd  *exec.Cmd
+}
+
+// startProcess starts a program that ends with the test. A failed test shows the end of its output.
+func startProcess(t *testing.T, env []string, argv ...string) *process {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	must(t, err)
+	p := &process{t: t, argv: argv, env: env, log: log}
+	p.start()
+	t.Cleanup(func() {
+		p.kill()
+		log.Close()
+		if text, _ := os.ReadFile(log.Name()); t.Failed() {
+			t.Logf("%s:\n%s", argv[0], text[max(0, len(text)-4000):])
+		}
+	})
+	return p
+}
+
+func (p *process) start() {
+	p.cmd = exec.Command(p.argv[0], p.argv[1:]...)
+	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(os.Environ(), p.env...), p.log, p.log
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(p.t, p.cmd.Start())
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // it may have ended
+	_ = p.cmd.Wait()
+}
+
+func (p *process) crash() {
+	p.kill()
+	p.start()
+}
+
+// peakMiB returns the most memory that the process has had resident.
+func (p *process) peakMiB() int {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	must(p.t, err)
+	kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
+	must(p.t, err)
+	return kib >> 10
+}
+
+func (b *bed) startSourceProcess() *process {
+	program := os.Getenv(envSource)
+	if program == "" {
+		b.t.Fatal(envSource + " is not set: run make test-sources")
+	}
+	text, _, err := runtimeconfig.Marshal(b.queue.Document)
+	must(b.t, err)
+	b.write(b.pod.Path(runtimeconfig.ConfigFile), text)
+	// The ports of a pod are fixed, so each process has a loopback address of its own.
+	host := fmt.Sprintf("127.77.%d.%d", rand.N(250), 1+rand.N(250))
+	return startProcess(b.t, []string{"AWS_EC2_METADATA_DISABLED=true"}, program, "--root", b.pod.Root, "--host", host)
+}
+
+// survive publishes 10,000 messages while it kills the source, the producer and the broker in turn.
+func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
+	const total, batch, kills = 10_000, 50, 9
+	keys := 0
+	if ordered {
+		keys = 40
+	}
+	b := newBed(t, broker.NewQueue(t, ordered), ordered)
+	flow := startProcess(t, []string{envProducer + "=" + b.dir}, os.Args[0], b.address)
+	reader := b.startSourceProcess()
+	// The worker sets the pace, so that the messages last for all kills.
+	b.startWorker(16, func(context.Context) error {
+		<-time.After(10 * time.Millisecond)
+		return nil
+	})
+	b.start(func(ctx context.Context) {
+		for next := 0; next < total && ctx.Err() == nil; {
+			if err := b.queue.Publish(numbered(next, next+batch, keys)); err != nil {
+				<-time.After(100 * time.Millisecond)
+				continue
+			}
+			next += batch
+		}
+	})
+	began := time.Now()
+	for kill := range kills {
+		b.awaitJobs((kill + 1) * total / (kills + 2))
+		switch kill % 3 {
+		case 0:
+			reader.crash()
+		case 1:
+			flow.crash()
+		default:
+			broker.Crash(t)
+		}
+	}
+	b.awaitJobs(total)
+	b.checkLeft(0)
+	// A duplicate would be stored before this message, which comes after the last redelivery.
+	b.until("the last message is published", func() bool { return b.queue.Publish(numbered(total, total+1, keys)) == nil })
+	checkNumbered(t, b.awaitJobs(total+1), total+1, keys)
+	t.Logf("%d messages and %d kills in %s; the last source had at most %d MiB", total, kills, time.Since(began).Round(time.Second), reader.peakMiB())
+	if reader.peakMiB() >= 64 {
+		t.Error("the source needs 64 MiB or more")
+	}
+}
+
+// stayWithinMemory moves messages of a size, and one that is too large, with the real program.
+func stayWithinMemory(t *testing.T, broker sourcetest.Broker, size, count int) {
+	b := newBed(t, broker.NewQueue(t, false), false)
+	b.configure(func(d *runtimeconfig.Producer) { d.PayloadMaxBytes = int64(size) })
+	b.publish(sourcetest.Outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), size+1)})
+	for n := range count {
+		b.publish(sourcetest.Outgoing{ID: strconv.Itoa(n), Body: bytes.Repeat([]byte("x"), size)})
+	}
+	b.startProducer()
+	b.startWorker(64, nil)
+	reader := b.startSourceProcess()
+	b.awaitJobs(count)
+	t.Logf("%d messages of %d bytes: at most %d MiB", count, size, reader.peakMiB())
+	if reader.peakMiB() >= 64 {
+		t.Error("the source needs 64 MiB or more")
+	}
+}

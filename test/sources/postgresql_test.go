@@ -1,0 +1,191 @@
+//go:build sources
+
+package sources
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/source"
+	"github.com/workpulling/workpulling/internal/source/outbox"
+	"github.com/workpulling/workpulling/internal/source/sourcetest"
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+)
+
+// The table's name needs quoting.
+const (
+	tableName   = `Out"box; --`
+	quotedTable = `"Out""box; --"`
+)
+
+type postgreSQL struct {
+	*postgrestest.Server
+	ca string
+}
+
+func readFile(t *testing.T, path string) []byte {
+	content, err := os.ReadFile(path)
+	must(t, err)
+	return content
+}
+
+func startPostgreSQL(t *testing.T) *postgreSQL {
+	authority := transporttest.NewAuthority(t)
+	certificate, key := authority.Issue(t, "localhost")
+	server := postgrestest.Start(t)
+	server.EnableTLS(t, readFile(t, certificate), readFile(t, key))
+	return &postgreSQL{Server: server, ca: string(readFile(t, authority.CAFile()))}
+}
+
+func (p *postgreSQL) Crash(t *testing.T) bool {
+	must(t, p.Kill())
+	must(t, p.Run())
+	return true
+}
+
+func connect(t *testing.T, url string) *pgxpool.Pool {
+	pool, err := pgxpool.New(context.Background(), url)
+	must(t, err)
+	t.Cleanup(pool.Close)
+	return pool
+}
+
+func (p *postgreSQL) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
+	url := strings.Replace(p.URL(p.Database(t)), "127.0.0.1", "localhost", 1)
+	pool, ctx := connect(t, url), context.Background()
+	exec := func(sql string) func() error {
+		return func() error {
+			_, err := pool.Exec(ctx, sql)
+			return err
+		}
+	}
+	queue := sourcetest.Queue{
+		Document: runtimeconfig.Source{PostgreSQL: &runtimeconfig.PostgreSQLSource{Schema: "public", Table: tableName}},
+		Secret:   map[string]string{"url": url}, TLS: map[string]string{"ca.crt": p.ca}, EmptyBodies: true,
+		WrongSecret: map[string]string{"url": strings.Replace(url, postgrestest.Password, "wrong", 1)},
+		Create:      exec(strings.ReplaceAll(outbox.Table, "workpulling_outbox", quotedTable)),
+		Delete:      exec("DROP TABLE " + quotedTable),
+		// Like an app, it writes its own row in the same transaction. That makes a retry harmless.
+		Publish: func(messages []sourcetest.Outgoing) error {
+			var batch pgx.Batch
+			for _, m := range messages {
+				batch.Queue(`WITH new AS (INSERT INTO orders VALUES (nullif($1, '')) ON CONFLICT DO NOTHING RETURNING 1)
+					INSERT INTO `+quotedTable+` (payload, content_type, key, attributes) SELECT $2, nullif($3, ''), nullif($4, ''), $5 FROM new`,
+					m.ID, string(m.Body), m.ContentType, m.Key, m.Attributes)
+			}
+			return pool.SendBatch(ctx, &batch).Close()
+		},
+		Count: func() int {
+			n := -1
+			_ = pool.QueryRow(ctx, "SELECT count(*) FROM "+quotedTable).Scan(&n) // -1 tells
+			return n
+		},
+	}
+	must(t, queue.Create())
+	must(t, exec("CREATE TABLE orders (id text UNIQUE)")())
+	return queue
+}
+
+func TestPostgreSQLConforms(t *testing.T) { conform(t, startPostgreSQL(t)) }
+
+func TestPostgreSQLSurvivesKills(t *testing.T) {
+	server := startPostgreSQL(t)
+	t.Run("Plain", func(t *testing.T) { survive(t, server, false) })
+	t.Run("Ordered", func(t *testing.T) { survive(t, server, true) })
+}
+
+func TestPostgreSQLStaysWithinMemory(t *testing.T) {
+	server := startPostgreSQL(t)
+	stayWithinMemory(t, server, 1<<20, 100)
+	stayWithinMemory(t, server, 16<<20, 6)
+}
+
+func TestPostgreSQLOutbox(t *testing.T) {
+	server := startPostgreSQL(t)
+	const insert = "INSERT INTO " + quotedTable + " (payload) VALUES ($1)"
+	run := func(name string, strict bool, test func(*testing.T, *bed, func(string, ...any))) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t, server.NewQueue(t, strict), strict)
+			pool := connect(t, b.queue.Secret["url"])
+			test(t, b, func(sql string, arguments ...any) {
+				_, err := pool.Exec(t.Context(), sql, arguments...)
+				must(t, err)
+			})
+		})
+	}
+	run("ReadsTransactionsThatCommitOutOfOrder", false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		b.startAll()
+		pool := connect(t, b.queue.Secret["url"])
+		begin := func(payload string) pgx.Tx {
+			tx, err := pool.Begin(t.Context())
+			must(t, err)
+			t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
+			_, err = tx.Exec(t.Context(), insert, payload)
+			must(t, err)
+			return tx
+		}
+		late, failed := begin("0"), begin("rolled back")
+		exec(insert, "1")
+		b.awaitJobs(1)
+		must(t, failed.Rollback(t.Context()))
+		must(t, late.Commit(t.Context()))
+		checkNumbered(t, b.awaitJobs(2), 2, 0)
+	})
+	run("DeletesNoNewRowAfterATruncation", false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		exec(insert, "same")
+		loop := b.newLoop("first")
+		reader, err := loop.Open(t.Context(), source.Settings{Files: loop.Files, MaxPayload: maxPayload})
+		must(t, err)
+		defer reader.Close()
+		old, err := reader.Receive(t.Context(), source.Limit{Messages: 1, Bytes: 1})
+		must(t, err)
+		exec("TRUNCATE " + quotedTable + " RESTART IDENTITY")
+		exec(insert, "same")
+		must(t, reader.Ack(t.Context(), old))
+		fresh, err := reader.Receive(t.Context(), source.Limit{Messages: 1, Bytes: 1})
+		must(t, err)
+		if len(old) != 1 || len(fresh) != 1 || old[0].ID == fresh[0].ID {
+			t.Errorf("received %v and then %v, want two rows with different ids", old, fresh)
+		}
+	})
+	run("ReadsBinaryPayloadsAndAttributesOfAnyType", false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		exec("ALTER TABLE " + quotedTable + " ALTER payload TYPE bytea USING payload::bytea")
+		exec("INSERT INTO "+quotedTable+` (payload, attributes) VALUES ($1, '{"n": 1.50, "list": [true], "none": null}')`, []byte{0, 0xff})
+		b.startAll()
+		job := b.awaitJobs(1)[0]
+		if h := job.Headers; string(job.Payload) != "\x00\xff" || h["ce-n"] != "1.50" || h["ce-list"] != "[true]" || len(h) != 2 {
+			t.Errorf("the job has the payload %q and the headers %v", job.Payload, h)
+		}
+	})
+	run("KeepsAKeyBehindARowThatIsSetAside", true, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		messages := numbered(0, 6, 2)
+		messages[2].Attributes = map[string]string{"workpulling-priority": "urgent"}
+		b.publish(messages...)
+		b.startAll()
+		b.awaitJobs(4)
+		b.checkLeft(2)
+		b.awaitDepth(0)
+		exec("UPDATE " + quotedTable + " SET attributes = NULL, retry_at = NULL")
+		checkNumbered(t, b.awaitJobs(6), 6, 2)
+		b.until("nothing set aside", func() bool { return b.status().GetSetAside() == 0 })
+	})
+	run("ReadsNothingWithoutTheRightToDelete", false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		exec(insert, "0")
+		exec("REVOKE DELETE ON " + quotedTable + " FROM current_user")
+		b.startAll()
+		b.awaitReason(runtimeconfig.SourceCredentialsRefused)
+		if n := b.stats().Accepted; n != 0 {
+			t.Errorf("%d jobs were stored", n)
+		}
+		exec("GRANT DELETE ON " + quotedTable + " TO current_user")
+		b.awaitJobs(1)
+	})
+}
