@@ -1,0 +1,127 @@
+// Package rows splits text, JSON Lines and CSV into the payloads of jobs.
+//
+// Invariants:
+//   - Memory is bounded by the size of a row, not by that of the file.
+//   - Encoding, line ends, delimiter, blank rows and a title change no payload and no position.
+//   - A bad row keeps its position, and the rows after it are read.
+package rows
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+
+	"golang.org/x/text/encoding"
+)
+
+const (
+	jsonType = "application/json"
+	textType = "text/plain; charset=utf-8"
+)
+
+// Options say how to read a file. The zero value detects what it can.
+type Options struct {
+	// IDField and KeyField name the columns or JSON members that become Row.ID and Row.Key.
+	IDField, KeyField string
+	// Encoding is that of a file without a byte order mark. Nil means UTF-8.
+	Encoding encoding.Encoding
+	// ContentType tells Lines whether the lines are JSON.
+	ContentType string
+	// Delimiter and HeaderLine are for CSV.
+	Delimiter  rune
+	HeaderLine int
+	// OnHeader, which may be nil, receives the line and the names of a CSV file's header.
+	OnHeader func(line int, names []string)
+}
+
+// Row is a job, or with Err the reason why a row is none.
+type Row struct {
+	// Position counts the rows that are not blank, and Line the lines of the file, both from 1. An
+	// error without a Position is the file's, and the last Row.
+	Position, Line int
+	Payload        []byte
+	ContentType    string
+	ID, Key        string
+	Err            error
+}
+
+// Lines returns a row for each line that is not blank. Unless the options say what the lines are,
+// they are JSON if the first starts with a brace or is a JSON array.
+func Lines(r io.Reader, options Options) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		lines := newLineReader(r, options.Encoding)
+		detect := options.ContentType == ""
+		isJSON := strings.Contains(options.ContentType, "json") || options.IDField != "" || options.KeyField != ""
+		for position := 1; ; position++ {
+			l, err := lines.nextFilled()
+			trimmed := bytes.TrimSpace(l.text)
+			if detect && l.err == nil && err == nil {
+				detect = false
+				isJSON = isJSON || trimmed[0] == '{' || trimmed[0] == '[' && json.Valid(trimmed)
+				if text := string(trimmed); text == "{" || text == "[" || text == "[{" {
+					err = errors.New("this JSON spans lines; put each job on one line, as `jq -c` does")
+				}
+			}
+			if err != nil {
+				yieldEnd(yield, l.number, err)
+				return
+			}
+			row := Row{Position: position, Line: l.number, Payload: l.text, ContentType: textType, Err: l.err}
+			if isJSON && row.Err == nil {
+				row.Payload, row.ContentType = trimmed, jsonType
+				row.Err = row.parseJSON(options)
+			}
+			if !yield(row) {
+				return
+			}
+		}
+	}
+}
+
+// yieldEnd reports why a file ends, unless it is complete.
+func yieldEnd(yield func(Row) bool, line int, err error) {
+	if !errors.Is(err, io.EOF) {
+		yield(Row{Line: line, Err: err})
+	}
+}
+
+func (r *Row) parseJSON(options Options) error {
+	if !json.Valid(r.Payload) {
+		return fmt.Errorf("the line is not JSON: %w", json.Unmarshal(r.Payload, new(json.RawMessage)))
+	}
+	if options.IDField == "" && options.KeyField == "" {
+		return nil
+	}
+	var members map[string]json.RawMessage
+	if json.Unmarshal(r.Payload, &members) != nil {
+		return errors.New("the line is not a JSON object, so it has no fields")
+	}
+	return r.takeFields(options, func(name string) (text string) {
+		var number json.Number // keeps every digit
+		if json.Unmarshal(members[name], &text) != nil && json.Unmarshal(members[name], &number) == nil {
+			return number.String()
+		}
+		return text
+	})
+}
+
+// takeFields sets the id and the key. value returns "" for a field without a usable value.
+func (r *Row) takeFields(options Options, value func(name string) string) error {
+	take := func(name string, to *string) error {
+		if name == "" {
+			return nil
+		}
+		if *to = strings.TrimSpace(value(name)); *to == "" {
+			return fmt.Errorf("the field %q has no text or number", name)
+		}
+		return nil
+	}
+	if err := take(options.IDField, &r.ID); err != nil {
+		return err
+	}
+	return take(options.KeyField, &r.Key)
+}

@@ -1,0 +1,189 @@
+package rows
+
+import (
+	"bytes"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+type format func(io.Reader, Options) iter.Seq[Row]
+
+// describe returns "position payload id key" for a job, and "position line N: cause" for an error.
+func describe(rows iter.Seq[Row]) (all []string) {
+	for row := range rows {
+		if row.Err != nil {
+			all = append(all, fmt.Sprintf("%d line %d: %v", row.Position, row.Line, row.Err))
+		} else {
+			all = append(all, strings.TrimSpace(fmt.Sprintf("%d %s %s %s", row.Position, row.Payload, row.ID, row.Key)))
+		}
+	}
+	return all
+}
+
+func utf16(text string, order unicode.Endianness, bom unicode.BOMPolicy) string {
+	encoded, _ := unicode.UTF16(order, bom).NewEncoder().String(text)
+	return encoded
+}
+
+func TestCSVGivesTheSameJobsHoweverItIsSaved(t *testing.T) {
+	const clean = "name,price,note\nZoë,\"1,5\",\"a\n\nb\"\n<Al>,2,\n<Al>,2,\n"
+	want := []string{
+		`1 {"name":"Zoë","price":"1,5","note":"a\n\nb"}`,
+		`2 {"name":"<Al>","price":"2","note":""}`,
+		`3 {"name":"<Al>","price":"2","note":""}`,
+	}
+	semicolons := strings.NewReplacer(`"1,5"`, "1,5", ",", ";").Replace(clean)
+	for name, text := range map[string]string{
+		"clean":            clean,
+		"no last newline":  strings.TrimSpace(clean),
+		"BOM":              "\ufeff" + clean,
+		"UTF-16LE":         utf16(clean, unicode.LittleEndian, unicode.UseBOM),
+		"UTF-16BE":         utf16(clean, unicode.BigEndian, unicode.UseBOM),
+		"CRLF and Ctrl-Z":  strings.ReplaceAll(clean, "\n", "\r\n") + "\x1a",
+		"CR":               strings.ReplaceAll(clean, "\n", "\r"),
+		"semicolons":       semicolons,
+		"tabs":             strings.ReplaceAll(semicolons, ";", "\t"),
+		"sep line":         "sep=;\r\n" + semicolons,
+		"empty rows":       "\n,,\n" + strings.ReplaceAll(clean, "2,\n", "2,\n\n,,\n \n"),
+		"empty columns":    ",name,price,note,,\n,Zoë,\"1,5\",\"a\n\nb\",,\n,<Al>,2,,,\n,<Al>,2,,,\n",
+		"title":            "Prices\n\n" + clean,
+		"padded title":     "Prices, March;;\n;;\n" + semicolons,
+		"spaces in header": strings.Replace(clean, ",price", ", price ", 1),
+	} {
+		t.Run(name, func(t *testing.T) {
+			if diff := cmp.Diff(want, describe(CSV(iotest.OneByteReader(strings.NewReader(text)), Options{}))); diff != "" {
+				t.Errorf("rows (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestRows(t *testing.T) {
+	long := strings.Repeat("x", protocol.MaxPayloadBytes+1)
+	fields := Options{IDField: "id", KeyField: "k"}
+	for _, c := range []struct {
+		name    string
+		read    format
+		text    string
+		options Options
+		// want has the start of each row's description.
+		want []string
+	}{
+		{"text", Lines, "\ufeff[a] x\r\n\r\n b\rb\n", Options{}, []string{"1 [a] x", "2  b", "3 b"}},
+		{"broken JSON", Lines, "{\"a\":\n\n {\"a\":1}\n", Options{}, []string{"1 line 1: the line is not JSON", `2 {"a":1}`}},
+		{"text with a brace", Lines, "{a}", Options{ContentType: "text/plain"}, []string{"1 {a}"}},
+		{"indented JSON", Lines, "[\n 1\n]", Options{}, []string{"0 line 1: this JSON spans lines"}},
+		{"JSON fields", Lines, `{"id":12345678901234567890,"k":"a"}` + "\n{\"id\":null}\n[]\n{\"id\":\"x\",\"k\":{}}", fields, []string{
+			`1 {"id":12345678901234567890,"k":"a"} 12345678901234567890 a`, `2 line 2: the field "id"`, "3 line 3: the line is not a JSON object", `4 line 4: the field "k"`,
+		}},
+		{"long line", Lines, "a\r\n" + long + "\r\n\xe9\nb", Options{}, []string{"1 a", "2 line 2: it is larger", "3 line 3: the text is not UTF-8", "4 b"}},
+		{"UTF-16 without BOM", Lines, utf16("a\nb", unicode.LittleEndian, unicode.IgnoreBOM), Options{}, []string{"0 line 1: this is not UTF-8"}},
+		{"nothing", CSV, "\n,,\n", Options{}, nil},
+		{"only a header", CSV, "a,b\n", Options{}, nil},
+		{"workbook", CSV, "PK\x03\x04\x14\x00", Options{}, []string{"0 line 1: this is a workbook"}},
+		{"Windows-1252", CSV, "a,b\n\xe9,1\nx,2", Options{}, []string{"1 line 2: the text is not UTF-8", `2 {"a":"x","b":"2"}`}},
+		{"named encoding", CSV, "a,b\n\xe9,\x80", Options{Encoding: charmap.Windows1252}, []string{`1 {"a":"é","b":"€"}`}},
+		{"CSV fields", CSV, "id,k\n 7 ,a\n,b\n", fields, []string{`1 {"id":" 7 ","k":"a"} 7 a`, `2 line 3: the field "id"`}},
+		{"unknown field", CSV, "ID,k\n1,2", fields, []string{`0 line 1: the header has no column "id"`}},
+		{"duplicate name", CSV, "a,b,a\n1,2,3", Options{}, []string{"0 line 1: columns 1 and 3"}},
+		{"empty name", CSV, "a,,c\n1,2,3", Options{}, []string{"1 line 2: column 2 has a value and no name"}},
+		{"no header", CSV, "1,x\n2,y", Options{}, []string{"0 line 1: it is unclear"}},
+		{"title like a header", CSV, "Prices, March\na,b,c\n1,2,3", Options{}, []string{"0 line 1: it is unclear"}},
+		{"given header", CSV, "Prices, March\na,b,c\n1,2,3", Options{HeaderLine: 2}, []string{`1 {"a":"1","b":"2","c":"3"}`}},
+		{"one column", CSV, "name\nx;y\nz\nw", Options{}, []string{`1 {"name":"x;y"}`, `2 {"name":"z"}`, `3 {"name":"w"}`}},
+		{"one column with commas", CSV, "price\n1,5\n2,5", Options{}, []string{"0 line 2: it is unclear"}},
+		{"title above one column", CSV, "Names\n\nname\nx", Options{}, []string{"0 line 1: it is unclear"}},
+		{"bad rows", CSV, "a,b\n1,\"open\n2,x\n3\n4,5\" disk\n5,x,y\na,b\n6,x\n7,\"open\n8,x\n", Options{}, []string{
+			"1 line 2: a quoted cell", `2 {"a":"2","b":"x"}`, "3 line 4: the row has only 1", "4 line 5: a cell has a quote",
+			"5 line 6: column 3", "6 line 7: the row repeats", `7 {"a":"6","b":"x"}`, "8 line 9: a quoted cell", `9 {"a":"8","b":"x"}`,
+		}},
+		{"long row", CSV, "a,b\n1,2\n1,\"x\n" + long + "\n3,4", Options{}, []string{`1 {`, "2 line 3: a quoted cell", "3 line 4: it is larger", `4 {"a":"3","b":"4"}`}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := describe(c.read(strings.NewReader(c.text), c.options))
+			for i := range min(len(got), len(c.want)) {
+				if strings.HasPrefix(got[i], c.want[i]) {
+					got[i] = c.want[i]
+				}
+			}
+			if diff := cmp.Diff(c.want, got); diff != "" {
+				t.Errorf("rows (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestReadErrorEndsTheRowsAndIsReported(t *testing.T) {
+	broken := errors.New("broken")
+	for _, read := range []format{Lines, CSV} {
+		var last Row
+		for last = range read(io.MultiReader(strings.NewReader("a,b\n"+strings.Repeat("1,2\n", sampleLines)+"3,cut"), iotest.ErrReader(broken)), Options{}) {
+			if bytes.Contains(last.Payload, []byte("cut")) {
+				t.Errorf("half a row became the job %s", last.Payload)
+			}
+		}
+		if !errors.Is(last.Err, broken) {
+			t.Errorf("the last row is %+v, want the reader's error", last)
+		}
+	}
+}
+
+func FuzzRows(f *testing.F) {
+	for _, seed := range []string{"a,b\n1,\"2\n3\"\n", "sep=;\rT;\ra;b\r1;2", "{\"a\":1}\n[", "\xff\xfea\x00", "T\n\"a,b\n,\n1,\xe9"} {
+		f.Add(seed, "", uint8(0))
+	}
+	f.Fuzz(func(t *testing.T, text, field string, headerLine uint8) {
+		for _, read := range []format{Lines, CSV} {
+			var before Row
+			for row := range read(strings.NewReader(text), Options{IDField: field, HeaderLine: int(headerLine % 4)}) {
+				if row.Position > 0 && (row.Position != before.Position+1 || row.Line <= before.Line) {
+					t.Fatalf("%+v follows %+v", row, before)
+				}
+				valid := len(row.Payload) > 0 && utf8.Valid(row.Payload) && (row.ContentType != jsonType || json.Valid(row.Payload))
+				if before = row; row.Err == nil && (!valid || (row.ID == "") != (field == "")) {
+					t.Fatalf("invalid job %+v", row)
+				}
+			}
+		}
+	})
+}
+
+func FuzzCSVReadsWhatWasWritten(f *testing.F) {
+	f.Add("a;b", "\"c\"\n,", uint8(1))
+	f.Fuzz(func(t *testing.T, a, b string, delimiter uint8) {
+		if !utf8.ValidString(a) || !utf8.ValidString(b) || strings.ContainsAny(a+b, "\r\x00\x1a\ufeff") {
+			t.Skip()
+		}
+		var text bytes.Buffer
+		writer := csv.NewWriter(&text)
+		writer.Comma = rune(",;\t"[delimiter%3])
+		if err := writer.WriteAll([][]string{{"a", "b", "c"}, {a, b, "x"}}); err != nil {
+			t.Fatal(err)
+		}
+		var got []map[string]string
+		for row := range CSV(&text, Options{}) {
+			var object map[string]string
+			if err := errors.Join(row.Err, json.Unmarshal(row.Payload, &object)); err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, object)
+		}
+		if diff := cmp.Diff([]map[string]string{{"a": a, "b": b, "c": "x"}}, got); diff != "" {
+			t.Errorf("rows (-written +read):\n%s", diff)
+		}
+	})
+}
