@@ -76,6 +76,7 @@ func command(version string) *cobra.Command {
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
+	root.AddCommand(initCommand(), submitCommand())
 	root.AddCommand(uiCommand())
 	sortIntoSections(root)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {

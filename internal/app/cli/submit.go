@@ -1,0 +1,188 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"mime"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// submitFlags are the flags of submit.
+type submitFlags struct {
+	target                  targetFlags
+	output                  output
+	lines, csv, wait, quiet bool
+	batchID, source         string
+
+	encoding, delimiter, notBefore, expires string
+	// read and job are completed by parse. job has what all jobs share.
+	read rows.Options
+	job  client.Submission
+}
+
+func submitCommand() *cobra.Command {
+	var f submitFlags
+	cmd := &cobra.Command{
+		Use:   "submit FLOW [--lines | --csv] [FILE...]",
+		Short: "Submit files, lines or CSV rows as jobs",
+		Long: `Submit makes a job of each file, or with --lines or --csv of each row. Without a file, or for -, it
+reads standard input.
+
+A job's id is the batch id and the row's position. The batch id is the file's digest, or for a pipe a
+random value that is printed. Submitting a batch again adds only the jobs that are missing, within the
+flow's deduplication window. A bad row is reported and skipped, and makes the exit code 1.`,
+		Example: `  workpulling submit orders --csv orders.csv --id-field order --key-field customer -n shop
+  workpulling submit thumbnails photos/*.jpg --priority low
+  echo hello | workpulling submit words --wait --data workpulling-data`,
+		Args: usageArgs(cobra.MinimumNArgs(1)),
+		RunE: f.target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+			if err := f.parse(cmd); err != nil {
+				return err
+			}
+			inputs, err := findInputs(args[1:])
+			if err != nil {
+				return err
+			}
+			return f.submit(cmd, flow, inputs)
+		}),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return completeFirst(f.target.flowNames)(cmd, args, prefix)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&f.lines, "lines", false, "make a job of each line of text or JSON Lines")
+	flags.BoolVar(&f.csv, "csv", false, "make a job of each CSV row, as a JSON object of strings")
+	flags.StringVar(&f.batchID, "batch-id", "", "start the jobs' ids with this `name` instead of the file's digest")
+	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
+	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
+	flags.StringVar(&f.read.ContentType, "content-type", "", "the jobs' media `type` (default: detected)")
+	flags.StringVar(&f.encoding, "encoding", "", "the rows' `encoding`, such as windows-1252 (default: UTF-8, or as the byte order mark says)")
+	flags.StringVar(&f.delimiter, "delimiter", "", "the `character` between CSV cells, or tab (default: detected)")
+	flags.IntVar(&f.read.HeaderLine, "header-line", 0, "the `number` of the line with the CSV header (default: detected)")
+	flags.StringVar(&f.job.Key, "key", "", "the `key` of all jobs, for fairness and order")
+	flags.StringVar(&f.read.KeyField, "key-field", "", "take each job's key from this `field`")
+	flags.StringVar(&f.job.Priority, "priority", "", "high, normal or low")
+	flags.DurationVar(&f.job.Delay, "delay", 0, "start no job before it has waited this long")
+	flags.StringVar(&f.notBefore, "not-before", "", "start no job before this RFC 3339 `time`")
+	flags.StringVar(&f.expires, "expires", "", "make a dead letter of a job that has not started by this `time`, or after this duration")
+	flags.BoolVar(&f.wait, "wait", false, "wait for the jobs, and print their results in the order of the input")
+	flags.BoolVarP(&f.quiet, "quiet", "q", false, "show no progress")
+	must(cmd.RegisterFlagCompletionFunc("priority", cobra.FixedCompletions([]string{"high", "normal", "low"}, cobra.ShellCompDirectiveNoFileComp)))
+	f.target.add(cmd)
+	f.output.add(cmd)
+	return cmd
+}
+
+// parse checks the flags, so that a mistake is reported once and not for each row.
+func (f *submitFlags) parse(cmd *cobra.Command) (err error) {
+	given := cmd.Flags().Changed
+	for _, name := range []string{"batch-id", "id-field", "key", "key-field", "source"} {
+		if given(name) && cmd.Flag(name).Value.String() == "" { // an unset variable in a script
+			return usagef("--%s is empty", name)
+		}
+	}
+	switch {
+	case f.lines && f.csv:
+		return usagef("--lines and --csv exclude each other")
+	case given("key") && given("key-field"):
+		return usagef("--key and --key-field exclude each other")
+	case !f.lines && !f.csv && (given("id-field") || given("key-field") || given("encoding")):
+		return usagef("--id-field, --key-field and --encoding need --lines or --csv")
+	case !f.csv && (given("delimiter") || given("header-line")):
+		return usagef("--delimiter and --header-line need --csv")
+	case given("header-line") && f.read.HeaderLine < 1:
+		return usagef("--header-line counts from 1")
+	}
+	if given("content-type") {
+		if _, _, err := mime.ParseMediaType(f.read.ContentType); err != nil {
+			return usagef("--content-type %q: %w", f.read.ContentType, err)
+		}
+	}
+	if given("encoding") {
+		if f.read.Encoding, err = htmlindex.Get(f.encoding); err != nil {
+			return usagef("--encoding %q is not known; examples are windows-1252, utf-16le and shift_jis", f.encoding)
+		}
+	}
+	if given("delimiter") {
+		delimiter := []rune(strings.NewReplacer("tab", "\t", `\t`, "\t").Replace(f.delimiter))
+		if len(delimiter) != 1 || strings.ContainsRune("\"\r\n\ufffd", delimiter[0]) {
+			return usagef("--delimiter %q: give one character other than a quote, or tab", f.delimiter)
+		}
+		f.read.Delimiter = delimiter[0]
+	}
+	return f.parseSchedule(cmd)
+}
+
+func (f *submitFlags) parseSchedule(cmd *cobra.Command) (err error) {
+	const prefix = "workpulling-"
+	headers := map[string]string{}
+	for _, name := range []string{"not-before", "delay", "expires", "priority", "key"} {
+		if flag := cmd.Flag(name); flag.Changed {
+			headers[prefix+name] = flag.Value.String()
+		}
+	}
+	if _, err := protocol.ParseSchedule(headers, time.Now()); err != nil {
+		return usagef("%s", strings.ReplaceAll(err.Error(), prefix, "--"))
+	}
+	if f.notBefore != "" {
+		if f.job.NotBefore, err = time.Parse(time.RFC3339, f.notBefore); err != nil {
+			return usagef("--not-before: %w", err)
+		}
+	}
+	if f.expires != "" {
+		if f.job.Expires, err = time.Parse(time.RFC3339, f.expires); err != nil {
+			if f.job.ExpiresIn, _ = time.ParseDuration(f.expires); f.job.ExpiresIn <= 0 {
+				return usagef("--expires %q: give a time such as 2030-01-31T12:00:00Z, or a duration such as 90s", f.expires)
+			}
+		}
+	}
+	return nil
+}
+
+// submit stores the jobs, with --wait waits for them at the same time, and always prints the counts.
+func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*input) error {
+	ctx, stop := context.WithCancelCause(cmd.Context())
+	defer stop(nil)
+	report := newSubmitReport(cmd, f, inputs, stop)
+	reader := newInputReader(f, cmd.InOrStdin(), inputs, report)
+	stopProgress := report.showProgress(ctx, flow)
+
+	onStored, finishWaiting := report.printJob, func() {}
+	if f.wait {
+		onStored, finishWaiting = waitForJobs(ctx, flow, report)
+	}
+	_, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
+		Source: f.source, OnWait: report.waiting,
+		OnReceipt: func(receipt client.Receipt) {
+			if job, stored := report.received(receipt); stored {
+				onStored(job)
+			}
+		},
+	})
+	if err != nil {
+		stop(err)
+	}
+	finishWaiting()
+	stopProgress()
+	if err = context.Cause(ctx); errors.Is(err, context.Canceled) {
+		err = interruptedError{err}
+	}
+	return report.finish(err)
+}
+
+// interruptedError words the end of a context for people.
+type interruptedError struct{ error }
+
+func (interruptedError) Error() string   { return "interrupted" }
+func (e interruptedError) Unwrap() error { return e.error }

@@ -1,0 +1,217 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+const (
+	stdinPath = "-"
+	// batchIDLength is the length of a batch id that is a digest or random.
+	batchIDLength = 16
+)
+
+// input is a file or standard input.
+type input struct {
+	path string
+	// stream is set if the input can be read only once. Its size is unknown then.
+	stream bool
+	size   int64
+}
+
+func (in *input) name() string {
+	if in.path == stdinPath {
+		return "standard input"
+	}
+	return in.path
+}
+
+// findInputs fails if a file is missing, before any job is submitted.
+func findInputs(paths []string) (inputs []*input, err error) {
+	if len(paths) == 0 {
+		paths = []string{stdinPath}
+	}
+	for i, path := range paths {
+		in := &input{path: path, stream: true}
+		if path != stdinPath {
+			info, err := os.Stat(path)
+			if err != nil {
+				return nil, usagef("cannot read %s: %w", path, errors.Unwrap(err))
+			} else if info.IsDir() {
+				return nil, usagef("%s is a directory; name its files, as in %s", path, filepath.Join(path, "*"))
+			}
+			in.stream, in.size = !info.Mode().IsRegular(), info.Size()
+		} else if slices.Contains(paths[:i], stdinPath) {
+			return nil, usagef("standard input can be read only once")
+		}
+		inputs = append(inputs, in)
+	}
+	return inputs, nil
+}
+
+// inputReader turns the inputs into jobs, and gives them their ids.
+type inputReader struct {
+	flags  *submitFlags
+	stdin  io.Reader
+	inputs []*input
+	report *submitReport
+	// batchID is given or random. If it is empty, each file has its digest.
+	batchID string
+	// uses counts the inputs of each batch id.
+	uses map[string]int
+}
+
+func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report *submitReport) *inputReader {
+	r := &inputReader{flags: flags, stdin: stdin, inputs: inputs, report: report, batchID: flags.batchID, uses: map[string]int{}}
+	at := slices.IndexFunc(inputs, func(in *input) bool { return in.stream })
+	if at >= 0 && r.batchID == "" && flags.read.IDField == "" {
+		r.batchID = strings.ToLower(rand.Text()[:batchIDLength])
+		report.rerunFlags = " with --batch-id " + r.batchID
+		report.notef("The batch id is random, because %s can be read only once. To repeat this batch, add --batch-id %s", inputs[at].name(), r.batchID)
+	}
+	return r
+}
+
+func (r *inputReader) jobs(ctx context.Context) iter.Seq[client.Submission] {
+	return func(yield func(client.Submission) bool) {
+		for _, in := range r.inputs {
+			if ctx.Err() != nil || !r.read(ctx, in, yield) {
+				return
+			}
+		}
+	}
+}
+
+// read yields the jobs of one input, and returns false once yield does.
+func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Submission) bool) bool {
+	content, batch, err := r.open(ctx, in)
+	if err != nil {
+		r.report.refuse(submittedJob{File: in.name()}, err.Error())
+		return true
+	}
+	defer content.Close()
+	empty := true
+	for row := range r.split(in, io.TeeReader(content, &r.report.bytesRead)) {
+		empty = false
+		job := submittedJob{File: in.name(), Line: row.Line}
+		if row.Position > 0 {
+			job.batch = batch
+		}
+		if row.Err != nil {
+			r.report.refuse(job, row.Err.Error())
+			continue
+		}
+		next := r.flags.job
+		next.ID = cmp.Or(row.ID, strconv.Itoa(row.Position))
+		if batch != "" {
+			next.ID = batch + "-" + next.ID
+		}
+		next.Payload, next.Key = row.Payload, cmp.Or(row.Key, next.Key)
+		next.ContentType = cmp.Or(r.flags.read.ContentType, row.ContentType)
+		if r.report.expect(job); !yield(next) {
+			return false
+		}
+	}
+	if empty {
+		r.report.notef("%s has no rows.", in.name())
+	}
+	return true
+}
+
+// open returns an input's content and its batch id, which is empty if the ids are fields alone.
+func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadCloser, batch string, err error) {
+	if in.path == stdinPath {
+		if isTerminal(r.stdin) {
+			r.report.notef("Reading standard input; Ctrl-D ends it.")
+		}
+		return io.NopCloser(r.stdin), r.nextBatch(r.batchID), nil
+	}
+	if !r.flags.lines && !r.flags.csv && in.size > protocol.MaxPayloadBytes {
+		return nil, r.nextBatch(r.batchID), rows.ErrTooLarge
+	}
+	file, err := os.Open(in.path)
+	if err != nil {
+		return nil, r.nextBatch(r.batchID), errors.Unwrap(err)
+	}
+	context.AfterFunc(ctx, func() { _ = file.Close() }) // ends a read
+	if r.batchID != "" || r.flags.read.IDField != "" {
+		return file, r.nextBatch(r.batchID), nil
+	}
+	hash := sha256.New()
+	if _, err = io.Copy(hash, file); err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, "", errors.Join(err, file.Close())
+	}
+	digest := hex.EncodeToString(hash.Sum(nil))[:batchIDLength]
+	if r.uses[digest] > 0 {
+		r.report.notef("%s has the same content as an earlier file, and is submitted as well.", in.name())
+	}
+	return file, r.nextBatch(digest), nil
+}
+
+// nextBatch numbers the later inputs that have the same batch id, so that their positions differ.
+func (r *inputReader) nextBatch(id string) string {
+	if r.uses[id]++; r.uses[id] == 1 || id == "" || r.flags.read.IDField != "" {
+		return id
+	}
+	return fmt.Sprint(id, ".", r.uses[id])
+}
+
+func (r *inputReader) split(in *input, content io.Reader) iter.Seq[rows.Row] {
+	options, extension := r.flags.read, strings.ToLower(filepath.Ext(in.path))
+	isJSONLines := extension == ".jsonl" || extension == ".ndjson"
+	switch {
+	case r.flags.csv:
+		options.OnHeader = func(line int, names []string) {
+			r.report.notef("%s: the header in line %d has the columns %q.", in.name(), line, names)
+		}
+		return rows.CSV(content, options)
+	case r.flags.lines:
+		if isJSONLines {
+			options.ContentType = cmp.Or(options.ContentType, "application/json")
+		}
+		return rows.Lines(content, options)
+	case len(r.inputs) == 1 && (isJSONLines || extension == ".csv"):
+		r.report.notef("%s becomes one job. For a job for each row, add --csv or --lines.", in.name())
+	}
+	return slices.Values([]rows.Row{wholeFile(content)})
+}
+
+// wholeFile returns the content unchanged as one row. Its type depends on nothing but the content,
+// because a repeated job must be the same on every machine.
+func wholeFile(content io.Reader) rows.Row {
+	payload, err := io.ReadAll(io.LimitReader(content, protocol.MaxPayloadBytes+1))
+	trimmed := bytes.TrimSpace(payload)
+	switch {
+	case err != nil:
+		return rows.Row{Err: err}
+	case len(payload) == 0:
+		return rows.Row{Err: errors.New("it is empty")}
+	case len(payload) > protocol.MaxPayloadBytes:
+		return rows.Row{Err: rows.ErrTooLarge}
+	case json.Valid(trimmed) && (trimmed[0] == '{' || trimmed[0] == '['):
+		return rows.Row{Position: 1, Payload: payload, ContentType: "application/json"}
+	}
+	return rows.Row{Position: 1, Payload: payload, ContentType: http.DetectContentType(payload)}
+}

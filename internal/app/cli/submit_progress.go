@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/workpulling/workpulling/client"
+)
+
+const (
+	// submitLogInterval is the time between lines of progress without a terminal.
+	submitLogInterval = 10 * time.Second
+	// stallInterval is how long the counts stand still before the flow is asked why.
+	stallInterval = 5 * time.Second
+)
+
+// byteCounter counts what is written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// showProgress prints the counts, and why they do not change, until stop is called.
+func (r *submitReport) showProgress(ctx context.Context, flow *client.Flow) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	every := func(interval time.Duration, f func()) {
+		running.Go(func() {
+			for ticks := time.Tick(interval); ; {
+				select {
+				case <-ctx.Done():
+					return
+				case <-ticks:
+					f()
+				}
+			}
+		})
+	}
+	switch {
+	case r.flags.quiet:
+	case isTerminal(r.cmd.ErrOrStderr()):
+		every(terminalProgressInterval, func() { r.locked(r.redrawProgress) })
+	default:
+		every(submitLogInterval, func() { r.locked(func() { r.say(r.progress()) }) })
+	}
+	var before submitSummary
+	var reason string
+	every(stallInterval, func() {
+		var stalled bool
+		r.locked(func() {
+			s := r.summary
+			stalled = s == before && (len(r.pending) > 0 || r.flags.wait && s.New+s.Known > s.Succeeded+s.Failed+s.Unread)
+			before = s
+		})
+		if !stalled {
+			return
+		}
+		if status, err := flow.Status(ctx); err == nil && status.Diagnosis.Health != client.HealthOK && status.Diagnosis.Reason != reason {
+			reason = status.Diagnosis.Reason
+			r.notef("%s", status.Diagnosis)
+		}
+	})
+	return func() { cancel(); running.Wait() }
+}
+
+// waiting says why no job can be stored. The progress repeats that it waits.
+func (r *submitReport) waiting(cause error) {
+	r.locked(func() {
+		r.waitsFor = "the flow"
+		r.sayOnce("Waiting, and trying again: " + cause.Error())
+	})
+}
+
+// The remaining methods need r.mu.
+
+func (r *submitReport) progress() string {
+	text := "So far " + r.counts()
+	if r.bytesTotal > 0 {
+		text += fmt.Sprintf(" (%d%% read)", min(100*r.bytesRead.Load()/r.bytesTotal, 100))
+	}
+	return text + unlessZero(", waiting for %s", r.waitsFor)
+}
+
+func (r *submitReport) redrawProgress() {
+	// Without a job there is nothing to show, and a person may be typing one.
+	if r.sent > 0 && (len(r.pending) > 0 || r.flags.wait || !isTerminal(r.cmd.InOrStdin()) || r.bytesTotal > 0) {
+		r.progressShown = true
+		fmt.Fprint(r.cmd.ErrOrStderr(), clearLine+r.progress())
+	}
+}
+
+func (r *submitReport) clearProgress() {
+	if r.progressShown {
+		r.progressShown = false
+		fmt.Fprint(r.cmd.ErrOrStderr(), clearLine)
+	}
+}

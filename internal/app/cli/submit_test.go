@@ -1,0 +1,114 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/onsi/gomega"
+	"github.com/onsi/gomega/gbytes"
+)
+
+// file writes a file, and returns its path.
+func (s *steered) file(name, content string) string {
+	path := filepath.Join(s.dir, name)
+	must(os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+func TestSubmit(t *testing.T) {
+	s := startSteered(t)
+	step := func(name string, run func()) {
+		t.Log(name)
+		run()
+	}
+	step("equal rows are two jobs, and a rerun adds none", func() {
+		rows := s.file("rows.csv", "Orders;\r\n\r\nid;item\r\n1;tea\r\n1;tea\r\n2;rice\r\n")
+		s.prints("submit jobs --wait --csv "+rows, 0, `(?m)^(\{"id":"1","item":"tea"\}\n){2}\{"id":"2","item":"rice"\}\n3 new, 0 known; 3 succeeded`)
+		s.prints("submit jobs --csv "+rows, 0, `0 new, 3 known`)
+		s.prints("submit jobs -o json --csv "+rows, 0, `"line":6,"id":"local\|\w{16}-3","state":"confirmed","new":false`, `\{"summary":\{"new":0,"known":3,"refused":0\}\}\n$`)
+	})
+	step("equal files are two jobs", func() {
+		files := s.file("a", "same") + " " + s.file("b", "same")
+		s.prints("submit jobs --wait "+files, 0, `b has the same content`, `same\nsame\n2 new`)
+		s.prints("submit jobs "+files, 0, `0 new, 2 known`)
+		s.prints("submit jobs "+s.file("empty", ""), exitFailed, `empty: it is empty`, `0 new, 0 known, 1 refused`)
+	})
+	step("a corrected row is added alone", func() {
+		out := s.prints("submit jobs --csv "+s.file("bad.csv", "a,b\n1,\"x\n2,y\n"), exitFailed, `bad.csv, line 2: a quoted cell`, `1 new, 0 known, 1 refused`)
+		batch := regexp.MustCompile(`--batch-id \w+`).FindString(out)
+		s.prints("submit jobs "+batch+" --csv "+s.file("bad.csv", "a,b\n1,x\n2,y\n"), 0, `1 new, 1 known`)
+		s.prints("submit jobs "+batch+" --csv "+s.file("bad.csv", "a,b\n1,x\n2,z\n"), exitFailed, `line 3: .* other content`, `0 new, 1 known, 1 refused`)
+	})
+	step("a row that the flow refuses does not hide the next", func() {
+		s.prints("submit jobs --lines "+s.file("large", strings.Repeat("x", 3<<20)+"\nsmall\n"), exitFailed, `large, line 1: `, `1 new, 0 known, 1 refused`)
+	})
+	step("fields give ids and keys", func() {
+		rows := s.file("ids.csv", "id,k\nx,1\nx,1\nx,2\n,3\n")
+		s.prints("submit jobs --id-field id --key-field k --delay 1h --priority low --csv "+rows, exitFailed,
+			`line 3: an earlier row has the same id and content`, `line 4: .* same id, and other content`, `line 5: the field "id"`, `1 new, 1 known, 2 refused`)
+		job, err := s.flow.Job(t.Context(), "x")
+		s.Expect([]string{job.Key, job.Priority, job.Phase}, err).To(gomega.Equal([]string{"1", "low", "scheduled"}))
+	})
+	step("a pipe has a random batch id", func() {
+		pipe := filepath.Join(s.dir, "pipe")
+		must(syscall.Mkfifo(pipe, 0o600))
+		for range 2 {
+			go func() { must(os.WriteFile(pipe, []byte("piped\n"), 0o600)) }()
+			s.prints("submit jobs --lines "+pipe, 0, `batch id is random`, `1 new, 0 known`)
+		}
+	})
+	step("a failed job sets the exit code", func() {
+		s.stdin = strings.NewReader("bad luck\ngood\n")
+		s.prints("submit jobs --lines --wait", exitDeadLetters, `standard input, line 1: job \S+ is dead-lettered: .*bad luck\ngood\n`, `1 succeeded; 1 failed`)
+	})
+	step("an interrupted stream continues", func() {
+		in, typed := io.Pipe()
+		defer typed.Close()
+		s.stdin = in
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		out, code := gbytes.NewBuffer(), make(chan int)
+		go func() { code <- s.execute(ctx, out, "submit jobs --lines --wait") }()
+		fmt.Fprint(typed, "one\ntwo\n")
+		s.Eventually(out, "1m").Should(gbytes.Say("one\ntwo\n"))
+		interrupt()
+		s.Expect(<-code).To(gomega.Equal(exitSignal))
+		s.Expect(out).To(gbytes.Say(`2 new, 0 known`))
+		s.stdin = strings.NewReader("one\ntwo\nthree\n")
+		s.prints("submit jobs --lines "+regexp.MustCompile(`--batch-id \w+`).FindString(string(out.Contents())), 0, `1 new, 2 known`)
+	})
+	step("an error still has counts", func() {
+		s.prints("submit nothing "+s.file("a", "a"), exitNotFound, `0 new, 0 known`)
+	})
+	step("a terminal gets no control characters", func() {
+		onTerminal(t)
+		s.stdin = strings.NewReader(hostileBytes)
+		s.Expect(rawControl.FindString(s.prints("submit jobs --wait -q --batch-id "+hostileName, 0, `title`))).To(gomega.BeEmpty())
+	})
+}
+
+func TestSubmitRefusesWrongFlagsBeforeItReads(t *testing.T) {
+	s := &steered{WithT: gomega.NewWithT(t), bench: &bench{t: t}, data: t.TempDir()}
+	for flags, message := range map[string]string{
+		"--lines --csv":           "exclude each other",
+		"--id-field id":           "need --lines or --csv",
+		"--batch-id=":             "--batch-id is empty",
+		"--priority urgent":       "--priority",
+		"--delay 2h --expires 1h": "--expires",
+		"--not-before tomorrow":   "--not-before",
+		"--csv --delimiter ab":    "one character",
+		"--csv --encoding none":   "not known",
+		"missing.csv":             "cannot read missing.csv",
+		".":                       "is a directory",
+		"- -":                     "only once",
+	} {
+		s.prints("submit jobs "+flags, exitUsage, message)
+	}
+}
