@@ -17,9 +17,11 @@ import (
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/metrics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
 )
@@ -41,6 +43,7 @@ func exporters() []exporter {
 	return []exporter{
 		{"Producer", inPod("producer"), registerProducer},
 		{"Worker", inPod("worker"), registerWorker},
+		{"Source", inPod("source"), registerSource},
 		{"Operator", "The operator's metrics Service, HTTPS, for those who may `get` the URL `/metrics`.", registerOperator},
 		{"Scaler", "Port 9441 of a scaler's pod, plain HTTP, path `/metrics`.", registerScaler},
 	}
@@ -76,6 +79,10 @@ func registerWorker(r registry) {
 	telemetry.RegisterLease(r, func() bool { return true }, func() int32 { return 1 }, func() uint64 { return 1 }, func() uint64 { return 0 })
 	telemetry.NewHandlerSeconds(r).Observe(protocol.Confirmed, 1)
 	telemetry.RegisterCertificate(r, served{}, func() (transport.Bundle, error) { return transport.Bundle{}, nil })
+}
+
+func registerSource(r registry) {
+	r.MustRegister(source.Collector(func() *protocolv1.SourceStatus { return &protocolv1.SourceStatus{Depth: new(int64)} }))
 }
 
 func registerOperator(r registry) {

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	kindFlow = v1alpha1.KindWorkPullingFlow
-	kindPool = v1alpha1.KindWorkerPool
+	kindFlow   = v1alpha1.KindWorkPullingFlow
+	kindPool   = v1alpha1.KindWorkerPool
+	kindSource = v1alpha1.KindJobSource
 )
 
 // entry is one object on its way in.
@@ -64,7 +65,8 @@ func (l *loader) take(ctx context.Context, e entry) []error {
 	case version == v1alpha1.GroupVersion && l.kinds[kind] != nil:
 		return l.ours(ctx, e, kind)
 	case version.Group == v1alpha1.GroupVersion.Group:
-		return e.errorf("kind", "%s of %s is not known to this version: it has %s and %s of %s", kind, apiVersion, kindFlow, kindPool, v1alpha1.GroupVersion)
+		return e.errorf("kind", "%s of %s is not known to this version: it has %s, %s and %s of %s",
+			kind, apiVersion, kindFlow, kindPool, kindSource, v1alpha1.GroupVersion)
 	case apiVersion == "v1" && kind == "List":
 		return l.items(ctx, e)
 	case apiVersion == "v1" && kind == "ConfigMap":
@@ -117,21 +119,24 @@ func (l *loader) ours(ctx context.Context, e entry, kind string) []error {
 		return e.refuse(id, list)
 	}
 	at := e.at("kind")
-	if kind == kindFlow {
-		flow := &v1alpha1.WorkPullingFlow{}
-		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(e.object, flow); err != nil {
-			return e.errorf("", "%v", err)
-		}
-		flow.Namespace = meta.Namespace
-		l.set.Flows = append(l.set.Flows, Flow{flow, at})
-		return nil
+	var object metav1.Object
+	var keep func()
+	switch kind {
+	case kindFlow:
+		flow := Flow{&v1alpha1.WorkPullingFlow{}, at}
+		object, keep = flow.WorkPullingFlow, func() { l.set.Flows = append(l.set.Flows, flow) }
+	case kindPool:
+		pool := Pool{&v1alpha1.WorkerPool{}, at}
+		object, keep = pool.WorkerPool, func() { l.set.Pools = append(l.set.Pools, pool) }
+	default:
+		source := Source{&v1alpha1.JobSource{}, at}
+		object, keep = source.JobSource, func() { l.set.Sources = append(l.set.Sources, source) }
 	}
-	pool := &v1alpha1.WorkerPool{}
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(e.object, pool); err != nil {
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(e.object, object); err != nil {
 		return e.errorf("", "%v", err)
 	}
-	pool.Namespace = meta.Namespace
-	l.set.Pools = append(l.set.Pools, Pool{pool, at})
+	object.SetNamespace(meta.Namespace)
+	keep()
 	return nil
 }
 

@@ -25,7 +25,7 @@ const Stdin = "-"
 // Stdin, which is read from stdin. The error joins all that is wrong in all of them.
 func Load(ctx context.Context, paths []string, stdin io.Reader) (Set, error) {
 	l := &loader{seen: map[identity]Position{}, kinds: map[string]*admission.Validator{}}
-	for kind, definition := range map[string][]byte{kindFlow: crd.WorkPullingFlow, kindPool: crd.WorkerPool} {
+	for kind, definition := range map[string][]byte{kindFlow: crd.WorkPullingFlow, kindPool: crd.WorkerPool, kindSource: crd.JobSource} {
 		validator, err := admission.New(definition)
 		if err != nil {
 			return Set{}, err
@@ -40,7 +40,7 @@ func Load(ctx context.Context, paths []string, stdin io.Reader) (Set, error) {
 	for _, file := range files {
 		errs = append(errs, l.file(ctx, file, stdin)...)
 	}
-	if len(errs) == 0 && len(l.set.Flows) == 0 && len(l.set.Pools) == 0 {
+	if len(errs) == 0 && len(l.set.Flows) == 0 && len(l.set.Pools) == 0 && len(l.set.Sources) == 0 {
 		errs = append(errs, errEmpty)
 	}
 	return l.set, errors.Join(errs...)

@@ -11,8 +11,9 @@ import (
 
 // Set is what the manifests hold, in the order in which they were read.
 type Set struct {
-	Flows []Flow
-	Pools []Pool
+	Flows   []Flow
+	Pools   []Pool
+	Sources []Source
 	// ConfigMaps and Secrets are there to fill environments with.
 	ConfigMaps []*corev1.ConfigMap
 	Secrets    []*corev1.Secret
@@ -29,6 +30,12 @@ type Flow struct {
 // Pool is a valid WorkerPool with all defaults.
 type Pool struct {
 	*v1alpha1.WorkerPool
+	At Position
+}
+
+// Source is a valid JobSource with all defaults.
+type Source struct {
+	*v1alpha1.JobSource
 	At Position
 }
 

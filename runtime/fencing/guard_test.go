@@ -203,6 +203,7 @@ func newCluster(t *testing.T) *cluster {
 	c.guard = fencing.New(fencing.Options{
 		Namespace: "shop", Flow: "orders", Audience: audience, Clock: c.clock,
 		AllowedServiceAccounts: func() []string { return c.allowed },
+		IsSource:               func(account string) bool { return account == "inbox-source" },
 		OnPodGone:              func(uid string) { c.gone <- uid },
 		OnIncarnationOver:      func(uid, boot, _ string) { c.over <- uid + "/" + boot },
 	}, clients)
@@ -362,6 +363,19 @@ func TestPodsComeAndGo(t *testing.T) {
 	}
 	if refusal := c.worker(t, "fresh/fresh-uid/app"); refusal == nil || refusal.Label != transport.LabelPodUnknown {
 		t.Errorf("a deleted pod: %v", refusal)
+	}
+}
+
+func TestSourcesMayOnlySubmitWithoutARole(t *testing.T) {
+	c := newCluster(t)
+	c.forbid["create"], c.forbid["get"] = true, true
+	for _, call := range []struct {
+		account, verb string
+		admitted      bool
+	}{{"inbox-source", "create", true}, {"inbox-source", "get", false}, {"app", "create", false}} {
+		if _, err := c.guard.AuthenticateSubmitter(t.Context(), "any/any/"+call.account, call.verb); (err == nil) != call.admitted {
+			t.Errorf("%+v: %v", call, err)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/servermetrics"
+	jobsource "github.com/workpulling/workpulling/internal/source"
 )
 
 // metrics serves the metrics of all sidecars, with the labels that the PodMonitors add in a cluster.
@@ -30,6 +31,11 @@ func (r *run) metrics() http.Handler {
 			all = append(all, withTargetLabels(w.sidecar.Metrics(), prometheus.Labels{
 				"namespace": w.pool.Namespace, "pool": w.pool.Name, "pod": w.name,
 			}))
+		}
+		for i, s := range r.plan.set.Sources {
+			registry := prometheus.NewRegistry()
+			registry.MustRegister(jobsource.Collector(r.jobSources[i].Status))
+			all = append(all, withTargetLabels(registry, prometheus.Labels{"namespace": s.Namespace, "flow": s.Spec.Flow, "source": s.Name}))
 		}
 		return all.Gather()
 	}))

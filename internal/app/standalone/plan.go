@@ -72,6 +72,9 @@ func newPlan(set *manifest.Set, o Options) (plan, error) {
 		}
 		p.pools = append(p.pools, planned)
 	}
+	for _, s := range set.Sources {
+		errs = append(errs, p.checkJobSource(s))
+	}
 	errs = append(errs, unknown("--replicas", o.Replicas, pools), unknown("--command", o.Commands, pools), unknown("--port", o.Ports, pools),
 		unknown("--env", o.Environment, pools), unknown("--dsn", o.Connections, flows),
 		unknown("--producer-command", o.ProducerCommands, flows), unknown("--producer-env", o.ProducerEnvironment, flows))

@@ -24,6 +24,13 @@ spec:
 ---
 `
 
+const outboxSource = `apiVersion: workpulling.dev/v1alpha1
+kind: JobSource
+metadata: {name: inbox}
+spec: {flow: orders, postgreSQL: {}, credentialsSecretRef: {name: db}}
+---
+`
+
 // loaded is the set of a manifest text.
 func loaded(t *testing.T, text string) (*manifest.Set, string) {
 	t.Helper()
@@ -119,18 +126,21 @@ func TestPlanRefuses(t *testing.T) {
 		options Options
 		want    string
 	}{
-		"no command":             {memory + pool("packers"), Options{}, "--command packers='python3 app.py'"},
-		"arguments alone":        {memory + pool("packers", "args: [work]"), Options{}, "no command"},
-		"no such program":        {memory + pool("packers", "command: [no-such-program]"), Options{}, "cannot be started on this machine"},
-		"no such directory":      {memory + pool("packers", "command: [sh]", "workingDir: /nowhere"), Options{}, "no directory of this machine"},
-		"no flow":                {runs, Options{}, "pulls from the flow orders of namespace default, which is not in the manifests"},
-		"another pool":           {memory + runs, Options{Replicas: map[string]int{"packer": 1}}, "--replicas names packer, which is not in the manifests: there are packers"},
-		"one port for two":       {memory + runs, Options{Ports: map[string]int{"packers": 8080}}, "2 replicas cannot share one port"},
-		"no connection string":   {postgres + runs, Options{}, "--dsn orders=env:DATABASE_URL"},
-		"a connection string":    {postgres + runs, Options{Connections: map[string]string{"orders": "postgres://u:p@h/d"}}, "everybody on this machine can read"},
-		"a variable that is not": {postgres + runs, Options{Connections: map[string]string{"orders": "env:NOT_SET"}}, "this variable is not set"},
-		"a connection to memory": {memory + runs, Options{Connections: map[string]string{"orders": "env:X"}}, "the queue of this flow is Memory"},
-		"one name in two places": {memory + runs + strings.Replace(memory, "name: orders", "name: orders\n  namespace: shop", 1), Options{}, "names of their own"},
+		"no command":              {memory + pool("packers"), Options{}, "--command packers='python3 app.py'"},
+		"arguments alone":         {memory + pool("packers", "args: [work]"), Options{}, "no command"},
+		"no such program":         {memory + pool("packers", "command: [no-such-program]"), Options{}, "cannot be started on this machine"},
+		"no such directory":       {memory + pool("packers", "command: [sh]", "workingDir: /nowhere"), Options{}, "no directory of this machine"},
+		"no flow":                 {runs, Options{}, "pulls from the flow orders of namespace default, which is not in the manifests"},
+		"another pool":            {memory + runs, Options{Replicas: map[string]int{"packer": 1}}, "--replicas names packer, which is not in the manifests: there are packers"},
+		"one port for two":        {memory + runs, Options{Ports: map[string]int{"packers": 8080}}, "2 replicas cannot share one port"},
+		"no connection string":    {postgres + runs, Options{}, "--dsn orders=env:DATABASE_URL"},
+		"a connection string":     {postgres + runs, Options{Connections: map[string]string{"orders": "postgres://u:p@h/d"}}, "everybody on this machine can read"},
+		"a variable that is not":  {postgres + runs, Options{Connections: map[string]string{"orders": "env:NOT_SET"}}, "this variable is not set"},
+		"a connection to memory":  {memory + runs, Options{Connections: map[string]string{"orders": "env:X"}}, "the queue of this flow is Memory"},
+		"a source without flow":   {outboxSource, Options{}, "source inbox: its flow orders is not in the manifests"},
+		"a source into memory":    {memory + outboxSource, Options{}, "would lose acknowledged messages"},
+		"a source without Secret": {fmt.Sprintf(testFlow, "Local") + outboxSource, Options{}, "the Secret db is not in the manifests"},
+		"one name in two places":  {memory + runs + strings.Replace(memory, "name: orders", "name: orders\n  namespace: shop", 1), Options{}, "names of their own"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			set, _ := loaded(t, c.text)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/manifest"
+	jobsource "github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
 	"github.com/workpulling/workpulling/sidecar/producer"
@@ -36,6 +37,7 @@ type run struct {
 	producers     map[string]*producer.Sidecar
 	replicas      []*replica
 	sources       []*source
+	jobSources    []*jobsource.Loop // in the order of the manifests
 	listener      *listener
 	paces         map[string]*pace
 }
@@ -95,6 +97,13 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		}
 		r.producers[flow.Name], flows[flow.Name] = made, made.Intake()
 	}
+	for _, s := range r.plan.set.Sources {
+		loop, err := r.newJobSource(s)
+		if err != nil {
+			return err
+		}
+		r.jobSources = append(r.jobSources, loop)
+	}
 	token, err := r.secret.Token(submitter)
 	if err != nil {
 		return err
@@ -150,6 +159,12 @@ func (r *run) serve(ctx context.Context) error {
 	for _, s := range r.sources {
 		sources.start(s.run)
 	}
+	for _, loop := range r.jobSources {
+		sources.start(func(ctx context.Context) error {
+			loop.Run(ctx)
+			return nil
+		})
+	}
 	watch := newLayer(end)
 	watch.start(r.watch)
 	for _, flow := range r.plan.flows {
@@ -180,6 +195,9 @@ func (r *run) conclude(cause error, left []Status) error {
 	for _, status := range left {
 		stored += status.Stored + status.InFlight
 		letters += status.DeadLetters
+		for _, s := range status.Sources {
+			letters += s.SetAside
+		}
 		if status.State == stateFailed && errors.Is(cause, errDone) {
 			cause = fmt.Errorf("flow %s is halted: %s", status.Flow, printable(status.Message))
 		}
@@ -230,6 +248,7 @@ func (r *run) statuses(ctx context.Context) []Status {
 		} else if err := r.producers[flow.Name].QueueError(); err != nil {
 			status.Message = err.Error()
 		}
+		status.Sources = r.sourceStatuses(flow.Name)
 		if r.paces[flow.Name] == nil {
 			r.paces[flow.Name] = &pace{}
 		}

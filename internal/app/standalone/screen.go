@@ -136,6 +136,13 @@ func (s *Screen) announce(statuses []Status) {
 	before := s.troubles
 	s.troubles = map[string]string{}
 	for _, status := range statuses {
+		for _, source := range status.Sources {
+			if name := status.Flow + "/" + source.Name; source.trouble() != "" {
+				if s.troubles[name] = source.Reason; before[name] != source.Reason {
+					s.write(s.erase() + status.Flow + ": " + source.String() + "\n" + s.draw())
+				}
+			}
+		}
 		if status.Message == "" && status.Stall == "" && status.CallbackFailure == "" {
 			continue
 		}
@@ -182,6 +189,9 @@ func line(s Status) string {
 		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
 	}
 	parts := []string{text, printable(s.Message), printable(s.Stall), printable(s.CallbackFailure)}
+	for _, source := range s.Sources {
+		parts = append(parts, source.String())
+	}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 

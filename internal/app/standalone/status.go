@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -47,6 +48,8 @@ type Status struct {
 	Stall string `json:"stall,omitempty"`
 	// QueueFormat is the version of the queue's stored format.
 	QueueFormat uint64 `json:"queueFormat,omitempty"`
+	// Sources are the flow's JobSources.
+	Sources []SourceStatus `json:"sources,omitempty"`
 
 	cursor int64 // of the store: it moves with each new job
 	quiet  bool  // nothing is on its way to the queue
@@ -98,7 +101,8 @@ func statusOf(flow string, now time.Time, stats endpoint.ProducerStats) Status {
 // delivered, or it is a dead letter or waits behind one. Scheduled and limited jobs are waited for.
 func (s Status) done() bool {
 	behindDeadLetters := s.BlockedKeys > 0 && s.Blocked == s.Stored && s.wantedSlots == 0
-	return s.State == stateRunning && s.quiet && (s.Stored == 0 || behindDeadLetters) && s.InFlight == 0 && s.PendingCallbacks == 0
+	return s.State == stateRunning && s.quiet && (s.Stored == 0 || behindDeadLetters) && s.InFlight == 0 && s.PendingCallbacks == 0 &&
+		!slices.ContainsFunc(s.Sources, SourceStatus.pending)
 }
 
 // pace measures the rate of a counter over the last paceWindow.

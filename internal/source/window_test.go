@@ -1,0 +1,99 @@
+package source
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// The model is a producer that refuses and restarts at random, and a broker that is slow to confirm.
+func TestWindowKeepsOrderAndAcknowledgesInTurn(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := &window{strict: true}
+		entries := map[string]*entry{}
+		for i := range rapid.IntRange(1, 12).Draw(t, "messages") {
+			e := newEntry("inbox", Message{ID: fmt.Sprint(i), Key: rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "key")}, 1)
+			w.entries, entries[e.job.MessageID] = append(w.entries, e), e
+		}
+		all := slices.Clone(w.entries)
+		invalid := rapid.SampledFrom(all).Draw(t, "invalid")
+		stored, accepted := map[*entry]bool{}, map[*entry]bool{}
+		var unanswered []protocol.Produced
+		var unconfirmed []settlement
+		session, upTo := 0, uint64(0)
+		for step := 0; len(w.entries) > 0; step++ {
+			if step > 500 {
+				t.Fatalf("%d messages are stuck", len(w.entries))
+			}
+			fault := -1
+			if step < 60 {
+				fault = rapid.IntRange(0, 9).Draw(t, "fault")
+			}
+			if fault == 0 {
+				session, upTo, unanswered = session+1, 0, nil
+			}
+			upTo++
+			w.receive(protocol.RequestNext{Session: fmt.Sprint(session), UpTo: upTo})
+			w.paused = w.paused && fault == 1
+			for _, d := range w.takeDecided() {
+				if d.aside != (d.entry == invalid) || d.aside == stored[d.entry] {
+					t.Fatalf("message %s is settled wrongly: %+v", d.entry.message.ID, d)
+				}
+				unconfirmed = append(unconfirmed, d)
+			}
+			for _, message := range w.send() {
+				switch m := message.(type) {
+				case protocol.Produced:
+					unanswered = append(unanswered, m)
+				case protocol.StoredAck:
+					if accepted[entries[m.MessageID]] = true; !entries[m.MessageID].settled {
+						t.Fatalf("StoredAck for %s came before the broker's confirmation", m.MessageID)
+					}
+				}
+			}
+			if len(unconfirmed) > 0 && fault < 5 {
+				unconfirmed[0].entry.settled, unconfirmed = true, unconfirmed[1:]
+			}
+			if len(unanswered) == 0 || fault > 7 {
+				continue
+			}
+			m, e := unanswered[0], entries[unanswered[0].Job.MessageID]
+			unanswered = unanswered[1:]
+			code := map[int]protocol.RefusalCode{2: protocol.RefusedQueueFull, 3: protocol.RefusedSuspended}[fault]
+			if e == invalid {
+				code = protocol.RefusedInvalid
+			}
+			if code != "" {
+				w.receive(protocol.Refused{Session: m.Session, Token: m.Token, Code: code, Reason: "refused"})
+				continue
+			}
+			for _, earlier := range all[:slices.Index(all, e)] {
+				if e.key != "" && earlier.key == e.key && !stored[earlier] && !earlier.settled {
+					t.Fatalf("message %s is stored before %s", e.message.ID, earlier.message.ID)
+				}
+			}
+			stored[e] = true
+			w.receive(protocol.Stored{Session: m.Session, Token: m.Token, Verdict: protocol.StoredNew})
+		}
+		if len(accepted) != len(all)-1 {
+			t.Fatalf("%d of %d messages got a StoredAck", len(accepted), len(all)-1)
+		}
+	})
+}
+
+func TestWindowRenamesAJobWhoseIDIsTaken(t *testing.T) {
+	w := &window{entries: []*entry{newEntry("inbox", Message{ID: "1"}, 1)}}
+	w.receive(protocol.RequestNext{Session: "s", UpTo: 2})
+	first := w.send()[0].(protocol.Produced)
+	w.receive(protocol.Stored{Session: "s", Token: first.Token, Verdict: protocol.BodyMismatch})
+	if decided := w.takeDecided(); len(decided) > 0 {
+		t.Fatal("the message was acknowledged, but is not stored")
+	}
+	if again := w.send()[1].(protocol.Produced); again.Job.MessageID == first.Job.MessageID {
+		t.Errorf("the job was submitted as %s again", again.Job.MessageID)
+	}
+}
