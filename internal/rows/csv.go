@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // CSV returns each row below the header as a JSON object of strings, in the order of the columns.
@@ -20,6 +21,7 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 			return
 		}
 		records := newRecordReader(lines, options.Delimiter)
+		records.parser.TrimLeadingSpace = len(lines.unread) > 0 && isSpaced(lines.unread[0].text, options.Delimiter)
 		header, err := records.next()
 		var columns []string
 		if err == nil {
@@ -50,6 +52,12 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 			}
 		}
 	}
+}
+
+// isSpaced reports whether a header has a space after each delimiter. Such spaces are not data.
+func isSpaced(header []byte, delimiter rune) bool {
+	count := bytes.Count(header, []byte(string(delimiter)))
+	return !unicode.IsSpace(delimiter) && count > 0 && count == bytes.Count(header, []byte(string(delimiter)+" "))
 }
 
 // columnsOf returns the names in a header, up to the last one that is not empty.

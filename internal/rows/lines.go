@@ -126,8 +126,11 @@ func checkIsText(first []byte) error {
 }
 
 func checkEncoding(text []byte) error {
-	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
-		return nil
+	switch {
+	case !utf8.Valid(text):
+		return errors.New("the text is not UTF-8; name the file's encoding, as in --encoding windows-1252")
+	case bytes.IndexByte(text, 0) >= 0:
+		return errors.New("the text has a NUL byte; remove it")
 	}
-	return errors.New("the text is not UTF-8; name the file's encoding, as in --encoding windows-1252")
+	return nil
 }

@@ -54,13 +54,13 @@ type Row struct {
 func Lines(r io.Reader, options Options) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		lines := newLineReader(r, options.Encoding)
-		detect := options.ContentType == ""
+		detect, first := options.ContentType == "", true
 		isJSON := strings.Contains(options.ContentType, "json") || options.IDField != "" || options.KeyField != ""
 		for position := 1; ; position++ {
 			l, err := lines.nextFilled()
 			trimmed := bytes.TrimSpace(l.text)
-			if detect && l.err == nil && err == nil {
-				detect = false
+			if first && len(trimmed) > 0 && (detect || isJSON) {
+				first = false
 				isJSON = isJSON || trimmed[0] == '{' || trimmed[0] == '[' && json.Valid(trimmed)
 				if text := string(trimmed); text == "{" || text == "[" || text == "[{" {
 					err = errors.New("this JSON spans lines; put each job on one line, as `jq -c` does")

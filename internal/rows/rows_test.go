@@ -60,6 +60,7 @@ func TestCSVGivesTheSameJobsHoweverItIsSaved(t *testing.T) {
 		"sep line":         "sep=;\r\n" + semicolons,
 		"empty rows":       "\n,,\n" + strings.ReplaceAll(clean, "2,\n", "2,\n\n,,\n \n"),
 		"empty columns":    ",name,price,note,,\n,Zoë,\"1,5\",\"a\n\nb\",,\n,<Al>,2,,,\n,<Al>,2,,,\n",
+		"spaces":           strings.ReplaceAll(semicolons, ";", "; "),
 		"title":            "Prices\n\n" + clean,
 		"padded title":     "Prices, March;;\n;;\n" + semicolons,
 		"spaces in header": strings.Replace(clean, ",price", ", price ", 1),
@@ -87,6 +88,8 @@ func TestRows(t *testing.T) {
 		{"broken JSON", Lines, "{\"a\":\n\n {\"a\":1}\n", Options{}, []string{"1 line 1: the line is not JSON", `2 {"a":1}`}},
 		{"text with a brace", Lines, "{a}", Options{ContentType: "text/plain"}, []string{"1 {a}"}},
 		{"indented JSON", Lines, "[\n 1\n]", Options{}, []string{"0 line 1: this JSON spans lines"}},
+		{"JSON array", Lines, "[\n{}\n]", Options{ContentType: jsonType}, []string{"0 line 1: this JSON spans lines"}},
+		{"NUL", Lines, "a\nb\x00", Options{}, []string{"1 a", "2 line 2: the text has a NUL"}},
 		{"JSON fields", Lines, `{"id":12345678901234567890,"k":"a"}` + "\n{\"id\":null}\n[]\n{\"id\":\"x\",\"k\":{}}", fields, []string{
 			`1 {"id":12345678901234567890,"k":"a"} 12345678901234567890 a`, `2 line 2: the field "id"`, "3 line 3: the line is not a JSON object", `4 line 4: the field "k"`,
 		}},

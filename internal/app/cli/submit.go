@@ -133,7 +133,7 @@ func (f *submitFlags) parseSchedule(cmd *cobra.Command) (err error) {
 		}
 	}
 	if _, err := protocol.ParseSchedule(headers, time.Now()); err != nil {
-		return usagef("%s", strings.ReplaceAll(err.Error(), prefix, "--"))
+		return usagef("%s", strings.NewReplacer(prefix, "--", "invalid message: the option ", "").Replace(err.Error()))
 	}
 	if f.notBefore != "" {
 		if f.job.NotBefore, err = time.Parse(time.RFC3339, f.notBefore); err != nil {

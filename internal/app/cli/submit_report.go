@@ -214,7 +214,7 @@ func (r *submitReport) finish(err error) error {
 	}
 	switch {
 	case err != nil && (s.New+s.Known > 0 || errors.Is(err, context.Canceled)):
-		r.advise("Stored jobs still run, and a few may not be counted. To continue, repeat the command within the flow's deduplication window" + r.rerunFlags)
+		r.advise("Stored jobs still run, and a few may not be counted. To continue, repeat the command within the flow's deduplication window" + cmp.Or(r.rerunFlags, "."))
 	case err != nil:
 	case s.Refused > 0:
 		err = fmt.Errorf("not everything was submitted: %d refused", s.Refused)
