@@ -16,7 +16,7 @@ COPY . .
 ARG TARGETARCH
 ENV CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH
 RUN ["go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", "/out/", \
-     "./cmd/operator", "./cmd/prestop", "./cmd/scaler", "./cmd/sidecar"]
+     "./cmd/operator", "./cmd/prestop", "./cmd/scaler", "./cmd/sidecar", "./cmd/source", "./cmd/workpulling"]
 
 FROM ${BASE}
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

@@ -16,6 +16,7 @@ import (
 )
 
 var fileOfKind = map[string]string{
+	"JobSource":       "workpulling.dev_jobsources.yaml",
 	"WorkerPool":      "workpulling.dev_workerpools.yaml",
 	"WorkPullingFlow": "workpulling.dev_workpullingflows.yaml",
 }

@@ -133,7 +133,7 @@ metrics:
     interval: 30s
     labels: {}
   podMonitor:
-    # Scrapes producers and workers. Needs the PodMonitor kind in the cluster.
+    # Scrapes producers, workers and sources. Needs the PodMonitor kind in the cluster.
     enabled: false
     interval: 30s
     labels: {}

@@ -1,4 +1,4 @@
-# Argo CD health checks for flows and pools:
+# Argo CD health checks for flows, pools and sources:
 #
 #   kubectl -n argocd patch configmap argocd-cm --patch-file config/argocd/argocd-cm.yaml
 apiVersion: v1
@@ -44,3 +44,4 @@ data:
     end
     return health("Healthy", ready)
   resource.customizations.health.workpulling.dev_WorkerPool: *health
+  resource.customizations.health.workpulling.dev_JobSource: *health

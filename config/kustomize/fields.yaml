@@ -2,10 +2,12 @@
 # containers in any kind.
 templateLabels: &labels
   - {group: workpulling.dev, kind: WorkerPool, path: spec/template/metadata/labels, create: true}
+  - {group: workpulling.dev, kind: JobSource, path: spec/template/metadata/labels, create: true}
   - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/producer/template/metadata/labels, create: true}
 commonLabels: *labels
 commonAnnotations:
   - {group: workpulling.dev, kind: WorkerPool, path: spec/template/metadata/annotations, create: true}
+  - {group: workpulling.dev, kind: JobSource, path: spec/template/metadata/annotations, create: true}
   - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/producer/template/metadata/annotations, create: true}
 images:
   - {group: workpulling.dev, kind: WorkPullingFlow, path: "spec/producer/template/spec/volumes[]/image/reference"}

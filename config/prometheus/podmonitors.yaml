@@ -1,4 +1,4 @@
-# The producers and workers of all namespaces. The chart's podmonitors.yaml has the same endpoints.
+# The producers, workers and sources of all namespaces. The chart's podmonitors.yaml has the same endpoints.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -35,3 +35,21 @@ spec:
       relabelings:
         - {action: replace, targetLabel: job, replacement: workpulling-worker}
         - {action: replace, targetLabel: pool, sourceLabels: [__meta_kubernetes_pod_label_workpulling_dev_pool]}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: workpulling-sources
+spec:
+  namespaceSelector:
+    any: true
+  selector:
+    matchLabels:
+      workpulling.dev/role: source
+  podMetricsEndpoints:
+    - port: wp-metrics
+      interval: 30s
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: workpulling-source}
+        - {action: replace, targetLabel: source, sourceLabels: [__meta_kubernetes_pod_label_workpulling_dev_source]}
+        - {action: replace, targetLabel: flow, sourceLabels: [__meta_kubernetes_pod_label_workpulling_dev_flow]}

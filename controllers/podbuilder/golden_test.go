@@ -54,6 +54,7 @@ func TestGolden(t *testing.T) {
 			}
 			return ProducerStatefulSet(flow, image, corev1.ReadWriteOnce)
 		},
+		"source": func() (any, error) { return Builder{Image: image}.SourceDeployment(makeSource()) },
 		"producer-with-app": func() (any, error) {
 			return ProducerStatefulSet(withProducerApp(makeFlow()), image, corev1.ReadWriteOnce)
 		},
@@ -150,6 +151,18 @@ func makeFlow() *v1alpha1.WorkPullingFlow {
 		Spec: v1alpha1.WorkPullingFlowSpec{
 			Queue:   v1alpha1.QueueSpec{Type: v1alpha1.QueueLocal},
 			Runtime: v1alpha1.ProducerRuntimeSpec{Resources: resources()},
+		},
+	}
+}
+
+func makeSource() *v1alpha1.JobSource {
+	return &v1alpha1.JobSource{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "media", Name: "uploads"},
+		Spec: v1alpha1.JobSourceSpec{
+			Flow: "thumbnails", RabbitMQ: v1alpha1.RabbitMQSourceSpec{Queue: "uploads"},
+			CredentialsSecretRef:       v1alpha1.CredentialsSecretRef{Name: "broker", URLKey: "uri"},
+			CASecretRef:                v1alpha1.CASecretRef{Name: "broker-tls", Key: "root.pem"},
+			ClientCertificateSecretRef: v1alpha1.SecretRef{Name: "uploads-tls"},
 		},
 	}
 }

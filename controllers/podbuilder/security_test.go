@@ -19,7 +19,13 @@ func TestRestricted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, pod := range pods(t) {
+	source, err := Builder{Image: image}.SourceDeployment(makeSource())
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := pods(t)
+	all["source"] = source.Spec.Template
+	for name, pod := range all {
 		level := psapi.LevelVersion{Level: psapi.LevelRestricted, Version: psapi.LatestVersion()}
 		for _, result := range evaluator.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec) {
 			if !result.Allowed {

@@ -56,7 +56,7 @@ func ProducerSources(flow *v1alpha1.WorkPullingFlow, sources []v1alpha1.JobSourc
 	var admitted []runtimeconfig.ProducerSource
 	for i := range sources {
 		if s := &sources[i]; s.Namespace == flow.Namespace && s.Spec.Flow == flow.Name {
-			admitted = append(admitted, runtimeconfig.ProducerSource{Name: s.Name, ServiceAccount: SourceServiceAccount(s)})
+			admitted = append(admitted, runtimeconfig.ProducerSource{Name: s.Name, ServiceAccount: SourceServiceAccount(s), Suspended: s.IsSuspended()})
 		}
 	}
 	slices.SortFunc(admitted, func(a, b runtimeconfig.ProducerSource) int { return cmp.Compare(a.Name, b.Name) })

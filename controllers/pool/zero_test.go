@@ -47,6 +47,12 @@ func TestPlanZero(t *testing.T) {
 
 		"asleep":      {view: idler(), edit: func(v *zeroView) { v.Replicas = 0 }, reason: v1alpha1.ReasonAsleep, text: "the first job that waits wakes the pool"},
 		"a job waits": {view: idler(waits("orders")), edit: func(v *zeroView) { v.Replicas = 0 }, move: wake, text: `jobs of flow "orders" wait`},
+		"a job waits beside an unknown depth": {
+			view: idler(zeroFlow{Name: "orders", Waiting: 1, UnknownDepth: "no depth"}), edit: func(v *zeroView) { v.Replicas = 0 }, move: wake,
+		},
+		"an unknown depth keeps the last worker": {
+			view: idler(zeroFlow{Name: "orders", Quiet: time.Hour, UnknownDepth: "no depth"}), reason: v1alpha1.ReasonMetricsUnknown, text: "no depth",
+		},
 		"a job is elsewhere": {
 			view: idler(zeroFlow{Name: "orders", InFlight: 3}), edit: func(v *zeroView) { v.Replicas = 0 }, reason: v1alpha1.ReasonAsleep,
 		},

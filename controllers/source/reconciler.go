@@ -142,7 +142,10 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, ob
 	var changed []conditions.Transition
 	after.Status, changed = makeStatus(o, p, obstacle)
 	ready = meta.IsStatusConditionTrue(after.Status.Conditions, v1alpha1.ConditionReady)
-	r.Metrics.Source(after.Namespace, after.Name, ready)
+	if o.source.Status.ObservedGeneration != after.Generation {
+		r.Metrics.ForgetSource(after.Namespace, after.Name) // its flow may have changed
+	}
+	r.Metrics.Source(after.Namespace, after.Name, after.Spec.Flow, ready)
 	wrote, err := patch.Status(ctx, r.Keeper.Client, o.source, after)
 	if wrote {
 		r.Metrics.StatusWrite(v1alpha1.KindJobSource)

@@ -33,7 +33,7 @@ func fieldsPage(dir string) (string, error) {
 	}
 	var page strings.Builder
 	page.WriteString(fieldsIntro)
-	// The flow comes before the pool, which names it.
+	// The flow comes before the pool and the source, which name it.
 	for _, file := range slices.Backward(slices.Sorted(slices.Values(files))) {
 		raw, err := os.ReadFile(file)
 		if err != nil {

@@ -30,8 +30,11 @@ type program struct {
 
 var (
 	operatorImage = program{
-		packages: []string{"./cmd/operator", "./cmd/prestop", "./cmd/scaler", "./cmd/sidecar"},
-		paths:    []string{"workpulling/operator", "workpulling/prestop", "workpulling/scaler", "workpulling/sidecar"},
+		packages: []string{"./cmd/operator", "./cmd/prestop", "./cmd/scaler", "./cmd/sidecar", "./cmd/source", "./cmd/workpulling"},
+		paths: []string{
+			"workpulling/operator", "workpulling/prestop", "workpulling/scaler", "workpulling/sidecar",
+			"workpulling/source", "workpulling/workpulling",
+		},
 	}
 	sampleImage = program{packages: []string{"./examples/sample-app"}, paths: []string{"app"}}
 )

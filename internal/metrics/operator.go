@@ -51,7 +51,7 @@ func NewOperator(registry crmetrics.RegistererGatherer, authority Authority) *Op
 		}, []string{"namespace", "flow"}),
 		sources: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "workpulling_operator_source_ready", Help: "1 if a JobSource has Ready=True, and otherwise 0.",
-		}, []string{"namespace", "source"}),
+		}, []string{"namespace", "source", "flow"}),
 		statusWrites: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "workpulling_operator_status_writes_total", Help: "Writes of a status, by kind. At rest it does not move.",
 		}, []string{"kind"}),
@@ -147,17 +147,17 @@ func (m *Operator) ForgetFlow(namespace, flow string) {
 }
 
 // Source sets whether a JobSource is ready.
-func (m *Operator) Source(namespace, source string, ready bool) {
+func (m *Operator) Source(namespace, source, flow string, ready bool) {
 	var value float64
 	if ready {
 		value = 1
 	}
-	m.sources.WithLabelValues(namespace, source).Set(value)
+	m.sources.WithLabelValues(namespace, source, flow).Set(value)
 }
 
 // ForgetSource removes the series of a JobSource.
 func (m *Operator) ForgetSource(namespace, source string) {
-	m.sources.DeleteLabelValues(namespace, source)
+	m.sources.DeletePartialMatch(prometheus.Labels{"namespace": namespace, "source": source})
 }
 
 // StatusWrite counts one write of a status.

@@ -21,6 +21,9 @@ type ProducerSource struct {
 	// ServiceAccount, in the flow's namespace, may submit jobs and report for the source without a
 	// Role. If it is empty, any submitter may report.
 	ServiceAccount string `json:"serviceAccount,omitempty"`
+	// Suspended makes the producer report the source as SourcePaused even without a pod or a broker,
+	// so that its unknown depth holds no worker.
+	Suspended bool `json:"suspended,omitempty"`
 }
 
 // Source is the document of a JobSource's pod. Exactly one broker is set. A change is applied

@@ -53,7 +53,7 @@ func TestHealthChecks(t *testing.T) {
 			argocd.Health{Status: "Suspended", Message: "Paused"},
 		},
 	} {
-		for _, kind := range []string{"WorkPullingFlow", "WorkerPool"} {
+		for _, kind := range []string{"WorkPullingFlow", "WorkerPool", "JobSource"} {
 			object := new(unstructured.Unstructured)
 			must(t, yaml.Unmarshal([]byte(`{apiVersion: workpulling.dev/v1alpha1, kind: `+kind+`, metadata: {generation: 2}, status: `+c.status+`}`), object))
 			got, err := checks.Health(object)

@@ -114,13 +114,14 @@ labels:
 		`{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: old}}`,
 		`{apiVersion: apps/v1, kind: Deployment, metadata: {name: d}, spec: {template: `+template+`}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkerPool, metadata: {name: p}, spec: {template: `+template+`}}`,
+		`{apiVersion: workpulling.dev/v1alpha1, kind: JobSource, metadata: {name: s}, spec: {template: `+template+`}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkPullingFlow, metadata: {name: f}, spec: {producer: {template: `+template+`}}}`,
 	)
 	want := field(t, built, "Deployment spec template")
 	if strings.Contains(want, `"old"`) || !strings.Contains(want, `"labels":{"selectors":"b","templates":"a"}`) {
 		t.Fatalf("the Deployment's template was not changed in full: %s", want)
 	}
-	expectFields(t, built, map[string]string{"WorkerPool spec template": want, "WorkPullingFlow spec producer template": want})
+	expectFields(t, built, map[string]string{"WorkerPool spec template": want, "JobSource spec template": want, "WorkPullingFlow spec producer template": want})
 }
 
 func TestFieldsOutsideTemplatesFollowTheirTargets(t *testing.T) {
@@ -136,6 +137,8 @@ labels: [{pairs: {team: shop}, includeTemplates: true}]
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkPullingFlow, metadata: {name: orders}, spec: {runtime: `+runtime+`, queue: {
 			local: {storageClassName: fast}, postgreSQL: {connectionSecretRef: {name: database}, caSecretRef: {name: database}}}}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkerPool, metadata: {name: p}, spec: {runtime: `+runtime+`, flows: [orders, elsewhere]}}`,
+		`{apiVersion: workpulling.dev/v1alpha1, kind: JobSource, metadata: {name: s}, spec: {runtime: `+runtime+`, flow: orders,
+			credentialsSecretRef: {name: database}, caSecretRef: {name: database}, clientCertificateSecretRef: {name: database}}}`,
 		`{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: h}, spec: {
 			metrics: [{external: {metric: {selector: {matchLabels: {flow: orders}}}}}]}}`,
 		`{apiVersion: keda.sh/v1alpha1, kind: ScaledObject, metadata: {name: s}, spec: {triggers: [{metadata: {flow: orders}}]}}`,
@@ -145,6 +148,11 @@ labels: [{pairs: {team: shop}, includeTemplates: true}]
 		"WorkPullingFlow spec queue postgreSQL connectionSecretRef name":                   "database-eu",
 		"WorkPullingFlow spec queue postgreSQL caSecretRef name":                           "database-eu",
 		"WorkPullingFlow spec runtime env":                                                 renamed,
+		"JobSource spec flow":                                                              "orders-eu",
+		"JobSource spec runtime env":                                                       renamed,
+		"JobSource spec credentialsSecretRef name":                                         "database-eu",
+		"JobSource spec caSecretRef name":                                                  "database-eu",
+		"JobSource spec clientCertificateSecretRef name":                                   "database-eu",
 		"WorkerPool spec runtime env":                                                      renamed,
 		"WorkPullingFlow spec producer template metadata labels team":                      "shop",
 		"WorkerPool spec flows":                                                            `["orders-eu","elsewhere"]`,

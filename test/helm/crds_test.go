@@ -89,6 +89,7 @@ func TestTheOperatorsChartManagesOnlyItsOwnCRDs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var live []*unstructured.Unstructured
+			// The cluster is that of the first release, without the CRD of JobSources.
 			for _, plural := range []string{"workerpools", "workpullingflows"} {
 				crd := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apiextensions.k8s.io/v1", "kind": crdKind}}
 				crd.SetName(plural + ".workpulling.dev")
@@ -103,7 +104,7 @@ func TestTheOperatorsChartManagesOnlyItsOwnCRDs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := len(ofKind(objects, crdKind)); (got == 2) != test.want || got == 1 {
+			if got := len(ofKind(objects, crdKind)); (got == 3) != test.want || got%3 != 0 {
 				t.Errorf("the release has %d CRDs", got)
 			}
 			if warned := strings.Contains(notes, "does not manage these CRDs"); warned == test.want {

@@ -18,7 +18,7 @@ func monitoring(key string) map[string]any {
 
 func TestPodMonitorsAreThoseOfConfig(t *testing.T) {
 	configured, err := decode(readFile(t, "config", "prometheus", "podmonitors.yaml"))
-	if err != nil || len(configured) != 2 {
+	if err != nil || len(configured) != 3 {
 		t.Fatalf("%d monitors: %v", len(configured), err)
 	}
 	objects := render(t, operator, odd.with(monitoring("podMonitor")))

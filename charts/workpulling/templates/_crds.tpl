@@ -5,6 +5,8 @@
 yes
 {{- else if and (eq $mode "Auto") (not .root.Values.watchNamespaces) -}}
 {{- $live := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" (include "workpulling.crdName" .path) -}}
+{{- /* A CRD that is new in this version goes to whoever manages that of flows. */ -}}
+{{- $live = $live | default (lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "workpullingflows.workpulling.dev") -}}
 {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $live -}}
 {{- $namespace := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" $live -}}
 {{- if or (not $live) (and (eq $release .root.Release.Name) (eq $namespace .root.Release.Namespace)) -}}

@@ -8,7 +8,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["workpulling.dev"]
-    resources: ["workpullingflows", "workerpools", "workerpools/scale", "workpullingflows/status", "workerpools/status"]
+    resources: ["workpullingflows", "workerpools", "workerpools/scale", "workpullingflows/status", "workerpools/status", "jobsources", "jobsources/status"]
     verbs: ["get", "list", "watch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -20,7 +20,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: ["workpulling.dev"]
-    resources: ["workpullingflows", "workerpools"]
+    resources: ["workpullingflows", "workerpools", "jobsources"]
     verbs: ["create", "update", "patch", "delete", "deletecollection"]
   - apiGroups: ["workpulling.dev"]
     resources: ["workerpools/scale"]

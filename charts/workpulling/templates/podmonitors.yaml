@@ -2,7 +2,7 @@
 {{- $values := get .Values.metrics "podMonitor" | default dict }}
 {{- if get $values "enabled" }}
 {{- $interval := get $values "interval" | default "30s" }}
-{{- range $role, $label := dict "producer" "flow" "worker" "pool" }}
+{{- range $role, $label := dict "producer" "flow" "worker" "pool" "source" "source" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -31,6 +31,9 @@ spec:
       relabelings:
         - {action: replace, targetLabel: job, replacement: "workpulling-{{ $role }}"}
         - {action: replace, targetLabel: {{ $label }}, sourceLabels: [__meta_kubernetes_pod_label_workpulling_dev_{{ $label }}]}
+        {{- if eq $role "source" }}
+        - {action: replace, targetLabel: flow, sourceLabels: [__meta_kubernetes_pod_label_workpulling_dev_flow]}
+        {{- end }}
 {{- end }}
 {{- if .Values.scaler.enabled }}
 ---

@@ -3572,11 +3572,11 @@ spec:
                     processes'
                   rule: (!has(self.spec.shareProcessNamespace) || !self.spec.shareProcessNamespace)
                     && (!has(self.spec.hostPID) || !self.spec.hostPID)
-                - message: ports 9440 and 9441 belong to the source
+                - message: ports 9440, 9441, 9443 and 9444 are reserved
                   rule: self.spec.containers.all(c, !has(c.ports) || c.ports.all(p,
-                    !(p.containerPort in [9440, 9441]))) && (!has(self.spec.initContainers)
+                    !(p.containerPort in [9440, 9441, 9443, 9444]))) && (!has(self.spec.initContainers)
                     || self.spec.initContainers.all(c, !has(c.ports) || c.ports.all(p,
-                    !(p.containerPort in [9440, 9441]))))
+                    !(p.containerPort in [9440, 9441, 9443, 9444]))))
                 - message: container names that start with workpulling- are reserved
                   rule: self.spec.containers.all(c, !c.name.startsWith('workpulling-'))
                     && (!has(self.spec.initContainers) || self.spec.initContainers.all(c,

@@ -72,6 +72,13 @@ var scenarios = map[string]struct {
 	"blocked key":                 {series: idle.with(waiting).with(series{runnable: "0", "flow_dead_letters": "1", "flow_blocked_keys": "1"}), fires: "DeadLetters KeysBlocked"},
 	"callback fails":              {series: idle.with(series{"flow_pending_callbacks": "5", "flow_callback_failing": "1x60 0x120"}), fires: "CallbackFailing", ends: true},
 
+	"source reads":      {series: series{"operator_source_ready": "1", `source_state,reason="Reading"`: "1", "source_set_aside": "0"}},
+	"source paused":     {series: series{"operator_source_ready": "1", `source_state,reason="Paused"`: "1"}},
+	"source restarts":   {series: series{"operator_source_ready": "1x9 0x2 1x170"}},
+	"no source pod":     {series: series{"operator_source_ready": "0x60 1x120"}, fires: "SourceFailing", ends: true},
+	"broker away":       {series: series{`source_state,reason="BrokerUnreachable"`: "1"}, fires: "SourceFailing"},
+	"message too large": {series: series{"operator_source_ready": "1", "source_set_aside": "1"}, fires: "SourceFailing"},
+
 	"producer unreachable": {series: series{`up,job="workpulling-producer"`: "0"}, fires: "ProducerDown"},
 	"only standbys":        {series: series{"flow_member_active": "0"}, fires: "ProducerDown"},
 	"no pod, by operator":  {series: series{"operator_flow_connected": "0"}, fires: "ProducerDown"},

@@ -72,7 +72,7 @@ func (s *slowServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // servedKinds are those that an operator looks up.
 var servedKinds = []servedGroup{
 	{corev1.SchemeGroupVersion, []string{"Pod", "PersistentVolumeClaim", "Secret", "ConfigMap", "Service", "ServiceAccount", "Node"}},
-	{appsv1.SchemeGroupVersion, []string{"StatefulSet", "ControllerRevision"}},
+	{appsv1.SchemeGroupVersion, []string{"Deployment", "StatefulSet", "ControllerRevision"}},
 	{coordinationv1.SchemeGroupVersion, []string{"Lease"}},
 	{networkingv1.SchemeGroupVersion, []string{"NetworkPolicy"}},
 	{policyv1.SchemeGroupVersion, []string{"PodDisruptionBudget"}},

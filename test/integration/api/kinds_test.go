@@ -31,6 +31,7 @@ var _ = Describe("The kinds", func() {
 		}
 		Expect(shortNames).To(Equal(map[string][]string{
 			"workpullingflows": {"wpf"},
+			"jobsources":       {"wps"},
 			"workerpools":      {"wpool"},
 		}))
 	})

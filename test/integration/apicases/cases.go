@@ -14,7 +14,7 @@ type Case struct {
 	Refused string
 }
 
-// All are the cases of both kinds: those of Ranges, and those of the rules.
+// All are the cases of all kinds: those of Ranges, and those of the rules.
 func All() []Case {
 	var all []Case
 	for _, r := range Ranges {
@@ -22,8 +22,9 @@ func All() []Case {
 	}
 	all = append(all, flowCases...)
 	all = append(all, poolCases...)
+	all = append(all, sourceCases()...)
 	all = append(all, podCases()...)
-	for _, holder := range []templateHolder{producerTemplate, poolTemplate} {
+	for _, holder := range []templateHolder{producerTemplate, poolTemplate, sourceTemplate} {
 		for _, c := range templateCases {
 			all = append(all, c.in(holder))
 		}

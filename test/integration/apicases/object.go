@@ -32,14 +32,19 @@ spec:
       containers:
       - {name: app, image: example.test/app}
 `
+	Source Base = `
+apiVersion: workpulling.dev/v1alpha1
+kind: JobSource
+metadata: {name: inbox}
+spec:
+  flow: orders
+  sqs: {queueURL: "https://sqs.example.test/1/orders"}
+`
 )
 
 // Kind is the kind of the object.
 func (b Base) Kind() string {
-	if b == Flow {
-		return "WorkPullingFlow"
-	}
-	return "WorkerPool"
+	return map[Base]string{Flow: "WorkPullingFlow", Pool: "WorkerPool", Source: "JobSource"}[b]
 }
 
 // With is the object with merge patches, in YAML, applied in order. A null in a

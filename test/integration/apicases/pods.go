@@ -22,7 +22,7 @@ func podCases() []Case {
 		one("a Secret with the database's CA", Flow, fmt.Sprintf(database, `{name: db-ca}`), ""),
 		one("a key of no Secret", Flow, fmt.Sprintf(database, `{key: ca.crt}`), "Required value"),
 	}
-	for _, base := range []Base{Flow, Pool} {
+	for _, base := range []Base{Flow, Pool, Source} {
 		cases = append(cases,
 			one("variables", base, `{runtime: {env: [{name: A, value: a}, {name: B, valueFrom: {secretKeyRef: {name: s, key: k}}}]}}`, ""),
 			one("a variable of the pod's identity", base, `{runtime: {env: [{name: POD_UID, value: x}]}}`, "are set by the operator"),
@@ -33,7 +33,12 @@ func podCases() []Case {
 		"intake.serviceMetadata":    `{intake: {serviceMetadata: %s}}`,
 		"producer.serviceMetadata":  `{producer: {serviceMetadata: %s}}`,
 		"queue.local.claimMetadata": `{queue: {local: {claimMetadata: %s}}}`,
+		"serviceAccountMetadata":    `{serviceAccountMetadata: %s}`,
 	} {
+		base := Flow
+		if field == "serviceAccountMetadata" {
+			base = Source
+		}
 		for metadata, refused := range map[string]string{
 			`{labels: {team: shop, example.test/empty: ""}, annotations: {example.test/note: "any text"}}`: "",
 			`{labels: {"a,b": c}}`:                           "keys must be qualified names",
@@ -43,7 +48,7 @@ func podCases() []Case {
 			`{labels: {app.kubernetes.io/managed-by: Helm}}`: "labels that start with workpulling.dev/ are reserved",
 			`{annotations: {workpulling.dev/queue-id: x}}`:   "annotations that start with workpulling.dev/ are reserved",
 		} {
-			cases = append(cases, one(field+" "+metadata, Flow, fmt.Sprintf(wrap, metadata), refused))
+			cases = append(cases, one(field+" "+metadata, base, fmt.Sprintf(wrap, metadata), refused))
 		}
 	}
 	slices.SortFunc(cases, func(a, b Case) int { return strings.Compare(a.Name, b.Name) })

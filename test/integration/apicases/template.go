@@ -13,6 +13,7 @@ type templateHolder struct {
 var (
 	producerTemplate = templateHolder{base: Flow, name: "producer", wrap: `{spec: {producer: {template: %s}}}`}
 	poolTemplate     = templateHolder{base: Pool, name: "pool", wrap: `{spec: {template: %s}}`}
+	sourceTemplate   = templateHolder{base: Source, name: "source", wrap: `{spec: {template: %s}}`}
 )
 
 // templateCase is a case of a pod template, wherever it is embedded.
@@ -23,6 +24,9 @@ type templateCase struct {
 }
 
 func (c templateCase) in(holder templateHolder) Case {
+	if c.refused == reservedPorts && holder.base == Source {
+		c.refused = "ports 9440, 9441, 9443 and 9444 are reserved"
+	}
 	return Case{
 		Name:    fmt.Sprintf("in the template of a %s: %s", holder.name, c.name),
 		Base:    holder.base,

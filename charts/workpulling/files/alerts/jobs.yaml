@@ -160,6 +160,21 @@ spec:
             summary: The callback of flow {{ $labels.namespace }}/{{ $labels.flow }} is failing.
             description: '{{ $value | humanize }} outcomes wait in the queue. Jobs still run.'
             runbook: docs/runbooks/WorkpullingCallbackFailing.md
+        # A pod that does not exist has no target, so the operator is asked too.
+        - alert: WorkpullingSourceFailing
+          expr: |
+            group by (namespace, flow, source) (
+              workpulling_operator_source_ready == 0
+              or workpulling_source_state{reason!~"Reading|Paused"}
+              or workpulling_source_set_aside > 0
+            )
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: Source {{ $labels.namespace }}/{{ $labels.source }} leaves messages at its broker.
+            description: The source is not reading, or messages cannot become jobs of flow {{ $labels.flow }}.
+            runbook: docs/runbooks/WorkpullingSourceFailing.md
         # A loss comes with a restart, so its series often begins above 0, which increase() does not see. The
         # operator's series is compared across its replicas, because a new leader repeats the total.
         - alert: WorkpullingJobsLost

@@ -1,0 +1,14 @@
+# Moves the rows of an outbox table into the flow of ../flow.yaml. docs/sources.md defines the table.
+#
+#   kubectl create secret generic shop-database --from-literal=uri=postgres://USER:PASSWORD@HOST/DATABASE
+apiVersion: workpulling.dev/v1alpha1
+kind: JobSource
+metadata:
+  name: outbox
+spec:
+  flow: documents
+  postgreSQL:
+    table: workpulling_outbox
+  credentialsSecretRef:
+    name: shop-database
+    urlKey: uri

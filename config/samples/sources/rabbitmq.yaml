@@ -1,0 +1,13 @@
+# Moves a RabbitMQ queue into the flow of ../flow.yaml.
+#
+#   kubectl create secret generic rabbitmq --from-literal=url=amqp://USER:PASSWORD@HOST/VHOST
+apiVersion: workpulling.dev/v1alpha1
+kind: JobSource
+metadata:
+  name: rabbitmq
+spec:
+  flow: documents
+  rabbitMQ:
+    queue: documents
+  credentialsSecretRef:
+    name: rabbitmq
