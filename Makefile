@@ -148,7 +148,7 @@ test-cluster: cluster-bin ## Run the local cluster's own tests: two nodes, parti
 
 .PHONY: test-e2e
 test-e2e: cluster-bin $(HELM) ## Run the end-to-end tests on a real local Kubernetes (FOCUS=smoke, or any label filter; E2E_PROCS=n)
-	@hack/setup.sh cluster postgres
+	@hack/setup.sh cluster postgres $(if $(FOCUS),$(if $(findstring sources,$(FOCUS)),brokers),brokers)
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) $(PROGRESS) "end-to-end tests" \
 		$(GINKGO) --tags e2e --procs $(E2E_PROCS) --fail-on-empty $(if $(FOCUS),--label-filter '$(FOCUS)') ./test/e2e
 

@@ -69,14 +69,18 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, source := range r.document().Sources {
-		if pod := r.active[source.Name]; pod != nil {
-			statuses = append(statuses, pod.status)
-			continue
-		}
-		statuses = append(statuses, &protocolv1.SourceStatus{
+		current := &protocolv1.SourceStatus{
 			Name: source.Name, Reason: runtimeconfig.SourceNotReporting,
 			Message: "no pod of the source is connected to the producer; check that one is running, and read its log",
-		})
+		}
+		if pod := r.active[source.Name]; pod != nil {
+			current = pod.status
+		}
+		if source.Suspended {
+			current = clipStatus(current) // a copy
+			current.Reason, current.Message = runtimeconfig.SourcePaused, "the source is suspended"
+		}
+		statuses = append(statuses, current)
 	}
 	return statuses
 }

@@ -54,6 +54,7 @@ func (b *bed) explain(ctx context.Context) {
 		{"describe", "workpulling"},
 		{"get", "events", "--sort-by=.lastTimestamp"},
 		{"logs", "-l", "workpulling.dev/role=producer", "--all-containers", "--tail=50", "--prefix"},
+		{"logs", "-l", "workpulling.dev/role=source", "--all-containers", "--tail=50", "--prefix"},
 		{"logs", "-l", "workpulling.dev/role=worker", "--all-containers", "--tail=50", "--prefix"},
 	} {
 		out, err := kubectl.Get(ctx, append([]string{"-n", b.namespace}, args...)...)

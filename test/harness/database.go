@@ -36,15 +36,15 @@ type Database struct {
 // NewDatabase plans a server that the pods of a cluster reach. Settings are those to start it with, before Encrypt.
 func NewDatabase(ctx context.Context, kubectl *Kubectl, name, role string) (d *Database, settings []string, err error) {
 	d = &Database{Name: name, Role: role}
-	if d.Host, err = hostAddress(ctx, kubectl); err != nil {
+	if d.Host, err = HostAddress(ctx, kubectl); err != nil {
 		return nil, nil, err
 	}
 	d.certificate, d.key, err = selfSigned(d.Host)
 	return d, []string{"listen_addresses=127.0.0.1," + d.Host}, err
 }
 
-// hostAddress is that of this machine on the way to the first node. Nothing is sent.
-func hostAddress(ctx context.Context, kubectl *Kubectl) (string, error) {
+// HostAddress is that of this machine on the way to the first node. Nothing is sent.
+func HostAddress(ctx context.Context, kubectl *Kubectl) (string, error) {
 	node, err := kubectl.Get(ctx, "get", "nodes", "-o", `jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}`)
 	if err != nil {
 		return "", err
