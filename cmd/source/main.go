@@ -17,7 +17,7 @@ import (
 )
 
 // heapLimit keeps the process below 64 MiB, of which the program's own pages are a part.
-const heapLimit = 36 << 20
+const heapLimit = 32 << 20
 
 func main() {
 	var place runtimeconfig.Place

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"time"
 
@@ -46,6 +49,8 @@ type session struct {
 	stream                       *transport.ProducerStream // nil while there is none
 	receiving, settling, keeping bool
 	stalled                      time.Duration
+	// afterLarge belongs to the call of Receive, and says that the previous one got a large message.
+	afterLarge bool
 }
 
 // run returns nil when stop has ended, or the settings or files have changed, and the session has
@@ -162,6 +167,9 @@ func (s *session) post(ctx context.Context, result func()) {
 func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 	s.receiving = true
 	s.calls.Go(func() error {
+		if s.afterLarge {
+			freeBuffers()
+		}
 		call, cancel := context.WithTimeout(receiveCtx, MaxReceiveWait+callTimeout)
 		defer cancel()
 		messages, err := s.reader.Receive(call, limit)
@@ -172,6 +180,9 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 		for i, m := range messages {
 			entries[i] = newEntry(s.Name, m, s.settings.MaxPayload)
 		}
+		if s.afterLarge = slices.ContainsFunc(messages, isLarge); s.afterLarge {
+			freeBuffers()
+		}
 		s.post(ctx, func() {
 			s.receiving = false
 			s.window.entries = append(s.window.entries, entries...)
@@ -179,6 +190,15 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 		})
 		return nil
 	})
+}
+
+func isLarge(m Message) bool { return max(int64(len(m.Body)), m.OmittedBytes) >= maxHeldBytes }
+
+// freeBuffers frees the copies of a large message that the broker's client and gRPC keep in pools. A
+// pool survives one collection.
+func freeBuffers() {
+	runtime.GC()
+	debug.FreeOSMemory()
 }
 
 func (s *session) settle(ctx context.Context, decided []settlement) {

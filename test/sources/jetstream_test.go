@@ -24,7 +24,7 @@ import (
 const natsConfig = `
 server_name: node-%d
 listen: %q
-max_payload: 17MB
+max_payload: 9MB
 jetstream { store_dir: %q }
 tls { cert_file: %q, key_file: %q }
 authorization { user: tester, password: secret-of-the-test }
@@ -159,7 +159,7 @@ func TestJetStreamSurvivesKills(t *testing.T) {
 func TestJetStreamStaysWithinMemory(t *testing.T) {
 	cluster := startJetStream(t)
 	stayWithinMemory(t, cluster, 1<<20, 100)
-	stayWithinMemory(t, cluster, 16<<20, 6)
+	stayWithinMemory(t, cluster, 8<<20, 6) // the most that NATS recommends
 }
 
 func TestJetStreamRefusesAConsumerThatGivesUp(t *testing.T) {

@@ -11,11 +11,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"
 	"github.com/workpulling/workpulling/sidecar/producer"
@@ -120,9 +123,14 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 		<-time.After(10 * time.Millisecond)
 		return nil
 	})
+	// A publisher that repeats a batch may leave the broker with two copies of a message.
+	var repeated []int
+	published := make(chan struct{})
 	b.start(func(ctx context.Context) {
+		defer close(published)
 		for next := 0; next < total && ctx.Err() == nil; {
 			if err := b.queue.Publish(numbered(next, next+batch, keys)); err != nil {
+				repeated = append(repeated, next/batch)
 				<-time.After(100 * time.Millisecond)
 				continue
 			}
@@ -142,23 +150,46 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 		}
 	}
 	b.awaitJobs(total)
+	<-published
 	b.checkLeft(0)
 	// A duplicate would be stored before this message, which comes after the last redelivery.
-	b.until("the last message is published", func() bool { return b.queue.Publish(numbered(total, total+1, keys)) == nil })
-	checkNumbered(t, b.awaitJobs(total+1), total+1, keys)
+	b.publishUntilConfirmed(numbered(total, total+1, keys)...)
+	var jobs []workpulling.Delivery
+	b.until("every message", func() bool {
+		jobs = withoutBrokerCopies(b.awaitJobs(0), func(n int) bool { return n == total || slices.Contains(repeated, n/batch) })
+		return len(jobs) > total
+	})
+	checkNumbered(t, jobs, total+1, keys)
 	t.Logf("%d messages and %d kills in %s; the last source had at most %d MiB", total, kills, time.Since(began).Round(time.Second), reader.peakMiB())
 	if reader.peakMiB() >= 64 {
 		t.Error("the source needs 64 MiB or more")
 	}
 }
 
+func (b *bed) publishUntilConfirmed(messages ...sourcetest.Outgoing) {
+	b.t.Helper()
+	b.until("the broker's confirmation", func() bool { return b.queue.Publish(messages) == nil })
+}
+
+// withoutBrokerCopies removes the later jobs of a message that was published twice, if the broker
+// gave them other ids than the first.
+func withoutBrokerCopies(jobs []workpulling.Delivery, publishedTwice func(n int) bool) []workpulling.Delivery {
+	brokerIDs := map[int][]string{}
+	return slices.DeleteFunc(jobs, func(job workpulling.Delivery) bool {
+		n, _ := strconv.Atoi(string(job.Payload)) // checkNumbered reports another payload
+		id, earlier := strings.Split(job.ID, "|")[1], brokerIDs[n]
+		brokerIDs[n] = append(earlier, id)
+		return len(earlier) > 0 && !slices.Contains(earlier, id) && publishedTwice(n)
+	})
+}
+
 // stayWithinMemory moves messages of a size, and one that is too large, with the real program.
 func stayWithinMemory(t *testing.T, broker sourcetest.Broker, size, count int) {
 	b := newBed(t, broker.NewQueue(t, false), false)
 	b.configure(func(d *runtimeconfig.Producer) { d.PayloadMaxBytes = int64(size) })
-	b.publish(sourcetest.Outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), size+1)})
+	b.publishUntilConfirmed(sourcetest.Outgoing{ID: "large", Body: bytes.Repeat([]byte("x"), size+1)})
 	for n := range count {
-		b.publish(sourcetest.Outgoing{ID: strconv.Itoa(n), Body: bytes.Repeat([]byte("x"), size)})
+		b.publishUntilConfirmed(sourcetest.Outgoing{ID: strconv.Itoa(n), Body: bytes.Repeat([]byte("x"), size)})
 	}
 	b.startProducer()
 	b.startWorker(64, nil)

@@ -165,6 +165,9 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 		messages, err := pgx.CollectRows(rows, scanMessage)
 		if err != nil || len(messages) > 0 {
 			r.hold(messages, true)
+			if len(messages) == 1 && len(messages[0].Body) > limit.Bytes {
+				r.pool.Reset() // a connection keeps the buffer of its last row
+			}
 			return messages, classify(err)
 		}
 		select {
