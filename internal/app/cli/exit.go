@@ -26,12 +26,14 @@ const exitCodesHelp = `Exit codes:
   0    success
   1    any other failure, or a question that was answered with no
   2    wrong arguments or flags, or --yes is needed
-  3    jobs failed: dead letters are left after a run, or a job that was waited for did not succeed
+  3    jobs failed: dead letters are left after a run, or a job whose result was waited for did not succeed
   4    a salvage lost data
   5    a right is missing
   6    the flow, job or result does not exist
   7    the cluster, run or producer cannot be reached; trying again is safe
-  130  interrupted`
+  130  interrupted
+
+"rollout" and "set image" exit with 1 instead of 5, 6 and 7.`
 
 // errJobsFailed marks the error of a command that waited for jobs of which some did not succeed.
 var errJobsFailed = errors.New("not all jobs succeeded")

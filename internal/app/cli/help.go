@@ -26,7 +26,7 @@ func group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-var exampleLine = regexp.MustCompile(`(?m)^  workpulling .*$`)
+var exampleLine = regexp.MustCompile(`(?m)^ {2}workpulling .*$`)
 
 func firstExamples(commands []*cobra.Command) string {
 	var lines []string

@@ -12,7 +12,7 @@ import (
 )
 
 func visitCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
-	if !cmd.Hidden {
+	if cmd.IsAvailableCommand() {
 		visit(cmd)
 	}
 	for _, sub := range cmd.Commands() {

@@ -12,10 +12,17 @@ import (
 func listJobs(jobs []client.Job) table {
 	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON"}}
 	for _, job := range jobs {
-		t.add(job.ID, cmp.Or(job.Phase, job.State), job.Key, job.Priority, age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
+		t.add(job.ID, cmp.Or(job.Phase, job.State), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
 			cmp.Or(job.Reason, job.BlockedBy, job.LastFailure.Reason))
 	}
 	return t.compact()
+}
+
+func unusualPriority(job client.Job) string {
+	if job.Priority == "normal" {
+		return ""
+	}
+	return job.Priority
 }
 
 func describeJob(job client.Job) string {
@@ -30,9 +37,11 @@ func describeJob(job client.Job) string {
 	t.addField("Worker", job.Worker)
 	t.addField("Progress", progressText(job.Progress))
 	t.addField("Key", job.Key)
-	t.addField("Priority", job.Priority)
+	t.addField("Priority", unusualPriority(job))
 	t.addField("Stored", moment(job.StoredAt))
-	t.addField("Not before", moment(job.NotBefore))
+	if job.Phase == "scheduled" && job.NextTry.IsZero() {
+		t.addField("Not before", moment(job.NotBefore))
+	}
 	t.addField("Expires", moment(job.Expires))
 	t.addField("Next try", moment(job.NextTry))
 	t.addField("Failures", unlessZero("%d", job.Attempts))

@@ -62,7 +62,7 @@ func (f *logsFlags) printPodLogs(cmd *cobra.Command, flow string) error {
 	logs, err := p.list(cmd.Context())
 	if err == nil {
 		if len(logs) == 0 {
-			fmt.Fprintln(p.errOut, f.target.hint(cmd, "No such container has run yet; see `workpulling status "+flow+"`."))
+			fmt.Fprintln(p.errOut, f.target.hint(cmd, "No selected container has such output yet; see `workpulling status "+flow+"`."))
 		}
 		err = p.print(cmd.Context(), logs)
 	}
@@ -161,7 +161,7 @@ func (p *podLogs) followAll(parent context.Context, logs []containerLog, options
 		options = corev1.PodLogOptions{Follow: true}
 	}
 	if parent.Err() != nil {
-		return nil //nolint:nilerr // Ctrl-C is how following ends
+		return nil // Ctrl-C is how following ends
 	}
 	return context.Cause(ctx)
 }

@@ -65,7 +65,7 @@ func command(version string) *cobra.Command {
 		Use:   "workpulling",
 		Short: "Run, inspect and steer flows of jobs",
 		Long: "Workpulling runs, inspects and steers flows of jobs. Commands reach the cluster of your kubeconfig,\n" +
-			"or with --data DIR a run on this machine.\n\n" + exitCodesHelp,
+			"or with --data DIR a run on this machine.",
 		Example: `  workpulling status -n shop
   workpulling dead-letters list orders -n shop
   workpulling status orders --data workpulling-data --watch`,
@@ -78,6 +78,7 @@ func command(version string) *cobra.Command {
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
 	root.AddCommand(initCommand(), submitCommand())
 	root.AddCommand(uiCommand())
+	root.AddCommand(&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitCodesHelp})
 	sortIntoSections(root)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {
 		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl workpulling"}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"regexp"
@@ -133,7 +134,7 @@ func (f *targetFlags) hint(cmd *cobra.Command, line string) string {
 			if !plainWord.MatchString(value) {
 				value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 			}
-			command += " --" + name + " " + value
+			command += " " + cmp.Or(unlessZero("-%s", flag.Shorthand), "--"+name) + " " + value
 		}
 		return "`" + command + "`"
 	}))
