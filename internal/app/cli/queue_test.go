@@ -138,7 +138,7 @@ func TestIntakeTokenCannotExport(t *testing.T) {
 	must(err)
 	client := backup.Client{
 		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Flow: "jobs",
-		URL: regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(b.said()), Token: strings.TrimSpace(string(token)),
+		URL: regexp.MustCompile(`curl (http://127\.0\.0\.1:\d+)`).FindStringSubmatch(b.said())[1], Token: strings.TrimSpace(string(token)),
 	}
 	if err := client.Export(t.Context(), backup.Verify); err == nil || !strings.Contains(err.Error(), "403") {
 		t.Errorf("error %v, want 403", err)
