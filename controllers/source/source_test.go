@@ -115,6 +115,16 @@ func TestStatusNamesTheCauseAndNeverInventsADepth(t *testing.T) {
 		"silent producer":               {edit: noReport, want: "False/ProducerSilent Reconciling", text: "describe -n shop wpf orders"},
 		"operator restart":              {edit: edits(noReport, func(o *observation) { o.reconnecting = true }), want: "True/Reading", hasDepth: true},
 
+		"a new flow during an operator restart": {
+			edit: func(o *observation) {
+				flow := o.flow
+				o.flow, o.stats = nil, nil
+				o.source.Status, _ = makeStatus(o, planFor(t, o, oldImage), podhealth.Problem{})
+				o.flow, o.reconnecting = flow, true
+			},
+			want: "False/ProducerSilent Reconciling",
+		},
+
 		"pod not connected": {edit: reports(runtimeconfig.SourceNotReporting), want: "False/NotReporting Reconciling", text: "deployment/inbox-source"},
 		"pod crashes":       {edit: edits(crashes, reports(runtimeconfig.SourceNotReporting)), want: "False/PodsFailing Reconciling", text: "kubectl logs"},
 		"new pod refused":   {edit: refused, want: "True/Reading Stalled", hasDepth: true},

@@ -38,9 +38,9 @@ func makeStatus(o *observation, p plan, obstacle podhealth.Problem) (v1alpha1.Jo
 	accepted, available := o.flowAccepted(), o.sourceAvailable(p, obstacle)
 	broker := o.brokerConnected(report)
 	setAside := conditions.Unknown(v1alpha1.ConditionHasSetAsideMessages, broker.Reason, "")
-	last := meta.FindStatusCondition(status.Conditions, broker.Type)
+	unchanged := o.source.Status.ObservedGeneration == o.source.Generation && o.previous(accepted) == accepted
 	switch {
-	case o.reconnecting && last != nil && last.ObservedGeneration == o.source.Generation:
+	case o.reconnecting && unchanged:
 		// The last report stays, so that an operator restart changes no condition.
 		broker, setAside = o.previous(broker), o.previous(setAside)
 	case report == nil || report.Reason == runtimeconfig.SourceNotReporting:

@@ -85,5 +85,5 @@ func removeInstallation(ctx context.Context) {
 		"-n "+harness.SystemNamespace+" get pods,events",
 		"-n "+harness.SystemNamespace+" logs -l app.kubernetes.io/instance="+mainChart+" --prefix --tail=60")
 	helm(ctx, "uninstall", mainChart, crdChart, "--ignore-not-found", "--wait")
-	run(ctx, "delete", "--ignore-not-found", "--timeout=5m", flowCRD, poolCRD, "namespace/"+harness.SystemNamespace)
+	run(ctx, "delete", "--ignore-not-found", "--timeout=5m", flowCRD, poolCRD, "crd/jobsources.workpulling.dev", "namespace/"+harness.SystemNamespace)
 }
