@@ -11,6 +11,7 @@ done
 cp config/rbac/role.yaml charts/workpulling/files/role.yaml
 cp config/namespaced/rights/role.yaml charts/workpulling/files/namespace-role.yaml
 cp config/admission/worker_leases.yaml charts/workpulling/files/worker-lease-policy.yaml
-mkdir -p charts/workpulling/files/alerts
+mkdir -p charts/workpulling/files/{access,alerts}
+cp config/access/{roles,forwarder,token_policy}.yaml charts/workpulling/files/access
 rm -f charts/workpulling/files/alerts/*.yaml
 grep -l '^kind: PrometheusRule$' config/prometheus/*.yaml | xargs cp -t charts/workpulling/files/alerts

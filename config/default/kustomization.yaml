@@ -8,4 +8,5 @@ resources:
   - ../crd
   - ../rbac
   - ../admission
+  - ../access
   - ../manager

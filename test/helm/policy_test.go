@@ -1,6 +1,7 @@
 package helm
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -16,7 +17,7 @@ func TestThePolicyOfWorkerLeases(t *testing.T) {
 	want := typed[admissionregistrationv1.ValidatingAdmissionPolicy](t, configured[0])
 	for name, r := range releases {
 		t.Run(name, func(t *testing.T) {
-			objects := render(t, operator, r)
+			objects := render(t, operator, r.with(withoutAccessRoles))
 			policies, bindings := ofKind(objects, "ValidatingAdmissionPolicy"), ofKind(objects, "ValidatingAdmissionPolicyBinding")
 			if len(policies) != 1 || len(bindings) != 1 {
 				t.Fatalf("%d policies and %d bindings", len(policies), len(bindings))
@@ -38,8 +39,36 @@ func TestThePolicyOfWorkerLeases(t *testing.T) {
 			}
 		})
 	}
-	without := render(t, operator, odd.with(map[string]any{"workerLeasePolicy": map[string]any{"enabled": false}}))
+	without := render(t, operator, odd.with(withoutAccessRoles).with(map[string]any{"workerLeasePolicy": map[string]any{"enabled": false}}))
 	if left := append(ofKind(without, "ValidatingAdmissionPolicy"), ofKind(without, "ValidatingAdmissionPolicyBinding")...); len(left) != 0 {
 		t.Errorf("%d objects where the policy is off", len(left))
+	}
+}
+
+var withoutAccessRoles = map[string]any{"rbac": map[string]any{"accessRoles": false}}
+
+// rolesOfPeople have the same names in every release. A cluster has one release that is not confined.
+var rolesOfPeople = []string{"workpulling-viewer", "workpulling-submitter", "workpulling-admin"}
+
+func TestAccessRolesAreThoseOfConfig(t *testing.T) {
+	objects := render(t, operator, odd)
+	names := strings.NewReplacer("workpulling-forwarder", "quite-odd:zx-9-workpulling:forwarder", "workpulling-operator", "zx-9-workpulling",
+		"workpulling-system", "quite-odd", "workpulling-role-tokens", "quite-odd.zx-9-workpulling.role-tokens")
+	count := 0
+	for _, file := range []string{"roles.yaml", "forwarder.yaml", "token_policy.yaml"} {
+		configured, err := decode(names.Replace(readFile(t, "config", "access", file)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range configured {
+			got := find(t, objects, want.GetKind(), want.GetName()).DeepCopy()
+			got.SetLabels(nil)
+			if count++; !cmp.Equal(want, got) {
+				t.Errorf("run hack/charts.sh (-configured +chart):\n%s", cmp.Diff(want, got))
+			}
+		}
+	}
+	if without := render(t, operator, odd.with(withoutAccessRoles)); len(without) != len(objects)-count {
+		t.Errorf("rbac.accessRoles=false removes %d objects, want %d", len(objects)-len(without), count)
 	}
 }

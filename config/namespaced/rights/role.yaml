@@ -164,3 +164,21 @@ rules:
   - hold
   - hold-any
   - hold-own
+- apiGroups:
+  - workpulling.dev
+  resources:
+  - workpullingflows/jobs
+  verbs:
+  - browse
+  - cancel
+  - create
+  - delete
+  - export
+  - get
+  - import
+  - list
+  - read
+  - read-payload
+  - read-result
+  - run
+  - update

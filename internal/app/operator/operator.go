@@ -31,6 +31,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/pool"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/controllers/source"
+	"github.com/workpulling/workpulling/internal/access/accounts"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
@@ -243,6 +244,9 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 		EnableWarmup: ptr.To(true), SkipNameValidation: ptr.To(true),
 	}
 	if err := o.addBundlePublisher(issuer, direct, options, control); err != nil {
+		return err
+	}
+	if err := (&accounts.Reconciler{Keeper: issuer.Keeper}).SetupWithManager(manager, control); err != nil {
 		return err
 	}
 	pools := &pool.Reconciler{

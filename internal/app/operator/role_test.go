@@ -17,6 +17,7 @@ import (
 
 	"github.com/workpulling/workpulling/controllers/flow"
 	"github.com/workpulling/workpulling/controllers/pool"
+	"github.com/workpulling/workpulling/internal/access"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -44,6 +45,9 @@ func TestRoles(t *testing.T) {
 			t.Errorf("%s has no rules", where)
 		}
 		for _, rule := range rules {
+			if isForAccess(where, rule) {
+				continue
+			}
 			if all := slices.Concat(rule.Verbs, rule.Resources, rule.APIGroups, rule.NonResourceURLs); slices.Contains(all, "*") {
 				t.Errorf("%s has a wildcard: %v", where, rule)
 			}
@@ -68,6 +72,28 @@ func TestRoles(t *testing.T) {
 	slices.Sort(onSecrets)
 	if !slices.Equal(onSecrets, secretRights) {
 		t.Errorf("rights on Secrets are\n%s\nwant\n%s", strings.Join(onSecrets, "\n"), strings.Join(secretRights, "\n"))
+	}
+}
+
+// isForAccess matches the exceptions of docs/access.md: people act as the three role accounts, and the
+// operator may have the right to forward ports, in a role of its own, so that it can grant it to those.
+func isForAccess(where string, rule rbacv1.PolicyRule) bool {
+	switch where + ": " + strings.Join(rule.Verbs, ",") + " " + strings.Join(rule.Resources, ",") {
+	case "config/access/forwarder.yaml: get,create pods/portforward":
+		return true
+	case "config/access/roles.yaml: create serviceaccounts/token", "config/access/roles.yaml: impersonate serviceaccounts":
+		accounts := []string{access.Viewer.Name(), access.Submitter.Name(), access.Admin.Name()}
+		return len(rule.ResourceNames) > 0 && !slices.ContainsFunc(rule.ResourceNames, func(name string) bool { return !slices.Contains(accounts, name) })
+	}
+	return false
+}
+
+// The operator can give the admin's account only the verbs that it holds itself.
+func TestOperatorHoldsEveryVerbOnJobs(t *testing.T) {
+	rules := allRoles(t)["config/rbac/role.yaml"]
+	i := slices.IndexFunc(rules, func(rule rbacv1.PolicyRule) bool { return slices.Contains(rule.Resources, "workpullingflows/jobs") })
+	if want := slices.Sorted(slices.Values(access.Admin.Verbs())); i < 0 || !slices.Equal(rules[i].Verbs, want) {
+		t.Errorf("the operator's verbs on workpullingflows/jobs are not %v; change the marker in internal/access/accounts", want)
 	}
 }
 

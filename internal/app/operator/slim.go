@@ -14,7 +14,7 @@ func slim(object any) (any, error) {
 	pod.ManagedFields = nil
 	pod.Spec = corev1.PodSpec{
 		ServiceAccountName: pod.Spec.ServiceAccountName, NodeName: pod.Spec.NodeName, Volumes: documents(pod.Spec.Volumes),
-		TerminationGracePeriodSeconds: pod.Spec.TerminationGracePeriodSeconds,
+		TerminationGracePeriodSeconds: pod.Spec.TerminationGracePeriodSeconds, HostNetwork: pod.Spec.HostNetwork,
 	}
 	s := &pod.Status
 	pod.Status = corev1.PodStatus{

@@ -1,0 +1,82 @@
+# The roles of people. Grant one in a namespace with:
+#
+#   kubectl create rolebinding NAME -n NAMESPACE --clusterrole=workpulling-viewer --user=USER
+#
+# A producer accepts the tokens of the accounts of the same names, which the operator keeps beside
+# flows. Impersonating an account is the way to its port-forwards, which are limited to producer pods.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: workpulling-viewer
+rules:
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows", "workerpools", "jobsources"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["workpulling-ca"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts/token"]
+    resourceNames: ["workpulling-viewer"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts"]
+    resourceNames: ["workpulling-viewer"]
+    verbs: ["impersonate"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: workpulling-submitter
+rules:
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows", "workerpools", "jobsources"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["workpulling-ca"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts/token"]
+    resourceNames: ["workpulling-viewer", "workpulling-submitter"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts"]
+    resourceNames: ["workpulling-viewer"]
+    verbs: ["impersonate"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: workpulling-admin
+rules:
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows", "workerpools", "jobsources"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["workpulling-ca"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts/token"]
+    resourceNames: ["workpulling-viewer", "workpulling-submitter", "workpulling-admin"]
+    verbs: ["create"]
+  - apiGroups: [""]
+    resources: ["serviceaccounts"]
+    resourceNames: ["workpulling-viewer", "workpulling-admin"]
+    verbs: ["impersonate"]
+  # Suspending, setting images, rolling back and reading logs. Whoever can change a pool can run any
+  # pod in its namespace.
+  - apiGroups: ["workpulling.dev"]
+    resources: ["workpullingflows", "workerpools", "workerpools/scale"]
+    verbs: ["get", "patch", "update"]
+  - apiGroups: ["apps"]
+    resources: ["controllerrevisions"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["pods/log"]
+    verbs: ["get"]

@@ -1,0 +1,102 @@
+// Package accounts keeps the ServiceAccount of each access.Role, with its rights, in every namespace
+// that has a flow. Flows do not depend on it.
+package accounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/handler"
+	"sigs.k8s.io/controller-runtime/pkg/predicate"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/children"
+)
+
+// The operator can grant only what it holds. Its optional right to forward ports is in config/access.
+// +kubebuilder:rbac:groups=workpulling.dev,resources=workpullingflows/jobs,verbs=browse;cancel;create;delete;export;get;import;list;read;read-payload;read-result;run;update
+
+// Reconciler reconciles one namespace at a time.
+type Reconciler struct{ Keeper children.Keeper }
+
+// SetupWithManager registers the reconciler as a controller.
+func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Options) error {
+	namespace := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, obj client.Object) []reconcile.Request {
+		return []reconcile.Request{{NamespacedName: client.ObjectKey{Name: obj.GetNamespace()}}}
+	})
+	specChanged := builder.WithPredicates(predicate.GenerationChangedPredicate{})
+	producer := builder.WithPredicates(predicate.NewPredicateFuncs(func(obj client.Object) bool {
+		return obj.GetLabels()[v1alpha1.LabelRole] == v1alpha1.RoleProducer
+	}))
+	ours := builder.WithPredicates(predicate.NewPredicateFuncs(func(obj client.Object) bool {
+		return slices.ContainsFunc(access.Roles(), func(role access.Role) bool { return strings.HasPrefix(obj.GetName(), role.Name()) })
+	}))
+	err := ctrl.NewControllerManagedBy(mgr).Named("access-accounts").WithOptions(options).
+		Watches(&v1alpha1.WorkPullingFlow{}, namespace, specChanged).
+		Watches(&appsv1.StatefulSet{}, namespace, specChanged).
+		Watches(&corev1.Pod{}, namespace, producer).
+		Watches(&corev1.ServiceAccount{}, namespace, ours).
+		Watches(&rbacv1.Role{}, namespace, ours).
+		Watches(&rbacv1.RoleBinding{}, namespace, ours).
+		Complete(r)
+	if err != nil {
+		return fmt.Errorf("setting up the controller of access accounts: %w", err)
+	}
+	return nil
+}
+
+// Reconcile creates, updates or removes the accounts of the namespace that the request names.
+func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
+	var flows v1alpha1.WorkPullingFlowList
+	var sets appsv1.StatefulSetList
+	var pods corev1.PodList
+	cache, in := r.Keeper.Client, client.InNamespace(request.Name)
+	producers := client.MatchingLabels{v1alpha1.LabelRole: v1alpha1.RoleProducer}
+	if err := errors.Join(
+		cache.List(ctx, &flows, in, client.Limit(1)), cache.List(ctx, &sets, in, producers), cache.List(ctx, &pods, in, producers),
+	); err != nil {
+		return ctrl.Result{}, fmt.Errorf("listing flows and their producers: %w", err)
+	}
+	forwarding := planForwarding(sets.Items, pods.Items)
+	var errs []error
+	for _, role := range access.Roles() {
+		a := planAccount(request.Name, role, forwarding[role])
+		if len(flows.Items) == 0 {
+			errs = append(errs, r.Keeper.Remove(ctx, a.binding), r.Keeper.Remove(ctx, a.role), r.Keeper.Remove(ctx, a.serviceAccount))
+		} else if err := r.ensure(ctx, a, planAccount(request.Name, role, nil).role); !children.NamespaceTerminating(err) {
+			errs = append(errs, err)
+		}
+	}
+	return ctrl.Result{}, errors.Join(errs...)
+}
+
+// ensure writes an account. It uses withoutForwarding if the operator lacks the right to forward ports.
+func (r *Reconciler) ensure(ctx context.Context, a account, withoutForwarding *rbacv1.Role) error {
+	if _, err := r.Keeper.Ensure(ctx, a.serviceAccount); err != nil {
+		if errors.As(err, new(*children.NameConflictError)) { // somebody else's account must not get the rights
+			return errors.Join(err, r.Keeper.Remove(ctx, a.binding))
+		}
+		return err
+	}
+	_, err := r.Keeper.Ensure(ctx, a.role)
+	if apierrors.IsForbidden(err) {
+		_, err = r.Keeper.Ensure(ctx, withoutForwarding)
+	}
+	if err == nil {
+		_, err = r.Keeper.Ensure(ctx, a.binding)
+	}
+	return err
+}
