@@ -220,6 +220,8 @@ func (c *cluster) explain(ctx context.Context, err error, right string, role acc
 		return context.Cause(ctx)
 	case apierrors.IsUnauthorized(err):
 		return errorf(ErrForbidden, "the API server does not accept your credentials; log in again")
+	case apierrors.IsForbidden(err) && !strings.Contains(err.Error(), " cannot "): // not the authorizer's refusal
+		return errorf(ErrForbidden, "the API server refuses to %s: %v", right, err)
 	case apierrors.IsForbidden(err) && role == "":
 		return errorf(ErrForbidden, "you lack the right to %s: %v", right, err)
 	case apierrors.IsForbidden(err):

@@ -1,11 +1,13 @@
 package helm
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -17,7 +19,9 @@ func TestThePolicyOfWorkerLeases(t *testing.T) {
 	want := typed[admissionregistrationv1.ValidatingAdmissionPolicy](t, configured[0])
 	for name, r := range releases {
 		t.Run(name, func(t *testing.T) {
-			objects := render(t, operator, r.with(withoutAccessRoles))
+			objects := slices.DeleteFunc(slices.Clone(render(t, operator, r)), func(o *unstructured.Unstructured) bool {
+				return strings.HasSuffix(o.GetName(), ".role-tokens")
+			})
 			policies, bindings := ofKind(objects, "ValidatingAdmissionPolicy"), ofKind(objects, "ValidatingAdmissionPolicyBinding")
 			if len(policies) != 1 || len(bindings) != 1 {
 				t.Fatalf("%d policies and %d bindings", len(policies), len(bindings))
@@ -39,7 +43,7 @@ func TestThePolicyOfWorkerLeases(t *testing.T) {
 			}
 		})
 	}
-	without := render(t, operator, odd.with(withoutAccessRoles).with(map[string]any{"workerLeasePolicy": map[string]any{"enabled": false}}))
+	without := render(t, operator, odd.with(map[string]any{"rbac": withoutAccessRoles["rbac"], "workerLeasePolicy": map[string]any{"enabled": false}}))
 	if left := append(ofKind(without, "ValidatingAdmissionPolicy"), ofKind(without, "ValidatingAdmissionPolicyBinding")...); len(left) != 0 {
 		t.Errorf("%d objects where the policy is off", len(left))
 	}

@@ -19,8 +19,8 @@ spec:
       expression: "!('system:nodes' in request.userInfo.groups)"
   validations:
     - expression: >-
-        has(object.spec.audiences) && object.spec.audiences == ['workpulling.dev'] &&
-        object.spec.expirationSeconds <= 3600 && !has(object.spec.boundObjectRef)
+        has(object.spec.audiences) && object.spec.audiences == ['workpulling.dev'] && object.spec.expirationSeconds <= 3600 &&
+        (!has(object.spec.boundObjectRef) || dyn(object.spec.boundObjectRef) == null)
       reason: Forbidden
       message: a token of this account must have the audience workpulling.dev alone, last at most an hour, and be bound to no object
 ---

@@ -1,0 +1,163 @@
+package client
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+)
+
+// healthy returns a ready flow with one ready worker, as the API server and the producer show it.
+func healthy() observation {
+	flow, pool := &v1alpha1.WorkPullingFlow{}, &v1alpha1.WorkerPool{}
+	flow.Status.Conditions, flow.Status.Workers = readiness(metav1.ConditionTrue, v1alpha1.ReasonServing, ""), ptr.To[int32](1)
+	pool.Name, pool.Spec.Replicas, pool.Status.Ready = "p", ptr.To[int32](1), ptr.To[int32](1)
+	return observation{
+		namespace: "shop", name: "f", flow: flow, pools: []*v1alpha1.WorkerPool{pool},
+		report: &report{State: "Running", Live: Live{Workers: []Worker{{Name: "p-1"}}}},
+	}
+}
+
+func readiness(status metav1.ConditionStatus, reason, message string) []metav1.Condition {
+	return []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: status, Reason: reason, Message: message}}
+}
+
+func (o *observation) breakPool(ready int32, reason, message string) {
+	o.pools[0].Status.Ready, o.pools[0].Status.Conditions = &ready, readiness(metav1.ConditionFalse, reason, message)
+}
+
+func (o *observation) scaleToZero() {
+	o.pools[0].Spec.Replicas, o.pools[0].Status.Ready, o.report.Workers = ptr.To[int32](0), nil, nil
+}
+
+func (o *observation) sleep() {
+	o.scaleToZero()
+	o.pools[0].Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionScalingActive, Status: metav1.ConditionTrue}}
+}
+
+// The cases named *.yaml are the samples of mistakes, which the end-to-end tests apply to a cluster.
+var diagnoses = map[string]struct {
+	change func(*observation)
+	want   string
+}{
+	"invalid-pool.yaml": {
+		func(o *observation) { o.pools, o.report.Workers = nil, nil },
+		"Warning NoPool: No pool pulls from the flow; create a WorkerPool with f in spec.flows.",
+	},
+	"unknown-flow.yaml": {
+		func(o *observation) { o.flow, o.report, o.others = nil, nil, []string{"g"} },
+		"Error FlowNotFound: There is no flow f in namespace shop, although pool p pulls from it; create it, or correct the pool's spec.flows (flows here: g).",
+	},
+	"image.yaml": {
+		func(o *observation) { o.breakPool(0, v1alpha1.ReasonImagePullFailed, "no such\n image.") },
+		"Error ImagePullFailed: Pool p has no ready worker: no such image; correct the image's name or tag, or add a pull secret.",
+	},
+	"not-listening.yaml": {
+		func(o *observation) { o.breakPool(0, v1alpha1.ReasonHandlerNotListening, "no answer") },
+		"Error HandlerNotListening: Pool p has no ready worker: no answer; make the app serve the handler and pass its probes, or correct spec.handler.",
+	},
+	"failing-handler.yaml": {
+		func(o *observation) { o.report.Counts.DeadLetters = 1 },
+		"Warning JobsDeadLettered: 1 job is a dead letter; read why with `workpulling dead-letters list f -n shop`, then redrive or drop.",
+	},
+	"storage-class.yaml": {
+		func(o *observation) {
+			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonVolumePending, "no such class")
+		},
+		"Error VolumePending: The flow is not ready: no such class; check the StorageClass of spec.queue.local and its provisioner.",
+	},
+	"quota.yaml": {
+		func(o *observation) { o.breakPool(1, v1alpha1.ReasonQuotaExceeded, "exceeded quota; raise the quota") },
+		"Warning QuotaExceeded: Pool p is short of workers: exceeded quota; raise the quota.",
+	},
+	"small-backlog.yaml": {
+		func(o *observation) { o.scaleToZero(); o.report.Counts.Runnable, o.report.BacklogFull = 5, true },
+		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`.",
+	},
+	"idle":      {func(*observation) {}, "OK Idle: No job is waiting."},
+	"asleep":    {(*observation).sleep, "OK Idle: No job is waiting."},
+	"scheduled": {func(o *observation) { o.report.Counts.Scheduled = 2 }, "OK Scheduled: 2 jobs wait for a start time or a retry."},
+	"limited":   {func(o *observation) { o.report.Counts.Blocked = 1 }, "OK Limited: 1 job waits for a turn under spec.keys or spec.limits."},
+	"waking": {
+		func(o *observation) { o.sleep(); o.report.Counts.Runnable = 1 },
+		"Warning Asleep: 1 job waits, but the pools are scaled to zero; wait for a worker to start.",
+	},
+	"a scale-up": {
+		func(o *observation) { o.breakPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2"); o.report.Counts.Running = 1 },
+		"OK Working: Jobs are moving, with 1 running and 0 waiting.",
+	},
+	"a producer of the first release": {
+		func(o *observation) {
+			o.report, o.flow.Status.Backlog, o.flow.Status.InFlight = nil, ptr.To[int64](7), ptr.To[int64](2)
+		},
+		"OK Working: Jobs are moving, with 2 running and 7 waiting.",
+	},
+	"no operator": {
+		func(o *observation) { o.report, o.flow.Status.Conditions = nil, nil },
+		"Warning NoStatus: The flow has no status yet; wait, and if this lasts, check that the operator runs and watches this namespace.",
+	},
+	"a producer that is gone, and a stale status": {
+		func(o *observation) { o.report, o.liveError = nil, errorf(ErrUnavailable, "no answer") },
+		"Warning ProducerUnreachable: The operator last saw the flow ready, but: no answer; wait, and if this lasts, see `kubectl describe workpullingflow f -n shop`.",
+	},
+	"a stale condition": {
+		func(o *observation) {
+			o.flow.Status.Conditions = readiness(metav1.ConditionFalse, v1alpha1.ReasonPodStarting, "starting")
+		},
+		"OK Idle: No job is waiting.",
+	},
+	"suspended": {
+		func(o *observation) { o.flow.Spec.Suspend, o.pools = v1alpha1.SwitchEnabled, nil },
+		"Warning Suspended: The flow is suspended; resume it with `workpulling resume f -n shop`.",
+	},
+	"halted": {
+		func(o *observation) { o.namespace, o.report.State, o.report.Failure = "", "Failed", "damaged" },
+		"Error DeliveryFailed: The flow is halted: damaged; remove the cause, then change spec.recoverNonce and restart the run.",
+	},
+	"stalled": {
+		func(o *observation) { o.report.Stall, o.report.BlockedKeys, o.report.Counts.DeadLetters = "blocked by dead letters", 1, 1 },
+		"Error JobsStalled: Jobs do not move: blocked by dead letters; see `workpulling dead-letters list f -n shop`.",
+	},
+}
+
+func TestDiagnosis(t *testing.T) {
+	for name, test := range diagnoses {
+		o := healthy()
+		test.change(&o)
+		d := o.status().Diagnosis
+		if diff := cmp.Diff(test.want, string(d.Health)+" "+d.Reason+": "+d.String()); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestEverySampleOfAMistakeHasADiagnosis(t *testing.T) {
+	files, err := os.ReadDir("../config/samples/bad")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		if _, ok := diagnoses[file.Name()]; !ok && filepath.Ext(file.Name()) == ".yaml" {
+			t.Errorf("%s has no case", file.Name())
+		}
+	}
+}
+
+func TestRatesNeedOneSession(t *testing.T) {
+	earlier := Status{Live: &Live{Session: "a", Totals: Totals{Stored: 100, Confirmed: 10}}}
+	later := Status{Time: earlier.Time.Add(2 * time.Second), Counts: &Counts{Runnable: 60, Scheduled: 9}}
+	later.Live = &Live{Session: "a", Totals: Totals{Stored: 110, Confirmed: 50}}
+	if got, ok := later.RatesSince(earlier); !ok || got != (Rates{Stored: 5, Confirmed: 20, SecondsToEmpty: 4}) {
+		t.Errorf("RatesSince() = %+v, %t", got, ok)
+	}
+	later.Live.Session = "b"
+	if got, ok := later.RatesSince(earlier); ok {
+		t.Errorf("RatesSince() across a restart = %+v", got)
+	}
+}
