@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,8 +21,8 @@ func (o observation) diagnose() Diagnosis {
 		return o.missingFlow()
 	}
 	return cmp.Or(
-		o.flowNotReady(), o.producerStopped(), o.noWorkers(), o.stalled(),
-		o.poolShortOfWorkers(), o.needsAttention(), o.flowCaution(), o.activity(),
+		o.flowNotReady(), o.producerStopped(), o.everyJobFails(), o.noWorkers(), o.stalled(), o.sourceFailing(),
+		o.poolShortOfWorkers(), o.needsAttention(), o.flowCaution(), o.producerUnreachable(), o.activity(),
 	)
 }
 
@@ -59,11 +60,17 @@ func (o observation) missingFlow() Diagnosis {
 	return finding(HealthError, v1alpha1.ReasonFlowNotFound, cause, remedy)
 }
 
+const reasonUnreachable = "ProducerUnreachable"
+
 // passing are the reasons that end without a person.
 var passing = []string{
 	v1alpha1.ReasonPodStarting, v1alpha1.ReasonCertificatePending, v1alpha1.ReasonQueueLoading, v1alpha1.ReasonSuspended,
 	v1alpha1.ReasonDeleting, v1alpha1.ReasonWorkersUnready, v1alpha1.ReasonNoActiveProducer, v1alpha1.ReasonProducerSilent,
+	runtimeconfig.SourceNotReporting, reasonUnreachable,
 }
+
+// withOwnRemedy are the reasons whose message ends with a clause that says what to do.
+var withOwnRemedy = []string{v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending}
 
 // remedies are those for the reasons of a flow's or a pool's conditions.
 var remedies = map[string]string{
@@ -77,7 +84,6 @@ var remedies = map[string]string{
 	v1alpha1.ReasonPodsFailing:              "read the app's log and fix the cause",
 	v1alpha1.ReasonWorkersFlapping:          "read the workers' logs and fix the cause",
 	v1alpha1.ReasonHandlerNotListening:      "make the app serve the handler and pass its probes, or correct spec.handler",
-	v1alpha1.ReasonRevisionPaused:           "fix the handler, or roll the pool back",
 	v1alpha1.ReasonVolumePending:            "check the StorageClass of spec.queue.local and its provisioner",
 	v1alpha1.ReasonConnectionSecretMissing:  "create the Secret that spec.queue.postgreSQL names",
 	v1alpha1.ReasonQueueFull:                "make room on the queue's volume or in its database",
@@ -91,6 +97,9 @@ func (o observation) fromCondition(subject, resource, name string, c metav1.Cond
 	cause := subject + ": " + cmp.Or(c.Message, c.Reason)
 	if slices.Contains(passing, c.Reason) {
 		return finding(HealthWarning, c.Reason, cause, "wait, and if this lasts, "+details)
+	}
+	if i := strings.LastIndex(cause, "; "); i > 0 && slices.Contains(withOwnRemedy, c.Reason) {
+		return finding(HealthError, c.Reason, cause[:i], cause[i+2:])
 	}
 	return finding(HealthError, c.Reason, cause, cmp.Or(remedies[c.Reason], details))
 }
@@ -130,6 +139,17 @@ func (o observation) producerStopped() Diagnosis {
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended", "resume it with "+o.command("workpulling resume %s", o.name))
 	case r.State == runtimeconfig.StateSuspended:
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The producer is still suspended", "wait until it receives the change")
+	}
+	return Diagnosis{}
+}
+
+// everyJobFails explains a pool that its circuit breaker has paused.
+func (o observation) everyJobFails() Diagnosis {
+	for _, pool := range o.pools {
+		if c := condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse); c.Reason == v1alpha1.ReasonRevisionPaused {
+			return finding(HealthError, c.Reason, "Pool "+pool.Name+" is paused: "+c.Message,
+				"fix the handler, or go back with "+o.command("workpulling rollout undo %s", pool.Name))
+		}
 	}
 	return Diagnosis{}
 }
@@ -218,9 +238,27 @@ func (o observation) stalled() Diagnosis {
 	}
 	remedy := "look at the waiting jobs with " + o.command("workpulling jobs list %s", o.name)
 	if o.hasBlockedKeys() {
-		remedy = "find them with " + o.listDeadLetters()
+		remedy = "see " + o.listDeadLetters()
 	}
 	return finding(HealthError, v1alpha1.ReasonJobsStalled, "Jobs do not move: "+stall, remedy)
+}
+
+func (o observation) sourceFailing() Diagnosis {
+	for _, source := range ptr.Deref(o.report, report{}).Sources {
+		if !slices.Contains([]string{runtimeconfig.SourceReading, runtimeconfig.SourceConnecting, runtimeconfig.SourcePaused}, source.State) {
+			return o.fromCondition("Source "+source.Name+" does not read", "jobsource", source.Name, metav1.Condition{Reason: source.State, Message: source.Message})
+		}
+	}
+	return Diagnosis{}
+}
+
+// producerUnreachable keeps conditions that may be stale from passing for a healthy flow.
+func (o observation) producerUnreachable() Diagnosis {
+	if o.liveError == nil || !errors.Is(o.liveError, ErrUnavailable) {
+		return Diagnosis{}
+	}
+	cause, _, _ := strings.Cut(o.liveError.Message, "; ")
+	return o.fromFlowCondition("The operator last saw the flow ready, but it does not answer", metav1.Condition{Reason: reasonUnreachable, Message: cause})
 }
 
 func (o observation) listDeadLetters() string {

@@ -63,6 +63,13 @@ var diagnoses = map[string]struct {
 		"Error HandlerNotListening: Pool p has no ready worker: no answer; make the app serve the handler and pass its probes, or correct spec.handler.",
 	},
 	"failing-handler.yaml": {
+		func(o *observation) {
+			o.breakPool(1, v1alpha1.ReasonRevisionPaused, "every job fails")
+			o.report.Counts.DeadLetters = 5
+		},
+		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler, or go back with `workpulling rollout undo p -n shop`.",
+	},
+	"a dead letter": {
 		func(o *observation) { o.report.Counts.DeadLetters = 1 },
 		"Warning JobsDeadLettered: 1 job is a dead letter; read why with `workpulling dead-letters list f -n shop`, then redrive or drop.",
 	},
@@ -89,7 +96,10 @@ var diagnoses = map[string]struct {
 		"Warning Asleep: 1 job waits, but the pools are scaled to zero; wait for a worker to start.",
 	},
 	"a scale-up": {
-		func(o *observation) { o.breakPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2"); o.report.Counts.Running = 1 },
+		func(o *observation) {
+			o.breakPool(1, v1alpha1.ReasonWorkersUnready, "1 of 2")
+			o.report.Counts.Running = 1
+		},
 		"OK Working: Jobs are moving, with 1 running and 0 waiting.",
 	},
 	"a producer of the first release": {
@@ -104,7 +114,7 @@ var diagnoses = map[string]struct {
 	},
 	"a producer that is gone, and a stale status": {
 		func(o *observation) { o.report, o.liveError = nil, errorf(ErrUnavailable, "no answer") },
-		"Warning ProducerUnreachable: The operator last saw the flow ready, but: no answer; wait, and if this lasts, see `kubectl describe workpullingflow f -n shop`.",
+		"Warning ProducerUnreachable: The operator last saw the flow ready, but it does not answer: no answer; wait, and if this lasts, see `kubectl describe workpullingflow f -n shop`.",
 	},
 	"a stale condition": {
 		func(o *observation) {
@@ -116,12 +126,20 @@ var diagnoses = map[string]struct {
 		func(o *observation) { o.flow.Spec.Suspend, o.pools = v1alpha1.SwitchEnabled, nil },
 		"Warning Suspended: The flow is suspended; resume it with `workpulling resume f -n shop`.",
 	},
+	"a source": {
+		func(o *observation) {
+			o.report.Sources = []Source{{Name: "a", State: "Paused"}, {Name: "s", State: "QueueNotFound", Message: "no queue"}}
+		},
+		"Error QueueNotFound: Source s does not read: no queue; see `kubectl describe jobsource s -n shop`.",
+	},
 	"halted": {
 		func(o *observation) { o.namespace, o.report.State, o.report.Failure = "", "Failed", "damaged" },
 		"Error DeliveryFailed: The flow is halted: damaged; remove the cause, then change spec.recoverNonce and restart the run.",
 	},
 	"stalled": {
-		func(o *observation) { o.report.Stall, o.report.BlockedKeys, o.report.Counts.DeadLetters = "blocked by dead letters", 1, 1 },
+		func(o *observation) {
+			o.report.Stall, o.report.BlockedKeys, o.report.Counts.DeadLetters = "blocked by dead letters", 1, 1
+		},
 		"Error JobsStalled: Jobs do not move: blocked by dead letters; see `workpulling dead-letters list f -n shop`.",
 	},
 }

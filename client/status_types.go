@@ -131,11 +131,14 @@ type RunningJob struct {
 
 // Source is a job source, as it last reported to the producer.
 type Source struct {
-	Name    string `json:"name"`
+	Name string `json:"name"`
+	// State is Reading, Connecting or Paused, or else why the source does not read.
 	State   string `json:"state"`
 	Message string `json:"message,omitempty"`
 	// Depth is how many messages wait at the broker, or nil if that is not known.
 	Depth *int64 `json:"depth,omitempty"`
+	// SetAside counts the messages that cannot become jobs.
+	SetAside int64 `json:"setAside,omitempty"`
 }
 
 // Rates are events per second between two statuses.

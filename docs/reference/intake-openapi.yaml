@@ -393,6 +393,18 @@ paths:
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
+                  sources:
+                    type: array
+                    items:
+                      type: object
+                      required: [name, state]
+                      additionalProperties: false
+                      properties:
+                        name: {type: string}
+                        state: {type: string, description: 'Reading, Connecting, Paused, or why the source does not read.'}
+                        message: {type: string}
+                        depth: {type: integer, minimum: 0, description: 'Messages that wait at the broker. Absent if unknown.'}
+                        setAside: {type: integer, minimum: 1, description: 'Messages that cannot become jobs.'}
                   workers:
                     type: array
                     items:

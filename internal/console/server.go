@@ -81,7 +81,7 @@ func (s *Server) URL() string { return "http://" + s.listener.Addr().String() + 
 
 // Run serves until ctx ends.
 func (s *Server) Run(ctx context.Context) error {
-	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10}
 	defer s.cache.close()
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve reports the end
 	if err := server.Serve(s.listener); !errors.Is(err, http.ErrServerClosed) {

@@ -2,6 +2,7 @@ package intake_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -46,10 +47,29 @@ func TestExportRunsAloneAndReportsALateFailure(t *testing.T) {
 	w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) {
 		o.Backup = emptyBackup(func() error { close(started); return <-fail })
 	})
-	client, first := backup.Client{HTTP: w.server.Client(), URL: w.server.URL, Flow: "orders", Token: "user:alice"}, make(chan error)
-	go func() { first <- client.Export(t.Context(), backup.Verify) }()
+	export := func() error {
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, w.server.URL+"/v1/flows/orders/export", http.NoBody)
+		request.Header.Set("Authorization", "Bearer user:alice")
+		response, err := w.server.Client().Do(request)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			var problem struct{ Detail string }
+			_ = json.NewDecoder(response.Body).Decode(&problem)
+			return errors.New(response.Status + ": " + problem.Detail)
+		}
+		_, snapshot, err := backup.Read(response.Body)
+		if err != nil {
+			return err
+		}
+		return backup.Verify(snapshot)
+	}
+	first := make(chan error)
+	go func() { first <- export() }()
 	<-started
-	second := client.Export(t.Context(), backup.Verify)
+	second := export()
 	fail <- errors.New("the disk is gone")
 	for want, err := range map[string]error{"the disk is gone": <-first, "409 Conflict: another export": second} {
 		if err == nil || !strings.Contains(err.Error(), want) {

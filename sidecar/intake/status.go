@@ -9,10 +9,12 @@ import (
 
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// CallbackReporter is an optional capability of a Flow. With it the status tells of callbacks.
-type CallbackReporter interface {
+// StatusReporter is an optional capability of a Flow. With it the status tells of callbacks and sources.
+type StatusReporter interface {
+	Sources() []*protocolv1.SourceStatus
 	// Callbacks returns how many outcomes wait for the callback, and why it fails if it does.
 	Callbacks() (pending int64, failure string)
 }
@@ -32,6 +34,7 @@ type statusView struct {
 	KeepsResults     bool         `json:"keepsResults"`
 	PendingCallbacks int64        `json:"pendingCallbacks"`
 	Workers          []workerView `json:"workers"`
+	Sources          []sourceView `json:"sources,omitempty"`
 
 	Failure         string `json:"failure,omitempty"`
 	QueueProblem    string `json:"queueProblem,omitempty"`
@@ -66,6 +69,14 @@ type workerView struct {
 	Jobs      []runningJobView `json:"jobs"`
 }
 
+type sourceView struct {
+	Name     string `json:"name"`
+	State    string `json:"state"`
+	Message  string `json:"message,omitempty"`
+	Depth    *int64 `json:"depth,omitempty"`
+	SetAside int64  `json:"setAside,omitempty"`
+}
+
 type runningJobView struct {
 	ID       string       `json:"id"`
 	Sequence int64        `json:"sequence"`
@@ -92,7 +103,10 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if f := stats.Failure; f != nil {
 		view.Failure = fmt.Sprintf("stage %s: %v", f.Stage, f.Cause)
 	}
-	if reporter, ok := i.options.Flow.(CallbackReporter); ok {
+	if reporter, ok := i.options.Flow.(StatusReporter); ok {
+		for _, source := range reporter.Sources() {
+			view.Sources = append(view.Sources, sourceView{source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside()})
+		}
 		view.PendingCallbacks, view.CallbackFailure = reporter.Callbacks()
 	}
 	for n, worker := range workers {

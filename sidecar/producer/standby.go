@@ -122,13 +122,16 @@ var _ interface {
 	intake.Flow
 	intake.ProgressReporter
 	intake.ProducerSource
-	intake.CallbackReporter
+	intake.StatusReporter
 } = flow{}
 
 // Producer implements intake.ProducerSource.
 func (f flow) Producer() *endpoint.Producer { return f.member.producer() }
 
-// Callbacks implements intake.CallbackReporter.
+// Sources implements intake.StatusReporter.
+func (f flow) Sources() []*protocolv1.SourceStatus { return f.member.sources.statuses() }
+
+// Callbacks implements intake.StatusReporter.
 func (f flow) Callbacks() (pending int64, failure string) {
 	status := f.member.callbackStatus()
 	return status.Pending, status.Failure

@@ -26,6 +26,7 @@ import (
 var _ = Describe("The roles of people", Label("access"), func() {
 	It("are granted by one binding each, and allow no more than they say", func(ctx context.Context) {
 		b := newBed(ctx)
+		b.beside(ctx)
 		b.bad(ctx, "failing-handler.yaml")
 		Expect(kubectl.Apply(ctx, flowWithApp(b.namespace))).To(Succeed())
 		for _, object := range []string{"workpullingflow/bad-failing", "workerpool/bad-failing", "workpullingflow/with-app"} {
@@ -110,10 +111,24 @@ var _ = Describe("The roles of people", Label("access"), func() {
 		Expect(sam.Wait(ctx, "1")).To(HaveField("State", "dead-lettered"))
 		Expect(viewer.Job(ctx, samsJob.ID)).To(HaveField("History", HaveEach(HaveField("Output", BeNil()))))
 		Expect(admin.Drop(ctx, wpclient.DeadLetterFilter{ID: samsJob.ID}, "obsolete")).To(Equal(1))
-		Expect(b.get(ctx, "logs", "bad-failing-producer-0", "-c", "workpulling-sidecar")).To(ContainSubstring(":ada: obsolete"))
+		Expect(b.get(ctx, "logs", "bad-failing-producer-0")).To(ContainSubstring(":ada: obsolete"))
 		Expect(admin.Export(ctx, func(queue.Snapshot) error { return nil })).To(Succeed())
 		Expect(b.connect(ada, "").Flow("with-app").Status(ctx)).To(HaveField("LiveError", BeNil()))
 		Expect(b.forwardAs(ctx, ada, "workpulling-admin", b.pods(ctx, "bad-failing")[0])).To(MatchError(ContainSubstring("cannot create resource")))
+
+		By("exporting with a backup account of one's own, without a role")
+		bob, as := b.person(ctx, "bob", ""), " --serviceaccount="+b.namespace+":"
+		for _, command := range []string{
+			"serviceaccount workpulling-backup",
+			"role export --verb=export --resource=workpullingflows.workpulling.dev/jobs", "rolebinding export --role=export" + as + "workpulling-backup",
+			"role backup --verb=get,list,create --resource=pods,pods/portforward,configmaps", "rolebinding backup --role=backup" + as + "bob",
+			"role token --verb=create --resource=serviceaccounts/token --resource-name=workpulling-backup", "rolebinding token --role=token" + as + "bob",
+		} {
+			Expect(b.get(ctx, strings.Fields("create "+command)...)).Error().NotTo(HaveOccurred())
+		}
+		for _, account := range []string{"", "workpulling-backup"} {
+			Expect(b.connect(bob, account).Flow("bad-failing").Export(ctx, func(queue.Snapshot) error { return nil })).To(Succeed())
+		}
 
 		By("reconnecting to a new producer")
 		Expect(b.get(ctx, "delete", "pod", "bad-failing-producer-0")).Error().NotTo(HaveOccurred())
@@ -126,6 +141,7 @@ var _ = Describe("The roles of people", Label("access"), func() {
 var _ = Describe("The diagnosis", Label("access"), func() {
 	It("names the cause of each sample of a mistake", func(ctx context.Context) {
 		b, limited := newBed(ctx), newBed(ctx)
+		b.beside(ctx)
 		for _, file := range []string{"failing-handler", "image", "not-listening", "small-backlog", "storage-class", "unknown-flow"} {
 			b.bad(ctx, file+".yaml")
 		}
@@ -140,7 +156,7 @@ var _ = Describe("The diagnosis", Label("access"), func() {
 			}, wpclient.SubmitOptions{})).To(HaveField("New", 5))
 		}
 		for flow, reason := range map[*wpclient.Flow]string{
-			c.Flow("bad-failing"): "JobsDeadLettered", c.Flow("bad-image"): "ImagePullFailed", c.Flow("bad-not-listening"): "HandlerNotListening",
+			c.Flow("bad-failing"): "RevisionPaused", c.Flow("bad-image"): "ImagePullFailed", c.Flow("bad-not-listening"): "HandlerNotListening",
 			c.Flow("bad-small-backlog"): "PoolsAtZero", c.Flow("bad-storage-class"): "VolumePending", c.Flow("docuemnts"): "FlowNotFound",
 			c.Flow("documents"): "FlowNotFound", limited.connect(administrator(), "").Flow("bad-quota"): "QuotaExceeded",
 		} {

@@ -41,6 +41,7 @@ var elsewhere = map[string]string{
 	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
 	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
 	"internal/launcher/helperserver.go":             "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
+	"internal/console/server.go":                    "TestRequestsNeedTokenHostAndOrigin",   // on the loopback, with a token for each launch
 	"producer.go":                                   "TestStrangersStayOutside",             // of the library
 }
 
@@ -130,7 +131,7 @@ func TestEverythingHasARow(t *testing.T) {
 			}
 		case name == "route", strings.HasSuffix(name, ".Handle"), strings.HasSuffix(name, ".HandleFunc"):
 			pattern := literal(call, 0)
-			if pattern == "" || pattern == "/" || file == "internal/app/standalone/listener.go" || file == "sidecar/handler/reports.go" {
+			if pattern == "" || pattern == "/" || elsewhere[file] != "" {
 				return // a helper whose callers name the pattern, and what answers 404
 			}
 			found++

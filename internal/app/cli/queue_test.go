@@ -136,12 +136,16 @@ func TestIntakeTokenCannotExport(t *testing.T) {
 	b.says("curl http://")
 	token, err := os.ReadFile(filepath.Join(b.dir, "data", "run", "token"))
 	must(err)
-	client := backup.Client{
-		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Flow: "jobs",
-		URL: regexp.MustCompile(`curl (http://127\.0\.0\.1:\d+)`).FindStringSubmatch(b.said())[1], Token: strings.TrimSpace(string(token)),
-	}
-	if err := client.Export(t.Context(), backup.Verify); err == nil || !strings.Contains(err.Error(), "403") {
-		t.Errorf("error %v, want 403", err)
+	address := regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(b.said())
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address+"/v1/flows/jobs/export", http.NoBody)
+	must(err)
+	request.Close = true
+	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	response, err := http.DefaultClient.Do(request)
+	must(err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusForbidden {
+		t.Errorf("status %s, want 403", response.Status)
 	}
 }
 
