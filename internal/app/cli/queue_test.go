@@ -136,7 +136,7 @@ func TestIntakeTokenCannotExport(t *testing.T) {
 	b.says("curl http://")
 	token, err := os.ReadFile(filepath.Join(b.dir, "data", "run", "token"))
 	must(err)
-	address := regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(b.said())
+	address := regexp.MustCompile(`curl (http://127\.0\.0\.1:\d+)`).FindStringSubmatch(b.said())[1]
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address+"/v1/flows/jobs/export", http.NoBody)
 	must(err)
 	request.Close = true
