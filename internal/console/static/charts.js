@@ -41,7 +41,7 @@ export function drawCharts(page) {
   }
 }
 
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
 
 /** @param {number} seconds */
@@ -63,7 +63,7 @@ function optionsOf(chart, element) {
     width: element.clientWidth,
     height,
     ms: 1,
-    padding: [8, 12, 0, 0],
+    padding: [8, 26, 0, 0],
     cursor: { y: false, drag: { x: false }, sync: { key: "flow" } },
     scales: {
       x: { range: (_, first, last) => [Math.min(first, last - minSpan), last] },
