@@ -110,6 +110,11 @@ test-sources: ## Test each job source against its broker, and kill all parts und
 	@WORKPULLING_SOURCE_BIN=$(abspath bin/source) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "source tests" \
 		go test -v -tags sources -count=1 -timeout 40m -parallel 10 ./test/sources -run '$(or $(FOCUS),.)'
 
+.PHONY: test-console
+test-console: workpulling ## Test the web console in Chromium against a real run (FOCUS=regexp)
+	@hack/setup.sh browser
+	@$(PROGRESS) "console tests" go test -C test/console -tags browser -count=1 -timeout $(TIMEOUT) -run '$(FOCUS)' . $(ARGS)
+
 .PHONY: test-monitoring
 test-monitoring: ## Provoke the job alerts and run the dashboard's queries with a real Prometheus
 	@hack/setup.sh go prometheus
@@ -223,6 +228,10 @@ bench-operator: cluster-bin ## Measure the operator with a thousand workers on a
 	@hack/setup.sh go
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) go test -tags integration -count=1 -v -timeout 0 ./test/integration/scale \
 		-run 'TestAThousandWorkers|TestDeployments' -args $(ARGS)
+
+.PHONY: bench-console
+bench-console: workpulling ## Measure the console's pages over a million jobs, and its cost to the flow (ARGS='-jobs n -rounds n')
+	@go test -C test/console -tags browser -timeout 0 -run '^$$' -bench . -benchtime 1x . $(ARGS)
 
 .PHONY: microbench
 microbench: ## Run the benchmarks of single packages
