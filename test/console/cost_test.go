@@ -38,7 +38,7 @@ var pages = []string{
 // BenchmarkConsole measures the pages of a flow with many jobs, and then the flow's throughput with
 // and without all of them open. It asks as the script does, so a browser's CPU time is not counted.
 func BenchmarkConsole(b *testing.B) {
-	r := startRun(b, "backlog: {maxJobs: 0, maxBytes: 0}")
+	r := startRun(b, "backlog: {maxJobs: 10000000, maxBytes: 4000000000}")
 	for batch := range *jobCount / batchSize {
 		jobs := numbered(batchSize, job{ID: fmt.Sprint("waiting-", batch), Delay: "24h", Payload: []byte("ok")})
 		for i := range jobs {

@@ -91,7 +91,8 @@ export function download(button) {
  */
 async function report(address, options, succeed) {
   const toast = Object.assign(document.createElement("button"), { className: "toast", textContent: "Working…", title: "Dismiss" });
-  toast.addEventListener("click", () => toast.remove());
+  // Selecting the text, such as a command that grants a right, must not dismiss it.
+  toast.addEventListener("click", () => getSelection().isCollapsed && toast.remove());
   document.querySelectorAll(".toast.Error").forEach((earlier) => earlier.remove());
   document.getElementById("toasts").append(toast);
   try {
