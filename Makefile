@@ -174,7 +174,7 @@ test-helm4: ## Lint the charts and run the upgrade tests with Helm 4 (needs micr
 	@binaries=$$(hack/conda-tool.sh kubernetes-helm=4.2.0); $(MAKE) chart-lint test-upgrade HELM="$$binaries/helm"
 
 .PHONY: crash
-crash: cluster-bin ## Kill the real sidecars under load and prove that nothing was lost (DURATION=10m for each of four, SEED=k to replay, FOCUS=regexp, RESULTS=file)
+crash: cluster-bin ## Kill the real sidecars under load and prove that nothing was lost (DURATION=10m for each load test, SEED=k to replay, FOCUS=regexp, RESULTS=file)
 	@hack/setup.sh go postgres
 	$(if $(FOCUS),@chosen=$$(go test -tags crash ./test/crash -list '$(firstword $(subst /, ,$(FOCUS)))'); \
 		grep -q '^Test' <<<"$$chosen" || { echo "no test of test/crash matches FOCUS=$(FOCUS)" >&2; exit 2; })

@@ -12,7 +12,7 @@
 #   SEEDS=n          seeds in all (1000000), CHUNK=n at a time (50000)
 #   FUZZ_TIME=t      how long each fuzzer runs (5m)
 #   SOAK_DOCUMENTS=n documents of the soak (60000)
-#   CRASH_DURATION=t how long each of the four crash tests lasts (10m)
+#   CRASH_DURATION=t how long each crash test under load lasts (10m)
 #   CHAOS_MINUTES=n  how long the chaos run lasts (10)
 set -euo pipefail
 
@@ -66,6 +66,8 @@ once chaos make chaos MINUTES="${CHAOS_MINUTES:-10}" RESULTS="$page"
 once cluster make test-cluster
 hack/setup.sh nginx
 once e2e make test-e2e TIMEOUT=6h
+once sources make test-sources
+once console make test-console
 once monitoring make test-monitoring
 once install make test-install
 once upgrade make test-upgrade
