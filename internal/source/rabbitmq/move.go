@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 	moveRetry = 10 * time.Second
 	// releaseTimeout bounds the moves of Close.
 	releaseTimeout = 4 * time.Second
+	takeBatch      = 16
 )
 
 // SetAside implements source.Reader. The move runs in the background: a broker with a memory or disk
@@ -90,12 +92,66 @@ func (r *reader) Close() {
 		return
 	}
 	err := r.move(ctx, r.aside.name, r.selectHeld(isAside))
-	held := r.selectHeld(func(d *delivery) bool { return d.batch.from == &r.main })
-	if slices.ContainsFunc(held, func(d *delivery) bool { return d.Redelivered && d.Headers[headerDeliveryCount] != nil }) {
+	if r.settings.Strict {
+		err = errors.Join(err, r.takeRequeued(ctx, &r.returned), r.takeRequeued(ctx, &r.main))
+	}
+	if held := r.heldOf(&r.main); slices.ContainsFunc(held, wasRequeued) {
 		err = errors.Join(err, r.move(ctx, r.returned.name, held))
 	}
 	if err != nil {
 		r.settings.Log.Error(err, "Messages could not be moved and are requeued, which counts towards the queue's delivery limit")
+	}
+}
+
+func (r *reader) heldOf(q *queue) []*delivery {
+	return r.selectHeld(func(d *delivery) bool { return d.batch.from == q })
+}
+
+func wasRequeued(d *delivery) bool { return d.Redelivered && d.Headers[headerDeliveryCount] != nil }
+
+// takeRequeued receives the rest of a run of requeued messages, if the reader holds its beginning. A
+// quorum queue puts a message that is requeued behind those that were requeued before.
+func (r *reader) takeRequeued(ctx context.Context, q *queue) error {
+	for {
+		held := r.heldOf(q)
+		if len(held) == 0 || !wasRequeued(held[len(held)-1]) {
+			return nil
+		}
+		exhausted := false
+		err := r.call(ctx, func() error {
+			if open, err := r.endBatch(); open || err != nil {
+				return err
+			}
+			state, err := r.count(q)
+			if exhausted = state.Messages == 0; exhausted || err != nil {
+				return err
+			}
+			if q == &r.main { // what follows the run may be of any size
+				return r.consume(q, min(state.Messages, takeBatch))
+			}
+			return r.consume(q, min(state.Messages, math.MaxUint16))
+		})
+		if err != nil || exhausted || !r.awaitBatch(ctx) {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
+// awaitBatch returns false if the consumer keeps some of its credit.
+func (r *reader) awaitBatch(ctx context.Context) bool {
+	for {
+		r.mu.Lock()
+		b := r.consumer
+		complete, empty := b == nil || b.credit == 0, b != nil && b.from.ready == 0
+		r.mu.Unlock()
+		if complete || empty {
+			return complete
+		}
+		select {
+		case <-r.changed:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

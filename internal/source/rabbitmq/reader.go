@@ -17,9 +17,9 @@ const (
 	// idleWait is how long Receive waits for a first message, and batchWait for the rest of a batch.
 	idleWait  = 5 * time.Second
 	batchWait = 50 * time.Millisecond
-	// maxUnwanted is how many calls of Depth, about one a second, may find deliveries that no Receive
-	// has asked for. The shortest consumer timeout that RabbitMQ supports is a minute.
-	maxUnwanted = 30
+	// maxStuck is how many calls of Depth in a row, about one a second, may find the reader stuck. It
+	// is far below any usual consumer timeout.
+	maxStuck = 15
 	// maxOrderedBatches bounds the unacknowledged batches of a strict flow. A quorum queue requeues
 	// the messages of a lost connection consumer by consumer, in their order only up to 32 consumers.
 	maxOrderedBatches = 24
@@ -70,7 +70,7 @@ type reader struct {
 	consumer              *batch // nil if there is none
 	held                  map[uint64]*delivery
 	buffer                []*delivery // the held messages that Receive has not returned yet
-	unwanted              int
+	stuck                 int
 	largest               int // the size to expect of the next bodies
 	failure               error
 }
@@ -195,7 +195,6 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 	defer timeout.Stop()
 	for arrived, late := false, false; ; {
 		r.mu.Lock()
-		r.unwanted = 0
 		buffered, failure := len(r.buffer), r.failure
 		expecting := r.consumer != nil && r.consumer.credit > 0
 		start := buffered == 0 && !expecting && r.hasRoom()
@@ -262,7 +261,10 @@ func (r *reader) startBatch(limit source.Limit) error {
 		}
 		ready = state.Messages
 	}
-	size = max(min(size, ready), 1)
+	return r.consume(from, max(min(size, ready), 1))
+}
+
+func (r *reader) consume(from *queue, size int) error {
 	r.batches++
 	b := &batch{tag: fmt.Sprintf("workpulling-%016d", r.batches), from: from, credit: size}
 	if err := r.channel.Qos(size, 0, false); err != nil {
@@ -317,7 +319,9 @@ func (r *reader) take(limit source.Limit) (messages []source.Message) {
 		r.largest, r.buffer[i] = largest, nil
 		messages = append(messages, messageOf(&d.Delivery, r.broker.vhost+"\x00"+r.main.name))
 	}
-	r.buffer = r.buffer[len(messages):]
+	if r.buffer = r.buffer[len(messages):]; len(r.buffer) == 0 && len(messages) > 0 {
+		r.stuck = 0
+	}
 	return messages
 }
 
@@ -404,17 +408,17 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if len(r.buffer) > 0 {
-			r.unwanted++
+		if r.stuck++; !r.isStuck() {
+			r.stuck = 0
 		}
-		if r.unwanted > maxUnwanted {
+		if r.stuck > maxStuck {
 			return source.ErrReopen
 		}
 		depth = source.Depth{
 			// A quorum queue whose leader does not answer reports no messages and no consumers.
 			Known:   consumers > 0 || r.consumer == nil,
 			Waiting: int64(r.main.ready + r.returned.ready + len(r.buffer)),
-			// CountsAside is false, because the count misses a message during its next try.
+			// CountsAside is false, because the count misses messages that wait for their move.
 			SetAside: int64(r.aside.ready),
 		}
 		return r.failure
@@ -423,4 +427,10 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 		return source.Depth{}, err
 	}
 	return depth, nil
+}
+
+// isStuck says whether a consumer that kept its credit has left deliveries that no Receive wants, or
+// waits at an empty queue while the other has messages. Both take a competing client.
+func (r *reader) isStuck() bool {
+	return len(r.buffer) > 0 || r.consumer != nil && r.consumer.credit > 0 && r.consumer.from.ready == 0 && r.main.ready+r.returned.ready > 0
 }

@@ -62,7 +62,7 @@ type queue struct {
 
 // regionLabel finds the region in hosts such as sqs.eu-west-1.amazonaws.com,
 // eu-west-1.queue.amazonaws.com and vpce-1.sqs.eu-west-1.vpce.amazonaws.com.
-var regionLabel = regexp.MustCompile(`(?:^|\.)([a-z]{2,4}(?:-[a-z]+)+-\d+)\.`)
+var regionLabel = regexp.MustCompile(`(?:^|\.)([a-z]+(?:-[a-z]+)+-\d+)\.(?:queue\.|vpce\.)?(?:amazonaws\.|api\.)`)
 
 func queueOf(config runtimeconfig.SQSSource) (queue, error) {
 	address, err := url.Parse(config.QueueURL)
