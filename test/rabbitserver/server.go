@@ -32,8 +32,6 @@ type Options struct {
 	Host string
 	// Certificate and Key, in PEM, add a listener with TLS.
 	Certificate, Key []byte
-	// Config is appended to rabbitmq.conf.
-	Config string
 }
 
 // Server is a running node.
@@ -67,7 +65,7 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 	}
 	host, path := cmp.Or(options.Host, "127.0.0.1"), func(name string) string { return filepath.Join(options.Dir, name) }
 	s := &Server{Address: net.JoinHostPort(host, ports[0]), dir: options.Dir, program: program}
-	config := fmt.Sprintf("listeners.tcp.1 = %s\ndefault_user = %s\ndefault_pass = %s\n%s\n", s.Address, Username, Password, options.Config)
+	config := fmt.Sprintf("listeners.tcp.1 = %s\ndefault_user = %s\ndefault_pass = %s\n", s.Address, Username, Password)
 	if options.Certificate != nil {
 		s.TLSAddress = net.JoinHostPort(host, ports[1])
 		config += fmt.Sprintf("listeners.ssl.1 = %s\nssl_options.certfile = %s\nssl_options.keyfile = %s\nssl_options.verify = verify_none\n",

@@ -110,7 +110,7 @@ func (b *bed) startSourceProcess() *process {
 
 // survive publishes 10,000 messages while it kills the source, the producer and the broker in turn.
 func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
-	const total, batch, kills = 10_000, 50, 9
+	const total, batch, backlog, kills = 10_000, 50, 500, 9
 	keys := 0
 	if ordered {
 		keys = 40
@@ -129,6 +129,10 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 	b.start(func(ctx context.Context) {
 		defer close(published)
 		for next := 0; next < total && ctx.Err() == nil; {
+			if next > b.count()+backlog { // each request to moto takes time in proportion to the backlog
+				<-time.After(10 * time.Millisecond)
+				continue
+			}
 			if err := b.queue.Publish(numbered(next, next+batch, keys)); err != nil {
 				repeated = append(repeated, next/batch)
 				<-time.After(100 * time.Millisecond)
