@@ -26,6 +26,11 @@ func comparisons() (all []report.Comparison) {
 	flood("sidecars-grpc-local", "rabbitmq-quorum")
 	flood("sidecars-http-local", "rabbitmq-quorum")
 	flood("sidecars-http-local", "relay-http-durable")
+	// A source can be no faster than the slower of its two references.
+	for _, broker := range []string{"rabbitmq-quorum", "jetstream-file", "outbox"} {
+		flood("source-"+broker, broker)
+		flood("source-"+broker, "sidecars-grpc-local")
+	}
 	add("full, 4 KiB", "/flood/4096B/4w", "direct-memory", "jetstream-memory", report.Throughput)
 	pace("direct-memory", "jetstream-memory")
 	pace("sidecars-grpc-memory", "relay-hops")

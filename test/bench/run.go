@@ -141,6 +141,9 @@ func line(f trial.Figures) string {
 	if f.P50 > 0 {
 		text += fmt.Sprintf("  p50 %.2f ms  p99 %.2f ms", f.P50.Seconds()*1e3, f.P99.Seconds()*1e3)
 	}
+	if f.PeakBytes > 0 {
+		text += fmt.Sprintf("  peak %d MiB", f.PeakBytes>>20)
+	}
 	return text
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +30,7 @@ type Sidecars struct {
 	Backend Backend
 	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP.
 	Streams bool
+	sources []runtimeconfig.ProducerSource
 }
 
 // containerBytes is the memory limit that a sidecar has by default.
@@ -180,7 +183,7 @@ func (s *Sidecars) flow() runtimeconfig.Producer {
 	queueType := map[Backend]string{Memory: "Memory", Local: "Local"}[s.Backend]
 	return runtimeconfig.Producer{
 		Namespace: namespace, Flow: flowName, FlowUID: flowUID, QueueType: queueType, Intake: runtimeconfig.IntakeOpen,
-		BacklogMaxJobs: 1_000_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: int64(deduplication / time.Second), MaxAttempts: 20,
+		BacklogMaxJobs: 1_000_000, BacklogMaxBytes: 1 << 30, DeduplicationSec: int64(deduplication / time.Second), MaxAttempts: 20, Sources: s.sources,
 		OperatorAddress: "127.0.0.1:9", OperatorHost: "operator", // nobody is there, and nothing needs it
 	}
 }
@@ -253,15 +256,19 @@ func runSidecar(ctx context.Context, run func(context.Context) error) (stop func
 }
 
 // answers waits until a probe of a sidecar succeeds.
-func answers(health, probe string) error {
+func answers(health, probe string) error { return answersWith(health, probe, "") }
+
+// answersWith also waits until the reply contains a text.
+func answersWith(health, probe, text string) error {
 	client := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(10 * time.Millisecond) {
 		answer, err := client.Get("http://" + health + "/" + probe)
 		if err != nil {
 			continue
 		}
+		body, _ := io.ReadAll(answer.Body)
 		_ = answer.Body.Close()
-		if answer.StatusCode == http.StatusOK {
+		if answer.StatusCode == http.StatusOK && strings.Contains(string(body), text) {
 			return nil
 		}
 	}

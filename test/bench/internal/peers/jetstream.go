@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
@@ -113,6 +114,12 @@ func (j *JetStream) createStream(ctx context.Context) error {
 		return fmt.Errorf("making the consumer: %w", err)
 	}
 	return nil
+}
+
+// Source implements ours.Broker.
+func (*JetStream) Source(s *trial.Stage) (runtimeconfig.Source, string, error) {
+	url, err := s.Told("nats")
+	return runtimeconfig.Source{JetStream: &runtimeconfig.JetStreamSource{Stream: streamName, Consumer: consumerName}}, url, err
 }
 
 func connect(url string) (*nats.Conn, jetstream.JetStream, error) {

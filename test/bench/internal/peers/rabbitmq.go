@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
+	"github.com/workpulling/workpulling/test/rabbitserver"
 )
 
 // RabbitMQ is a quorum queue on a private node.
@@ -28,8 +25,6 @@ const (
 	rabbitAckEvery = 32
 	// rabbitChannels publish at once.
 	rabbitChannels = 4
-	// noSpinning keeps the Erlang scheduler from burning the cores that producer and workers share with it.
-	noSpinning = "+sbwt none +sbwtdcpu none +sbwtdio none"
 )
 
 // Name implements trial.System.
@@ -38,25 +33,16 @@ func (*RabbitMQ) Name() string { return "rabbitmq-quorum" }
 // Settings implements trial.System.
 func (*RabbitMQ) Settings() string {
 	version := "RabbitMQ"
-	if program, err := rabbitProgram(); err == nil {
+	if program, err := rabbitserver.Program(); err == nil {
 		version = filepath.Base(filepath.Dir(filepath.Dir(program)))
 	}
 	return fmt.Sprintf("%s with one quorum queue, no TLS, %s; persistent messages on %d channels, publisher confirms awaited in batches; "+
-		"manual acks of up to %d jobs, prefetch %d per worker", version, noSpinning, rabbitChannels, rabbitAckEvery, rabbitPrefetch)
-}
-
-// rabbitProgram is the script that runs as whoever starts it. The one in the PATH of Debian changes to another user.
-func rabbitProgram() (string, error) {
-	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server")
-	if err != nil || len(found) == 0 {
-		return "", errors.New("RabbitMQ is not installed: hack/setup.sh bench")
-	}
-	return slices.Max(found), nil
+		"manual acks of up to %d jobs, prefetch %d per worker", version, rabbitserver.NoSpinning, rabbitChannels, rabbitAckEvery, rabbitPrefetch)
 }
 
 // Available implements trial.System.
 func (*RabbitMQ) Available() error {
-	_, err := rabbitProgram()
+	_, err := rabbitserver.Program()
 	return err
 }
 
@@ -67,64 +53,24 @@ func (*RabbitMQ) Processes(s *trial.Stage) []trial.Process {
 
 // Serve implements trial.System.
 func (*RabbitMQ) Serve(ctx context.Context, s *trial.Stage, _ string) (func() error, error) {
-	program, err := rabbitProgram()
+	server, err := rabbitserver.Start(ctx, rabbitserver.Options{Dir: s.Dir})
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(3)
-	if err != nil {
-		return nil, err
+	stop := func() error {
+		server.Stop()
+		return nil
 	}
-	environment := rabbitEnvironment(s, ports)
-	// The node would start a daemon that outlives it; this one ends with the trial.
-	names, err := startServer(withEnvironment(exec.Command("epmd", "-address", "127.0.0.1", "-port", ports[2]), environment)) //nolint:noctx // ended by stop
-	if err != nil {
-		return nil, err
-	}
-	broker, err := startServer(withEnvironment(exec.Command(program), environment)) //nolint:noctx // ended by stop
-	if err != nil {
-		return nil, errors.Join(err, names.stop())
-	}
-	stop := func() error { return errors.Join(broker.stop(), names.stop()) }
-	url := "amqp://guest:guest@127.0.0.1:" + ports[0] + "/"
-	if err := broker.answers(ctx, func() error { return declare(url) }); err != nil {
+	if err := declare(server.URL()); err != nil {
 		return nil, errors.Join(err, stop())
 	}
-	return stop, s.Tell("rabbitmq", url)
+	return stop, s.Tell("rabbitmq", server.URL())
 }
 
-// rabbitEnvironment keeps everything of the node in the directory of the trial and on loopback. ports are of AMQP, of Erlang, and of epmd.
-func rabbitEnvironment(s *trial.Stage, ports []string) []string {
-	return append(os.Environ(),
-		"HOME="+s.Dir, "RABBITMQ_NODENAME=bench@localhost", "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT="+ports[0],
-		"RABBITMQ_DIST_PORT="+ports[1], "ERL_EPMD_PORT="+ports[2], "ERL_EPMD_ADDRESS=127.0.0.1",
-		"RABBITMQ_MNESIA_BASE="+s.Path("mnesia"), "RABBITMQ_LOG_BASE="+s.Path("log"), "RABBITMQ_LOGS=-", "RABBITMQ_LOG=warning",
-		"RABBITMQ_ENABLED_PLUGINS_FILE="+s.Path("plugins"), "RABBITMQ_CONFIG_FILE="+s.Path("none"), "RABBITMQ_CONF_ENV_FILE="+s.Path("none"),
-		"RABBITMQ_PID_FILE="+s.Path("pid"), "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="+noSpinning+" -kernel inet_dist_use_interface {127,0,0,1}")
-}
-
-func withEnvironment(command *exec.Cmd, environment []string) *exec.Cmd {
-	command.Env = environment
-	return command
-}
-
-// freePorts holds all of them until it has the last, so that they differ.
-func freePorts(n int) (ports []string, err error) {
-	var held []net.Listener
-	defer func() {
-		for _, listener := range held {
-			err = errors.Join(err, listener.Close())
-		}
-	}()
-	for range n {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		held = append(held, listener)
-		ports = append(ports, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port))
-	}
-	return ports, nil
+// Source implements ours.Broker.
+func (*RabbitMQ) Source(s *trial.Stage) (runtimeconfig.Source, string, error) {
+	url, err := s.Told("rabbitmq")
+	return runtimeconfig.Source{RabbitMQ: &runtimeconfig.RabbitMQSource{Queue: rabbitQueue}}, url, err
 }
 
 // declare makes the queue.

@@ -23,8 +23,8 @@ type Memory struct {
 // Resident is without the ledger, which is the benchmark's own.
 func (m Memory) Resident() uint64 { return m.Own + m.Mapped }
 
-// memoryOf reads what the kernel says of a process.
-func memoryOf(name string, pid int) (Memory, error) {
+// MemoryOf reads what the kernel says of a process.
+func MemoryOf(name string, pid int) (Memory, error) {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return Memory{}, err
@@ -60,7 +60,7 @@ func parseStatus(name string, raw []byte) (Memory, error) {
 func (r run) memory() ([]Memory, error) {
 	all := make([]Memory, 0, len(r.cast))
 	for _, p := range r.cast {
-		m, err := memoryOf(p.name, p.pid)
+		m, err := MemoryOf(p.name, p.pid)
 		if err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func TestParseStatus(t *testing.T) {
 }
 
 func TestMemoryOfThisProcess(t *testing.T) {
-	m, err := memoryOf("test", os.Getpid())
+	m, err := MemoryOf("test", os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"time"
 )
 
@@ -68,6 +69,18 @@ func (s *Stage) Tell(name, value string) error {
 		return err
 	}
 	return os.Rename(s.Path(name+".new"), s.Path(name))
+}
+
+const toldPeak = "peak"
+
+// NotePeak leaves the figure PeakBytes.
+func (s *Stage) NotePeak(bytes uint64) error { return s.Tell(toldPeak, strconv.FormatUint(bytes, 10)) }
+
+// peak returns 0 if no process has called NotePeak.
+func (s *Stage) peak() uint64 {
+	text, _ := os.ReadFile(s.Path(toldPeak))
+	bytes, _ := strconv.ParseUint(string(text), 10, 64)
+	return bytes
 }
 
 // Told is the value that an earlier process left.

@@ -31,6 +31,8 @@ type Figures struct {
 	P99 time.Duration `json:"p99Nanoseconds,omitempty"`
 	// CPUPerJob is of all processes.
 	CPUPerJob time.Duration `json:"cpuPerJobNanoseconds"`
+	// PeakBytes is the most resident memory of the process that a system singles out, if it does.
+	PeakBytes uint64 `json:"peakBytes,omitempty"`
 	// Jobs is how many were submitted, accepted and handled once each in the whole trial.
 	Jobs uint64 `json:"jobs"`
 	// LeastHandled and MostHandled are by the least and the most loaded of the workers.
@@ -218,7 +220,7 @@ func (r run) finish(f Figures) (Figures, error) {
 			return Figures{}, err
 		}
 	}
-	f.Jobs = r.ledger.Accepted()
+	f.Jobs, f.PeakBytes = r.ledger.Accepted(), r.Stage.peak()
 	f.LeastHandled, f.MostHandled = r.ledger.Spread(r.Stage.Workers)
 	timed := latency
 	if r.Stage.Mode == Single {
