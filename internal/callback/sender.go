@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -20,10 +21,14 @@ const (
 	// The pause after a failure doubles from minPause to maxPause.
 	minPause = time.Second
 	maxPause = 30 * time.Second
+	// loadPoll is the pause between checks of whether the queue is loaded.
+	loadPoll = 100 * time.Millisecond
 )
 
 // Flow is where outcomes come from; *endpoint.Producer is one.
 type Flow interface {
+	// Capabilities fails until the queue is loaded.
+	Capabilities(ctx context.Context) (protocol.Capabilities, error)
 	ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error)
 	RemoveCallbacks(ctx context.Context, numbers []int64) error
 	Result(ctx context.Context, messageID string) (queue.StoredResult, error)
@@ -118,6 +123,12 @@ func (s *Sender) Status() Status {
 // Run delivers the outcomes of flow until ctx ends.
 func (s *Sender) Run(ctx context.Context, flow Flow) {
 	defer s.client.CloseIdleConnections()
+	// A queue that is still loading is no failure of the callback.
+	for pause := time.Duration(0); sleep(ctx, pause); pause = loadPoll {
+		if _, err := flow.Capabilities(ctx); err == nil {
+			break
+		}
+	}
 	var loops sync.WaitGroup
 	loops.Go(func() { s.sendNew(ctx, flow) })
 	loops.Go(func() { s.retryFailed(ctx, flow) })

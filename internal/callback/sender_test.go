@@ -32,13 +32,18 @@ type fixture struct {
 	last      int64
 	results   map[string]queue.StoredResult
 	queueErr  error
+	loadErr   error
 	answer    func(host, id string) (int, error)
 	requests  int
 	delivered map[string]int
 }
 
 func start(t *testing.T, answer func(host, id string) (int, error)) *fixture {
-	f := &fixture{answer: answer, delivered: map[string]int{}}
+	return startFixture(t, &fixture{answer: answer})
+}
+
+func startFixture(t *testing.T, f *fixture) *fixture {
+	f.delivered = map[string]int{}
 	f.Sender = New(Options{Transport: f})
 	f.SetURL("http://receiver/hook?secret=hunter2")
 	var running sync.WaitGroup
@@ -71,6 +76,12 @@ func (f *fixture) after(d time.Duration) (requests, delivered int) {
 	synctest.Wait()
 	f.change(func() { requests, delivered = f.requests, len(f.delivered) })
 	return requests, delivered
+}
+
+func (f *fixture) Capabilities(context.Context) (protocol.Capabilities, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return 0, f.loadErr
 }
 
 func (f *fixture) ListCallbacks(_ context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
@@ -129,6 +140,20 @@ func TestOutcomesAreDeliveredAtOnceAndOnlyOnce(t *testing.T) {
 		if requests, _ := f.after(time.Hour); requests != 200 {
 			t.Errorf("%d requests, want 200", requests)
 		}
+	})
+}
+
+func TestALoadingQueueIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFixture(t, &fixture{answer: accept, loadErr: endpoint.ErrUnavailable, queueErr: endpoint.ErrUnavailable})
+		f.finish("job", 3)
+		f.after(time.Minute)
+		wantStatus(t, f, Status{Pending: 1})
+		f.change(func() { f.loadErr, f.queueErr = nil, nil })
+		if _, delivered := f.after(2 * loadPoll); delivered != 3 {
+			t.Errorf("%d outcomes were delivered after the queue loaded, want 3", delivered)
+		}
+		wantStatus(t, f, Status{})
 	})
 }
 
