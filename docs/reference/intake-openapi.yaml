@@ -813,7 +813,7 @@ components:
     Key:
       name: Workpulling-Key
       in: header
-      description: Groups jobs, such as those of one tenant. At most 256 bytes.
+      description: Groups jobs, such as those of one tenant. At most 256 bytes after percent-decoding.
       schema: {type: string, minLength: 1}
     State:
       name: state

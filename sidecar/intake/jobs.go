@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -149,7 +150,7 @@ func (i *Intake) readJobPayload(w http.ResponseWriter, r *http.Request, s jobs.S
 }
 
 func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
-	wait, err := waitOf(r.URL.Query())
+	wait, err := resultWaitOf(r.URL.Query())
 	if err != nil {
 		return err
 	}
@@ -251,4 +252,16 @@ func (i *Intake) runJob(w http.ResponseWriter, r *http.Request, s jobs.Service, 
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// resultWaitOf is waitOf, but ignores no parameter: wait needs no value, and timeout needs wait. The
+// routes of the first release keep ignoring both.
+func resultWaitOf(query url.Values) (time.Duration, error) {
+	if query.Has("timeout") && !query.Has("wait") {
+		return 0, malformed("timeout needs wait=confirmed")
+	}
+	if query.Has("wait") && query.Get("wait") == "" {
+		query.Set("wait", "confirmed")
+	}
+	return waitOf(query)
 }

@@ -124,6 +124,8 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "GET jobs/a/payload", 200, "one"},
 		{"admin", "GET jobs/a/result", 409, "not-finished"},
 		{"admin", "GET jobs/a/result?wait=confirmed&timeout=1ms", 409, "not-finished"},
+		{"admin", "GET jobs/a/result?wait&timeout=1h", 400, "at most 5m"},
+		{"admin", "GET jobs/a/result?timeout=1s", 400, "needs wait"},
 		{"admin", "GET jobs/%00/result", 400, "control"},
 		{"admin", "GET jobs/%00/payload", 400, "control"},
 		{"admin", "DELETE jobs/%00", 400, "control"},
@@ -146,6 +148,7 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "DELETE jobs?key=t2", 200, `{"cancelled":1,"requested":0}`},
 
 		{"admin", "POST jobs/a/run", 204, ""},
+		{"admin", "GET jobs/a/result?wait", 200, "one"},
 		{"admin", "GET jobs/a/result?wait=confirmed", 200, "one"},
 		{"admin", "POST jobs/a/run", 409, "already-finished"},
 		{"admin", "DELETE jobs/a", 409, "confirmed"},

@@ -13,10 +13,11 @@ import (
 const reservedPrefix = "workpulling"
 
 // notOptions are the reserved names that a request may carry besides options: a standby's headers,
-// and a delivery's attributes, which a handler may pass on to another flow.
+// and a delivery's headers, which a handler may pass on to another flow.
 var notOptions = map[string]bool{
 	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
+	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true,
 }
 
 func hasPrefixFold(text, prefix string) bool {
@@ -52,6 +53,8 @@ func requestOptions(header http.Header) (map[string]string, error) {
 		value := values[0]
 		if extension {
 			value = percentDecode(unquoteHeader(value))
+		} else if option == protocol.HeaderKey {
+			value = percentDecode(value) // as a handler receives it
 		}
 		if other, ok := options[option]; len(values) > 1 || ok && other != value {
 			return nil, malformed("the option %s is given more than once", option)

@@ -86,6 +86,24 @@ func TestEveryFormCarriesOptionsAndSubmitter(t *testing.T) {
 	}
 }
 
+func TestForwardedDeliveryKeepsItsKey(t *testing.T) {
+	w := newWorld(t, nil)
+	for header, want := range map[string]string{"M%C3%BCller%20AG": "Müller AG", "Müller AG": "Müller AG", "a%2520b": "a%20b", "5%": "5%", "a+b": "a+b"} {
+		for name, f := range forms("") {
+			flow, options := &recording{Flow: w.producer}, w.options
+			options.Flow = flow
+			answer := f.post(intake.New(options).Handler(),
+				"Workpulling-Key", header, "Workpulling-Job-Url", "http://127.0.0.1:1/secret", "Workpulling-Checkpoint-Bytes", "3")
+			if len(flow.got) != 1 {
+				t.Fatalf("%s with %q: %s", name, header, answer.Body)
+			}
+			if got := flow.got[0].Job.Headers; protocol.KeyOf(got) != want || got["workpulling-job-url"] != "" {
+				t.Errorf("%s with %q has the headers %q, want the key %q and no job URL", name, header, got, want)
+			}
+		}
+	}
+}
+
 func TestBadOptionIsNamedAndNothingIsStored(t *testing.T) {
 	w := newWorld(t, nil)
 	for _, c := range []struct {
@@ -95,6 +113,7 @@ func TestBadOptionIsNamedAndNothingIsStored(t *testing.T) {
 		{names: "delay", headers: []string{"Workpulling-Delay", "soon"}},
 		{names: "priority", headers: []string{"Ce-Workpullingpriority", "urgent"}},
 		{names: "key", headers: []string{"Workpulling-Key", ""}},
+		{names: "key", headers: []string{"Workpulling-Key", "a%0Ab"}},
 		{names: "key", headers: []string{"Ce-Workpullingkey", ""}},
 		{names: "key", headers: []string{"Workpulling-Key", "a", "Workpulling-Key", "a"}},
 		{names: "key", headers: []string{"Workpulling-Key", "a", "Ce-Workpullingkey", "b"}},
