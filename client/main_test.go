@@ -41,7 +41,7 @@ func handle(w http.ResponseWriter, r *http.Request) {
 	_, broken := os.Stat("fixed")
 	switch word, rest, _ := strings.Cut(string(payload), " "); {
 	case word == "hold":
-		<-r.Context().Done()
+		awaitCancellation(r)
 		w.WriteHeader(http.StatusInternalServerError)
 	case word == "reject" && broken != nil:
 		w.Header().Set("Workpulling-Reason", rest)
@@ -51,6 +51,22 @@ func handle(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.Header().Set("Content-Type", "text/plain")
 		_, _ = io.WriteString(w, strings.ToUpper(string(payload)))
+	}
+}
+
+// awaitCancellation polls until the job is cancelled or its attempt is over.
+func awaitCancellation(r *http.Request) {
+	for {
+		poll, _ := http.NewRequestWithContext(r.Context(), http.MethodGet, r.Header.Get("Workpulling-Job-Url")+"/cancellation", nil)
+		answer, err := http.DefaultClient.Do(poll)
+		if err != nil {
+			return
+		}
+		body, _ := io.ReadAll(answer.Body)
+		answer.Body.Close()
+		if !strings.Contains(string(body), `"cancelled":false`) {
+			return
+		}
 	}
 }
 

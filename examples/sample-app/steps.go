@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +21,7 @@ var (
 
 // attempt is what a handler knows of its attempt besides the document, over HTTP or on a stream.
 type attempt struct {
-	// cancelled is closed when the job is cancelled.
+	// cancelled is closed when the job is cancelled. Over HTTP it is nil, and save returns errCancelled.
 	cancelled <-chan struct{}
 	// checkpoint is what an earlier attempt saved last.
 	checkpoint []byte
@@ -46,7 +47,7 @@ func (w *worker) runSteps(a attempt) (resumedAt int, err error) {
 		case <-time.After(step):
 		}
 		err := a.save(float64(100*done)/float64(w.steps), fmt.Sprintf("step %d of %d", done, w.steps), 2*step, []byte(strconv.Itoa(done)))
-		if errors.Is(err, errFenced) {
+		if errors.Is(err, errFenced) || errors.Is(err, errCancelled) {
 			return resumedAt, err
 		} else if err != nil {
 			slog.Warn("going on without a checkpoint", "error", err)
@@ -55,19 +56,27 @@ func (w *worker) runSteps(a attempt) (resumedAt int, err error) {
 	return resumedAt, nil
 }
 
-// attemptOf uses the job URL of a request. The sidecar half-closes the request of a cancelled job,
-// which ends its context.
+// attemptOf uses the job URL of a request. The reply to each progress report says whether the job
+// is cancelled.
 func attemptOf(request *http.Request) (a attempt, err error) {
 	call := func(method, route string, body []byte) ([]byte, error) {
 		return callSidecar(context.WithoutCancel(request.Context()), method, request.Header.Get(headerJobURL)+route, body)
 	}
-	a.cancelled = request.Context().Done()
 	a.save = func(percent float64, message string, extend time.Duration, checkpoint []byte) error {
 		report := fmt.Appendf(nil, `{"percent":%g,"message":%q,"extendTimeoutSeconds":%g}`, percent, message, extend.Seconds())
-		if _, err := call(http.MethodPost, "/progress", report); err != nil {
+		body, err := call(http.MethodPost, "/progress", report)
+		if err != nil {
 			return err
 		}
-		_, err := call(http.MethodPut, "/checkpoint", checkpoint)
+		var reply struct {
+			Cancelled bool `json:"cancelled"`
+		}
+		if err := json.Unmarshal(body, &reply); err != nil {
+			return fmt.Errorf("reading the sidecar's reply: %w", err)
+		} else if reply.Cancelled {
+			return errCancelled
+		}
+		_, err = call(http.MethodPut, "/checkpoint", checkpoint)
 		return err
 	}
 	if request.Header.Get(headerCheckpointBytes) != "" {

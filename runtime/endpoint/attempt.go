@@ -22,9 +22,8 @@ type attempt struct {
 	ended bool
 	cause error
 	// rest is the context of what follows a cancellation, and nil until then.
-	rest     *attempt
-	onCancel func()
-	output   *protocol.Output
+	rest   *attempt
+	output *protocol.Output
 }
 
 // attemptKey finds the attempt in a context that is derived from it.
@@ -95,8 +94,5 @@ func (a *attempt) cancel() {
 	a.ended, a.cause, a.rest = true, ErrCancelRequested, &attempt{worker: a.worker}
 	if a.stop != nil {
 		a.stop(a.cause)
-	}
-	if a.onCancel != nil {
-		a.onCancel()
 	}
 }

@@ -46,20 +46,6 @@ func (t Attempt) rest() *attempt {
 // Cancelled reports whether the job was cancelled.
 func (t Attempt) Cancelled() bool { return t.rest() != nil }
 
-// OnCancel sets the function that is called when the job is cancelled, or at once if it has been.
-// nil removes it. Unlike watching the context, this allocates nothing. f must not block or use the
-// Attempt, and does not run after OnCancel has replaced it.
-func (t Attempt) OnCancel(f func()) {
-	if t.a == nil {
-		return
-	}
-	t.a.mu.Lock()
-	defer t.a.mu.Unlock()
-	if t.a.onCancel = f; f != nil && t.a.rest != nil {
-		f()
-	}
-}
-
 // SetOutput sets the answer of a handler whose Result has none.
 func (t Attempt) SetOutput(output protocol.Output) {
 	if t.a == nil {

@@ -9,7 +9,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -45,10 +44,6 @@ type connection struct {
 	// jobURL and token form the job URL of the current request.
 	jobURL string
 	token  token
-	// halfClose tells the app that the job is cancelled, unless keepOpen is set. Unlike a full close
-	// it lets the app answer, so that a success can stand and the slot is held until then.
-	halfClose            func()
-	keepOpen, halfClosed atomic.Bool
 
 	peek  func(fd uintptr) bool
 	quiet bool // is what peek has found
@@ -60,8 +55,7 @@ func connect(lifetime context.Context, dialer *net.Dialer, to *address) (*connec
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the app: %w", err)
 	}
-	tcp := conn.(*net.TCPConn)
-	raw, err := tcp.SyscallConn()
+	raw, err := conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("connecting to the app: %w", err)
@@ -71,12 +65,6 @@ func connect(lifetime context.Context, dialer *net.Dialer, to *address) (*connec
 	c.peek = func(fd uintptr) bool {
 		c.quiet = posix.SocketIdle(fd)
 		return true // whatever it is: do not wait
-	}
-	c.halfClose = func() {
-		if !c.keepOpen.Load() {
-			c.halfClosed.Store(true)
-			_ = tcp.CloseWrite() // the reader sees a broken connection too
-		}
 	}
 	c.forget = context.AfterFunc(lifetime, func() { conn.Close() })
 	return c, nil
@@ -106,15 +94,12 @@ func (c *connection) exchangeOrDisconnect(
 			time.AfterFunc(grace, func() { c.Close() })
 		})
 	}
-	control := endpoint.AttemptOf(ctx)
-	result, reusable, err = c.exchange(control, d, source)
-	control.OnCancel(nil)
-	return result, stop() && reusable && !c.halfClosed.Load(), err
+	result, reusable, err = c.exchange(d, source)
+	return result, stop() && reusable, err
 }
 
 // exchange posts one delivery and takes the answer. The connection can be used again only if reusable says so; else it has to be closed.
-// A cancellation waits until the request is written, because an app might take a cut payload for a whole one.
-func (c *connection) exchange(control endpoint.Attempt, d *protocol.Delivery, source string) (result endpoint.Result, reusable bool, err error) {
+func (c *connection) exchange(d *protocol.Delivery, source string) (result endpoint.Result, reusable bool, err error) {
 	head, ok := c.appendHead(c.buffer[:0], d, source)
 	c.buffer = head[:0]
 	if !ok {
@@ -131,13 +116,11 @@ func (c *connection) exchange(control endpoint.Attempt, d *protocol.Delivery, so
 		return result, false, err
 	}
 	if len(body) == 0 {
-		control.OnCancel(c.halfClose)
 		return c.answer(d.MaxResultBytes)
 	}
 	written := make(chan error, 1)
 	go func() {
 		_, err := c.Write(body)
-		control.OnCancel(c.halfClose)
 		written <- err
 	}()
 	result, reusable, err = c.answer(d.MaxResultBytes)
@@ -168,24 +151,13 @@ func (c *connection) answer(maxResultBytes int) (result endpoint.Result, reusabl
 			continue
 		}
 		c.limit.N = math.MaxInt64
-		// After a half-close, a response that has begun could end early and look complete.
-		c.keepOpen.Store(true)
 		body, size, whole := readBody(answer, maxResultBytes)
 		if !whole {
 			return endpoint.Result{Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true}, false, nil
 		}
 		reusable = !answer.Close && answer.StatusCode >= http.StatusOK && c.reader.Buffered() == 0
-		if c.halfClosed.Load() && implicitOK(answer, size) {
-			return endpoint.Result{Outcome: protocol.Nacked, Reason: reasonCancelled}, false, nil
-		}
 		return interpret(answer, body, size), reusable, nil
 	}
-}
-
-// implicitOK reports whether an answer is what Go's server sends for a handler that returns without
-// writing, as many do when the context of their request ends.
-func implicitOK(answer *http.Response, size int64) bool {
-	return answer.StatusCode == http.StatusOK && size == 0 && answer.Header.Get("Server") == ""
 }
 
 // readBody consumes the body of an answer. It returns the length, and as much of the start as may be

@@ -17,15 +17,3 @@ func Visitors(s *Streams) int {
 	defer s.mu.Unlock()
 	return s.visitors
 }
-
-// Polled reports whether the app has asked about the cancellation of an open request.
-func Polled(h *HTTP) bool {
-	h.reports.mu.Lock()
-	defer h.reports.mu.Unlock()
-	for _, request := range h.reports.requests {
-		if request.conn.keepOpen.Load() {
-			return true
-		}
-	}
-	return false
-}

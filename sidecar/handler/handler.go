@@ -97,8 +97,10 @@ func (h *HTTP) From(source string) *HTTP {
 	return &other
 }
 
-// Handle posts one delivery and maps the answer to its outcome. The request outlasts ctx: a
-// cancellation only half-closes it, and after the timeout it goes on for DisconnectAfter.
+// Handle posts one delivery and maps the answer to its outcome. The request outlasts ctx, and after
+// the timeout it goes on for DisconnectAfter. A cancellation leaves the connection alone: many
+// servers drop a closed or half-closed one while their handler continues, and then nothing would
+// show when it has stopped.
 func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result {
 	to, err := h.where()
 	if err != nil {
@@ -110,7 +112,6 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 			h.unreachable()
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: "the app does not listen on " + to.dial}
 		}
-		c.keepOpen.Store(false)
 		if c.jobURL, err = h.reports.add(openRequest{ctx: ctx, conn: c, checkpoint: d.Job.Checkpoint}); err != nil {
 			c.Close()
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: err.Error()}

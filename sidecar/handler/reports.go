@@ -219,10 +219,9 @@ func checkpointStatus(code protocol.RefusalCode) int {
 	}
 }
 
-// awaitCancellation is a long poll. An app that uses it is not told by a half-close as well, which
-// would keep some servers from answering.
+// awaitCancellation is a long poll.
 func (s *reportServer) awaitCancellation(w http.ResponseWriter, r *http.Request) {
-	request, ok := s.find(w, r, func(open *openRequest) { open.conn.keepOpen.Store(true) })
+	request, ok := s.find(w, r, nil)
 	if !ok {
 		return
 	}

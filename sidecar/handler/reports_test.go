@@ -2,6 +2,7 @@ package handler_test
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -142,24 +143,35 @@ func TestJobURLNeedsItsToken(t *testing.T) {
 	}
 }
 
-func TestCancelledRequestIsHalfClosedAndASuccessStands(t *testing.T) {
+// awaitCancellation returns once the sidecar says that the job is cancelled.
+func (r heldRequest) awaitCancellation(t *testing.T) {
+	t.Helper()
+	if got := call(t, http.MethodGet, r.url("/cancellation"), "", http.StatusOK); got != "{\"cancelled\":true}\n" {
+		t.Errorf("the poll answered %q", got)
+	}
+}
+
+func TestCancelledRequestStaysOpenAndASuccessStands(t *testing.T) {
 	f, requests := httpFlow(t, 0, 0)
 	for id, c := range map[string]struct {
 		answer    func(http.ResponseWriter)
 		cancelled bool
 	}{
-		"fails":        {respond(http.StatusInternalServerError, ""), true},
-		"just returns": {func(http.ResponseWriter) {}, true},
-		"closes":       {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, true},
-		"no content":   {respond(http.StatusNoContent, ""), false},
-		"result":       {respond(http.StatusOK, "done"), false},
+		"fails":      {respond(http.StatusInternalServerError, ""), true},
+		"empty":      {respond(http.StatusOK, ""), false},
+		"closes":     {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, true},
+		"no content": {respond(http.StatusNoContent, ""), false},
+		"result":     {respond(http.StatusOK, "done"), false},
 	} {
 		ref := f.submit(id, nil)
 		r := <-requests
 		f.cancel(ref)
-		<-r.Context().Done()
+		r.awaitCancellation(t)
 		if got := call(t, http.MethodPost, r.url("/progress"), "", http.StatusOK); got != "{\"cancelled\":true}\n" {
 			t.Errorf("%s: the reply to a report is %q", id, got)
+		}
+		if r.Context().Err() != nil {
+			t.Errorf("%s: the request was closed", id)
 		}
 		r.answer <- c.answer
 		if got := f.wait(ref); got.Cancelled != c.cancelled || got.DeadLettered {
@@ -173,7 +185,7 @@ func TestHandlerThatIgnoresACancellationFallsUnderTheHangPolicy(t *testing.T) {
 	ref := f.submit("a", nil)
 	r := <-requests
 	f.cancel(ref)
-	<-r.Context().Done()
+	r.awaitCancellation(t)
 	// Disconnect waits for the timeout, which this flow does not have.
 	call(t, http.MethodPut, r.url("/checkpoint"), "still running", http.StatusNoContent)
 	r.answer <- respond(http.StatusOK, "done")
@@ -190,85 +202,42 @@ func TestHandlerThatIgnoresACancellationFallsUnderTheHangPolicy(t *testing.T) {
 	call(t, http.MethodPut, r.url("/checkpoint"), "late", http.StatusGone)
 }
 
-// Each app prints its port, and then a line when it has a job. It answers 204 once it knows of the
-// cancellation, so the job is confirmed exactly if that answer can still be sent.
-func TestWhatOtherServersSeeOfACancellation(t *testing.T) {
-	const node = `const s = require("node:http").createServer(async (request, response) => {
-		request.resume();
-		const url = request.headers["workpulling-job-url"];
-		%s
-		response.writeHead(204).end();
-	}).listen(0, "127.0.0.1", () => console.log(s.address().port));`
-	for name, c := range map[string]struct {
-		argv      []string
-		cancelled bool
-	}{
-		"Node.js closes the connection": {[]string{"node", "-e", strings.Replace(node, "%s",
-			`console.log("started"); await new Promise((told) => response.on("close", told));`, 1)}, true},
-		"Python notices nothing, and asks": {[]string{"python3", "-uc", `
-import http.client, http.server, json, urllib.parse
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
-        url = urllib.parse.urlsplit(self.headers["Workpulling-Job-Url"])
-        sidecar = http.client.HTTPConnection(url.netloc)
-        print("started")
-        while True:
-            sidecar.request("POST", url.path + "/progress")
-            if json.load(sidecar.getresponse())["cancelled"]:
-                break
-        self.send_response(204)
-        self.end_headers()
-server = http.server.HTTPServer(("127.0.0.1", 0), Handler)
-print(server.server_port)
-server.serve_forever()`}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath(c.argv[0]); err != nil {
-				t.Skip(err)
-			}
-			app := exec.CommandContext(t.Context(), c.argv[0], c.argv[1:]...)
-			out, err := app.StdoutPipe()
-			if err == nil {
-				err = app.Start()
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = app.Wait() })
-			lines := bufio.NewScanner(out)
-			if !lines.Scan() {
-				t.Fatal("the app has printed no port")
-			}
-			f := newFlow(t, handler.New(t.Context(), "/flow", target(t, "127.0.0.1:"+lines.Text()), nil), 0)
-			ref := f.submit("a", nil)
-			lines.Scan()
-			f.cancel(ref)
-			if got := f.wait(ref); got.Cancelled != c.cancelled {
-				t.Errorf("ended as %+v", got)
-			}
-		})
+// Node.js drops a half-closed connection while its handler continues. The app prints its port and
+// then a line for each job. It answers the first job when its standard input ends.
+func TestCancelledNodeHandlerKeepsItsSlotUntilItAnswers(t *testing.T) {
+	if _, err := exec.LookPath("node"); err != nil {
+		t.Skip(err)
 	}
-}
-
-func TestLongPollTellsOfACancellationWithoutAHalfClose(t *testing.T) {
-	requests := make(chan *http.Request, 1)
-	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		requests <- r
-		if got := call(t, http.MethodGet, heldRequest{Request: r}.url("/cancellation"), "", http.StatusOK); got != "{\"cancelled\":true}\n" {
-			t.Errorf("the poll answered %q", got)
-		}
-		// The empty 200 would not confirm after a half-close.
-	}))
-	t.Cleanup(app.Close)
-	h := handler.New(t.Context(), "/flow", target(t, app.Listener.Addr().String()), nil)
-	f := newFlow(t, h, 0)
+	app := exec.CommandContext(t.Context(), "node", "-e", `let running = 0;
+		const released = new Promise((resolve) => process.stdin.on("end", resolve).resume());
+		const s = require("node:http").createServer(async (request, response) => {
+			request.resume();
+			console.log(running++ ? "overlap" : request.headers["workpulling-job-url"]);
+			await released;
+			running--;
+			response.end("done");
+		}).listen(0, "127.0.0.1", () => console.log(s.address().port));`)
+	in, inErr := app.StdinPipe()
+	out, outErr := app.StdoutPipe()
+	if err := errors.Join(inErr, outErr, app.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = app.Wait() })
+	lines := bufio.NewScanner(out)
+	if !lines.Scan() {
+		t.Fatal("the app has printed no port")
+	}
+	f := newFlow(t, handler.New(t.Context(), "/flow", target(t, "127.0.0.1:"+lines.Text()), nil), 0)
 	ref := f.submit("a", nil)
-	<-requests
-	transporttest.Eventually(t, "the app polls", func() bool { return handler.Polled(h) })
+	f.submit("b", nil)
+	lines.Scan()
 	f.cancel(ref)
-	if got := f.wait(ref); got.Cancelled {
-		t.Errorf("ended as %+v", got)
+	transporttest.Eventually(t, "the worker knows of the cancellation", func() bool {
+		return strings.Contains(call(t, http.MethodPost, lines.Text()+"/progress", "", http.StatusOK), "true")
+	})
+	in.Close()
+	f.wantResult(ref, protocol.Output{Body: []byte("done"), Size: 4})
+	if !lines.Scan() || lines.Text() == "overlap" {
+		t.Errorf("for the next job the app printed %q", lines.Text())
 	}
 }
