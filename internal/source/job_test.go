@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -100,7 +101,7 @@ func FuzzAnyMessageBecomesAValidJob(f *testing.F) {
 		if err != nil && !protocol.HasOptions(job.Headers) {
 			t.Fatal(err)
 		}
-		if string(job.Data()) != string(body) {
+		if !bytes.Equal(job.Data(), body) {
 			t.Errorf("the data is %q, want %q", job.Data(), body)
 		}
 	})

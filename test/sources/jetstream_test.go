@@ -40,9 +40,9 @@ type jetStream struct {
 }
 
 func startJetStream(t *testing.T) *jetStream {
-	program, err := exec.LookPath("nats-server")
+	server, err := exec.LookPath("nats-server")
 	if err != nil {
-		program = "/usr/sbin/nats-server"
+		server = "/usr/sbin/nats-server"
 	}
 	authority := transporttest.NewAuthority(t)
 	certificate, key := authority.Issue(t, "localhost")
@@ -54,7 +54,7 @@ func startJetStream(t *testing.T) *jetStream {
 		dir, address := t.TempDir(), transporttest.FreeAddress(t)
 		file := filepath.Join(dir, "nats.conf")
 		must(t, os.WriteFile(file, fmt.Appendf(nil, natsConfig, i, address, dir, certificate, key, peer, routes), 0o600))
-		j.nodes = append(j.nodes, startProcess(t, nil, program, "-c", file))
+		j.nodes = append(j.nodes, startProcess(t, nil, server, "-c", file))
 		urls = append(urls, "nats://"+strings.Replace(address, "127.0.0.1", "localhost", 1))
 	}
 	j.url = strings.Join(urls, ",")

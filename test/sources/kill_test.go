@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -95,17 +96,25 @@ func (p *process) peakMiB() int {
 	return kib >> 10
 }
 
-func (b *bed) startSourceProcess() *process {
-	program := os.Getenv(envSource)
-	if program == "" {
-		b.t.Fatal(envSource + " is not set: run make test-sources")
+// program returns the path of a program that is built beside cmd/source.
+func program(t *testing.T, name string) string {
+	path := os.Getenv(envSource)
+	if path == "" {
+		t.Fatal(envSource + " is not set: run make test-sources")
 	}
+	if name != "source" {
+		path = filepath.Join(filepath.Dir(path), name)
+	}
+	return path
+}
+
+func (b *bed) startSourceProcess() *process {
 	text, _, err := runtimeconfig.Marshal(b.queue.Document)
 	must(b.t, err)
 	b.write(b.pod.Path(runtimeconfig.ConfigFile), text)
 	// The ports of a pod are fixed, so each process has a loopback address of its own.
 	host := fmt.Sprintf("127.77.%d.%d", rand.N(250), 1+rand.N(250))
-	return startProcess(b.t, []string{"AWS_EC2_METADATA_DISABLED=true"}, program, "--root", b.pod.Root, "--host", host)
+	return startProcess(b.t, []string{"AWS_EC2_METADATA_DISABLED=true"}, program(b.t, "source"), "--root", b.pod.Root, "--host", host)
 }
 
 // survive publishes 10,000 messages while it kills the source, the producer and the broker in turn.
@@ -125,6 +134,7 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 	})
 	// A publisher that repeats a batch may leave the broker with two copies of a message.
 	var repeated []int
+	var sent atomic.Int64
 	published := make(chan struct{})
 	b.start(func(ctx context.Context) {
 		defer close(published)
@@ -138,12 +148,13 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 				<-time.After(100 * time.Millisecond)
 				continue
 			}
-			next += batch
+			next = int(sent.Add(batch))
 		}
 	})
 	began := time.Now()
 	for kill := range kills {
 		b.awaitJobs((kill + 1) * total / (kills + 2))
+		t.Logf("kill %d after %s: %d messages are published, and %d have run", kill+1, time.Since(began).Round(time.Second), sent.Load(), b.count())
 		switch kill % 3 {
 		case 0:
 			reader.crash()

@@ -107,13 +107,17 @@ func (r *reader) collectRedeliveries(ctx context.Context, batchBytes int) error 
 
 // fetch returns the messages that are ready, or else waits for one of any size.
 func (r *reader) fetch(ctx context.Context, limit source.Limit) ([]delivery, error) {
+	// Even no_wait needs an expiry: older servers keep the request if they count messages that they
+	// cannot deliver, as at the consumer's max_ack_pending.
+	expires := within(pullWait, r.config.MaxRequestExpires)
 	deliveries, err := r.pull(ctx, pullRequest{
-		Batch: within(limit.Messages, r.config.MaxRequestBatch), MaxBytes: within(limit.Bytes, r.config.MaxRequestMaxBytes), NoWait: true,
+		Batch: within(limit.Messages, r.config.MaxRequestBatch), MaxBytes: within(limit.Bytes, r.config.MaxRequestMaxBytes),
+		NoWait: true, Expires: expires,
 	})
 	if err != nil || len(deliveries) > 0 {
 		return deliveries, err
 	}
-	return r.pull(ctx, pullRequest{Batch: 1, Expires: within(pullWait, r.config.MaxRequestExpires)})
+	return r.pull(ctx, pullRequest{Batch: 1, Expires: expires})
 }
 
 // within applies a limit of the consumer, where 0 is none.
@@ -137,7 +141,7 @@ func (r *reader) pull(ctx context.Context, request pullRequest) (deliveries []de
 		m, err := r.deliveries.NextMsgWithContext(ctx)
 		switch {
 		case err != nil && len(deliveries) > 0: // no status follows if max_bytes was met exactly
-			return deliveries, nil //nolint:nilerr // the next pull meets a lasting error
+			return deliveries, nil // the next pull meets a lasting error
 		case err != nil:
 			return nil, err
 		case m.Reply == "" && m.Subject != reply: // the status of an earlier pull
