@@ -44,7 +44,7 @@ func handle(w http.ResponseWriter, r *http.Request) {
 		if response, err := http.Post(r.Header.Get("Workpulling-Job-Url")+"/progress", "application/json", progress); err == nil {
 			response.Body.Close()
 		}
-		<-r.Context().Done()
+		awaitCancellation(r.Header.Get("Workpulling-Job-Url"))
 		w.WriteHeader(http.StatusInternalServerError)
 	case word == "reject" && broken():
 		w.Header().Set("Workpulling-Reason", rest)
@@ -54,6 +54,20 @@ func handle(w http.ResponseWriter, r *http.Request) {
 	default:
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		_, _ = w.Write(payload)
+	}
+}
+
+// awaitCancellation polls until the job is cancelled or its attempt is over.
+func awaitCancellation(jobURL string) {
+	var reply struct {
+		Cancelled bool `json:"cancelled"`
+	}
+	for err := error(nil); err == nil && !reply.Cancelled; {
+		var response *http.Response
+		if response, err = http.Get(jobURL + "/cancellation"); err == nil {
+			err = json.NewDecoder(response.Body).Decode(&reply)
+			response.Body.Close()
+		}
 	}
 }
 
