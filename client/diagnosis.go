@@ -22,7 +22,7 @@ func (o observation) diagnose() Diagnosis {
 	}
 	return cmp.Or(
 		o.flowNotReady(), o.producerStopped(), o.everyJobFails(), o.noWorkers(), o.stalled(), o.sourceFailing(),
-		o.poolShortOfWorkers(), o.needsAttention(), o.flowCaution(), o.producerUnreachable(), o.activity(),
+		o.poolShortOfWorkers(), o.needsAttention(), o.messagesSetAside(), o.flowCaution(), o.producerUnreachable(), o.activity(),
 	)
 }
 
@@ -70,7 +70,11 @@ var passing = []string{
 }
 
 // withOwnRemedy are the reasons whose message ends with a clause that says what to do.
-var withOwnRemedy = []string{v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending}
+var withOwnRemedy = []string{
+	v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending,
+	runtimeconfig.SourceCredentialsRefused, runtimeconfig.SourceSecretMissing, runtimeconfig.SourceQueueNotFound,
+	runtimeconfig.SourceBrokerUnreachable, runtimeconfig.SourceTLSFailed, runtimeconfig.SourceNeedsStrictKeys,
+}
 
 // remedies are those for the reasons of a flow's or a pool's conditions.
 var remedies = map[string]string{
@@ -247,6 +251,16 @@ func (o observation) sourceFailing() Diagnosis {
 	for _, source := range ptr.Deref(o.report, report{}).Sources {
 		if !slices.Contains([]string{runtimeconfig.SourceReading, runtimeconfig.SourceConnecting, runtimeconfig.SourcePaused}, source.State) {
 			return o.fromCondition("Source "+source.Name+" does not read", "jobsource", source.Name, metav1.Condition{Reason: source.State, Message: source.Message})
+		}
+	}
+	return Diagnosis{}
+}
+
+func (o observation) messagesSetAside() Diagnosis {
+	for _, source := range ptr.Deref(o.report, report{}).Sources {
+		if source.SetAside > 0 {
+			cause := fmt.Sprintf("Source %s has set %s aside: %s", source.Name, count(source.SetAside, "message", "messages"), source.SetAsideMessage)
+			return finding(HealthWarning, v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
 		}
 	}
 	return Diagnosis{}

@@ -132,6 +132,18 @@ var diagnoses = map[string]struct {
 		},
 		"Error QueueNotFound: Source s does not read: no queue; see `kubectl describe jobsource s -n shop`.",
 	},
+	"a source with its own remedy": {
+		func(o *observation) {
+			o.report.Sources = []Source{{Name: "s", State: "CredentialsRefused", Message: "wrong password; correct the Secret"}}
+		},
+		"Error CredentialsRefused: Source s does not read: wrong password; correct the Secret.",
+	},
+	"messages set aside": {
+		func(o *observation) {
+			o.report.Sources = []Source{{Name: "s", State: "Reading", SetAside: 2, SetAsideMessage: "7 is too large"}}
+		},
+		"Warning MessagesSetAside: Source s has set 2 messages aside: 7 is too large; remove the cause, or delete the message at the broker.",
+	},
 	"halted": {
 		func(o *observation) { o.namespace, o.report.State, o.report.Failure = "", "Failed", "damaged" },
 		"Error DeliveryFailed: The flow is halted: damaged; remove the cause, then change spec.recoverNonce and restart the run.",

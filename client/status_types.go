@@ -139,6 +139,8 @@ type Source struct {
 	Depth *int64 `json:"depth,omitempty"`
 	// SetAside counts the messages that cannot become jobs.
 	SetAside int64 `json:"setAside,omitempty"`
+	// SetAsideMessage names the latest of them, and its cause.
+	SetAsideMessage string `json:"setAsideMessage,omitempty"`
 }
 
 // Rates are events per second between two statuses.

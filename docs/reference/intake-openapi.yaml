@@ -405,6 +405,7 @@ paths:
                         message: {type: string}
                         depth: {type: integer, minimum: 0, description: 'Messages that wait at the broker. Absent if unknown.'}
                         setAside: {type: integer, minimum: 1, description: 'Messages that cannot become jobs.'}
+                        setAsideMessage: {type: string, description: 'The latest of those messages, and its cause.'}
                   workers:
                     type: array
                     items:

@@ -23,7 +23,7 @@ func pagesWith(text string) map[string]any {
 		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Problem: text}},
 		Live: &client.Live{
 			Workers: []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
-			Sources: []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200)}},
+			Sources: []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
 		},
 	}
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
@@ -98,8 +98,8 @@ func FuzzTextStaysText(f *testing.F) {
 }
 
 func TestOverviewShowsSources(t *testing.T) {
-	if _, text := structureOf(t, "overview", pagesWith("Reading")["overview"]); !strings.Contains(text, "Reading1,200") {
-		t.Errorf("no state and depth in %q", text)
+	if _, text := structureOf(t, "overview", pagesWith("Reading")["overview"]); !strings.Contains(text, "Reading1,200") || !strings.Contains(text, "2 set aside: Reading") {
+		t.Errorf("no state, depth and set-aside count in %q", text)
 	}
 }
 

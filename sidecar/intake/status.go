@@ -75,6 +75,8 @@ type sourceView struct {
 	Message  string `json:"message,omitempty"`
 	Depth    *int64 `json:"depth,omitempty"`
 	SetAside int64  `json:"setAside,omitempty"`
+
+	SetAsideMessage string `json:"setAsideMessage,omitempty"`
 }
 
 type runningJobView struct {
@@ -105,7 +107,9 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	}
 	if reporter, ok := i.options.Flow.(StatusReporter); ok {
 		for _, source := range reporter.Sources() {
-			view.Sources = append(view.Sources, sourceView{source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside()})
+			view.Sources = append(view.Sources, sourceView{
+				source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside(), source.GetSetAsideMessage(),
+			})
 		}
 		view.PendingCallbacks, view.CallbackFailure = reporter.Callbacks()
 	}

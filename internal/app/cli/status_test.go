@@ -22,7 +22,7 @@ func TestStatusText(t *testing.T) {
 					}},
 					{Name: "packers-b", Connected: true, Slots: 4, Idle: 4},
 				},
-				Sources: []client.Source{{Name: "sqs", State: "Reading"}},
+				Sources: []client.Source{{Name: "sqs", State: "Reading", SetAside: 2, SetAsideMessage: "too large"}},
 			},
 		},
 	}, "OK: Jobs are moving.\n")
@@ -45,8 +45,8 @@ packers-a   draining   3/4    ann|1      7s    40% \x1b[2J
                               (2 more)
 packers-b   idle       0/4
 
-SOURCE   STATE     AT THE BROKER
-sqs      Reading   unknown
+SOURCE   STATE     AT THE BROKER   SET ASIDE   MESSAGE
+sqs      Reading   unknown         2           too large
 `
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

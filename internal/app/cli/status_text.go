@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -109,13 +110,17 @@ func workerState(w client.Worker) string {
 }
 
 func listSources(sources []client.Source) table {
-	t := table{{"SOURCE", "STATE", "AT THE BROKER", "MESSAGE"}}
+	t := table{{"SOURCE", "STATE", "AT THE BROKER", "SET ASIDE", "MESSAGE"}}
 	for _, source := range sources {
 		depth := "unknown"
 		if source.Depth != nil {
 			depth = fmt.Sprint(*source.Depth)
 		}
-		t.add(source.Name, source.State, depth, source.Message)
+		setAside := ""
+		if source.SetAside > 0 {
+			setAside = fmt.Sprint(source.SetAside)
+		}
+		t.add(source.Name, source.State, depth, setAside, cmp.Or(source.Message, source.SetAsideMessage))
 	}
 	return t.compact()
 }
