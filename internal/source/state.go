@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"sync"
@@ -201,7 +202,7 @@ func (s *state) status(withProducer bool) *pb.SourceStatus {
 		status.SetAside = max(status.GetSetAside(), int64(len(s.aside)))
 	}
 	if status.GetSetAside() > 0 {
-		status.SetAsideMessage = s.asideMessage
+		status.SetAsideMessage = cmp.Or(s.asideMessage, "a message from before the source started, whose cause is reported at its next try")
 	}
 	if s.depth.Known {
 		status.Depth = new(s.depth.Waiting + int64(s.unstored))

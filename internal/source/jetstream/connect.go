@@ -109,8 +109,10 @@ func (r *reader) open(ctx context.Context, config runtimeconfig.JetStreamSource)
 	}
 	r.config, r.stream, r.delivered = info.Config, config.Stream, info.Delivered.Consumer
 	r.pullSubject = jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + config.Stream + "." + config.Consumer
+	wait := slices.Max(append([]time.Duration{info.Config.AckWait}, info.Config.BackOff...)) + time.Second
+	r.inherited, r.inheritedUpTo = info.NumAckPending, info.Delivered.Stream
+	r.inheritedDue = time.Now().Add(wait) //nolint:forbidigo // for a report
 	if r.settings.Strict && info.NumAckPending > 0 {
-		wait := slices.Max(append([]time.Duration{info.Config.AckWait}, info.Config.BackOff...)) + time.Second
 		r.settings.Log.Info("Waiting for the redelivery of unacknowledged messages, to keep their order", "wait", wait.String())
 		r.redeliveriesDue = time.After(wait)
 	}

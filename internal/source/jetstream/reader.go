@@ -45,6 +45,13 @@ type reader struct {
 	// each was set aside. The keys are Message.Handle.
 	held  map[string]*nats.Msg
 	aside map[string]time.Time
+	// inherited counts the messages that were unacknowledged at the start and have not come back. Their
+	// stream sequences are at most inheritedUpTo. Those that miss a pull after inheritedDue are
+	// overdue, which means that an earlier reader has set them aside.
+	inherited     int
+	inheritedUpTo uint64
+	inheritedDue  time.Time
+	overdue       bool
 }
 
 type delivery struct {
@@ -81,7 +88,13 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 		r.recovered = slices.Delete(r.recovered, 0, n)
 		return messages, nil
 	}
+	due := time.Until(r.inheritedDue) < 0 //nolint:forbidigo // for a report
 	deliveries, err := r.fetch(ctx, limit)
+	if due && err == nil && len(deliveries) == 0 {
+		r.mu.Lock()
+		r.overdue = true
+		r.mu.Unlock()
+	}
 	return r.hold(deliveries), classify(r.conn, err)
 }
 
@@ -192,6 +205,9 @@ func (r *reader) hold(deliveries []delivery) (messages []source.Message) {
 		}
 		if r.held[m.Handle] == nil {
 			messages = append(messages, m)
+			if _, again := r.aside[m.Handle]; !again && d.meta.Sequence.Stream <= r.inheritedUpTo {
+				r.inherited = max(0, r.inherited-1)
+			}
 		}
 		r.held[m.Handle] = &nats.Msg{Reply: d.Reply, Sub: d.Sub}
 		delete(r.aside, m.Handle)
@@ -256,7 +272,11 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 		return time.Since(at) > source.RetryAsideAfter //nolint:forbidigo // for a report
 	})
 	abandoned := max(0, info.NumAckPending-len(r.held)-len(r.aside))
-	return source.Depth{Known: true, Waiting: int64(info.NumPending) + int64(abandoned), SetAside: int64(len(r.aside))}, nil
+	earlier := 0
+	if r.overdue && info.AckFloor.Stream < r.inheritedUpTo { // else another client has acknowledged them
+		earlier = min(abandoned, r.inherited)
+	}
+	return source.Depth{Known: true, Waiting: int64(info.NumPending) + int64(abandoned-earlier), SetAside: int64(len(r.aside) + earlier)}, nil
 }
 
 // Close implements source.Reader. Without strict keys it asks for redelivery at once. With them, the

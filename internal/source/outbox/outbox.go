@@ -53,7 +53,7 @@ const due = `FROM {table} o WHERE o.id NOT IN (SELECT unnest($1::text[])::uuid) 
 
 const (
 	// selectRows returns $3 rows or $4 bytes. It leaves out the content of rows above $5 or $6 bytes.
-	selectRows = `SELECT position, id::text, CASE WHEN fits THEN 0 ELSE bytes END,
+	selectRows = `SELECT position, id::text, CASE WHEN fits THEN 0 WHEN size > $5 THEN size ELSE bytes END,
 		CASE WHEN fits THEN payload END, CASE WHEN fits THEN content_type END, left(key, 1024), CASE WHEN fits THEN attributes::text END
 	FROM (SELECT *, sum(CASE WHEN fits THEN bytes ELSE 0 END) OVER (ORDER BY position) AS total, row_number() OVER (ORDER BY position) AS number
 		FROM (SELECT *, size + extra AS bytes, size <= $5 AND extra <= $6 AS fits

@@ -142,7 +142,13 @@ func isDenied(err error) bool { return strings.HasPrefix(codeOf(err), "AccessDen
 
 // classify wraps the error of package source that fits a reply of the service.
 func classify(err error) error {
-	var response *awshttp.ResponseError
+	response, answered := errors.AsType[*awshttp.ResponseError](err)
+	if reply, ok := errors.AsType[smithy.APIError](err); ok {
+		// The SDK's text has the request's id, which would change the source's status at each try.
+		if call, ok := errors.AsType[*smithy.OperationError](err); ok {
+			err = fmt.Errorf("%s: %w", call.OperationName, reply)
+		}
+	}
 	switch code := codeOf(err); {
 	case code == "QueueDoesNotExist" || code == "NonExistentQueue":
 		return fmt.Errorf("%w: %w", source.ErrNotFound, err)
@@ -152,7 +158,7 @@ func classify(err error) error {
 		return err
 	case isDenied(err), strings.HasPrefix(code, "ExpiredToken"), strings.HasPrefix(strings.ToLower(code), "kms"),
 		code == "UnrecognizedClientException", code == "InvalidSignatureException",
-		errors.As(err, &response) && (response.HTTPStatusCode() == http.StatusForbidden || response.HTTPStatusCode() == http.StatusUnauthorized):
+		answered && (response.HTTPStatusCode() == http.StatusForbidden || response.HTTPStatusCode() == http.StatusUnauthorized):
 		return fmt.Errorf("%w: %w", source.ErrCredentials, err)
 	}
 	return err
