@@ -97,7 +97,7 @@ func (r *recordReader) next() (record, error) {
 			err = cmp.Or(err, l.err)
 		}
 		if found := (record{line: r.taken[0].number, cells: cells, err: err}); err != nil || found.width() > 0 {
-			return found, nil
+			return found, nil //nolint:nilerr // the record carries the error of one row
 		}
 	}
 }

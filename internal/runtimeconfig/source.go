@@ -101,7 +101,8 @@ const (
 	SourceNeedsStrictKeys    = "NeedsStrictOrdering"
 	SourceFlowNotDurable     = "FlowNotDurable"
 
-	// The producer cannot pass these on, so they appear only in the pod's log and metrics.
+	// SourceProducerUnreachable and SourceProducerTooOld cannot be passed on by the producer, so they
+	// appear only in the pod's log and metrics.
 	SourceProducerUnreachable = "ProducerUnreachable"
 	SourceProducerTooOld      = "ProducerTooOld"
 )

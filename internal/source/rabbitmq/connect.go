@@ -83,7 +83,7 @@ func (b broker) dial(ctx context.Context) (*amqp.Connection, error) {
 	config.Properties = amqp.NewConnectionProperties()
 	config.Properties.SetClientConnectionName("workpulling-source")
 	stop := func() bool { return false }
-	defer func() { stop() }()
+	defer func() { stop() }() //nolint:gocritic // Dial replaces stop
 	config.Dial = func(network, address string) (net.Conn, error) {
 		socket, err := new(net.Dialer).DialContext(ctx, network, address)
 		if err == nil {
