@@ -25,6 +25,7 @@ func TestRabbitMQ(t *testing.T) {
 			"OutlastsADeliveryLimit":           rabbitOutlastsADeliveryLimit,
 			"FindsMessagesReturnedByAnother":   rabbitFindsMessagesReturnedByAnother,
 			"RefusesToShareAStrictQueue":       rabbitRefusesToShareAStrictQueue,
+			"RefusesQueuesThatLoseMessages":    rabbitRefusesQueuesThatLoseMessages,
 			"SharesAQueueWithAnOldConsumer":    rabbitSharesAQueueWithAnOldConsumer,
 			"ReadsAClassicQueueWithReusedIDs":  rabbitReadsAClassicQueueWithReusedIDs,
 			"TriesASetAsideMessageAgain":       rabbitTriesASetAsideMessageAgain,
@@ -73,6 +74,54 @@ func rabbitRefusesToShareAStrictQueue(t *testing.T, broker *rabbitBroker) {
 	b.awaitReason(runtimeconfig.SourceMisconfigured)
 	predecessor.Close()
 	checkNumbered(t, b.awaitJobs(5), 5, 1)
+}
+
+func rabbitRefusesQueuesThatLoseMessages(t *testing.T, broker *rabbitBroker) {
+	const limited = "limited"
+	must(t, broker.Control(t.Context(), "add_user", limited, rabbitserver.Password))
+	must(t, broker.Control(t.Context(), "set_permissions", limited, `^workpulling\.`, `^amq\.default$`, ".*"))
+	for name, c := range map[string]struct {
+		user, kind          string
+		durable, autoDelete bool
+		refusal             string
+	}{
+		"auto-delete":               {rabbitserver.Username, "classic", true, true, "the queue is auto-delete"},
+		"transient auto-delete":     {rabbitserver.Username, "classic", false, true, "the queue is auto-delete"},
+		"stream":                    {rabbitserver.Username, "stream", true, false, "the queue is a stream"},
+		"transient":                 {rabbitserver.Username, "classic", false, false, ""},
+		"auto-delete, no configure": {limited, "classic", true, true, "the configure permission"},
+		"stream, no configure":      {limited, "stream", true, false, "the queue is a stream"},
+		"quorum, no configure":      {limited, "quorum", true, false, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBed(t, broker.newQueue(t, nil), false)
+			must(t, b.queue.Delete())
+			must(t, broker.use(func(channel *amqp.Channel) error {
+				_, err := channel.QueueDeclare(b.rabbitQueue(), c.durable, c.autoDelete, false, false, amqp.Table{"x-queue-type": c.kind})
+				return err
+			}))
+			b.mount(runtimeconfig.SourceSecretDir, map[string]string{"username": c.user})
+			b.publish(numbered(0, 3, 0)...)
+			b.startAll()
+			if c.refusal == "" {
+				checkNumbered(t, b.awaitJobs(3), 3, 0)
+				return
+			}
+			b.awaitReason(runtimeconfig.SourceMisconfigured)
+			if message := b.status().GetMessage(); !strings.Contains(message, c.refusal) {
+				t.Errorf("the message is %q, want one with %q", message, c.refusal)
+			}
+			b.until("all messages in the queue", func() bool { return broker.ready(b.rabbitQueue()) == 3 })
+		})
+	}
+	// The check relies on this to create no queue.
+	err := broker.use(func(channel *amqp.Channel) error {
+		_, err := channel.QueueDeclare("missing", true, false, false, false, amqp.Table{"x-message-ttl": int32(-1)})
+		return err
+	})
+	if err == nil || broker.ready("missing") != -1 {
+		t.Errorf("a declaration with an invalid argument created a queue, with the error %v", err)
+	}
 }
 
 func rabbitSharesAQueueWithAnOldConsumer(t *testing.T, broker *rabbitBroker) {

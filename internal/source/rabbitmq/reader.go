@@ -91,6 +91,9 @@ func (r *reader) open(ctx context.Context) error {
 		if _, err := r.count(&r.main); err != nil {
 			return err
 		}
+		if err := r.checkQueue(); err != nil {
+			return err
+		}
 		return r.declareOwnQueues()
 	})
 	if err == nil {
