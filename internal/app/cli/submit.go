@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"mime"
+	"os"
 	"strings"
 	"time"
 
@@ -46,6 +47,9 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 		RunE: f.target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
 			if err := f.parse(cmd); err != nil {
 				return err
+			}
+			if _, err := os.Stat(args[0]); err == nil && strings.ContainsAny(args[0], "./") { // no flow has such a name
+				return usagef("%s is a file; name the flow first: %s", args[0], cmd.UseLine())
 			}
 			inputs, err := findInputs(args[1:])
 			if err != nil {
@@ -155,6 +159,9 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	ctx, stop := context.WithCancelCause(cmd.Context())
 	defer stop(nil)
 	report := newSubmitReport(cmd, f, inputs, stop)
+	if !f.job.Expires.IsZero() && f.job.Expires.Before(time.Now()) { // no error, so that a rerun can fetch results
+		report.notef("--expires %s has passed, so each new job becomes a dead letter.", f.expires)
+	}
 	reader := newInputReader(f, cmd.InOrStdin(), inputs, report)
 	stopProgress := report.showProgress(ctx, flow)
 

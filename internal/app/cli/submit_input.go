@@ -157,6 +157,12 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 		return file, r.nextBatch(r.batchID), nil
 	}
 	hash := sha256.New()
+	// The whole file, its first line and its first row are different jobs, and need different ids.
+	if r.flags.csv {
+		hash.Write([]byte("csv\x00"))
+	} else if r.flags.lines {
+		hash.Write([]byte("lines\x00"))
+	}
 	if _, err = io.Copy(hash, file); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

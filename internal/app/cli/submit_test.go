@@ -40,6 +40,18 @@ func TestSubmit(t *testing.T) {
 		s.prints("submit jobs "+files, 0, `0 new, 2 known`)
 		s.prints("submit jobs "+s.file("empty", ""), exitFailed, `empty: it is empty`, `0 new, 0 known, 1 refused`)
 	})
+	step("a file, its lines and its rows are different batches", func() {
+		file := s.file("forgot.csv", "a,b\n1,2\n3,4\n")
+		s.prints("submit jobs "+file, 0, `add --csv`, `1 new, 0 known\.`)
+		s.prints("submit jobs --lines "+file, 0, `3 new, 0 known\.`)
+		s.prints("submit jobs --csv "+file, 0, `2 new, 0 known\.`)
+	})
+	step("a file is not taken for the flow", func() {
+		s.prints("submit --csv "+s.file("orders.csv", "a\n1\n"), exitUsage, `name the flow first`)
+	})
+	step("an expiry in the past is pointed out", func() {
+		s.prints("submit jobs --expires 2020-01-01T00:00:00Z "+s.file("late", "late"), 0, `has passed`)
+	})
 	step("a corrected row is added alone", func() {
 		out := s.prints("submit jobs --csv "+s.file("bad.csv", "a,b\n1,\"x\n2,y\n"), exitFailed, `bad.csv, line 2: a quoted cell`, `1 new, 0 known, 1 refused`)
 		batch := regexp.MustCompile(`--batch-id \w+`).FindString(out)
