@@ -18,7 +18,19 @@ const (
 )
 
 func (s *Server) flowsView(r *http.Request) (string, any) {
-	return "flows", cached(r.Context(), s.cache, cacheKey{kind: "flows"}, lookup, s.client.Flows)
+	return "flows", cached(r.Context(), s.cache, cacheKey{kind: "flows"}, lookup, func(ctx context.Context) ([]client.Status, error) {
+		flows, err := s.client.Flows(ctx)
+		for i := range flows {
+			s.completeRemedy(&flows[i].Diagnosis)
+		}
+		return flows, err
+	})
+}
+
+func (s *Server) completeRemedy(d *client.Diagnosis) {
+	if s.Hint != nil {
+		d.Remedy = s.Hint(d.Remedy)
+	}
 }
 
 // flowPage is what all pages of a flow show above their own content.
@@ -38,6 +50,7 @@ func (s *Server) flowPage(r *http.Request, tab string) flowPage {
 	name := r.PathValue("flow")
 	status := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "status"}, lookup, func(ctx context.Context) (flowStatus, error) {
 		status, err := s.client.Flow(name).Status(ctx)
+		s.completeRemedy(&status.Diagnosis)
 		if errors.Is(err, client.ErrNotFound) && status.Diagnosis.Cause != "" {
 			err = &client.Error{Kind: client.ErrNotFound, Message: status.Diagnosis.String()}
 		}

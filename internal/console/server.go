@@ -32,6 +32,9 @@ var static embed.FS
 
 // Server is one launch of the console.
 type Server struct {
+	// Hint, if set before Run, makes each `command` in a remedy reach the console's target.
+	Hint func(remedy string) string
+
 	client   *client.Client
 	target   string
 	token    string

@@ -38,6 +38,7 @@ func TestFindAFailingJobAndRedriveItByKeyboard(t *testing.T) {
 	b.press("j" + kb.Enter)
 	b.sees(".workers", "orders-1")
 	b.awaits("document.querySelectorAll('.chart canvas').length", Equal("4"))
+	b.awaits("getComputedStyle(document.querySelector('main:focus')).outlineStyle", Equal("none"))
 	b.press("3")
 	b.sees("#groups", "the handler answered 500")
 	b.press("jj" + kb.Enter)

@@ -42,7 +42,13 @@ inside the console have no token, and can be shared.`,
 			} else if err != nil {
 				return err
 			}
+			server.Hint = func(line string) string { return target.hint(cmd, line) }
 			fmt.Fprintln(cmd.OutOrStdout(), "Console:", server.URL())
+			if target.standalone() { // the run may start later, or --data may be wrong
+				if _, err := c.Flows(cmd.Context()); err != nil {
+					fmt.Fprintln(cmd.ErrOrStderr(), target.hint(cmd, "Warning: "+err.Error()))
+				}
+			}
 			return server.Run(cmd.Context())
 		},
 	}

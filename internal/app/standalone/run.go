@@ -292,7 +292,8 @@ func (r *run) invite(ctx context.Context, flow string) {
 	for {
 		if stats, err := r.producers[flow].Stats(ctx); err == nil && string(stats.Phase) == stateRunning {
 			lines := r.listener.invitation(flow, r.data.run("token"), r.OpenIntake)
-			r.Screen.say("Flow %s is ready. Submit a job, each under a key of its own:\n    %s", flow, strings.Join(lines, "\n    "))
+			r.Screen.say("Flow %s is ready. Submit a job:\n    echo hello | workpulling submit %s --data %s\n"+
+				"  or over HTTP, with a new Idempotency-Key for each job:\n    %s", flow, flow, quoted(r.Data), strings.Join(lines, "\n    "))
 			return
 		}
 		select {
