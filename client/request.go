@@ -200,6 +200,9 @@ func (p problem) toError() *Error {
 		Problem: p.Type[strings.LastIndex(p.Type, "/")+1:], Message: strings.TrimSuffix(p.Title+": "+p.Detail, ": "),
 		retryAfter: time.Duration(p.RetryAfter) * time.Second,
 	}
+	if strings.HasPrefix(strings.ToLower(p.Detail), strings.ToLower(p.Title)) {
+		e.Message = p.Detail // the detail repeats the title
+	}
 	switch {
 	case e.Problem == "no-such-path", e.Problem == "method-not-allowed":
 		e.Kind = ErrUnsupported

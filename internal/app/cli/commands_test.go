@@ -171,6 +171,9 @@ func TestDeadLettersAreFoundRedrivenAndDropped(t *testing.T) {
 	onTerminal(t)
 	s.stdin = strings.NewReader("n\n")
 	s.prints("dead-letters drop jobs --all", exitFailed, `Permanently drop 3 dead letters of flow jobs\? \[y/N\]`)
+	asking, interrupt := context.WithCancel(t.Context())
+	s.stdin = answerAfter(func() { interrupt(); <-t.Context().Done() })
+	s.Expect(s.execute(asking, io.Discard, "dead-letters drop jobs --all")).To(gomega.Equal(exitSignal))
 	s.stdin = answerAfter(func() { s.fail("worse2") })
 	s.prints("dead-letters drop jobs --id-prefix local|worse", 0, `Dropped 1 dead letter\.`)
 
@@ -178,6 +181,7 @@ func TestDeadLettersAreFoundRedrivenAndDropped(t *testing.T) {
 	s.prints("jobs retry jobs worse2", 0, `local\|worse2 +redriven`)
 	s.prints("dead-letters redrive jobs --all", 0, `Redrove 2 dead letters`)
 	s.prints("jobs result jobs bad2 --wait", 0, `^bad2\n$`)
+	s.prints("jobs payload jobs bad2", exitFailed, `^workpulling: the job has finished, and its payload`)
 	s.prints("jobs retry jobs bad2", exitFailed, `is confirmed`)
 }
 
@@ -202,7 +206,7 @@ func TestJobsAreWatchedCancelledAndSuspended(t *testing.T) {
 	s.prints("jobs cancel jobs long -y", 0, `Asked 1 running job to stop`)
 	s.prints("jobs get jobs long --wait", 0, `State: +cancelled`)
 
-	s.prints("suspend jobs", 0, "`workpulling resume jobs --data ")
+	s.prints("suspend jobs", 0, "suspended until the run ends; `workpulling resume jobs --data ")
 	shows(`Warning: The flow is suspended`)
 	s.prints("resume jobs", 0)
 	s.until("status jobs --interval 0", `State: +Running`)

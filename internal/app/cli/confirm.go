@@ -42,6 +42,7 @@ func (c *confirmation) ask(cmd *cobra.Command, question string) error {
 		}
 	case <-cmd.Context().Done():
 		fmt.Fprintln(cmd.ErrOrStderr())
+		return fmt.Errorf("%w, so nothing was changed", interruptedError{cmd.Context().Err()})
 	}
 	return errDeclined
 }

@@ -15,17 +15,18 @@ func suspendCommand() *cobra.Command {
 		Long: `Running jobs finish, stored jobs wait, and submitters receive 503. In a cluster this sets spec.suspend.
 A standalone flow stays suspended until it is resumed or the run ends.`,
 		Example: "  workpulling suspend orders -n shop",
-	}, (*client.Flow).Suspend, "suspended; `workpulling resume %[1]s` undoes this")
+	}, (*client.Flow).Suspend, "suspended%[2]s; `workpulling resume %[1]s` undoes this")
 }
 
 func resumeCommand() *cobra.Command {
 	return switchCommand(&cobra.Command{
 		Use: "resume FLOW", Short: "Let a suspended flow continue",
 		Example: "  workpulling resume orders -n shop",
-	}, (*client.Flow).Resume, "resumed")
+	}, (*client.Flow).Resume, "resumed%[2]s")
 }
 
-// switchCommand completes a command that calls change. done is a format for the flow's name.
+// switchCommand completes a command that calls change. done is a format for the flow's name and
+// for how long the change lasts.
 func switchCommand(cmd *cobra.Command, change func(*client.Flow, context.Context) error, done string) *cobra.Command {
 	target := &targetFlags{}
 	target.addForFlows(cmd)
@@ -34,7 +35,11 @@ func switchCommand(cmd *cobra.Command, change func(*client.Flow, context.Context
 		if err := change(flow, cmd.Context()); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), target.hint(cmd, fmt.Sprintf("Flow %[1]s is "+done+".", args[0])))
+		var until string
+		if target.standalone() {
+			until = " until the run ends"
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), target.hint(cmd, fmt.Sprintf("Flow %[1]s is "+done+".", args[0], until)))
 		return err
 	})
 	return cmd
