@@ -111,6 +111,8 @@ func TestActionsAskFirstAndTakeEffect(t *testing.T) {
 	b.awaits("document.querySelector('dialog[open], .toast')", Equal("null"))
 	b.click("#groups tbody .danger")
 	b.sees("dialog[open]", "Drop 3 dead letters?")
+	// A busy browser can open the next question before it reports that the last one has closed.
+	b.awaits("['#back', '#groups tbody .danger'].forEach(s => document.querySelector(s).click())", Equal("undefined"))
 	r.submit(job{ID: "after-the-question", Payload: []byte("reject no stock")})
 	b.sees("#tab-dead-letters", "6")
 	b.confirm("Drop 3 dead letters?")

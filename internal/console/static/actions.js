@@ -9,9 +9,9 @@ document.getElementById("back").addEventListener("click", () => dialog.close());
 /**
  * Asks the question of a button.
  * @param {HTMLElement} button
- * @returns {Promise<string | null>} the reason for the audit trail, or null if the reader declined
+ * @param {(reason: string) => void} agree gets the reason for the audit trail if the reader agrees
  */
-function confirmAction(button) {
+function confirmAction(button, agree) {
   const form = dialog.querySelector("form");
   form.reset();
   for (const part of ["question", "subject", "consequence"]) {
@@ -21,23 +21,23 @@ function confirmAction(button) {
   const proceed = document.getElementById("proceed");
   proceed.textContent = button.textContent;
   proceed.className = button.classList.contains("danger") ? "primary danger" : "primary";
-  dialog.returnValue = "";
+  // The dialog's close event waits for the next frame, when another question can be open already.
+  form.onsubmit = () => agree(form.elements.reason.value);
   dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.addEventListener("close", () => resolve(dialog.returnValue ? form.elements.reason.value : null), { once: true });
-  });
 }
 
 /** @param {HTMLElement} button */
-export async function runAction(button) {
+export function runAction(button) {
   // A refresh can change the button while its question is open.
   const address = new URL("/action" + button.dataset.action, location.href);
-  if (button.dataset.question) {
-    const reason = await confirmAction(button);
-    if (reason === null) return;
-    address.searchParams.set("reason", reason);
+  if (!button.dataset.question) {
+    post(address.href);
+    return;
   }
-  await post(address.href);
+  confirmAction(button, (reason) => {
+    address.searchParams.set("reason", reason);
+    post(address.href);
+  });
 }
 
 /** @param {HTMLFormElement} form */
