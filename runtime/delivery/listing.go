@@ -88,12 +88,14 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 	if filter != (JobFilter{}) {
 		scan = max(scan, listScan)
 	}
-	scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting) {
-		if wants(w.Seq, w.Key) {
-			add(c.describeWaiting(w))
-		}
-	})
-	upTo = min(upTo, scanned)
+	if filter.Phase != JobRunning { // no job in the backlog runs
+		scanned := c.jobs.backlog.Scan(after, scan, func(w backlog.Waiting) {
+			if wants(w.Seq, w.Key) {
+				add(c.describeWaiting(w))
+			}
+		})
+		upTo = min(upTo, scanned)
+	}
 	for _, j := range c.jobs.byID {
 		if !j.Indexed() && wants(j.Seq, j.Key) {
 			add(c.describe(j))
