@@ -8,9 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/onsi/gomega"
 	appsv1 "k8s.io/api/apps/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
@@ -73,12 +73,15 @@ func TestAccountsFollowFlowsAndSpareForeignOnes(t *testing.T) {
 	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(flow, foreign, set).WithInterceptorFuncs(interceptor.Funcs{
 		Create: func(ctx context.Context, c client.WithWatch, obj client.Object, options ...client.CreateOption) error {
 			if role, ok := obj.(*rbacv1.Role); ok && len(role.Rules) > 1 {
-				return apierrors.NewForbidden(rbacv1.Resource("roles"), role.Name, errors.New("not held"))
+				t.Errorf("the operator tried to grant port-forwards in %s", role.Name)
+			}
+			if _, ok := obj.(*authorizationv1.SelfSubjectAccessReview); ok {
+				return nil // not allowed
 			}
 			return c.Create(ctx, obj, options...)
 		},
 	}).Build()
-	r, request := Reconciler{children.Keeper{Client: api, Live: api}}, reconcile.Request{NamespacedName: client.ObjectKey{Name: "shop"}}
+	r, request := &Reconciler{Keeper: children.Keeper{Client: api, Live: api}}, reconcile.Request{NamespacedName: client.ObjectKey{Name: "shop"}}
 
 	g.Expect(r.Reconcile(ctx, request)).Error().To(gomega.MatchError(gomega.ContainSubstring("belongs to something else")))
 	var bindings rbacv1.RoleBindingList

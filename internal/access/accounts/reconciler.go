@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	appsv1 "k8s.io/api/apps/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -30,7 +31,11 @@ import (
 // +kubebuilder:rbac:groups=workpulling.dev,resources=workpullingflows/jobs,verbs=browse;cancel;create;delete;export;get;import;list;read;read-payload;read-result;run;update
 
 // Reconciler reconciles one namespace at a time.
-type Reconciler struct{ Keeper children.Keeper }
+type Reconciler struct {
+	Keeper children.Keeper
+	// forwards holds the namespaces in which the operator is known to have the right to forward ports.
+	forwards sync.Map
+}
 
 // SetupWithManager registers the reconciler as a controller.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Options) error {
@@ -71,20 +76,48 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		return ctrl.Result{}, fmt.Errorf("listing flows and their producers: %w", err)
 	}
 	forwarding := planForwarding(sets.Items, pods.Items)
+	if len(flows.Items) > 0 && len(forwarding) > 0 {
+		if allowed, err := r.mayForward(ctx, request.Name); err != nil {
+			return ctrl.Result{}, err
+		} else if !allowed {
+			clear(forwarding)
+		}
+	}
 	var errs []error
 	for _, role := range access.Roles() {
 		a := planAccount(request.Name, role, forwarding[role])
 		if len(flows.Items) == 0 {
 			errs = append(errs, r.Keeper.Remove(ctx, a.binding), r.Keeper.Remove(ctx, a.role), r.Keeper.Remove(ctx, a.serviceAccount))
-		} else if err := r.ensure(ctx, a, planAccount(request.Name, role, nil).role); !children.NamespaceTerminating(err) {
+		} else if err := r.ensure(ctx, a); !children.NamespaceTerminating(err) {
 			errs = append(errs, err)
 		}
 	}
-	return ctrl.Result{}, errors.Join(errs...)
+	err := errors.Join(errs...)
+	if err != nil || len(flows.Items) == 0 {
+		r.forwards.Delete(request.Name) // the right may have been withdrawn
+	}
+	return ctrl.Result{}, err
 }
 
-// ensure writes an account. It uses withoutForwarding if the operator lacks the right to forward ports.
-func (r *Reconciler) ensure(ctx context.Context, a account, withoutForwarding *rbacv1.Role) error {
+// mayForward reports whether the operator can grant port-forwards in a namespace. Trying to would
+// put a refused write into the cluster's audit log at every reconcile.
+func (r *Reconciler) mayForward(ctx context.Context, namespace string) (bool, error) {
+	if _, known := r.forwards.Load(namespace); known {
+		return true, nil
+	}
+	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
+		ResourceAttributes: &authorizationv1.ResourceAttributes{Namespace: namespace, Verb: "create", Resource: "pods", Subresource: "portforward"},
+	}}
+	if err := r.Keeper.Client.Create(ctx, review); err != nil {
+		return false, fmt.Errorf("checking the operator's right to forward ports: %w", err)
+	}
+	if review.Status.Allowed {
+		r.forwards.Store(namespace, struct{}{})
+	}
+	return review.Status.Allowed, nil
+}
+
+func (r *Reconciler) ensure(ctx context.Context, a account) error {
 	if _, err := r.Keeper.Ensure(ctx, a.serviceAccount); err != nil {
 		if errors.As(err, new(*children.NameConflictError)) { // somebody else's account must not get the rights
 			return errors.Join(err, r.Keeper.Remove(ctx, a.binding))
@@ -92,9 +125,6 @@ func (r *Reconciler) ensure(ctx context.Context, a account, withoutForwarding *r
 		return err
 	}
 	_, err := r.Keeper.Ensure(ctx, a.role)
-	if apierrors.IsForbidden(err) {
-		_, err = r.Keeper.Ensure(ctx, withoutForwarding)
-	}
 	if err == nil {
 		_, err = r.Keeper.Ensure(ctx, a.binding)
 	}
