@@ -80,7 +80,13 @@ func work(ctx context.Context, args []string) error {
 		}
 		return w.take(ctx, socket)
 	}
-	defer context.AfterFunc(ctx, func() { slog.Info("asked to stop", "running", w.running.Load()) })()
+	logStop := sync.OnceFunc(func() { slog.Info("asked to stop", "running", w.running.Load()) })
+	defer context.AfterFunc(ctx, logStop)()
+	defer func() {
+		if ctx.Err() != nil {
+			logStop() // an idle app can exit before the goroutine of AfterFunc has run
+		}
+	}()
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /", w.handle)
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
