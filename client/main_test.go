@@ -57,7 +57,7 @@ func handle(w http.ResponseWriter, r *http.Request) {
 // awaitCancellation polls until the job is cancelled or its attempt is over.
 func awaitCancellation(r *http.Request) {
 	for {
-		poll, _ := http.NewRequestWithContext(r.Context(), http.MethodGet, r.Header.Get("Workpulling-Job-Url")+"/cancellation", nil)
+		poll, _ := http.NewRequestWithContext(r.Context(), http.MethodGet, r.Header.Get("Workpulling-Job-Url")+"/cancellation", http.NoBody)
 		answer, err := http.DefaultClient.Do(poll)
 		if err != nil {
 			return

@@ -132,7 +132,7 @@ func (b *sqsBroker) ask(r *http.Request, body []byte) (http.Response, []byte, er
 	b.turn.Lock()
 	defer b.turn.Unlock()
 	request, err := http.NewRequest(http.MethodPost, b.moto, bytes.NewReader(body))
-	if err = cmp.Or(err, r.Context().Err()); err != nil {
+	if err := cmp.Or(err, r.Context().Err()); err != nil {
 		return http.Response{}, nil, err
 	}
 	request.Header, request.Close = r.Header, true
