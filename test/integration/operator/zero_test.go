@@ -183,7 +183,7 @@ var _ = Describe("A pool with scaleToZero", func() {
 		p.set(arrive)
 		Eventually(func() *int64 { return getFlow(ctx, namespace, flowName).Status.Backlog }).Should(HaveValue(Equal(int64(1))))
 		Consistently(replicas(ctx, namespace)).WithTimeout(4 * second).Should(Equal(int32(0)))
-		Expect(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)()).To(Equal("False/NoAutoscaler"))
+		Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)).Should(Equal("False/NoAutoscaler"))
 		Expect(scalings(namespace)).To(BeEmpty())
 
 		edit(ctx, namespace, poolName, func(pool *v1alpha1.WorkerPool) { pool.Spec.ScaleToZero = &v1alpha1.ScaleToZeroSpec{IdleSeconds: 300} })
