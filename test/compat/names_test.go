@@ -89,7 +89,8 @@ func flags(t *testing.T, r tree) (found []string) {
 		for _, option := range options {
 			found = append(found, name+" "+option)
 		}
-		for _, list := range matches(`Commands:\n((?:  .*\n)+)`, string(help)) {
+		// A list of commands has any heading, and a name and a sentence on each line.
+		for _, list := range matches(`(?m)^[A-Z][\w ]*:\n((?:  [a-z][\w-]* +[A-Z].*\n)+)`, string(help)) {
 			for _, sub := range matches(`(?m)^  (\S+)`, list) {
 				visit(append(slices.Clone(command), sub)...)
 			}
