@@ -37,8 +37,10 @@ func (f *clusterFlags) add(cmd *cobra.Command) {
 		"kubeconfig": "path of the kubeconfig; kubectl's other connection flags, such as --as, work too",
 	}
 	f.set.VisitAll(func(flag *pflag.Flag) {
-		flag.Usage = listed[flag.Name]
-		flag.Hidden = flag.Usage == ""
+		usage, ok := listed[flag.Name]
+		if flag.Hidden = !ok; ok {
+			flag.Usage = usage
+		}
 	})
 	cmd.PersistentFlags().AddFlagSet(f.set)
 	must(cmd.MarkPersistentFlagFilename("kubeconfig"))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/app/cli/rollout"
@@ -32,6 +33,7 @@ func rolloutCommand() *cobra.Command {
 		},
 	}
 	f.cluster.add(cmd)
+	f.cluster.set.VisitAll(func(flag *pflag.Flag) { flag.Hidden = false }) // the first release's help lists them all
 	cmd.AddCommand(f.statusCommand(), f.historyCommand(), f.undoCommand(), f.restartCommand(),
 		f.pauseCommand("pause", "Hold the rollouts of a WorkerPool; scaling and the replacement of lost workers go on", v1alpha1.SwitchEnabled),
 		f.pauseCommand("resume", "Let a held rollout go on", v1alpha1.SwitchDisabled))
