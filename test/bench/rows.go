@@ -14,7 +14,20 @@ const (
 	workers  = 4
 	window   = 50
 	paceRate = 2000
+	// peerPrefetch is what the workers of JetStream, RabbitMQ and River hold.
+	peerPrefetch = 500
 )
+
+// rivals pair a system of ours with the peer that a team would run instead. Ours is measured at
+// its default window and at peerPrefetch.
+var rivals = []struct{ ours, peer string }{
+	{"sidecars-http-local", "rabbitmq-quorum"},
+	{"sidecars-grpc-local", "rabbitmq-quorum"},
+	{"sidecars-grpc-memory", "jetstream-memory"},
+	{"direct-local", "jetstream-file"},
+	{"direct-memory", "jetstream-memory"},
+	{"direct-postgres", "river"},
+}
 
 // breadth are the systems that are also measured with other sizes and numbers of workers.
 var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-http-local", "jetstream-memory", "relay", "relay-hops"}
@@ -38,6 +51,9 @@ var (
 func rows(all []trial.System) (rows []report.Row) {
 	for _, s := range all {
 		rows = append(rows, report.Row{System: s.Name(), Mode: trial.Flood, PayloadBytes: smallJob, Workers: workers})
+	}
+	for _, r := range rivals {
+		rows = append(rows, report.Row{System: r.ours, Mode: trial.Flood, PayloadBytes: smallJob, Workers: workers, Prefetch: peerPrefetch})
 	}
 	for _, s := range all {
 		if !slices.Contains(breadth, s.Name()) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -157,8 +158,8 @@ func trialOf(o options, row report.Row) trial.Trial {
 		System: systemOf(row), Dir: o.dir,
 		Warm: time.Duration(o.warm * float64(time.Second)), Measure: time.Duration(o.seconds * float64(time.Second)),
 		Stage: trial.Stage{
-			Mode: row.Mode, PayloadBytes: row.PayloadBytes, Workers: row.Workers, Window: window, WorkerProcesses: max(o.workerProcesses, row.Workers/crowdProcess),
-			Rate: row.Rate, Profiles: o.profiles,
+			Mode: row.Mode, PayloadBytes: row.PayloadBytes, Workers: row.Workers, Window: cmp.Or(row.Prefetch, window),
+			WorkerProcesses: max(o.workerProcesses, row.Workers/crowdProcess), Rate: row.Rate, Profiles: o.profiles,
 		},
 	}
 }

@@ -91,23 +91,22 @@ func (d Document) of(mode trial.Mode) (chosen []Result) {
 // grid of jobs per second, with a column for each payload and number of workers.
 func (d Document) flood(out *strings.Builder) {
 	results := d.of(trial.Flood)
-	shape := func(r Result) string { return fmt.Sprintf("%d B × %d", r.Row.PayloadBytes, r.Row.Workers) }
 	var rows [][]string
 	var systems, shapes []string
 	grid := map[[2]string]string{}
 	for _, r := range results {
 		s := r.Summary
-		if shape(r) == shape(results[0]) {
+		if r.Row.shape() == results[0].Row.shape() {
 			rows = append(rows, r.cells(docgen.Number(s.JobsPerSecond), docgen.Number(s.Least)+"–"+docgen.Number(s.Most), CPU.text(float64(s.CPUPerJob))))
 			continue
 		}
 		if !slices.Contains(systems, r.Row.System) {
 			systems = append(systems, r.Row.System)
 		}
-		if !slices.Contains(shapes, shape(r)) {
-			shapes = append(shapes, shape(r))
+		if !slices.Contains(shapes, r.Row.shape()) {
+			shapes = append(shapes, r.Row.shape())
 		}
-		grid[[2]string{r.Row.System, shape(r)}] = r.cells(docgen.Number(s.JobsPerSecond))[1]
+		grid[[2]string{r.Row.System, r.Row.shape()}] = r.cells(docgen.Number(s.JobsPerSecond))[1]
 	}
 	if len(rows) == 0 {
 		return

@@ -15,6 +15,8 @@ type Row struct {
 	Workers      int        `json:"workers"`
 	// Rate is that of trial.Paced.
 	Rate int `json:"rate,omitempty"`
+	// Prefetch is the flow control window of each worker; 0 means the product's default.
+	Prefetch int `json:"prefetch,omitempty"`
 }
 
 // Key names the row.
@@ -23,7 +25,19 @@ func (r Row) Key() string {
 	if r.Rate > 0 {
 		key += fmt.Sprintf("/%d", r.Rate)
 	}
+	if r.Prefetch > 0 {
+		key += fmt.Sprintf("/prefetch%d", r.Prefetch)
+	}
 	return key
+}
+
+// shape describes the payload and the workers for a column heading.
+func (r Row) shape() string {
+	shape := fmt.Sprintf("%d B × %d", r.PayloadBytes, r.Workers)
+	if r.Prefetch > 0 {
+		shape += fmt.Sprintf(", prefetch %d", r.Prefetch)
+	}
+	return shape
 }
 
 // Result is what became of a row.
