@@ -31,6 +31,7 @@ func comparisons() (all []report.Comparison) {
 	flood("direct-memory-keys", "direct-memory")
 	flood("direct-local-keys", "direct-local")
 	flood("sidecars-http-local", "relay-http-durable")
+	flood("sidecars-https-local", "rabbitmq-quorum")
 	// A source can be no faster than the slower of its two references.
 	for _, broker := range []string{"rabbitmq-quorum", "jetstream-file", "outbox"} {
 		flood("source-"+broker, broker)

@@ -23,6 +23,7 @@ func systems() []trial.System {
 		&ours.Sidecars{Backend: ours.Local, Streams: true},
 		&ours.Sidecars{Backend: ours.Memory},
 		&ours.Sidecars{Backend: ours.Local},
+		&ours.Sidecars{Backend: ours.Local, Remote: true},
 		&ours.Sourced{Broker: &peers.RabbitMQ{}},
 		&ours.Sourced{Broker: &peers.JetStream{Storage: peers.InFile}},
 		&ours.Sourced{Broker: &peers.Outbox{}},

@@ -47,22 +47,55 @@ func (s *Sidecars) Consume(_ context.Context, stage *trial.Stage, worker int, ha
 	return stop, stage.Tell(fmt.Sprintf("%s-%d", toldApp, worker), port)
 }
 
-// Produce implements trial.System: an app beside the producer sidecar.
+// Produce implements trial.System: an app beside the producer sidecar, or in another pod.
 func (s *Sidecars) Produce(_ context.Context, stage *trial.Stage) (trial.Submitter, error) {
 	if s.Streams {
 		return openProduceStreams(stage)
 	}
+	if s.Remote {
+		return newRemoteSubmitter(stage)
+	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", stage.Path("intake.sock"))
 	}
-	return &httpSubmitter{&http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64, DisableCompression: true}}}, nil
+	return &httpSubmitter{
+		client: &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64, DisableCompression: true}},
+		url:    "http://intake" + jobsPath, pace: trial.Pace{Callers: 8, Batch: 128},
+	}, nil
+}
+
+const (
+	jobsPath      = "/v1/flows/" + flowName + "/jobs"
+	remoteCallers = 64
+)
+
+// newRemoteSubmitter returns callers that keep one HTTPS connection each.
+func newRemoteSubmitter(stage *trial.Stage) (trial.Submitter, error) {
+	address, err := stage.Told(toldIntake)
+	if err != nil {
+		return nil, err
+	}
+	token, err := stage.Told(toldToken)
+	if err != nil {
+		return nil, err
+	}
+	pool := &http.Transport{TLSClientConfig: identity(stage).ClientTLS(), MaxIdleConnsPerHost: remoteCallers, DisableCompression: true}
+	return &httpSubmitter{
+		client: &http.Client{Transport: pool}, authorization: "Bearer " + token,
+		url: "https://" + address + jobsPath, pace: trial.Pace{Callers: remoteCallers, Batch: 1},
+	}, nil
 }
 
 // httpSubmitter posts jobs to the intake.
-type httpSubmitter struct{ client *http.Client }
+type httpSubmitter struct {
+	client        *http.Client
+	url           string
+	authorization string // empty on the Unix socket
+	pace          trial.Pace
+}
 
 // Pace implements trial.Submitter.
-func (*httpSubmitter) Pace() trial.Pace { return trial.Pace{Callers: 8, Batch: 128} }
+func (h *httpSubmitter) Pace() trial.Pace { return h.pace }
 
 // Close implements trial.Submitter.
 func (h *httpSubmitter) Close() error {
@@ -100,11 +133,14 @@ func (h *httpSubmitter) Submit(ctx context.Context, jobs []trial.Job) error {
 }
 
 func (h *httpSubmitter) post(ctx context.Context, header http.Header, body []byte) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://intake/v1/flows/"+flowName+"/jobs", bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, h.url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	request.Header = header
+	if h.authorization != "" {
+		header.Set("Authorization", h.authorization)
+	}
 	answer, err := h.client.Do(request)
 	if err != nil {
 		return nil, err

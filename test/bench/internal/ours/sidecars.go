@@ -19,6 +19,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
+	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/producer"
 	"github.com/workpulling/workpulling/sidecar/worker"
@@ -30,6 +31,8 @@ type Sidecars struct {
 	Backend Backend
 	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP.
 	Streams bool
+	// Remote says that the producing app is in another pod, and sends each job in its own request.
+	Remote  bool
 	sources []runtimeconfig.ProducerSource
 }
 
@@ -41,14 +44,21 @@ const httpConcurrency = 16
 
 // Name implements trial.System.
 func (s *Sidecars) Name() string {
-	if s.Streams {
+	switch {
+	case s.Streams:
 		return "sidecars-grpc-" + string(s.Backend)
+	case s.Remote:
+		return "sidecars-https-" + string(s.Backend)
 	}
 	return "sidecars-http-" + string(s.Backend)
 }
 
 // Settings implements trial.System.
 func (s *Sidecars) Settings() string {
+	if s.Remote {
+		return fmt.Sprintf("like %s, but one request per job in, from %d callers, over HTTP/1.1 and TLS 1.3, with a ServiceAccount token (RS256) "+
+			"that is checked as in a cluster; a stub answers for the API server", (&Sidecars{Backend: s.Backend}).Name(), remoteCallers)
+	}
 	if s.Backend != Memory {
 		return "like " + (&Sidecars{Backend: Memory, Streams: s.Streams}).Name() + "; " + s.Backend.settings()
 	}
@@ -76,9 +86,10 @@ func (s *Sidecars) Processes(stage *trial.Stage) []trial.Process {
 }
 
 const (
-	flowName  = "bench"
-	namespace = "bench"
-	toldApp   = "app"
+	flowName   = "bench"
+	namespace  = "bench"
+	toldApp    = "app"
+	toldIntake = "intake"
 )
 
 // Serve implements trial.System.
@@ -148,9 +159,16 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	if err != nil {
 		return nil, err
 	}
-	authenticator, err := made.Authenticator()
-	if err != nil {
+	var authenticator transport.Authenticator
+	if authenticator, err = made.Authenticator(); err != nil {
 		return nil, err
+	}
+	if s.Remote {
+		guard, err := newGuard(ctx, stage)
+		if err != nil {
+			return nil, err
+		}
+		authenticator = serviceAccountAuthenticator{authenticator, guard}
 	}
 	dir, err := pod(stage, "producer")
 	if err != nil {
@@ -175,7 +193,7 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	if err := answers(at[0], "readyz"); err != nil {
 		return nil, errors.Join(err, stop())
 	}
-	return stop, stage.Tell(toldAddress, at[2])
+	return stop, errors.Join(stage.Tell(toldIntake, at[3]), stage.Tell(toldAddress, at[2]))
 }
 
 // flow is the document of a flow with all defaults.
