@@ -6,5 +6,16 @@ plugins:
   - local: protoc-gen-go-grpc
     out: runtime
     opt: paths=source_relative
+  # The root module pins this plugin, because its output calls helpers of the same version.
+  - local: [go, tool, protoc-gen-go-vtproto]
+    out: runtime
+    opt: [paths=source_relative, features=marshal+unmarshal+size]
+    types:
+      - workpulling.v1.WorkerFrame
+      - workpulling.v1.ControllerFrame
+      - workpulling.v1.ProducerFrame
+      - workpulling.v1.GrantFrame
+      - workpulling.app.v1.AppFrame
+      - workpulling.app.v1.SidecarFrame
 inputs:
   - directory: runtime

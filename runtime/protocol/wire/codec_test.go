@@ -2,14 +2,18 @@ package wire_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc/encoding"
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -26,10 +30,10 @@ func deliveriesOf(jobs ...protocol.Job) *pb.ControllerFrame {
 	return wire.EncodeToWorker(m)[0]
 }
 
-// codecFrames are frames that the codec writes by hand, and some that it does not.
+// codecFrames are frames with and without large payloads.
 func codecFrames() map[string]*pb.ControllerFrame {
-	large := protocol.Job{MessageID: "large", Headers: map[string]string{"a": "b", "empty": "", "c": "d"}, Payload: bytes.Repeat([]byte("x"), 5000)}
-	many := make([]protocol.Job, 20)
+	large := protocol.Job{MessageID: "large", Headers: map[string]string{"a": "b", "empty": "", "c": "d"}, Payload: bytes.Repeat([]byte("x"), 16<<10)}
+	many := make([]protocol.Job, 4)
 	for i := range many {
 		many[i] = []protocol.Job{job, large}[i%2]
 	}
@@ -40,6 +44,7 @@ func codecFrames() map[string]*pb.ControllerFrame {
 		"empty delivery":   {Message: &pb.ControllerFrame_Sequenced{Sequenced: &pb.SequencedMessage{BindingId: "b", Deliveries: []*pb.Delivery{{}}}}},
 		"empty job":        {Message: &pb.ControllerFrame_Sequenced{Sequenced: &pb.SequencedMessage{Deliveries: []*pb.Delivery{{Job: &pb.Job{}}}}}},
 		"negative numbers": {Message: &pb.ControllerFrame_Sequenced{Sequenced: &pb.SequencedMessage{Deliveries: []*pb.Delivery{{WorkerSeq: -1, Attempt: -7}}}}},
+		"large, then none": deliveriesOf(large, protocol.Job{MessageID: "\xff"}, protocol.Job{MessageID: "m"}),
 		"small":            deliveriesOf(job),
 		"mixed":            deliveriesOf(job, large, large, job, protocol.Job{MessageID: "m", Payload: []byte("x")}),
 	}
@@ -49,12 +54,12 @@ func codecFrames() map[string]*pb.ControllerFrame {
 	return frames
 }
 
-// What the codec writes is what the generated code reads, and the other way round.
+// What the codec writes is what the standard codec reads, and the other way round.
 func TestCodecWritesAndReadsTheSameBytes(t *testing.T) {
-	generated := encoding.GetCodecV2(grpcproto.Name)
+	standard := encoding.GetCodecV2(grpcproto.Name)
 	for name, frame := range codecFrames() {
 		for how, codecs := range map[string][2]encoding.CodecV2{
-			"both": {wire.Codec{}, wire.Codec{}}, "writes": {wire.Codec{}, generated}, "reads": {generated, wire.Codec{}},
+			"both": {wire.Codec{}, wire.Codec{}}, "writes": {wire.Codec{}, standard}, "reads": {standard, wire.Codec{}},
 		} {
 			data, err := codecs[0].Marshal(frame)
 			if err != nil {
@@ -74,9 +79,8 @@ func TestCodecWritesAndReadsTheSameBytes(t *testing.T) {
 	}
 }
 
-// A large payload is written from where it is, and on the way in it stays where it came.
 func TestCodecCopiesNoLargePayload(t *testing.T) {
-	large := protocol.Job{MessageID: "large", Payload: make([]byte, 4<<10)}
+	large := protocol.Job{MessageID: "large", Payload: make([]byte, 16<<10)}
 	data, err := wire.Codec{}.Marshal(deliveriesOf(job, large, job))
 	if err != nil {
 		t.Fatal(err)
@@ -88,25 +92,44 @@ func TestCodecCopiesNoLargePayload(t *testing.T) {
 	if !found {
 		t.Error("the payload was copied")
 	}
-	many := make([]protocol.Job, 40)
-	for i := range many {
-		many[i] = large
-	}
-	data, err = wire.Codec{}.Marshal(deliveriesOf(many...))
+}
+
+// gRPC reuses the buffer of a frame, and a handler may keep its payload.
+func TestCodecLeavesNoReferenceToTheFrame(t *testing.T) {
+	want, got := codecFrames()["mixed"], new(pb.ControllerFrame)
+	raw, err := proto.Marshal(want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	raw := mem.BufferSlice{mem.SliceBuffer(data.Materialize())}
-	if n := testing.AllocsPerRun(10, func() {
-		if err := (wire.Codec{}).Unmarshal(raw, &pb.ControllerFrame{}); err != nil {
-			t.Error(err)
-		}
-	}); n > 1.5*float64(len(many)) {
-		t.Errorf("%.0f allocations for %d deliveries", n, len(many))
+	if err := (wire.Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, got); err != nil {
+		t.Fatal(err)
+	}
+	clear(raw)
+	if !proto.Equal(want, got) {
+		t.Error("the message changed with the frame's buffer")
 	}
 }
 
-// FuzzCodec compares the codec with the generated code for arbitrary bytes, alone and before deliveries that make the frame a large one.
+// BenchmarkCodec writes and reads a frame of deliveries.
+func BenchmarkCodec(b *testing.B) {
+	for _, size := range []int{256, 4 << 10, 32 << 10} {
+		frame := deliveriesOf(slices.Repeat([]protocol.Job{{MessageID: "m", Payload: make([]byte, size)}}, 25)...)
+		for _, codec := range []encoding.CodecV2{wire.Codec{}, encoding.GetCodecV2(grpcproto.Name)} {
+			b.Run(fmt.Sprintf("%dB/%T", size, codec), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					data, err := codec.Marshal(frame)
+					if err = errors.Join(err, codec.Unmarshal(data, new(pb.ControllerFrame))); err != nil {
+						b.Fatal(err)
+					}
+					data.Free()
+				}
+			})
+		}
+	}
+}
+
+// FuzzCodec compares the codec with the standard one for arbitrary bytes, alone and before deliveries that make the frame a large one.
 func FuzzCodec(f *testing.F) {
 	for _, frame := range codecFrames() {
 		raw, err := proto.Marshal(frame)
@@ -140,21 +163,26 @@ func inside(raw []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, 3, protowire.BytesType), append(body, rest...))
 }
 
+// compareCodecs checks that the codec reads whatever the standard one reads, and returns only
+// messages that the standard one can write. vtprotobuf tolerates some malformed encodings, such as a
+// varint that overflows, and keeps unknown fields as they came.
 func compareCodecs(t *testing.T, raw []byte) {
 	t.Helper()
 	want, got := new(pb.ControllerFrame), new(pb.ControllerFrame)
 	wantErr := proto.Unmarshal(raw, want)
-	gotErr := wire.Codec{}.Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, got)
-	if (wantErr == nil) != (gotErr == nil) {
-		t.Fatalf("error %v, want %v", gotErr, wantErr)
+	if err := (wire.Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, got); err != nil {
+		if wantErr == nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	if _, err := proto.Marshal(got); err != nil {
+		t.Fatalf("read %v: %v", got, err)
 	}
 	if wantErr != nil {
 		return
 	}
-	if !proto.Equal(want, got) {
-		t.Fatalf("got %v, want %v", got, want)
-	}
-	data, err := wire.Codec{}.Marshal(got)
+	data, err := wire.Codec{}.Marshal(want)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,21 +190,12 @@ func compareCodecs(t *testing.T, raw []byte) {
 	if err := proto.Unmarshal(data.Materialize(), again); err != nil {
 		t.Fatal(err)
 	}
-	if m := want.GetSequenced(); m != nil && !proto.Equal(withoutUnknown(want), withoutUnknown(again)) {
-		t.Fatalf("written as %v, want %v", again, want)
-	}
-}
-
-// withoutUnknown drops the fields that this version does not know: a frame that is read is never passed on.
-func withoutUnknown(frame *pb.ControllerFrame) *pb.ControllerFrame {
-	frame.ProtoReflect().SetUnknown(nil)
-	m := frame.GetSequenced()
-	m.ProtoReflect().SetUnknown(nil)
-	for _, d := range m.GetDeliveries() {
-		d.ProtoReflect().SetUnknown(nil)
-		if d.GetJob() != nil {
-			d.GetJob().ProtoReflect().SetUnknown(nil)
+	for how, frame := range map[string]*pb.ControllerFrame{"read": got, "written": again} {
+		if proto.Equal(want, frame) { // much faster than the comparison below
+			continue
+		}
+		if diff := cmp.Diff(want, frame, protocmp.Transform(), protocmp.IgnoreUnknown()); diff != "" {
+			t.Fatalf("%s differently (-want +got):\n%s", how, diff)
 		}
 	}
-	return frame
 }

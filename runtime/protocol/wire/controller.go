@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -73,7 +72,9 @@ func (m *madeDelivery) fill(d *protocol.Delivery) *pb.Delivery {
 	if !d.Ticket.IsZero() {
 		out.Ticket = d.Ticket[:]
 	}
-	if written(d.Job) {
+	// A job with invalid text is left out, and the worker refuses that delivery. A frame that cannot
+	// be encoded would end the stream of one worker after the other.
+	if validJobText(d.Job.MessageID, d.Job.Headers) {
 		m.job.MessageId, m.job.Headers, m.job.Payload = d.Job.MessageID, d.Job.Headers, d.Job.Payload
 		out.Job = &m.job
 	}
@@ -121,20 +122,6 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 		}}}}
 	}
 	return nil
-}
-
-// written is false for a job with text that protobuf has no form for, which is left out: the worker refuses such a delivery, where a frame
-// that cannot be written would end the stream of one worker after the other.
-func written(job protocol.Job) bool {
-	if !utf8.ValidString(job.MessageID) {
-		return false
-	}
-	for key, value := range job.Headers {
-		if !utf8.ValidString(key) || !utf8.ValidString(value) {
-			return false
-		}
-	}
-	return true
 }
 
 func jobBytes(job protocol.Job) int {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -17,27 +19,31 @@ type filler struct {
 	t        *testing.T
 	byteSize int // of each bytes field
 	last     int
+	// texts counts the strings, and the one with the number invalidAt is not UTF-8.
+	texts, invalidAt int
 }
 
 func (f *filler) fill(m protoreflect.Message) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
-		switch field := fields.Get(i); {
-		case field.ContainingOneof() != nil:
-			f.t.Fatalf("%s has presence or is in a oneof; the codec and this test must learn about that", field.FullName())
-		case field.IsMap():
-			entries := m.Mutable(field).Map()
-			for range 2 {
-				entries.Set(f.value(field.MapKey(), protoreflect.Value{}).MapKey(), f.value(field.MapValue(), entries.NewValue()))
-			}
-		case field.IsList():
-			list := m.Mutable(field).List()
-			for range 2 {
-				list.Append(f.value(field, list.NewElement()))
-			}
-		default:
-			m.Set(field, f.value(field, m.NewField(field)))
+		f.set(m, fields.Get(i))
+	}
+}
+
+func (f *filler) set(m protoreflect.Message, field protoreflect.FieldDescriptor) {
+	switch {
+	case field.IsMap():
+		entries := m.Mutable(field).Map()
+		for range 2 {
+			entries.Set(f.value(field.MapKey(), protoreflect.Value{}).MapKey(), f.value(field.MapValue(), entries.NewValue()))
 		}
+	case field.IsList():
+		list := m.Mutable(field).List()
+		for range 2 {
+			list.Append(f.value(field, list.NewElement()))
+		}
+	default:
+		m.Set(field, f.value(field, m.NewField(field)))
 	}
 }
 
@@ -60,7 +66,12 @@ func (f *filler) value(field protoreflect.FieldDescriptor, empty protoreflect.Va
 		return protoreflect.ValueOfUint32(uint32(f.last))
 	case protoreflect.Uint64Kind:
 		return protoreflect.ValueOfUint64(uint64(f.last) << 40)
+	case protoreflect.DoubleKind:
+		return protoreflect.ValueOfFloat64(float64(f.last))
 	case protoreflect.StringKind:
+		if f.texts++; f.texts == f.invalidAt {
+			return protoreflect.ValueOfString("\xff")
+		}
 		return protoreflect.ValueOfString(fmt.Sprint(field.Name(), f.last))
 	case protoreflect.BytesKind:
 		return protoreflect.ValueOfBytes(bytes.Repeat([]byte{byte(f.last)}, f.byteSize))
@@ -70,43 +81,68 @@ func (f *filler) value(field protoreflect.FieldDescriptor, empty protoreflect.Va
 	}
 }
 
-// fullFrame is a frame of deliveries with every field of the schema set.
-func fullFrame(t *testing.T, byteSize int) *pb.ControllerFrame {
-	m := new(pb.SequencedMessage)
-	(&filler{t: t, byteSize: byteSize}).fill(m.ProtoReflect())
-	return &pb.ControllerFrame{Message: &pb.ControllerFrame_Sequenced{Sequenced: m}}
-}
-
-// The codec writes large frames by hand, so a field that is added to the schema alone would be lost
-// from those frames only.
-func TestCodecWritesEveryFieldOfTheSchema(t *testing.T) {
-	for _, size := range []int{referred - 1, referred, shared} {
-		frame := fullFrame(t, size)
-		data, err := Codec{}.Marshal(frame)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := new(pb.ControllerFrame)
-		if err := proto.Unmarshal(data.Materialize(), got); err != nil || !proto.Equal(frame, got) {
-			t.Errorf("with payloads of %d bytes the codec writes %d bytes of %d, error %v; teach marshalSequenced every field",
-				size, data.Len(), proto.Size(frame), err)
+// frames returns a frame for each field of each kind of frame, with everything below that field set.
+func frames(t *testing.T, byteSize, invalidAt int) (all []proto.Message, texts int) {
+	f := &filler{t: t, byteSize: byteSize, invalidAt: invalidAt}
+	for _, kind := range []proto.Message{
+		&pb.ControllerFrame{}, &pb.WorkerFrame{}, &pb.ProducerFrame{}, &pb.GrantFrame{}, &appv1.AppFrame{}, &appv1.SidecarFrame{},
+	} {
+		fields := kind.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			frame := kind.ProtoReflect().New()
+			f.set(frame, fields.Get(i))
+			all = append(all, frame.Interface())
 		}
 	}
+	return all, f.texts
 }
 
-// A field that the codec cannot read is not lost, but sends each large frame to the generated code,
-// which copies the payloads.
-func TestCodecReadsEveryFieldOfTheSchema(t *testing.T) {
-	frame := fullFrame(t, shared)
-	raw, err := proto.Marshal(frame)
-	if err != nil {
-		t.Fatal(err)
+func TestCodecWritesAndReadsEveryFieldOfTheSchema(t *testing.T) {
+	for _, size := range []int{1, largePayload} {
+		all, _ := frames(t, size, 0)
+		for _, frame := range all {
+			want := proto.Clone(frame)
+			data, err := Codec{}.Marshal(frame)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !proto.Equal(want, frame) {
+				t.Errorf("writing a %T changed it", frame)
+			}
+			for _, reader := range []encoding.CodecV2{standard, Codec{}} {
+				got := frame.ProtoReflect().New().Interface()
+				if err := reader.Unmarshal(data, got); err != nil || !proto.Equal(want, got) {
+					t.Errorf("%T reads another %T with payloads of %d bytes, error %v; run make proto", reader, frame, size, err)
+				}
+			}
+		}
 	}
-	if got, ok := unmarshalSequenced(raw); !ok || !proto.Equal(frame.GetSequenced(), got) {
-		t.Error("teach unmarshalSequenced every field")
-	}
-	got := new(pb.ControllerFrame)
-	if err := (Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, got); err != nil || !proto.Equal(frame, got) {
-		t.Errorf("the codec reads another frame, error %v", err)
+}
+
+// The generated code accepts any bytes as a string, so textChecked has to know every string field.
+func TestCodecRefusesInvalidUTF8InEveryField(t *testing.T) {
+	_, texts := frames(t, 1, 0)
+	for at := 1; at <= texts; at++ {
+		all, _ := frames(t, 1, at)
+		refused := 0
+		for _, frame := range all {
+			if _, err := proto.Marshal(frame); err == nil {
+				continue
+			}
+			refused++
+			if _, err := (Codec{}).Marshal(frame); err == nil {
+				t.Errorf("wrote %v", frame)
+			}
+			raw, err := frame.(interface{ MarshalVT() ([]byte, error) }).MarshalVT()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := (Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, frame); err == nil {
+				t.Errorf("read %v", frame)
+			}
+		}
+		if refused != 1 {
+			t.Fatalf("string %d makes %d frames invalid, want 1", at, refused)
+		}
 	}
 }
