@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"time"
 
@@ -20,8 +21,12 @@ type judged struct {
 // them away or nobody else can tell.
 func (g *Guard) identify(ctx context.Context, r *reviewer, token string) (identity, error) {
 	state := g.known(ctx)
-	if found := peek(token, g.options.Audience, state.audiences); found != tokenFine {
-		return identity{}, g.refusalOf(found)
+	hash := tokenKey(token)
+	// Only tokens that have passed peek are in a cache, and decoding one again costs more than all else.
+	if _, judged := g.judgements.Get(hash); !judged && r.known(hash).at.IsZero() {
+		if found := peek(token, g.options.Audience, state.audiences); found != tokenFine {
+			return identity{}, g.refusalOf(found)
+		}
 	}
 	if usable := state.usable(g.options.Clock.Now()); state.denied || !usable {
 		who, err := r.token(ctx, token)
@@ -29,7 +34,7 @@ func (g *Guard) identify(ctx context.Context, r *reviewer, token string) (identi
 			return who, err
 		}
 	}
-	return g.offline(ctx, r, token)
+	return g.offline(ctx, r, token, hash)
 }
 
 // known are the keys, after a question for them where there are none and the time for one has come.
@@ -44,20 +49,20 @@ func (g *Guard) known(ctx context.Context) ringState {
 }
 
 // offline judges a token with the keys.
-func (g *Guard) offline(ctx context.Context, r *reviewer, token string) (identity, error) {
+func (g *Guard) offline(ctx context.Context, r *reviewer, token string, hash [sha256.Size]byte) (identity, error) {
 	state := g.keys.look()
-	who, expires, found := g.judge(token, state)
+	who, expires, found := g.judge(token, hash, state)
 	if found == tokenUnknownKey && state.issued(token) && !state.incomplete() {
 		if err := g.keys.refreshForKey(ctx); err != nil && g.keys.look().serial == state.serial {
 			return identity{}, g.keys.undecided(err)
 		}
 		state = g.keys.look()
-		who, expires, found = g.judge(token, state)
+		who, expires, found = g.judge(token, hash, state)
 	}
 	switch found {
 	case tokenFine:
 		g.offlines.Add(1)
-		return who, g.revoked(ctx, r, token, who)
+		return who, g.revoked(ctx, r, token, hash, who)
 	case tokenExpired:
 		if r == g.workers && g.stopped(ctx, state, expires) {
 			g.offlines.Add(1)
@@ -84,9 +89,8 @@ func (g *Guard) offline(ctx context.Context, r *reviewer, token string) (identit
 }
 
 // judge verifies a token, or remembers that it was fine.
-func (g *Guard) judge(token string, state ringState) (identity, time.Time, finding) {
+func (g *Guard) judge(token string, hash [sha256.Size]byte, state ringState) (identity, time.Time, finding) {
 	now := state.now(g.options.Clock.Now())
-	hash := key("offline", token)
 	if known, ok := g.judgements.Get(hash); ok {
 		if j := known.(judged); j.serial == state.serial && now.Before(j.expires) {
 			return j.who, j.expires, tokenFine
@@ -128,11 +132,11 @@ func (g *Guard) reviewUnknownKey(ctx context.Context, r *reviewer, token string,
 
 // revoked asks whether the ServiceAccount or pod of a submitter is gone, which its token does not tell. Silence is no objection. A worker's
 // pod is looked at by the Guard itself.
-func (g *Guard) revoked(ctx context.Context, r *reviewer, token string, who identity) error {
+func (g *Guard) revoked(ctx context.Context, r *reviewer, token string, hash [sha256.Size]byte, who identity) error {
 	if r != g.submitters {
 		return nil
 	}
-	if _, err := r.confirm(ctx, token, who); err != nil && !isUndecided(err) {
+	if _, err := r.confirm(ctx, token, hash, who); err != nil && !isUndecided(err) {
 		return err
 	}
 	return nil

@@ -633,6 +633,20 @@ func (p *process) submit(token string) (string, transport.Label) {
 
 // Submitters who were allowed stay so for an hour of an outage, and no longer than their token lasts. Those who were refused, and new
 // ones, are told to come back: never that they may not.
+func TestKnownTokenIsNotDecodedAgain(t *testing.T) {
+	p := newProcess(t)
+	token := p.token("worker")
+	check := func() {
+		if _, err := p.guard.AuthenticateSubmitter(t.Context(), token, transport.VerbCreate); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check()
+	if n := testing.AllocsPerRun(200, check); n > 12 {
+		t.Errorf("a check of a known token allocates %.0f times", n)
+	}
+}
+
 func TestSubmittersInAnOutage(t *testing.T) {
 	p := newProcess(t)
 	known, long := p.token("worker"), p.key().Sign(t, tokentest.Bound(issuer, "else", "app", "x", "x", p.clock.Now(), 24*time.Hour, audience))

@@ -71,13 +71,13 @@ func newReviewer(o Options, tokens TokenReviewer, access AccessReviewer, changed
 
 // token reviews a token.
 func (r *reviewer) token(ctx context.Context, token string) (identity, error) {
-	v, err := r.remembered(ctx, key("token", token), nil, r.review(token))
+	v, err := r.remembered(ctx, tokenKey(token), nil, r.review(token))
 	return v.who, err
 }
 
 // confirm reviews a token that was verified offline. It takes no answer for a good one, unless the last one was that whose the token is is
 // gone: that nothing brings back.
-func (r *reviewer) confirm(ctx context.Context, token string, who identity) (identity, error) {
+func (r *reviewer) confirm(ctx context.Context, token string, hash [sha256.Size]byte, who identity) (identity, error) {
 	instead := func(before verdict) *verdict {
 		if before.isGone() {
 			return &before
@@ -85,10 +85,10 @@ func (r *reviewer) confirm(ctx context.Context, token string, who identity) (ide
 		return &verdict{who: who}
 	}
 	if r.isDenied() {
-		known := instead(r.known(key("token", token)))
+		known := instead(r.known(hash))
 		return who, known.err()
 	}
-	v, err := r.remembered(ctx, key("token", token), instead, r.review(token))
+	v, err := r.remembered(ctx, hash, instead, r.review(token))
 	return v.who, err
 }
 
@@ -116,7 +116,7 @@ func (r *reviewer) review(token string) func(context.Context) (verdict, error) {
 		}
 		who, refusal := classifyReview(review.Status, r.audience)
 		v := verdict{who: who, refusal: refusal}
-		switch before := r.known(key("token", token)); {
+		switch before := r.known(tokenKey(token)); {
 		case refusal == nil:
 			r.granted.reinstated(token)
 		case v.isGone():
@@ -293,8 +293,11 @@ func (v verdict) err() error {
 
 // key keeps tokens out of memory that lives longer than a request.
 func key(kind, token string) [sha256.Size]byte {
-	return sha256.Sum256([]byte(kind + "\x00" + token))
+	text := make([]byte, 0, 2048) // on the stack, with room for a ServiceAccount token
+	return sha256.Sum256(append(append(append(text, kind...), 0), token...))
 }
+
+func tokenKey(token string) [sha256.Size]byte { return key("token", token) }
 
 // shortCause says what failed without the URLs that client errors carry.
 func shortCause(err error) string {

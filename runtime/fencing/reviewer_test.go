@@ -46,7 +46,7 @@ func TestWhatATokenCountsForInAnOutage(t *testing.T) {
 				r := newReviewer(Options{Audience: "ours", Clock: clock}, api, api, func(time.Duration) {})
 				maySubmit := func() bool {
 					clock.Step(time.Minute)
-					who, err := r.confirm(t.Context(), "token", identity{})
+					who, err := r.confirm(t.Context(), "token", tokenKey("token"), identity{})
 					return err == nil && r.allowed(t.Context(), "token", "create", who) == nil
 				}
 				for _, api.objection = range c.objections {

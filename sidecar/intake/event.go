@@ -26,7 +26,12 @@ const maxBatch = 1000
 
 // mediaType returns the media type of a request without its parameters, "" if there is none.
 func mediaType(header http.Header) string {
-	kind, _, err := mime.ParseMediaType(header.Get("Content-Type"))
+	value := header.Get("Content-Type")
+	switch value {
+	case typeEvent, typeEventBatch, typeJSON, defaultContentType: // parsing allocates a map
+		return value
+	}
+	kind, _, err := mime.ParseMediaType(value)
 	if err != nil {
 		return ""
 	}
