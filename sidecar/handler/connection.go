@@ -2,6 +2,7 @@ package handler
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -45,8 +46,11 @@ type connection struct {
 	jobURL string
 	token  token
 
-	peek  func(fd uintptr) bool
-	quiet bool // is what peek has found
+	received int  // bytes
+	used     bool // it has been idle
+	// success is the last answer that confirmed a job without a result under the limit successLimit.
+	success      []byte
+	successLimit int
 }
 
 // connect opens a connection, which ends with lifetime at the latest.
@@ -60,12 +64,9 @@ func connect(lifetime context.Context, dialer *net.Dialer, to *address) (*connec
 		conn.Close()
 		return nil, fmt.Errorf("connecting to the app: %w", err)
 	}
-	limit := &io.LimitedReader{R: conn}
-	c := &connection{Conn: conn, raw: raw, limit: limit, reader: bufio.NewReader(limit), to: to}
-	c.peek = func(fd uintptr) bool {
-		c.quiet = posix.SocketIdle(fd)
-		return true // whatever it is: do not wait
-	}
+	c := &connection{Conn: conn, raw: raw, to: to}
+	c.limit = &io.LimitedReader{R: c}
+	c.reader = bufio.NewReader(c.limit)
 	c.forget = context.AfterFunc(lifetime, func() { conn.Close() })
 	return c, nil
 }
@@ -76,10 +77,31 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
-// usable reports whether the app has neither closed an unused connection nor said anything on it.
-func (c *connection) usable() bool {
-	c.quiet = false
-	return c.raw.Read(c.peek) == nil && c.quiet
+// writeHead writes the start of a request, or all of it if whole is set. It returns errUnwritten if
+// the app has closed the connection or written to it since the last answer.
+func (c *connection) writeHead(head []byte, whole bool) error {
+	if !c.used {
+		return c.write(head)
+	}
+	checked, err := false, errUnwritten
+	// Waiting for the answer in the call that found the socket empty saves a read that would fail.
+	// An error of the wait is also that of the next read.
+	_ = c.raw.Read(func(fd uintptr) (done bool) {
+		if checked || !posix.SocketIdle(fd) {
+			return true
+		}
+		checked, err = true, c.write(head)
+		return err != nil || !whole
+	})
+	return err
+}
+
+func (c *connection) write(head []byte) error {
+	n, err := c.Write(head)
+	if n == 0 {
+		return errUnwritten
+	}
+	return err
 }
 
 // exchangeOrDisconnect is exchange, but closes the connection a grace period after the attempt is
@@ -110,9 +132,7 @@ func (c *connection) exchange(d *protocol.Delivery, source string) (result endpo
 		head, body = append(head, body...), nil
 		c.buffer = head[:0]
 	}
-	if n, err := c.Write(head); n == 0 {
-		return result, false, errUnwritten
-	} else if err != nil {
+	if err := c.writeHead(head, len(body) == 0); err != nil {
 		return result, false, err
 	}
 	if len(body) == 0 {
@@ -140,7 +160,37 @@ var posted = &http.Request{Method: http.MethodPost}
 // answer reads an answer to its end. An app may report progress for as long as it works, in the body
 // or with 102 Processing, and only the end shows that it has finished. The handler timeout decides
 // when that has taken too long.
+//
+// Most apps confirm every job with the same bytes until their Date header changes, so an answer that
+// equals the last success is not parsed again.
 func (c *connection) answer(maxResultBytes int) (result endpoint.Result, reusable bool, err error) {
+	c.limit.N = maxAnswerHead
+	if _, err := c.reader.Peek(1); err != nil {
+		return result, false, err
+	}
+	first, _ := c.reader.Peek(c.reader.Buffered()) // neither this nor Discard reads
+	confirmed := endpoint.Result{Outcome: protocol.Confirmed}
+	if maxResultBytes == c.successLimit && bytes.Equal(first, c.success) {
+		_, _ = c.reader.Discard(len(first))
+		return confirmed, true, nil
+	}
+	c.success, c.successLimit = append(c.success[:0], first...), maxResultBytes
+	received := c.received
+	result, reusable, err = c.parseAnswer(maxResultBytes)
+	if !reusable || result != confirmed || c.received != received { // first is not a whole success
+		c.success = c.success[:0]
+	}
+	return result, reusable, err
+}
+
+// Read implements net.Conn.
+func (c *connection) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received += n
+	return n, err
+}
+
+func (c *connection) parseAnswer(maxResultBytes int) (result endpoint.Result, reusable bool, err error) {
 	for {
 		c.limit.N = maxAnswerHead
 		answer, err := http.ReadResponse(c.reader, posted) //nolint:bodyclose // read to its end, or the connection is closed

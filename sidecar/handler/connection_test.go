@@ -105,6 +105,48 @@ func TestAnswersOnTheWire(t *testing.T) {
 	}
 }
 
+func TestOnlyAnIdenticalAnswerCountsAsTheLastSuccess(t *testing.T) {
+	const ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+	// The first read of these answers ends before they differ.
+	long := "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2000\r\n" + strings.Repeat("x", 0x2000) + "\r\n0\r\n"
+	withResult := endpoint.Result{Outcome: protocol.Confirmed, Output: &protocol.Output{Body: []byte("ok"), Size: 2}}
+	steps := []struct {
+		answer         string
+		maxResultBytes int
+		want           endpoint.Result
+	}{
+		{ok, 0, confirmed},
+		{ok, 0, confirmed},
+		{ok, 10, withResult},
+		{ok, 10, withResult},
+		{ok, 0, confirmed},
+		{strings.Replace(ok, "200", "500", 1), 0, endpoint.Result{Outcome: protocol.Nacked}},
+		{long + "\r\n", 0, confirmed},
+		{long + "Workpulling-Outcome: reject\r\n\r\n", 0, endpoint.Result{Outcome: protocol.Rejected}},
+	}
+	answers := make(chan string, 1)
+	h, connections := speak(t, func(conn net.Conn, in *bufio.Reader) {
+		for take(in) {
+			_, _ = io.WriteString(conn, <-answers)
+		}
+	})
+	for n, step := range steps {
+		answers <- step.answer
+		d := delivery()
+		d.MaxResultBytes = step.maxResultBytes
+		got := h.Handle(t.Context(), d)
+		if got.Outcome != protocol.Confirmed {
+			got = endpoint.Result{Outcome: got.Outcome}
+		}
+		if diff := cmp.Diff(step.want, got); diff != "" {
+			t.Errorf("answer %d (-want +got):\n%s", n, diff)
+		}
+	}
+	if n := connections.Load(); n != 1 {
+		t.Errorf("%d connections, want 1", n)
+	}
+}
+
 // An app may close a connection after an answer without saying so. That is no failure of the next job.
 func TestAnAppThatClosesItsConnectionsFailsNothing(t *testing.T) {
 	closed := make(chan struct{})

@@ -31,17 +31,16 @@ func newConnections(lifetime context.Context) *connections {
 	return &connections{lifetime: lifetime, dialer: net.Dialer{Timeout: dialTimeout}}
 }
 
-// take returns a connection to an address. used says that it is not a new one.
-func (s *connections) take(to *address) (c *connection, used bool, err error) {
+// take returns a connection to an address.
+func (s *connections) take(to *address) (*connection, error) {
 	for c := s.pop(); c != nil; c = s.pop() {
-		if c.to.dial == to.dial && c.usable() {
+		if c.to.dial == to.dial {
 			c.to = to
-			return c, true, nil
+			return c, nil
 		}
 		c.Close()
 	}
-	c, err = connect(s.lifetime, &s.dialer, to)
-	return c, false, err
+	return connect(s.lifetime, &s.dialer, to)
 }
 
 func (s *connections) pop() *connection {
@@ -65,7 +64,7 @@ func (s *connections) put(c *connection) {
 		c.Close()
 		return
 	}
-	c.stale = false
+	c.used, c.stale = true, false
 	s.idle = append(s.idle, c)
 	if s.sweep == nil {
 		s.sweep = time.AfterFunc(idleTime/2, s.closeStale)

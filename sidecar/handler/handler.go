@@ -107,7 +107,7 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 		return endpoint.Result{Outcome: protocol.Nacked, Reason: "the handler's address is not valid"}
 	}
 	for {
-		c, used, err := h.connections.take(to)
+		c, err := h.connections.take(to)
 		if err != nil {
 			h.unreachable()
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: "the app does not listen on " + to.dial}
@@ -116,6 +116,7 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 			c.Close()
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: err.Error()}
 		}
+		used := c.used
 		result, reusable, err := c.exchangeOrDisconnect(ctx, h.DisconnectAfter(), &d, h.source)
 		h.reports.remove(c)
 		if reusable {
