@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ type attempt struct {
 	worker context.Context //nolint:containedctx // what the real one comes from
 	host   *Worker
 	run    delivery.RunID
+	onEnd  func() // from a Starter; belongs to the loop
 
 	mu    sync.Mutex
 	real  context.Context //nolint:containedctx // nil until somebody asks
@@ -82,6 +84,20 @@ func (a *attempt) end(cause error) {
 	if rest != nil {
 		rest.end(cause)
 	}
+}
+
+// notify tells a Starter that the context has ended.
+func (a *attempt) notify() {
+	if a.onEnd != nil {
+		a.onEnd()
+	}
+}
+
+// outputOr returns the output of a handler's result, or else the one from SetOutput.
+func (a *attempt) outputOr(returned *protocol.Output) *protocol.Output {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return cmp.Or(returned, a.output)
 }
 
 // cancel ends the context because the job is cancelled, unless it has ended.

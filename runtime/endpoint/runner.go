@@ -1,11 +1,23 @@
 package endpoint
 
 import (
-	"cmp"
+	"context"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
+
+// Starter is a Handler that can run an attempt without a goroutine, because the work is done
+// elsewhere. A Worker with a TracerProvider calls only Handle.
+type Starter interface {
+	// Start begins an attempt and returns at once. If it returns nil, the Worker calls Handle instead.
+	// Otherwise the Worker calls ended whenever ctx has ended or AfterCancel(ctx) has, and d is valid
+	// until the Starter calls finish, which it must do once.
+	//
+	// Start and ended run between two events of the Worker, so they must not wait for it. finish may
+	// wait for it, so its caller must hold no lock that they take.
+	Start(ctx context.Context, d *protocol.Delivery, finish func(Result)) (ended func())
+}
 
 // runner is a goroutine that runs one handler after the other, so that its stack grows once. A worker has as many as it had handlers at a
 // time. It belongs to the loop while it waits, and to its goroutine from an assignment to the report.
@@ -15,6 +27,10 @@ type runner struct {
 	handler  Handler
 	result   Result
 	gone     bool // the handler has ended the goroutine
+	serving  bool // the goroutine was started; a Starter needs none
+
+	attempt *attempt     // set for a Starter
+	finish  func(Result) // ends attempt
 }
 
 // invoke runs one handler.
@@ -23,6 +39,18 @@ func (w *Worker) invoke(start *delivery.StartHandler) {
 	w.runs[start.Run] = a
 	r := w.runner()
 	r.start, r.handler = *start, w.links[start.Flow].source.Handler
+	if starter, ok := r.handler.(Starter); ok {
+		r.attempt = a
+		w.handlers.Add(1)
+		if a.onEnd = starter.Start(a, &r.start.Delivery, r.finish); a.onEnd != nil {
+			return
+		}
+		w.handlers.Done()
+	}
+	if !r.serving {
+		r.serving = true
+		w.handlers.Go(func() { w.serve(r) })
+	}
 	r.assigned <- a // it waits for it
 }
 
@@ -34,8 +62,22 @@ func (w *Worker) runner() *runner {
 		return r
 	}
 	r := &runner{assigned: make(chan *attempt, 1)}
-	w.handlers.Go(func() { w.serve(r) })
+	r.finish = func(result Result) { w.finish(r, result) }
 	return r
+}
+
+// finish reports the result of a Starter. It only wakes the loop, so that results which arrive
+// together are taken in one step.
+func (w *Worker) finish(r *runner, result Result) {
+	defer w.handlers.Done()
+	r.result = result
+	r.result.Outcome, r.result.Output = outcomeOf(result), r.attempt.outputOr(result.Output)
+	r.attempt.end(nil)
+	if first, open := w.results.put(r); !open {
+		close(r.assigned)
+	} else if first {
+		w.loop.post(w.take)
+	}
 }
 
 // serve runs what it is given until the worker ends.
@@ -56,9 +98,7 @@ func (w *Worker) run(a *attempt, r *runner) (again bool) {
 	}()
 	r.result = w.handle(a, r.handler, &r.start.Delivery)
 	r.gone = false
-	a.mu.Lock()
-	r.result.Output = cmp.Or(r.result.Output, a.output)
-	a.mu.Unlock()
+	r.result.Output = a.outputOr(r.result.Output)
 	return true
 }
 
@@ -75,7 +115,7 @@ func (w *Worker) report(r *runner) bool {
 func (w *Worker) takeResults() {
 	for _, r := range w.results.take() {
 		w.handled(r)
-		r.start, r.result = delivery.StartHandler{}, Result{} // it may wait for long
+		r.start, r.result, r.attempt = delivery.StartHandler{}, Result{}, nil // it may wait for long
 		if !r.gone {
 			w.idle = append(w.idle, r)
 		}
@@ -95,4 +135,7 @@ func (w *Worker) dismiss() {
 		close(r.assigned)
 	}
 	w.idle = nil
+	for _, a := range w.runs {
+		a.notify()
+	}
 }

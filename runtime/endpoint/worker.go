@@ -333,10 +333,12 @@ func (w *Worker) execute(todo *delivery.ConsumerTodo) {
 		case delivery.CancelHandler:
 			if attempt, ok := w.runs[a.Run]; ok {
 				attempt.end(ErrAbandoned)
+				attempt.notify()
 			}
 		case delivery.NotifyCancelled:
 			if attempt, ok := w.runs[a.Run]; ok {
 				attempt.cancel()
+				attempt.notify()
 			}
 		case delivery.CheckpointAnswered:
 			for _, answer := range w.checkpoints[a.Run] {

@@ -31,7 +31,7 @@ func size(d *protocol.Delivery) int {
 
 // write fills in the frame's form of an attempt; left is the rest of its timeout, 0 for none.
 func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duration) {
-	d := &a.delivery
+	d := a.delivery
 	out.Id = a.id
 	out.MessageId = d.Job.MessageID
 	out.Namespace = namespace

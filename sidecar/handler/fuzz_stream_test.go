@@ -38,7 +38,7 @@ func FuzzAppFrame(f *testing.F) {
 		s.open = []*stream{st}
 		var attempts []*attempt
 		for range 3 {
-			a := &attempt{answer: make(chan endpoint.Result, 1)}
+			a := &attempt{ctx: t.Context(), delivery: new(protocol.Delivery), answer: make(chan endpoint.Result, 1)}
 			attempts = append(attempts, a)
 			s.assign(a)
 		}

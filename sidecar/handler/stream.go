@@ -20,11 +20,13 @@ import (
 // maxUnread is how many refusals, or checkpoints and their replies, may wait for an app. One that lets so many pile up sends nonsense and does not read.
 const maxUnread = 1024
 
-// stream is one stream of one process of the app. All but owner and wire belong to Streams.mu.
+// stream is one stream of one process of the app. All but owner, wire and finished belong to Streams.mu.
 type stream struct {
 	owner *Streams
 	wire  appv1.Worker_WorkServer
 	wake  chan struct{}
+	// finished holds results until the receiver has released the lock.
+	finished []finishedAttempt
 
 	limit     int  // of deliveries; 0 for none
 	greeted   bool // the app has said hello
@@ -41,6 +43,11 @@ type stream struct {
 	refusals []*appv1.Refusal
 	replies  []*appv1.CheckpointReply
 	saving   int // checkpoints without a reply
+}
+
+type finishedAttempt struct {
+	finish func(endpoint.Result)
+	result endpoint.Result
 }
 
 func (st *stream) load() int  { return len(st.queue) + len(st.sent) }
@@ -176,6 +183,11 @@ func (st *stream) take(frame *appv1.AppFrame) error {
 	if leaving {
 		s.options.Changed()
 	}
+	for _, f := range st.finished {
+		f.finish(f.result)
+	}
+	clear(st.finished)
+	st.finished = st.finished[:0]
 	if drowning {
 		return status.Error(codes.ResourceExhausted, "the app sends outcomes of no deliveries and does not read what it is told about them")
 	}
@@ -203,7 +215,11 @@ func (st *stream) settle(outcome *appv1.Outcome) {
 		result = endpoint.Result{Outcome: protocol.Nacked, Reason: reasonCancelled}
 	}
 	delete(st.sent, id)
-	a.settle(result)
+	if a.finish == nil || a.checkpoints != nil {
+		st.owner.settle(a, result)
+		return
+	}
+	st.finished, a.finish = append(st.finished, finishedAttempt{a.finish, result}), nil
 }
 
 // refuse tells the app about an outcome. What would be more than maxUnread is left out, for then the stream ends.
@@ -281,7 +297,7 @@ func (s *Streams) welcome() *appv1.Welcome {
 func (st *stream) deliveries() []*appv1.Delivery {
 	n, bytes := 0, 0
 	for ; n < len(st.queue); n++ {
-		if bytes += size(&st.queue[n].delivery); bytes > frameBytes && n > 0 {
+		if bytes += size(st.queue[n].delivery); bytes > frameBytes && n > 0 {
 			break
 		}
 	}

@@ -46,18 +46,19 @@ func (st *stream) acceptReport(report *appv1.Report) (control endpoint.Attempt, 
 	id := report.GetDeliveryId()
 	a := st.sent[id]
 	if a == nil {
-		a = new(attempt)
+		a = &attempt{ctx: context.Background()}
 	}
+	control = endpoint.AttemptOf(a.ctx)
 	if report.Checkpoint == nil {
-		return a.control, nil
+		return control, nil
 	}
 	if st.saving+len(st.replies) >= maxUnread+len(st.sent) {
-		return control, status.Error(codes.ResourceExhausted, "the app sends checkpoints and does not wait for the replies")
+		return endpoint.Attempt{}, status.Error(codes.ResourceExhausted, "the app sends checkpoints and does not wait for the replies")
 	}
 	if a.checkpoints == nil {
 		a.checkpoints = new(checkpoints)
 	}
-	c, control := a.checkpoints, a.control
+	c := a.checkpoints
 	var refusal error
 	if len(report.GetCheckpoint()) > protocol.MaxCheckpointBytes {
 		refusal = control.SaveCheckpoint(context.Background(), report.GetCheckpoint()) // refuses it at once

@@ -37,7 +37,7 @@ type StreamsOptions struct {
 	// Namespace and Pool are what an app is told about where it works.
 	Namespace, Pool string
 	// Concurrency is the pool's, for the app to know; Timeout is the handler's, 0 for none. Both are asked anew each time, and must not
-	// call Streams.
+	// call Streams or the worker.
 	Concurrency func() int
 	Timeout     func() time.Duration
 	// DisconnectAfter returns how long to wait for the answer to an abandoned attempt; 0 or a nil
@@ -133,20 +133,46 @@ func (s *Streams) Refuse(cause error) {
 	s.options.Changed()
 }
 
-// For is the handler of one flow.
-func (s *Streams) For(flow string) endpoint.Handler {
-	return endpoint.HandlerFunc(func(ctx context.Context, d protocol.Delivery) endpoint.Result {
-		return s.handle(ctx, flow, d)
-	})
+// For is the handler of one flow. It is also an endpoint.Starter.
+func (s *Streams) For(flow string) endpoint.Handler { return flowHandler{s, flow} }
+
+type flowHandler struct {
+	streams *Streams
+	flow    string
 }
 
-// attempt is one delivery on its way to the app and back. Its fields below answer belong to Streams.mu.
+// Handle implements endpoint.Handler.
+func (h flowHandler) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result {
+	a := &attempt{flow: h.flow, ctx: ctx, delivery: &d, answer: make(chan endpoint.Result, 1)}
+	if !h.streams.begin(a) {
+		return endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream}
+	}
+	return h.streams.await(a)
+}
+
+// Start implements endpoint.Starter. An attempt that the app simply answers needs no goroutine.
+func (h flowHandler) Start(ctx context.Context, d *protocol.Delivery, finish func(endpoint.Result)) (ended func()) {
+	s, a := h.streams, &attempt{flow: h.flow, ctx: ctx, delivery: d, finish: finish}
+	if !s.begin(a) {
+		return nil
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.goAwait(a)
+	}
+}
+
+// attempt is one delivery on its way to the app and back. Its fields below due belong to Streams.mu.
 type attempt struct {
 	flow     string
-	delivery protocol.Delivery
+	ctx      context.Context //nolint:containedctx // an attempt from Start has no call that holds it
+	delivery *protocol.Delivery
 	due      time.Time // when its time is over; zero for never
-	control  endpoint.Attempt
-	answer   chan endpoint.Result
+
+	// The result goes to answer if a goroutine awaits it, and otherwise to finish.
+	answer chan endpoint.Result
+	finish func(endpoint.Result)
 
 	stream      *stream      // that it waits or was sent on; nil while no stream has room
 	id          uint64       // on that stream, once it was sent; else 0
@@ -154,44 +180,46 @@ type attempt struct {
 	checkpoints *checkpoints // nil until the app sends one
 }
 
-func (a *attempt) settle(result endpoint.Result) { a.answer <- result }
-
-// attempts that were answered, and that nobody knows any more.
-var attempts = sync.Pool{New: func() any { return &attempt{answer: make(chan endpoint.Result, 1)} }}
-
-// forget gives an attempt back that was answered. Who settles one forgets it first.
-func (a *attempt) forget() {
-	*a = attempt{answer: a.answer}
-	attempts.Put(a)
-}
-
-// handle has the same rules as a request of HTTP has: what no app was sent is handed back, a stream that breaks is a failure, and an
-// abandoned attempt keeps its slot until the app has answered.
-func (s *Streams) handle(ctx context.Context, flow string, d protocol.Delivery) endpoint.Result {
-	a := attempts.Get().(*attempt)
-	a.flow, a.delivery, a.control = flow, d, endpoint.AttemptOf(ctx)
+// begin queues an attempt. It returns false if there is no stream.
+func (s *Streams) begin(a *attempt) bool {
 	if limit := s.options.Timeout(); limit > 0 {
 		a.due = s.options.Clock.Now().Add(limit)
 	}
 	s.mu.Lock()
-	taken := s.assign(a)
-	s.mu.Unlock()
-	if !taken {
-		return endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream}
+	defer s.mu.Unlock()
+	return s.assign(a)
+}
+
+// goAwait starts a goroutine that awaits an attempt from Start, unless it has one or is finished.
+func (s *Streams) goAwait(a *attempt) {
+	if finish := a.finish; finish != nil {
+		a.finish, a.answer = nil, make(chan endpoint.Result, 1)
+		go func() { finish(s.await(a)) }()
 	}
+}
+
+// settle gives an attempt its result.
+func (s *Streams) settle(a *attempt, result endpoint.Result) {
+	s.goAwait(a)
+	a.answer <- result
+}
+
+// await has the same rules as a request of HTTP has: what no app was sent is handed back, a stream that breaks is a failure, and an
+// abandoned attempt keeps its slot until the app has answered.
+func (s *Streams) await(a *attempt) endpoint.Result {
+	ctx := a.ctx
 	select {
 	case result := <-a.answer:
 		if a.checkpoints != nil && result.Outcome != protocol.Confirmed {
 			a.checkpoints.saved.Wait() // the next attempt needs them, and the outcome would fence them
 		}
-		a.forget()
 		return result
 	case <-ctx.Done():
 	}
 	if s.withdraw(a) {
 		return endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonTooLate}
 	}
-	if a.control.Cancelled() {
+	if endpoint.AttemptOf(ctx).Cancelled() {
 		s.cancel(a, appv1.CancelReason_CANCEL_REASON_REQUESTED)
 		ctx = endpoint.AfterCancel(ctx)
 		select {
@@ -345,12 +373,12 @@ func (s *Streams) retire(st *stream, end error) {
 	for _, a := range unsent {
 		a.stream = nil
 		if !s.assign(a) {
-			a.settle(endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream})
+			s.settle(a, endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream})
 		}
 	}
 	if len(s.open) == 0 {
 		for _, a := range s.waiting {
-			a.settle(endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream})
+			s.settle(a, endpoint.Result{Outcome: protocol.HandedBack, Reason: reasonNoStream})
 		}
 		s.waiting = nil
 	}
@@ -368,7 +396,9 @@ func (s *Streams) leave(st *stream) {
 	s.mu.Unlock()
 	// First the worker learns that the app is gone, and then that slots are free: it should not fill them.
 	s.options.Changed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, a := range lost {
-		a.settle(endpoint.Result{Outcome: protocol.Nacked, Reason: reasonBroken, Interrupted: true})
+		s.settle(a, endpoint.Result{Outcome: protocol.Nacked, Reason: reasonBroken, Interrupted: true})
 	}
 }

@@ -53,13 +53,21 @@ type attempt struct {
 	result  chan endpoint.Result
 }
 
+// begin runs an attempt as a worker does.
 func begin(h endpoint.Handler, d protocol.Delivery) *attempt {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	a := &attempt{abandon: cancel, result: make(chan endpoint.Result, 1)}
-	go func() {
-		a.result <- h.Handle(ctx, d)
+	finish := func(result endpoint.Result) {
+		a.result <- result
 		cancel(nil)
-	}()
+	}
+	if starter, ok := h.(endpoint.Starter); ok {
+		if ended := starter.Start(ctx, &d, finish); ended != nil {
+			context.AfterFunc(ctx, ended)
+			return a
+		}
+	}
+	go func() { finish(h.Handle(ctx, d)) }()
 	return a
 }
 
@@ -113,10 +121,13 @@ func TestOutcomesOfAStream(t *testing.T) {
 		"a wait without a delay ": {&appv1.Outcome{Result: appv1.Result_RESULT_NACK, RetryAfterMilliseconds: 1000}, endpoint.Result{Outcome: protocol.Nacked}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := begin(streams.For("orders"), delivery())
-			tc.outcome.DeliveryId = app.Next(t).GetId()
-			app.Answer(t, tc.outcome)
-			a.want(t, tc.want)
+			starter := streams.For("orders")
+			for _, h := range []endpoint.Handler{starter, endpoint.HandlerFunc(starter.Handle)} {
+				a := begin(h, delivery())
+				tc.outcome.DeliveryId = app.Next(t).GetId()
+				app.Answer(t, tc.outcome)
+				a.want(t, tc.want)
+			}
 		})
 	}
 }

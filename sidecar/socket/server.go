@@ -9,6 +9,8 @@ import (
 	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/workpulling/workpulling/runtime/protocol/wire"
 )
 
 // Bounds of one server.
@@ -38,6 +40,7 @@ func Serve(path string, maxReceive int, register func(grpc.ServiceRegistrar)) (*
 		return nil, err
 	}
 	server := grpc.NewServer(
+		grpc.ForceServerCodecV2(wire.Codec{}),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxRecvMsgSize(maxReceive),
 		grpc.StaticStreamWindowSize(windowBytes),

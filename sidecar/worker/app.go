@@ -114,17 +114,50 @@ func (a *app) concurrency(most int) int {
 	return most
 }
 
-// handlerOf is the app as the handler of one flow. It times the answers.
+// handlerOf is the app as the handler of one flow.
 func (a *app) handlerOf(namespace, flow string) endpoint.Handler {
-	http, stream := a.http.From("/namespaces/"+namespace+"/flows/"+flow), a.streams.For(flow)
-	return endpoint.HandlerFunc(func(ctx context.Context, d protocol.Delivery) endpoint.Result {
-		var way endpoint.Handler = http
-		if a.streaming.Load() {
-			way = stream
-		}
-		began := time.Now() //nolint:forbidigo // a measurement, no decision
-		result := way.Handle(ctx, d)
-		a.seconds.Observe(result.Outcome, time.Since(began).Seconds()) //nolint:forbidigo // a measurement, no decision
-		return result
+	return &appHandler{app: a, http: a.http.From("/namespaces/" + namespace + "/flows/" + flow), stream: a.streams.For(flow).(startingHandler)}
+}
+
+type startingHandler interface {
+	endpoint.Handler
+	endpoint.Starter
+}
+
+// appHandler gives jobs to the app in the way that is configured, and times the answers.
+type appHandler struct {
+	app    *app
+	http   endpoint.Handler
+	stream startingHandler
+}
+
+var _ startingHandler = (*appHandler)(nil)
+
+// Handle implements endpoint.Handler.
+func (h *appHandler) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result {
+	way := h.http
+	if h.app.streaming.Load() {
+		way = h.stream
+	}
+	began := uptime()
+	result := way.Handle(ctx, d)
+	h.app.seconds.Observe(result.Outcome, (uptime() - began).Seconds())
+	return result
+}
+
+// Start implements endpoint.Starter for an app that takes its jobs from streams.
+func (h *appHandler) Start(ctx context.Context, d *protocol.Delivery, finish func(endpoint.Result)) (ended func()) {
+	if !h.app.streaming.Load() {
+		return nil
+	}
+	began := uptime()
+	return h.stream.Start(ctx, d, func(result endpoint.Result) {
+		h.app.seconds.Observe(result.Outcome, (uptime() - began).Seconds())
+		finish(result)
 	})
 }
+
+var processStart = time.Now() //nolint:forbidigo // a measurement, no decision
+
+// uptime reads only the monotonic clock, which costs half of time.Now.
+func uptime() time.Duration { return time.Since(processStart) } //nolint:forbidigo // a measurement, no decision

@@ -15,10 +15,13 @@ import (
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
-// dialSocket prepares a connection to a sidecar's Unix socket.
+// dialSocket prepares a connection to a sidecar's Unix socket, with the options that docs/app-api.md
+// recommends for speed.
 func dialSocket(path string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("unix:"+path, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
+		grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.Codec{}),
+			grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
 }
 
 // consumeStream starts an app that takes jobs from the stream of its sidecar and confirms a frame's worth in one frame.
