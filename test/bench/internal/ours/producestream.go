@@ -1,6 +1,7 @@
 package ours
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,15 +9,18 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
-	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
-	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
-// produceStreams is how many streams an app submits over: a stream has credit for 64 jobs.
-const produceStreams = 8
+// An app submits over produceStreams streams, and asks for the most credit that each can have.
+const (
+	produceStreams = 8
+	streamCredits  = "256"
+)
 
 // streamSubmitter hands jobs to a producer sidecar over its producer streams.
 type streamSubmitter struct {
@@ -32,14 +36,14 @@ func openProduceStreams(stage *trial.Stage) (trial.Submitter, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(context.Background(), transport.CreditsKey, streamCredits))
 	s := &streamSubmitter{conn: conn, cancel: cancel}
 	for range produceStreams {
 		stream, err := pb.NewWorkPullingClient(conn).Produce(ctx)
 		if err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
-		p := &produceStream{stream: stream, open: map[uint64]chan<- error{}}
+		p := &produceStream{stream: stream, open: map[uint64]*submitCall{}}
 		p.granted = sync.NewCond(&p.mu)
 		s.reading.Go(p.read)
 		s.streams = append(s.streams, p)
@@ -48,7 +52,7 @@ func openProduceStreams(stage *trial.Stage) (trial.Submitter, error) {
 }
 
 // Pace implements trial.Submitter.
-func (*streamSubmitter) Pace() trial.Pace { return trial.Pace{Callers: 2 * produceStreams, Batch: 32} }
+func (*streamSubmitter) Pace() trial.Pace { return trial.Pace{Callers: produceStreams, Batch: 128} }
 
 // Close implements trial.Submitter.
 func (s *streamSubmitter) Close() error {
@@ -61,25 +65,27 @@ func (s *streamSubmitter) Close() error {
 // Submit implements trial.Submitter.
 func (s *streamSubmitter) Submit(ctx context.Context, jobs []trial.Job) error {
 	stream := s.streams[s.next.Add(1)%uint64(len(s.streams))]
-	answers := make(chan error, len(jobs))
-	for left := jobs; len(left) > 0; {
-		n, err := stream.send(left, answers)
+	call := &submitCall{unanswered: len(jobs), done: make(chan struct{})}
+	for len(jobs) > 0 {
+		n, err := stream.send(jobs, call)
 		if err != nil {
 			return err
 		}
-		left = left[n:]
+		jobs = jobs[n:]
 	}
-	for range jobs {
-		select {
-		case err := <-answers:
-			if err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	select {
+	case <-call.done:
+		return call.err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	return nil
+}
+
+// submitCall collects the answers to one Submit, under the lock of its stream.
+type submitCall struct {
+	unanswered int
+	err        error
+	done       chan struct{}
 }
 
 // produceStream is one producer endpoint.
@@ -88,15 +94,14 @@ type produceStream struct {
 	mu      sync.Mutex // guards sending too
 	granted *sync.Cond
 	session string
-	batches bool // the producer takes them
 	used    uint64
 	upTo    uint64
-	open    map[uint64]chan<- error
+	open    map[uint64]*submitCall
 	ended   error
 }
 
 // send waits for credit, submits as many of the jobs as there is credit for, in one frame, and says how many.
-func (p *produceStream) send(jobs []trial.Job, answers chan<- error) (n int, err error) {
+func (p *produceStream) send(jobs []trial.Job, call *submitCall) (n int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.used >= p.upTo && p.ended == nil {
@@ -105,36 +110,26 @@ func (p *produceStream) send(jobs []trial.Job, answers chan<- error) (n int, err
 	if p.ended != nil {
 		return 0, p.ended
 	}
-	var submissions []protocol.FromProducer
-	for n < len(jobs) && p.used < p.upTo {
+	produced := make([]*pb.Produced, min(len(jobs), int(p.upTo-p.used)))
+	for i := range produced {
 		p.used++
-		p.open[p.used] = answers
-		job := protocol.Job{MessageID: jobs[n].ID(), Payload: jobs[n].Payload}
-		submissions = append(submissions, protocol.Produced{Session: p.session, Token: p.used, Job: job})
-		n++
+		p.open[p.used] = call
+		produced[i] = &pb.Produced{Token: p.used, Job: &pb.Job{MessageId: jobs[i].ID(), Payload: jobs[i].Payload}}
 	}
-	return n, p.write(submissions...)
+	return len(produced), p.write(&pb.ProducerBatch{Produced: produced})
 }
 
 // write is called with mu locked.
-func (p *produceStream) write(messages ...protocol.FromProducer) error {
-	for _, frame := range wire.EncodeFromProducer(p.batches, messages...) {
-		if err := p.stream.Send(frame); err != nil {
-			return err
-		}
-	}
-	return nil
+func (p *produceStream) write(batch *pb.ProducerBatch) error {
+	batch.Session = p.session
+	return p.stream.Send(&pb.ProducerFrame{Message: &pb.ProducerFrame_Batch{Batch: batch}})
 }
 
 func (p *produceStream) read() {
 	for {
 		frame, err := p.stream.Recv()
-		var messages []protocol.ToProducer
 		if err == nil {
-			messages, err = wire.DecodeToProducer(frame)
-		}
-		if err == nil {
-			err = p.take(messages, wire.TakesBatches(frame))
+			err = p.take(frame)
 		}
 		if err != nil {
 			p.end(err)
@@ -144,30 +139,41 @@ func (p *produceStream) read() {
 }
 
 // take takes the messages of one frame, and acknowledges in one what is stored.
-func (p *produceStream) take(messages []protocol.ToProducer, batches bool) error {
+func (p *produceStream) take(frame *pb.GrantFrame) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.batches = p.batches || batches
-	var acks []protocol.FromProducer
-	for _, message := range messages {
-		switch m := message.(type) {
-		case protocol.RequestNext:
-			p.session, p.upTo = m.Session, max(p.upTo, m.UpTo)
-			p.granted.Broadcast()
-		case protocol.Stored:
-			p.answer(m.Token, nil)
-			acks = append(acks, protocol.StoredAck{Session: m.Session, Token: m.Token, MessageID: m.MessageID})
-		case protocol.Refused:
-			p.answer(m.Token, fmt.Errorf("refused: %s: %s", m.Code, m.Reason))
-		}
+	var stored []*pb.Stored
+	switch m := frame.GetMessage().(type) {
+	case *pb.GrantFrame_RequestNext:
+		p.session, p.upTo = m.RequestNext.GetSession(), max(p.upTo, m.RequestNext.GetUpTo())
+	case *pb.GrantFrame_Batch:
+		p.upTo, stored = max(p.upTo, m.Batch.GetUpTo()), m.Batch.GetStored()
+	case *pb.GrantFrame_Stored:
+		stored = append(stored, m.Stored)
+	case *pb.GrantFrame_Refused:
+		return fmt.Errorf("refused: %s: %s", m.Refused.GetCode(), m.Refused.GetReason())
 	}
-	return p.write(acks...)
+	p.granted.Broadcast()
+	if len(stored) == 0 {
+		return nil
+	}
+	acks := make([]*pb.StoredAck, len(stored))
+	for i, m := range stored {
+		p.answer(m.GetToken(), nil)
+		acks[i] = &pb.StoredAck{Token: m.GetToken(), MessageId: m.GetMessageId()}
+	}
+	return p.write(&pb.ProducerBatch{StoredAcks: acks})
 }
 
 func (p *produceStream) answer(token uint64, err error) {
-	if answers, ok := p.open[token]; ok { // the first of repeated answers
-		delete(p.open, token)
-		answers <- err
+	call, ok := p.open[token]
+	if !ok { // a repeated answer
+		return
+	}
+	delete(p.open, token)
+	call.err = cmp.Or(call.err, err)
+	if call.unanswered--; call.unanswered == 0 {
+		close(call.done)
 	}
 }
 
