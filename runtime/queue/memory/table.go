@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
@@ -36,6 +37,18 @@ func (t *table) ByID(id string) (ledger.Entry, bool, error) {
 		return ledger.Entry{}, false, nil
 	}
 	return t.entry(t.pages.at(at))
+}
+
+var _ ledger.Direct = (*table)(nil)
+
+// Entry implements ledger.Direct. Recent jobs share few pages, while their ids are spread over an
+// index that is too large for the processor's caches.
+func (t *table) Entry(ref queue.JobRef) *ledger.Entry {
+	p, i := t.pages.find(ref.StoreSeq)
+	if r := p.record(i); r != nil && r.MessageID == ref.MessageID {
+		return &r.Entry
+	}
+	return nil
 }
 
 // BySequence implements ledger.View.

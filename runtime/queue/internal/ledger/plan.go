@@ -20,6 +20,13 @@ type View interface {
 	BySequence(seq int64) (Entry, bool, error)
 }
 
+// Direct is a View that finds entries faster by sequence than by id.
+type Direct interface {
+	// Entry returns the entry with both the sequence and the id of ref, which the caller only reads.
+	// After nil, the caller asks ByID.
+	Entry(ref queue.JobRef) *Entry
+}
+
 // Change is one entry that a batch creates or alters. The store writes After, moving the entry between its indexes where the
 // two differ; when After is settled and Before was not, the job's bytes go.
 type Change struct {
@@ -211,7 +218,7 @@ func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) 
 	results := make([]queue.StoreResult, 0, batch.submissions())
 	for i := range batch.submissions() {
 		s := batch.submission(i)
-		n, err := p.find(s.id)
+		n, err := p.find(queue.JobRef{MessageID: s.id})
 		if err != nil {
 			return nil, err
 		}
@@ -251,7 +258,7 @@ func (p *planner) append(job int, s submission) int64 {
 // each applies an operation to the entry that ref names. A pair that is gone is a repeat after compaction and a no-op, also when its id
 // was stored anew since; a pair that the store can prove never to have issued is a conflict (G-128, G-129, G-X07).
 func (p *planner) each(what string, ref queue.JobRef, operation func(*Entry) bool) error {
-	n, err := p.find(ref.MessageID)
+	n, err := p.find(ref)
 	if err != nil {
 		return err
 	}
@@ -278,18 +285,25 @@ func (p *planner) each(what string, ref queue.JobRef, operation func(*Entry) boo
 	return nil
 }
 
-// find returns the index of an entry's working copy.
-func (p *planner) find(id string) (int, error) {
-	slot := p.slot(id)
+// find returns the index of an entry's working copy. The sequence of ref is 0 if it is unknown.
+func (p *planner) find(ref queue.JobRef) (int, error) {
+	slot := p.slot(ref.MessageID)
 	if *slot != 0 {
 		return int(*slot) - 1, nil
 	}
-	e, ok, err := p.view.ByID(id)
-	if err != nil || !ok {
-		return none, err
+	var known *Entry
+	if view, ok := p.view.(Direct); ok && ref.StoreSeq > 0 {
+		known = view.Entry(ref)
+	}
+	if known == nil {
+		e, ok, err := p.view.ByID(ref.MessageID)
+		if err != nil || !ok {
+			return none, err
+		}
+		known = &e
 	}
 	c := p.touch(slot)
-	c.Before, c.After, c.Job = e, e, -1
+	c.Before, c.After, c.Job = *known, *known, -1
 	return int(*slot) - 1, nil
 }
 
