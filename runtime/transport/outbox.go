@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 )
@@ -29,35 +30,52 @@ type Outbox[M any] struct {
 	// both ends more than the message.
 	Unhurried func(M) bool
 
-	messages chan M
-	closing  chan struct{} // no more messages; what is queued still goes out
-	aborted  chan struct{} // nothing goes out any more
-	closed   sync.Once
-	abort    sync.Once
-	err      error
+	changed chan struct{} // holds a token if messages or closed may have changed
+	aborted chan struct{} // nothing goes out any more
+	abort   sync.Once
+	err     error
+
+	mu       sync.Mutex
+	messages []M
+	closed   bool // no more messages; what is queued still goes out
 }
 
 // NewOutbox returns an empty queue.
 func NewOutbox[M any]() *Outbox[M] {
-	return &Outbox[M]{messages: make(chan M, OutboxDepth), closing: make(chan struct{}), aborted: make(chan struct{})}
+	return &Outbox[M]{changed: make(chan struct{}, 1), aborted: make(chan struct{})}
 }
 
 // Offer queues one message. A message that finds no room is lost, and the stream with it.
 func (o *Outbox[M]) Offer(message M) {
-	select {
-	case <-o.closing:
-		return
-	default:
+	o.mu.Lock()
+	waiting, closed := len(o.messages), o.closed
+	if !closed && waiting < OutboxDepth {
+		o.messages = append(o.messages, message)
 	}
-	select {
-	case o.messages <- message:
-	default:
+	o.mu.Unlock()
+	switch {
+	case closed:
+	case waiting == OutboxDepth:
 		o.Abort(ErrSlowPeer)
+	case waiting == 0:
+		o.signal()
+	}
+}
+
+func (o *Outbox[M]) signal() {
+	select {
+	case o.changed <- struct{}{}:
+	default:
 	}
 }
 
 // Close ends the stream after the messages before it.
-func (o *Outbox[M]) Close() { o.closed.Do(func() { close(o.closing) }) }
+func (o *Outbox[M]) Close() {
+	o.mu.Lock()
+	o.closed = true
+	o.mu.Unlock()
+	o.signal()
+}
 
 // Abort ends the stream at once.
 func (o *Outbox[M]) Abort(err error) {
@@ -77,21 +95,26 @@ func (o *Outbox[M]) Aborted() <-chan struct{} { return o.aborted }
 // Run sends until the queue is closed and empty (nil), aborted, or send fails. It is called once. send gets all that waits, in order, and
 // must not keep the slice.
 func (o *Outbox[M]) Run(ctx context.Context, send func(...M) error) error {
-	patience := time.NewTimer(time.Hour)
-	defer patience.Stop()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
 	var batch []M
 	for {
-		first, err := o.Next(ctx)
-		if errors.Is(err, io.EOF) {
+		var err error
+		if batch, err = o.receive(ctx, batch[:0], gathered, nil); errors.Is(err, io.EOF) {
 			return nil
-		}
-		if err != nil {
+		} else if err != nil {
 			return err
 		}
-		batch = o.gather(append(batch[:0], first))
+		if len(batch) == 1 { // let a goroutine run that is about to offer another
+			runtime.Gosched()
+			batch, _ = o.take(batch, gathered)
+		}
 		if o.unhurried(batch) {
-			patience.Reset(company)
-			if batch = o.await(ctx, batch, patience.C); ctx.Err() != nil {
+			timer.Reset(company)
+			for err == nil && o.unhurried(batch) {
+				batch, err = o.receive(ctx, batch, gathered, timer.C)
+			}
+			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 		}
@@ -100,39 +123,6 @@ func (o *Outbox[M]) Run(ctx context.Context, send func(...M) error) error {
 		}
 		clear(batch)
 	}
-}
-
-// gather takes what else waits. Before that it lets run who is about to say something.
-func (o *Outbox[M]) gather(batch []M) []M {
-	if len(o.messages) == 0 {
-		runtime.Gosched()
-	}
-	for len(batch) < gathered {
-		select {
-		case message := <-o.messages:
-			batch = append(batch, message)
-		default:
-			return batch
-		}
-	}
-	return batch
-}
-
-// await adds messages until one of them is in a hurry, or patience ends.
-func (o *Outbox[M]) await(ctx context.Context, batch []M, patience <-chan time.Time) []M {
-	for o.unhurried(batch) {
-		select {
-		case message := <-o.messages:
-			batch = o.gather(append(batch, message))
-		case <-patience:
-			return batch
-		case <-o.closing:
-			return batch
-		case <-ctx.Done():
-			return batch
-		}
-	}
-	return batch
 }
 
 func (o *Outbox[M]) unhurried(batch []M) bool {
@@ -149,27 +139,44 @@ func (o *Outbox[M]) unhurried(batch []M) bool {
 
 // Next waits for the next message, for a peer in this process that takes them itself: it calls Next in place of Run. io.EOF means that
 // the queue is closed and empty.
-func (o *Outbox[M]) Next(ctx context.Context) (message M, err error) {
-	select { // most often there is one
-	case <-o.aborted:
-		return message, o.err
-	case message = <-o.messages:
-		return message, nil
-	default:
+func (o *Outbox[M]) Next(ctx context.Context) (M, error) {
+	var one [1]M
+	_, err := o.receive(ctx, one[:0], 1, nil)
+	return one[0], err
+}
+
+// receive waits until it can add messages to batch, up to a length of limit. It returns io.EOF if
+// the queue is closed and empty, or when timeout fires.
+func (o *Outbox[M]) receive(ctx context.Context, batch []M, limit int, timeout <-chan time.Time) ([]M, error) {
+	for {
+		longer, closed := o.take(batch, limit)
+		select { // after take, because Abort also closes the queue
+		case <-o.aborted:
+			return batch, o.err
+		default:
+		}
+		switch {
+		case len(longer) > len(batch):
+			return longer, nil
+		case closed:
+			return batch, io.EOF
+		}
+		select {
+		case <-o.changed:
+		case <-timeout:
+			return batch, io.EOF
+		case <-ctx.Done():
+			return batch, ctx.Err()
+		}
 	}
-	select {
-	case <-ctx.Done():
-		return message, ctx.Err()
-	case <-o.aborted:
-		return message, o.err
-	case message = <-o.messages:
-		return message, nil
-	case <-o.closing:
-	}
-	select { // what was offered before the end still goes out
-	case message = <-o.messages:
-		return message, nil
-	default:
-		return message, io.EOF
-	}
+}
+
+// take moves waiting messages to batch, up to a length of limit.
+func (o *Outbox[M]) take(batch []M, limit int) (_ []M, closed bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n := min(len(o.messages), limit-len(batch))
+	batch = append(batch, o.messages[:n]...)
+	o.messages = slices.Delete(o.messages, 0, n)
+	return batch, o.closed
 }
