@@ -184,11 +184,17 @@ func (s *submitter) SubmitBatch(ctx context.Context, jobs ...Job) []Result {
 
 // handOver hands over as many jobs at a time as there are places, and returns how many went; the others have their error.
 func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending, results []Result) (handed int) {
-	entries := make([]endpoint.Submission, 0, len(jobs))
+	buffer := entryBuffers.Get().(*[]endpoint.Submission)
+	defer entryBuffers.Put(buffer)
+	entries := *buffer
+	push := func() {
+		s.to.PushAll(entries)
+		clear(entries)
+		entries, *buffer = entries[:0], entries[:0]
+	}
 	for i, job := range jobs {
 		if !s.slots.TryAcquire(1) {
-			s.to.PushAll(entries)
-			entries = entries[:0]
+			push()
 			if err := s.acquire(ctx); err != nil {
 				for ; i < len(jobs); i++ {
 					results[i].Err = err
@@ -200,9 +206,12 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending,
 		entries = append(entries, s.submission(ctx, job, &pending[i]))
 		handed++
 	}
-	s.to.PushAll(entries)
+	push()
 	return handed
 }
+
+// entryBuffers holds empty slices for handOver. MaxPending bounds their size.
+var entryBuffers = sync.Pool{New: func() any { return new([]endpoint.Submission) }}
 
 // Result is the answer to one job of a batch: a Receipt, or an error as Submit returns it.
 type Result struct {
