@@ -335,13 +335,26 @@ func (p *Producer) step(event delivery.Event) {
 	p.act()
 }
 
+// streamMessage is a message of a producer stream, with what was computed for it outside the loop.
+type streamMessage struct {
+	message  protocol.FromProducer
+	schedule *protocol.Schedule
+	digest   queue.Digest
+}
+
 // stepTogether is step for the messages of a frame.
-func (p *Producer) stepTogether(events []delivery.ProducerMessage) {
+func (p *Producer) stepTogether(conn delivery.ConnID, owner string, messages []streamMessage) {
 	if p.controller == nil {
 		return
 	}
-	for _, event := range events {
-		p.controller.Take(p.loop.last, event)
+	for _, checked := range messages {
+		switch m := checked.message.(type) {
+		case protocol.Produced:
+			m.Schedule, m.Submitter = checked.schedule, owner
+			p.controller.TakeProduced(p.loop.last, conn, &m, checked.digest)
+		case protocol.StoredAck:
+			p.controller.TakeStoredAck(conn, &m)
+		}
 	}
 	p.act()
 }

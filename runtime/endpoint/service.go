@@ -124,6 +124,7 @@ func (s service) receiveWorker(stream pb.WorkPulling_PullServer, conn delivery.C
 			return err
 		}
 		message, err := wire.DecodeFromWorker(frame)
+		wire.Recycle(frame)
 		if err != nil {
 			if refusal := budget.Spend(); refusal != nil {
 				p.NoteRefusal(refusal)
@@ -251,12 +252,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 	return serve(stream.Context(), out,
 		func(messages ...protocol.ToProducer) error {
 			spans.answer(messages)
-			for _, frame := range wire.EncodeToProducer(batches.Load(), messages...) {
-				if err := stream.Send(frame); err != nil {
-					return err
-				}
-			}
-			return nil
+			return wire.Send(stream.Send, wire.EncodeToProducer(batches.Load(), messages...))
 		},
 		func() error {
 			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
@@ -271,6 +267,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 				if err := p.fromProducer(conn, owner, out, frame, budget, spans); err != nil {
 					return err
 				}
+				wire.Recycle(frame)
 			}
 		})
 }
@@ -342,21 +339,20 @@ func (p *Producer) fromProducer(
 		return nil
 	}
 	spans.start(messages)
-	events := make([]delivery.ProducerMessage, 0, len(messages))
+	checked := make([]streamMessage, 0, len(messages))
 	for _, message := range messages {
-		event := delivery.ProducerMessage{Conn: conn, Message: message}
+		c := streamMessage{message: message}
 		if m, ok := message.(protocol.Produced); ok {
 			var err error
-			if m.Schedule, err = p.scheduleOf(m.Job); err != nil {
-				out.Offer(invalidRefusal(wire.Malformed{Submission: &m, Err: err}))
+			if c.schedule, err = p.scheduleOf(m.Job); err != nil {
+				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
 				continue
 			}
-			m.Submitter = owner
-			event.Message, event.Digest = m, Digest(m.Job)
+			c.digest = Digest(m.Job)
 		}
-		events = append(events, event)
+		checked = append(checked, c)
 	}
-	if !p.loop.do(func() { p.stepTogether(events) }) {
+	if !p.loop.do(func() { p.stepTogether(conn, owner, checked) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	return nil

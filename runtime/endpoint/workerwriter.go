@@ -17,12 +17,7 @@ func (w *workerWriter) send(messages ...protocol.ToWorker) error {
 	for _, message := range messages {
 		w.note(message)
 	}
-	for _, frame := range wire.EncodeToWorker(messages...) {
-		if err := w.stream.Send(frame); err != nil {
-			return err
-		}
-	}
-	return nil
+	return wire.Send(w.stream.Send, wire.EncodeToWorker(messages...))
 }
 
 func (w *workerWriter) note(message protocol.ToWorker) {

@@ -139,10 +139,8 @@ func (p Peer) DialWorker(ctx context.Context) (*WorkerStream, error) {
 // Send writes messages in order.
 func (s *WorkerStream) Send(messages ...protocol.FromWorker) error {
 	for _, message := range messages {
-		for _, frame := range wire.EncodeFromWorker(message) {
-			if err := s.stream.Send(frame); err != nil {
-				return err
-			}
+		if err := wire.Send(s.stream.Send, wire.EncodeFromWorker(message)); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -155,6 +153,7 @@ func (s *WorkerStream) Recv() (protocol.ToWorker, error) {
 		s.route.learn(ActiveOf(s.stream))
 		return nil, err
 	}
+	defer wire.Recycle(frame)
 	return wire.DecodeToWorker(frame)
 }
 
@@ -181,12 +180,7 @@ func (p Peer) DialProducer(ctx context.Context) (*ProducerStream, error) {
 
 // Send writes messages in order, several a frame where the producer takes that.
 func (s *ProducerStream) Send(messages ...protocol.FromProducer) error {
-	for _, frame := range wire.EncodeFromProducer(s.batches.Load(), messages...) {
-		if err := s.stream.Send(frame); err != nil {
-			return err
-		}
-	}
-	return nil
+	return wire.Send(s.stream.Send, wire.EncodeFromProducer(s.batches.Load(), messages...))
 }
 
 // Recv waits for the next frame and returns its messages in order; an error that wraps protocol.ErrInvalid leaves the stream usable.
@@ -198,6 +192,7 @@ func (s *ProducerStream) Recv() ([]protocol.ToProducer, error) {
 	if wire.TakesBatches(frame) {
 		s.batches.Store(true)
 	}
+	defer wire.Recycle(frame)
 	return wire.DecodeToProducer(frame)
 }
 

@@ -11,6 +11,7 @@ import (
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
 	math "math"
+	sync "sync"
 )
 
 const (
@@ -2865,6 +2866,289 @@ func (m *BindingEnded) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+var vtprotoPool_WorkerFrame = sync.Pool{
+	New: func() interface{} {
+		return &WorkerFrame{}
+	},
+}
+
+func (m *WorkerFrame) ResetVT() {
+	if m != nil {
+		if oneof, ok := m.Message.(*WorkerFrame_Ack); ok {
+			oneof.Ack.ReturnToVTPool()
+		}
+		m.Reset()
+	}
+}
+func (m *WorkerFrame) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_WorkerFrame.Put(m)
+	}
+}
+func WorkerFrameFromVTPool() *WorkerFrame {
+	return vtprotoPool_WorkerFrame.Get().(*WorkerFrame)
+}
+
+var vtprotoPool_ControllerFrame = sync.Pool{
+	New: func() interface{} {
+		return &ControllerFrame{}
+	},
+}
+
+func (m *ControllerFrame) ResetVT() {
+	if m != nil {
+		if oneof, ok := m.Message.(*ControllerFrame_Sequenced); ok {
+			oneof.Sequenced.ReturnToVTPool()
+		}
+		m.Reset()
+	}
+}
+func (m *ControllerFrame) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_ControllerFrame.Put(m)
+	}
+}
+func ControllerFrameFromVTPool() *ControllerFrame {
+	return vtprotoPool_ControllerFrame.Get().(*ControllerFrame)
+}
+
+var vtprotoPool_ProducerFrame = sync.Pool{
+	New: func() interface{} {
+		return &ProducerFrame{}
+	},
+}
+
+func (m *ProducerFrame) ResetVT() {
+	if m != nil {
+		if oneof, ok := m.Message.(*ProducerFrame_Produced); ok {
+			oneof.Produced.ReturnToVTPool()
+		}
+		if oneof, ok := m.Message.(*ProducerFrame_Batch); ok {
+			oneof.Batch.ReturnToVTPool()
+		}
+		m.Reset()
+	}
+}
+func (m *ProducerFrame) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_ProducerFrame.Put(m)
+	}
+}
+func ProducerFrameFromVTPool() *ProducerFrame {
+	return vtprotoPool_ProducerFrame.Get().(*ProducerFrame)
+}
+
+var vtprotoPool_GrantFrame = sync.Pool{
+	New: func() interface{} {
+		return &GrantFrame{}
+	},
+}
+
+func (m *GrantFrame) ResetVT() {
+	if m != nil {
+		if oneof, ok := m.Message.(*GrantFrame_Batch); ok {
+			oneof.Batch.ReturnToVTPool()
+		}
+		m.Reset()
+	}
+}
+func (m *GrantFrame) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_GrantFrame.Put(m)
+	}
+}
+func GrantFrameFromVTPool() *GrantFrame {
+	return vtprotoPool_GrantFrame.Get().(*GrantFrame)
+}
+
+var vtprotoPool_ProducerBatch = sync.Pool{
+	New: func() interface{} {
+		return &ProducerBatch{}
+	},
+}
+
+func (m *ProducerBatch) ResetVT() {
+	if m != nil {
+		for _, mm := range m.StoredAcks {
+			mm.Reset()
+		}
+		f0 := m.StoredAcks[:0]
+		for _, mm := range m.Produced {
+			mm.ResetVT()
+		}
+		f1 := m.Produced[:0]
+		m.Reset()
+		m.StoredAcks = f0
+		m.Produced = f1
+	}
+}
+func (m *ProducerBatch) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_ProducerBatch.Put(m)
+	}
+}
+func ProducerBatchFromVTPool() *ProducerBatch {
+	return vtprotoPool_ProducerBatch.Get().(*ProducerBatch)
+}
+
+var vtprotoPool_GrantBatch = sync.Pool{
+	New: func() interface{} {
+		return &GrantBatch{}
+	},
+}
+
+func (m *GrantBatch) ResetVT() {
+	if m != nil {
+		for _, mm := range m.Stored {
+			mm.Reset()
+		}
+		f0 := m.Stored[:0]
+		for _, mm := range m.DeliveryConfirmed {
+			mm.Reset()
+		}
+		f1 := m.DeliveryConfirmed[:0]
+		m.Reset()
+		m.Stored = f0
+		m.DeliveryConfirmed = f1
+	}
+}
+func (m *GrantBatch) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_GrantBatch.Put(m)
+	}
+}
+func GrantBatchFromVTPool() *GrantBatch {
+	return vtprotoPool_GrantBatch.Get().(*GrantBatch)
+}
+
+var vtprotoPool_Job = sync.Pool{
+	New: func() interface{} {
+		return &Job{}
+	},
+}
+
+func (m *Job) ResetVT() {
+	if m != nil {
+		f0 := m.Payload[:0]
+		m.Reset()
+		m.Payload = f0
+	}
+}
+func (m *Job) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_Job.Put(m)
+	}
+}
+func JobFromVTPool() *Job {
+	return vtprotoPool_Job.Get().(*Job)
+}
+
+var vtprotoPool_Produced = sync.Pool{
+	New: func() interface{} {
+		return &Produced{}
+	},
+}
+
+func (m *Produced) ResetVT() {
+	if m != nil {
+		m.Job.ReturnToVTPool()
+		m.Reset()
+	}
+}
+func (m *Produced) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_Produced.Put(m)
+	}
+}
+func ProducedFromVTPool() *Produced {
+	return vtprotoPool_Produced.Get().(*Produced)
+}
+
+var vtprotoPool_Ack = sync.Pool{
+	New: func() interface{} {
+		return &Ack{}
+	},
+}
+
+func (m *Ack) ResetVT() {
+	if m != nil {
+		for _, mm := range m.Settlements {
+			mm.Reset()
+		}
+		f0 := m.Settlements[:0]
+		m.Reset()
+		m.Settlements = f0
+	}
+}
+func (m *Ack) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_Ack.Put(m)
+	}
+}
+func AckFromVTPool() *Ack {
+	return vtprotoPool_Ack.Get().(*Ack)
+}
+
+var vtprotoPool_Delivery = sync.Pool{
+	New: func() interface{} {
+		return &Delivery{}
+	},
+}
+
+func (m *Delivery) ResetVT() {
+	if m != nil {
+		m.Job.ReturnToVTPool()
+		f0 := m.Ticket[:0]
+		f1 := m.Checkpoint[:0]
+		m.Reset()
+		m.Ticket = f0
+		m.Checkpoint = f1
+	}
+}
+func (m *Delivery) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_Delivery.Put(m)
+	}
+}
+func DeliveryFromVTPool() *Delivery {
+	return vtprotoPool_Delivery.Get().(*Delivery)
+}
+
+var vtprotoPool_SequencedMessage = sync.Pool{
+	New: func() interface{} {
+		return &SequencedMessage{}
+	},
+}
+
+func (m *SequencedMessage) ResetVT() {
+	if m != nil {
+		for _, mm := range m.Deliveries {
+			mm.ResetVT()
+		}
+		f0 := m.Deliveries[:0]
+		m.Reset()
+		m.Deliveries = f0
+	}
+}
+func (m *SequencedMessage) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_SequencedMessage.Put(m)
+	}
+}
+func SequencedMessageFromVTPool() *SequencedMessage {
+	return vtprotoPool_SequencedMessage.Get().(*SequencedMessage)
+}
 func (m *WorkerFrame) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -4288,7 +4572,7 @@ func (m *WorkerFrame) UnmarshalVT(dAtA []byte) error {
 					return err
 				}
 			} else {
-				v := &Ack{}
+				v := AckFromVTPool()
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
@@ -4585,7 +4869,7 @@ func (m *ControllerFrame) UnmarshalVT(dAtA []byte) error {
 					return err
 				}
 			} else {
-				v := &SequencedMessage{}
+				v := SequencedMessageFromVTPool()
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
@@ -4964,7 +5248,7 @@ func (m *ProducerFrame) UnmarshalVT(dAtA []byte) error {
 					return err
 				}
 			} else {
-				v := &Produced{}
+				v := ProducedFromVTPool()
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
@@ -5046,7 +5330,7 @@ func (m *ProducerFrame) UnmarshalVT(dAtA []byte) error {
 					return err
 				}
 			} else {
-				v := &ProducerBatch{}
+				v := ProducerBatchFromVTPool()
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
@@ -5302,7 +5586,7 @@ func (m *GrantFrame) UnmarshalVT(dAtA []byte) error {
 					return err
 				}
 			} else {
-				v := &GrantBatch{}
+				v := GrantBatchFromVTPool()
 				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 					return err
 				}
@@ -5421,7 +5705,14 @@ func (m *ProducerBatch) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.StoredAcks = append(m.StoredAcks, &StoredAck{})
+			if len(m.StoredAcks) == cap(m.StoredAcks) {
+				m.StoredAcks = append(m.StoredAcks, &StoredAck{})
+			} else {
+				m.StoredAcks = m.StoredAcks[:len(m.StoredAcks)+1]
+				if m.StoredAcks[len(m.StoredAcks)-1] == nil {
+					m.StoredAcks[len(m.StoredAcks)-1] = &StoredAck{}
+				}
+			}
 			if err := m.StoredAcks[len(m.StoredAcks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -5455,7 +5746,14 @@ func (m *ProducerBatch) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Produced = append(m.Produced, &Produced{})
+			if len(m.Produced) == cap(m.Produced) {
+				m.Produced = append(m.Produced, &Produced{})
+			} else {
+				m.Produced = m.Produced[:len(m.Produced)+1]
+				if m.Produced[len(m.Produced)-1] == nil {
+					m.Produced[len(m.Produced)-1] = &Produced{}
+				}
+			}
 			if err := m.Produced[len(m.Produced)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -5591,7 +5889,14 @@ func (m *GrantBatch) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Stored = append(m.Stored, &Stored{})
+			if len(m.Stored) == cap(m.Stored) {
+				m.Stored = append(m.Stored, &Stored{})
+			} else {
+				m.Stored = m.Stored[:len(m.Stored)+1]
+				if m.Stored[len(m.Stored)-1] == nil {
+					m.Stored[len(m.Stored)-1] = &Stored{}
+				}
+			}
 			if err := m.Stored[len(m.Stored)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -5625,7 +5930,14 @@ func (m *GrantBatch) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.DeliveryConfirmed = append(m.DeliveryConfirmed, &DeliveryConfirmed{})
+			if len(m.DeliveryConfirmed) == cap(m.DeliveryConfirmed) {
+				m.DeliveryConfirmed = append(m.DeliveryConfirmed, &DeliveryConfirmed{})
+			} else {
+				m.DeliveryConfirmed = m.DeliveryConfirmed[:len(m.DeliveryConfirmed)+1]
+				if m.DeliveryConfirmed[len(m.DeliveryConfirmed)-1] == nil {
+					m.DeliveryConfirmed[len(m.DeliveryConfirmed)-1] = &DeliveryConfirmed{}
+				}
+			}
 			if err := m.DeliveryConfirmed[len(m.DeliveryConfirmed)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -6160,7 +6472,7 @@ func (m *Produced) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Job == nil {
-				m.Job = &Job{}
+				m.Job = JobFromVTPool()
 			}
 			if err := m.Job.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -9983,7 +10295,14 @@ func (m *Ack) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Settlements = append(m.Settlements, &Settlement{})
+			if len(m.Settlements) == cap(m.Settlements) {
+				m.Settlements = append(m.Settlements, &Settlement{})
+			} else {
+				m.Settlements = m.Settlements[:len(m.Settlements)+1]
+				if m.Settlements[len(m.Settlements)-1] == nil {
+					m.Settlements[len(m.Settlements)-1] = &Settlement{}
+				}
+			}
 			if err := m.Settlements[len(m.Settlements)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -10360,7 +10679,7 @@ func (m *Delivery) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Job == nil {
-				m.Job = &Job{}
+				m.Job = JobFromVTPool()
 			}
 			if err := m.Job.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -10584,7 +10903,14 @@ func (m *SequencedMessage) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Deliveries = append(m.Deliveries, &Delivery{})
+			if len(m.Deliveries) == cap(m.Deliveries) {
+				m.Deliveries = append(m.Deliveries, &Delivery{})
+			} else {
+				m.Deliveries = m.Deliveries[:len(m.Deliveries)+1]
+				if m.Deliveries[len(m.Deliveries)-1] == nil {
+					m.Deliveries[len(m.Deliveries)-1] = &Delivery{}
+				}
+			}
 			if err := m.Deliveries[len(m.Deliveries)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}

@@ -17,10 +17,12 @@ func (b *producerBatches) encode(messages []protocol.FromProducer) []*pb.Produce
 		switch m := message.(type) {
 		case protocol.Produced:
 			b.room(m.Session, jobBytes(m.Job)+30)
-			b.batch.Produced = append(b.batch.Produced, &pb.Produced{Token: m.Token, Job: encodeJob(m.Job)})
+			out := appendEmpty(&b.batch.Produced)
+			out.Token, out.Job = m.Token, encodeJob(m.Job)
 		case protocol.StoredAck:
 			b.room(m.Session, len(m.MessageID)+20)
-			b.batch.StoredAcks = append(b.batch.StoredAcks, &pb.StoredAck{Token: m.Token, MessageId: m.MessageID})
+			out := appendEmpty(&b.batch.StoredAcks)
+			out.Token, out.MessageId = m.Token, m.MessageID
 		}
 	}
 	return b.frames
@@ -29,7 +31,8 @@ func (b *producerBatches) encode(messages []protocol.FromProducer) []*pb.Produce
 // room begins a frame where the last one has no room for so many bytes, or is of another session.
 func (b *producerBatches) room(session string, bytes int) {
 	if b.batch == nil || b.batch.Session != session || b.bytes+bytes > MaxFrameBytes || len(b.batch.Produced)+len(b.batch.StoredAcks) == maxItems {
-		b.batch, b.bytes = &pb.ProducerBatch{Session: session}, 0
+		b.batch, b.bytes = pb.ProducerBatchFromVTPool(), 0
+		b.batch.Session = session
 		b.frames = append(b.frames, &pb.ProducerFrame{Message: &pb.ProducerFrame_Batch{Batch: b.batch}})
 	}
 	b.bytes += bytes
@@ -50,10 +53,11 @@ func (b *grantBatches) encode(messages []protocol.ToProducer) []*pb.GrantFrame {
 			b.batch.UpTo = max(b.batch.UpTo, m.UpTo)
 		case protocol.Stored:
 			b.room(m.Session, len(m.MessageID)+30)
-			b.batch.Stored = append(b.batch.Stored, encodeStored(m))
+			encodeStored(appendEmpty(&b.batch.Stored), m)
 		case protocol.DeliveryConfirmed:
 			b.room(m.Session, len(m.MessageID)+20)
-			b.batch.DeliveryConfirmed = append(b.batch.DeliveryConfirmed, &pb.DeliveryConfirmed{MessageId: m.MessageID, StoreSeq: m.StoreSeq})
+			out := appendEmpty(&b.batch.DeliveryConfirmed)
+			out.MessageId, out.StoreSeq = m.MessageID, m.StoreSeq
 		case protocol.Refused:
 			b.frames, b.batch = append(b.frames, encodeToProducer(m)), nil
 		}
@@ -63,7 +67,8 @@ func (b *grantBatches) encode(messages []protocol.ToProducer) []*pb.GrantFrame {
 
 func (b *grantBatches) room(session string, bytes int) {
 	if b.batch == nil || b.batch.Session != session || b.bytes+bytes > MaxFrameBytes || len(b.batch.Stored)+len(b.batch.DeliveryConfirmed) == maxItems {
-		b.batch, b.bytes = &pb.GrantBatch{Session: session}, 0
+		b.batch, b.bytes = pb.GrantBatchFromVTPool(), 0
+		b.batch.Session = session
 		b.frames = append(b.frames, &pb.GrantFrame{Message: &pb.GrantFrame_Batch{Batch: b.batch}})
 	}
 	b.bytes += bytes

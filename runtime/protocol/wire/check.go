@@ -100,5 +100,7 @@ func decodeJob(job *pb.Job) (protocol.Job, error) {
 }
 
 func encodeJob(job protocol.Job) *pb.Job {
-	return &pb.Job{MessageId: job.MessageID, Headers: job.Headers, Payload: job.Payload}
+	out := pb.JobFromVTPool()
+	out.MessageId, out.Headers, out.Payload = job.MessageID, job.Headers, job.Payload
+	return out
 }

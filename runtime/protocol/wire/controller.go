@@ -45,40 +45,31 @@ func (f *controllerFrames) sequence(m protocol.SequencedMessage) {
 	if f.sequenced != nil && f.sequenced.BindingId != m.BindingID {
 		f.sequenced = nil
 	}
-	made := make([]madeDelivery, len(m.Deliveries))
 	for i := range m.Deliveries {
 		d := &m.Deliveries[i]
 		cost := jobBytes(d.Job) + len(d.Job.Checkpoint) + 80
 		if f.sequenced == nil || f.bytes+cost > MaxFrameBytes || len(f.sequenced.Deliveries) == maxItems {
-			f.sequenced, f.bytes = &pb.SequencedMessage{BindingId: m.BindingID, Deliveries: make([]*pb.Delivery, 0, len(m.Deliveries)-i)}, 0
+			f.sequenced, f.bytes = pb.SequencedMessageFromVTPool(), 0
+			f.sequenced.BindingId = m.BindingID
 			f.frames = append(f.frames, &pb.ControllerFrame{Message: &pb.ControllerFrame_Sequenced{Sequenced: f.sequenced}})
 		}
 		f.bytes += cost
-		f.sequenced.Deliveries = append(f.sequenced.Deliveries, made[i].fill(d))
+		encodeDelivery(appendEmpty(&f.sequenced.Deliveries), d)
 	}
 }
 
-// madeDelivery is one delivery in its wire form, in one piece.
-type madeDelivery struct {
-	delivery pb.Delivery
-	job      pb.Job
-}
-
-func (m *madeDelivery) fill(d *protocol.Delivery) *pb.Delivery {
-	out := &m.delivery
+func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
 	out.StartWithinMilliseconds, out.MaxResultBytes = milliseconds(d.StartWithin), int32(d.MaxResultBytes)
 	out.Checkpoint = d.Job.Checkpoint
 	if !d.Ticket.IsZero() {
-		out.Ticket = d.Ticket[:]
+		out.Ticket = append(out.Ticket, d.Ticket[:]...)
 	}
 	// A job with invalid text is left out, and the worker refuses that delivery. A frame that cannot
 	// be encoded would end the stream of one worker after the other.
 	if validJobText(d.Job.MessageID, d.Job.Headers) {
-		m.job.MessageId, m.job.Headers, m.job.Payload = d.Job.MessageID, d.Job.Headers, d.Job.Payload
-		out.Job = &m.job
+		out.Job = encodeJob(d.Job)
 	}
-	return out
 }
 
 // settle adds to what is told already.
@@ -203,20 +194,18 @@ func decodeSequenced(m *pb.SequencedMessage) (protocol.ToWorker, error) {
 	if err := checkCount("deliveries", len(m.GetDeliveries())); err != nil {
 		return nil, err
 	}
-	out := protocol.SequencedMessage{BindingID: m.GetBindingId(), Deliveries: make([]protocol.Delivery, 0, len(m.GetDeliveries()))}
-	for _, d := range m.GetDeliveries() {
-		out.Deliveries = append(out.Deliveries, decodeDelivery(d))
+	out := protocol.SequencedMessage{BindingID: m.GetBindingId(), Deliveries: make([]protocol.Delivery, len(m.GetDeliveries()))}
+	for i, d := range m.GetDeliveries() {
+		decodeDelivery(&out.Deliveries[i], d)
 	}
 	return out, nil
 }
 
 // decodeDelivery leaves the limits to Delivery.Validate, which the worker's machine calls: its answer names the sequence.
-func decodeDelivery(d *pb.Delivery) protocol.Delivery {
+func decodeDelivery(out *protocol.Delivery, d *pb.Delivery) {
 	job := d.GetJob()
-	out := protocol.Delivery{
-		WorkerSeq: d.GetWorkerSeq(), StoreSeq: d.GetStoreSeq(), Attempt: int(d.GetAttempt()), Redelivered: d.GetRedelivered(),
-		Job: protocol.Job{MessageID: job.GetMessageId(), Headers: job.GetHeaders(), Payload: job.GetPayload()},
-	}
+	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.GetWorkerSeq(), d.GetStoreSeq(), int(d.GetAttempt()), d.GetRedelivered()
+	out.Job.MessageID, out.Job.Headers, out.Job.Payload = job.GetMessageId(), job.GetHeaders(), job.GetPayload()
 	out.Job.Checkpoint, out.MaxResultBytes = d.GetCheckpoint(), int(d.GetMaxResultBytes())
 	var err error
 	if out.StartWithin, err = duration("start-within", d.GetStartWithinMilliseconds()); err != nil {
@@ -227,7 +216,6 @@ func decodeDelivery(d *pb.Delivery) protocol.Delivery {
 		out.Broken = fmt.Sprintf("the ticket has %d bytes", len(d.GetTicket()))
 	}
 	out.Ticket = ticket
-	return out
 }
 
 func decodeSettled(m *pb.SettledAck) (protocol.ToWorker, error) {

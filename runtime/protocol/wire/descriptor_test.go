@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -143,6 +147,39 @@ func TestCodecRefusesInvalidUTF8InEveryField(t *testing.T) {
 		}
 		if refused != 1 {
 			t.Fatalf("string %d makes %d frames invalid, want 1", at, refused)
+		}
+	}
+}
+
+// A handler may keep its payload, so no later frame may be decoded into the same memory.
+func TestRecyclingLeavesTheBytesOfAFrameIntact(t *testing.T) {
+	all, _ := frames(t, protocol.TicketBytes, 0)
+	for _, frame := range all {
+		var kept, want [][]byte
+		if err := protorange.Range(frame.ProtoReflect(), func(path protopath.Values) error {
+			last := path.Index(-1)
+			if b, ok := last.Value.Interface().([]byte); ok && last.Step.FieldDescriptor().Name() != "ticket" { // tickets are copied
+				kept, want = append(kept, b), append(want, bytes.Clone(b))
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		next := frame.ProtoReflect().New()
+		frame.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+			(&filler{t: t, byteSize: 1, last: 100}).set(next, field)
+			return true
+		})
+		data, err := standard.Marshal(next.Interface())
+		if err != nil {
+			t.Fatal(err)
+		}
+		Recycle(frame)
+		if err := (Codec{}).Unmarshal(data, frame); err != nil || !proto.Equal(next.Interface(), frame) {
+			t.Errorf("after recycling, read %v, want %v; error %v", frame, next, err)
+		}
+		if diff := cmp.Diff(want, kept); diff != "" {
+			t.Errorf("the bytes of a recycled %T changed (-want +got):\n%s", frame, diff)
 		}
 	}
 }

@@ -121,8 +121,8 @@ func encodeToProducer(message protocol.ToProducer) *pb.GrantFrame {
 			Session: m.Session, UpTo: m.UpTo, Batches: true, Capabilities: m.Capabilities.Names(),
 		}}}
 	case protocol.Stored:
-		stored := encodeStored(m)
-		stored.Session = m.Session
+		stored := &pb.Stored{Session: m.Session}
+		encodeStored(stored, m)
 		return &pb.GrantFrame{Message: &pb.GrantFrame_Stored{Stored: stored}}
 	case protocol.Refused:
 		return &pb.GrantFrame{Message: &pb.GrantFrame_Refused{Refused: &pb.Refused{
@@ -138,8 +138,8 @@ func encodeToProducer(message protocol.ToProducer) *pb.GrantFrame {
 }
 
 // encodeStored leaves the session out.
-func encodeStored(m protocol.Stored) *pb.Stored {
-	return &pb.Stored{Token: m.Token, MessageId: m.MessageID, StoreSeq: m.StoreSeq, Verdict: pb.StoreVerdict(m.Verdict)}
+func encodeStored(out *pb.Stored, m protocol.Stored) {
+	out.Token, out.MessageId, out.StoreSeq, out.Verdict = m.Token, m.MessageID, m.StoreSeq, pb.StoreVerdict(m.Verdict)
 }
 
 // TakesBatches says whether a frame tells that its sender takes batches.

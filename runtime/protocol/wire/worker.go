@@ -59,12 +59,14 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 	var ack *pb.Ack
 	size := 0
 	next := func() {
-		ack = &pb.Ack{BindingId: m.BindingID, Secret: m.Secret, StartedSeq: m.StartedSeq, Slots: encodeSlots(m.Slots)}
+		ack = pb.AckFromVTPool()
+		ack.BindingId, ack.Secret, ack.StartedSeq, ack.Slots = m.BindingID, m.Secret, m.StartedSeq, encodeSlots(m.Slots)
 		frames = append(frames, &pb.WorkerFrame{Message: &pb.WorkerFrame_Ack{Ack: ack}})
 		size = 0
 	}
 	next()
-	for _, s := range m.Settlements {
+	for i := range m.Settlements {
+		s := &m.Settlements[i]
 		reason := protocol.ClipReason(s.Reason)
 		cost := len(s.MessageID) + len(reason) + 50
 		if s.Output != nil {
@@ -74,11 +76,10 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 			next()
 		}
 		size += cost
-		ack.Settlements = append(ack.Settlements, &pb.Settlement{
-			WorkerSeq: s.WorkerSeq, MessageId: s.MessageID, Attempt: int32(s.Attempt), Outcome: pb.Outcome(s.Outcome),
-			Reason: reason, RetryAfterMilliseconds: milliseconds(s.RetryAfter), Interrupted: s.Interrupted,
-			DurationMilliseconds: milliseconds(s.Duration), Output: encodeOutput(s.Output),
-		})
+		out := appendEmpty(&ack.Settlements)
+		out.WorkerSeq, out.MessageId, out.Attempt, out.Outcome = s.WorkerSeq, s.MessageID, int32(s.Attempt), pb.Outcome(s.Outcome)
+		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, milliseconds(s.RetryAfter), s.Interrupted
+		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
 	}
 	return frames
 }

@@ -132,10 +132,8 @@ type plainStream struct {
 // Send implements endpoint.Stream.
 func (s *plainStream) Send(messages ...protocol.FromWorker) error {
 	for _, message := range messages {
-		for _, frame := range wire.EncodeFromWorker(message) {
-			if err := s.stream.Send(frame); err != nil {
-				return err
-			}
+		if err := wire.Send(s.stream.Send, wire.EncodeFromWorker(message)); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -147,6 +145,7 @@ func (s *plainStream) Recv() (protocol.ToWorker, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer wire.Recycle(frame)
 	return wire.DecodeToWorker(frame)
 }
 
