@@ -71,6 +71,10 @@ func (d *driver) submit(ctx context.Context, n int, sendAt, interval int64) erro
 	return nil
 }
 
+// fullPause is how long a caller waits when the backlog is full. No system drains a backlog in that
+// time, and looking more often takes CPU from the system.
+const fullPause = 2 * time.Millisecond
+
 // flood keeps every caller busy, with at most so many jobs under way as the stage says.
 func (d *driver) flood(ctx context.Context) error {
 	pace := d.to.Pace()
@@ -81,7 +85,7 @@ func (d *driver) flood(ctx context.Context) error {
 		callers.Go(func() {
 			for d.ledger.Phase() < Ending && ctx.Err() == nil {
 				if d.ledger.Submitted()-d.ledger.Handled() > d.stage.backlog() {
-					_ = pause(ctx, 200*time.Microsecond)
+					_ = pause(ctx, fullPause)
 					continue
 				}
 				if err := d.submit(ctx, max(pace.Batch, 1), 0, 0); err != nil {
