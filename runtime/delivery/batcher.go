@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -24,6 +25,9 @@ type writeBatcher struct {
 	stores  container.Deque[*handshake]
 	accepts container.Deque[queue.JobRef]
 	settles container.Deque[settleOp]
+
+	acceptTimer *timer // ends the wait of accepts for other operations
+	acceptsWait bool   // the queued accepts have begun that wait
 
 	// again is the handshake batch that failed. It is repeated unchanged, because it may have been
 	// written after all, and its cursor refers to exactly these stores.
@@ -50,9 +54,13 @@ const maxBatchBytes = 16 << 20
 // maxSettleBytes likewise bounds the results, checkpoints and history of one batch.
 const maxSettleBytes = 8 << 20
 
+// acceptDelay is how long accepts wait for a batch that other operations need anyway. A crash in
+// that time leaves their ids remembered for longer, and loses nothing.
+const acceptDelay = 10 * time.Millisecond
+
 func newWriteBatcher(e *env) *writeBatcher {
 	return &writeBatcher{
-		env: e, retryAt: newDeadline(),
+		env: e, retryAt: newDeadline(), acceptTimer: newDeadline(),
 		settlement: settlementState{retryAt: newDeadline(), loneAt: newDeadline()},
 	}
 }
@@ -84,6 +92,21 @@ func (w *writeBatcher) repeating() bool { return w.again != nil }
 
 // err returns the latest error of the writes that are failing, or nil.
 func (w *writeBatcher) err() error { return cmp.Or(w.handshakeErr, w.full, w.settlement.err) }
+
+// defersAccepts reports whether the next batch would hold only a few accepts and should wait. Nobody
+// waits for an accept, but its commit would hold up the next store.
+func (w *writeBatcher) defersAccepts(now Now) bool {
+	accepts := w.accepts.Len()
+	if accepts == 0 || 2*accepts > w.cfg.MaxBatch || w.stores.Len()+w.settles.Len() > 0 ||
+		w.repeating() || !w.settlement.healthy() {
+		return false
+	}
+	if !w.acceptsWait {
+		w.acceptsWait = true
+		w.timers.set(w.acceptTimer, now+acceptDelay)
+	}
+	return w.acceptTimer.armed()
+}
 
 // next takes the operations for the next batch, which may be empty. The caller must send it.
 func (w *writeBatcher) next() batch {
@@ -290,6 +313,10 @@ func (w *writeBatcher) takeAccepts(b *batch, room int) {
 	}
 	for range accepts {
 		b.accepts = append(b.accepts, w.accepts.Pop())
+	}
+	if w.accepts.Len() == 0 {
+		w.acceptsWait = false
+		w.timers.stop(w.acceptTimer)
 	}
 }
 

@@ -223,6 +223,7 @@ func TestB234_FencedAndConflictAreTerminalOnce(t *testing.T) {
 					return nil
 				}
 				w.submit(w.producer(1), "", 1)
+				w.advance(acceptDelay)
 				if stage == StageConfirm {
 					a.finish("1", protocol.Confirmed)
 				}
@@ -559,4 +560,27 @@ func TestADeadLetterWhoseAnswerWasLostIsCountedOnce(t *testing.T) {
 	st := w.ctl.Stats()
 	w.equal("counted", []any{st.DeadLetters, st.DeadLettered, st.DirtyConfirms}, []any{1, 1, 0})
 	w.equal("settled", w.settled[0].DeadLettered, true)
+}
+
+func TestAcceptWaitsBrieflyForAnotherWrite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		then             func(*world, *testProducer, *testWorker)
+		stores, confirms int
+	}{
+		"nothing":      {then: func(w *world, _ *testProducer, _ *testWorker) { w.advance(acceptDelay) }},
+		"a shutdown":   {then: func(w *world, _ *testProducer, _ *testWorker) { w.step(SetIntake{}) }},
+		"a store":      {then: func(_ *world, p *testProducer, _ *testWorker) { p.submit(newJob("2")) }, stores: 1},
+		"a settlement": {then: func(_ *world, _ *testProducer, a *testWorker) { a.finish("1", protocol.Confirmed) }, confirms: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			a, p := w.worker("a", nil), w.producer(10)
+			p.submit(newJob("1"))
+			w.batches = nil
+			tc.then(w, p, a)
+			w.same("batches", len(w.batches), 1)
+			b := w.batches[0]
+			w.same("accepts, stores and confirms", []int{len(b.Accepts), len(b.Stores), len(b.Confirms)}, []int{1, tc.stores, tc.confirms})
+		})
+	}
 }

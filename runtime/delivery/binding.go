@@ -111,7 +111,8 @@ func (b *binding) capacity(now Now, maxWindow int) int {
 		return 0
 	}
 	window := min(b.window, maxWindow)
-	free := min(b.demand-b.current, int64(window-b.bound-b.settling), maxSpan-int64(b.slots.Len()), protocol.MaxSequence-b.current)
+	room := window - b.bound - max(0, b.settling-settlingLimit(window))
+	free := min(b.demand-b.current, int64(room), maxSpan-int64(b.slots.Len()), protocol.MaxSequence-b.current)
 	return int(max(0, free))
 }
 

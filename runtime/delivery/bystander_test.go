@@ -40,6 +40,7 @@ func TestB015_NewProcessLearnsWhatTheOldOneStored(t *testing.T) {
 	q := w.producer(1)
 	q.submit(newJob("x"))
 	w.equal("told", []any{len(q.stored), q.stored[0].Verdict, q.stored[0].StoreSeq}, []any{1, protocol.AlreadyStored, 1})
+	w.advance(acceptDelay)
 	state, _, _ := w.queue.Lookup(t.Context(), "x")
 	w.equal("accepted", state.Accepted, true)
 }

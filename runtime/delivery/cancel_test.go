@@ -221,6 +221,7 @@ func TestBulkCancellationHasFewCommitsAndOneAuditLine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, func(c *ControllerConfig) { c.MaxBatch = 100 })
 			w.submit(w.producer(100), "j", 250)
+			w.advance(acceptDelay)
 			var ids []string
 			for i := range 250 {
 				ids = append(ids, fmt.Sprint("j", i+1))

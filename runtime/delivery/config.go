@@ -143,7 +143,7 @@ func (c ControllerConfig) sane() ControllerConfig {
 	}
 	c.BackoffMax = max(c.BackoffMax, c.BackoffInitial)
 	c.MaxWindow = min(c.MaxWindow, protocol.MaxFlowControlWindow)
-	if c.Dispatch != LeastOutstanding {
+	if c.Dispatch != LeastOutstanding && c.Dispatch != Batched {
 		c.Dispatch = RoundRobin
 	}
 	return c

@@ -4,13 +4,24 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// target is the demand that the window allows: it counts what is unsettled, so one long job cannot dry it up.
+// settlingLimit returns how many outcomes may wait to become durable without taking a place in the
+// window. A worker remembers them until then, so the limit leaves room to claim those of three
+// bindings in one registration.
+//
+// Both sides apply the limit on their own. With a peer that does not, the smaller demand holds.
+func settlingLimit(window int) int {
+	return max(0, min(8*window, 1024, protocol.MaxClaims/4-window))
+}
+
+// target is the demand that the window allows: it counts what is unsettled, so one long job cannot
+// dry it up. An outcome counts once it is sent, so that its demand travels in the same frame.
 func (c *Consumer) target() int64 {
 	s := &c.sub
 	if !c.accepting() {
 		return s.demand
 	}
-	span := min(s.above+c.registration.window, protocol.MaxFlowControlWindow)
+	window, sent := c.registration.window, max(0, s.settled-len(c.outbox.pending))
+	span := min(s.above+window+min(sent, settlingLimit(window)), protocol.MaxFlowControlWindow)
 	return max(s.demand, s.watermark()+min(int64(span), protocol.MaxSequence-s.watermark()))
 }
 

@@ -189,3 +189,69 @@ func TestAReloadedBacklogIsServedInOrder(t *testing.T) {
 	}
 	w.equal("confirmed", w.ctl.Stats().Confirmed, 700)
 }
+
+// workAhead lets one worker with a window of 2 run 40 stored jobs while no write ends.
+func workAhead(t *testing.T, fromWorker func(*testWorker, protocol.FromWorker) bool) (*world, *testWorker) {
+	w := newWorld(t, nil)
+	w.submit(w.producer(40), "", 40)
+	w.advance(acceptDelay)
+	w.holdApply, w.fromWorker = true, fromWorker
+	a := w.worker("a", func(c *ConsumerConfig) { c.Window = 2 }).serve(confirmAll)
+	w.advance(time.Second)
+	return w, a
+}
+
+func TestOutcomesReturnDemandUpToTheSettlingLimit(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// demand replaces what the worker asks for.
+		demand func(protocol.Request) int64
+		want   int
+	}{
+		"this release":      {func(m protocol.Request) int64 { return m.RequestUpTo }, 2 + 16},
+		"the first release": {func(m protocol.Request) int64 { return m.ConfirmedSeq + 2 }, 2},
+		"excessive demand":  {func(m protocol.Request) int64 { return m.ConfirmedSeq + 1000 }, 2 + 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a := workAhead(t, func(tw *testWorker, message protocol.FromWorker) bool {
+				m, ok := message.(protocol.Request)
+				if ok {
+					m.RequestUpTo = tc.demand(m)
+					tw.w.later(func() { tw.w.step(WorkerMessage{tw.conn, m}) })
+				}
+				return !ok
+			})
+			stats := w.ctl.Stats()
+			w.same("dispatched", stats.InFlight+stats.DirtyConfirms, tc.want)
+			w.same("remembered by the worker", a.cons.Status(w.now).Unsettled, tc.want)
+			w.same("notices", len(w.settled), 0)
+			w.release()
+			w.advance(time.Minute)
+			w.same("confirmed and started", []int{int(w.ctl.Stats().Confirmed), len(a.starts)}, []int{40, 40})
+		})
+	}
+}
+
+func TestClaimsCoverEveryOutcomeThatWasNotDurable(t *testing.T) {
+	w, a := workAhead(t, nil)
+	w.same("finished", len(a.starts), 18)
+	a.disconnect()
+	a.cons.loseBinding() // as when a producer answers and fails before it has adopted anything
+	a.cons.sub.reset(1)
+	w.holdApply = false
+	w.boot(nil)
+	a.connect()
+	w.advance(time.Second)
+	stats := w.ctl.Stats()
+	w.same("claimed, confirmed and started", []int{int(stats.Claimed), int(stats.Confirmed), len(a.starts)}, []int{18, 40, 40})
+}
+
+func TestSettlingLimitKeepsClaimsAndDemandLegal(t *testing.T) {
+	before := 0
+	for window := 1; window <= protocol.MaxFlowControlWindow; window++ {
+		held := window + settlingLimit(window)
+		if held < before || held > protocol.MaxFlowControlWindow || held > window && 4*held > protocol.MaxClaims {
+			t.Fatalf("a window of %d holds %d jobs, and the one before it %d", window, held, before)
+		}
+		before = held
+	}
+}

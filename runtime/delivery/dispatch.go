@@ -23,17 +23,24 @@ type dispatcher struct {
 // probe prefers an untried job, so that a few hopeless jobs do not keep a revision paused.
 func (d *dispatcher) dispatch(now Now) {
 	d.releaseOversize()
+	var b *binding
+	left := 0 // of b's turn
 	for d.enabled && d.roster.free > 0 {
 		j := d.jobs.backlog.Next()
 		if j == nil || !d.mayStart(now) {
 			return
 		}
-		b := d.roster.next(j.last)
+		// A job that has come back takes a turn of its own. Otherwise a recalled job could wait behind
+		// a long one again while a worker is idle.
+		if left == 0 || b.free == 0 || j.dispatched {
+			b, left = d.roster.next(j.last), d.turnLength()
+		}
+		left--
 		if b.revision.open {
 			j = d.jobs.backlog.LeastTried()
 		}
 		if !d.accepts(b, j) {
-			if b = d.acceptor(j); b == nil {
+			if b, left = d.acceptor(j), 0; b == nil {
 				d.postponeUnplaced(now, j)
 				continue
 			}
@@ -52,6 +59,18 @@ func (d *dispatcher) dispatch(now Now) {
 			r.probe, j.sampled = j, true
 		}
 	}
+}
+
+// maxTurn is the most jobs that a worker gets in one turn of Batched.
+const maxTurn = 64
+
+// turnLength returns how many jobs a worker may get in one turn. The jobs of a paced flow must go
+// to free slots first.
+func (d *dispatcher) turnLength() int {
+	if d.cfg.Dispatch == Batched && !d.pacer.active() {
+		return maxTurn
+	}
+	return 1
 }
 
 // give assigns a job that has left the backlog to a binding, and sends it.

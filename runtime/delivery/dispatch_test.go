@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-var dispatches = []Dispatch{RoundRobin, LeastOutstanding}
+var dispatches = []Dispatch{RoundRobin, LeastOutstanding, Batched}
 
 func dispatching(d Dispatch) func(*ControllerConfig) {
 	return func(c *ControllerConfig) { c.Dispatch = d }
@@ -72,7 +72,7 @@ func TestB108_SlowWorkerDelaysOnlyWhatItHolds(t *testing.T) {
 }
 
 func TestB220_EqualWorkersGetEqualShares(t *testing.T) {
-	for _, d := range dispatches {
+	for _, d := range []Dispatch{RoundRobin, LeastOutstanding} {
 		t.Run(string(d), func(t *testing.T) {
 			w := newWorld(t, dispatching(d))
 			var workers []*testWorker
@@ -234,5 +234,52 @@ func benchDispatch(b *testing.B, d Dispatch, count int) {
 			done.bound--
 			r.setFree(done, done.free+1)
 		}
+	}
+}
+
+// storeTogether stores n jobs in one batch, so that one step dispatches them.
+func (w *world) storeTogether(n int) {
+	w.together = true
+	w.submit(w.producer(n), "", n)
+	w.together = false
+}
+
+func TestJobsPerTurn(t *testing.T) {
+	for name, tc := range map[string]struct {
+		edit         func(*ControllerConfig)
+		window, jobs int
+		want         []int
+	}{
+		"RoundRobin":        {dispatching(RoundRobin), 50, 9, []int{3, 3, 3}},
+		"a later release's": {dispatching("Unknown"), 50, 9, []int{3, 3, 3}},
+		"Batched":           {dispatching(Batched), 50, 9, []int{9, 0, 0}},
+		"a full window":     {dispatching(Batched), 4, 9, []int{4, 4, 1}},
+		"a full turn":       {dispatching(Batched), 500, 100, []int{64, 36, 0}},
+		"a paced flow":      {func(c *ControllerConfig) { c.Dispatch, c.MaxConcurrency = Batched, 6 }, 50, 9, []int{2, 2, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, tc.edit)
+			for i := range 3 {
+				w.worker(fmt.Sprint("w", i), func(c *ConsumerConfig) { c.Window, c.Concurrency = tc.window, 4 })
+			}
+			w.storeTogether(tc.jobs)
+			var held []int
+			for _, b := range w.ctl.Stats().Bindings {
+				held = append(held, b.InFlight)
+			}
+			w.same("jobs held", held, tc.want)
+		})
+	}
+}
+
+func TestBatchedSpreadsLongJobsInOneRecall(t *testing.T) {
+	w := newWorld(t, dispatching(Batched))
+	for i := range 10 {
+		w.worker(fmt.Sprint("w", i), nil)
+	}
+	w.storeTogether(10)
+	w.advance(recallAfter + recallEvery)
+	for _, tw := range w.workers {
+		w.same("jobs that run on "+tw.name, len(tw.running), 1)
 	}
 }

@@ -34,7 +34,8 @@
 // What the two sides agree on beyond the messages themselves:
 //   - A stored job is dispatched at once; Accept only records that the producer has forgotten it.
 //   - A job's place changes when its settlement comes in, its worker is released when the settlement is durable. In between
-//     it is "settling": it counts in the binding's window and among the dirty confirms, not as in flight.
+//     it is "settling": it counts among the dirty confirms, not as in flight, and counts in the
+//     binding's window only beyond settlingLimit.
 //   - Requeue and hand-back restore store order. Jobs that are far from their turn are packed, without
 //     their id; a claim or a resubmission finds them by their sequence.
 //   - The first try that ends with its worker goes back to the head at once, and so do the first two deliveries that no

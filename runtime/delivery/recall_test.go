@@ -10,9 +10,9 @@ import (
 )
 
 func TestNoJobWaitsLongBesideAFreeSlot(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range uint64(21) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		slots, dispatch := 1+rng.IntN(4), []Dispatch{RoundRobin, LeastOutstanding}[seed%2]
+		slots, dispatch := 1+rng.IntN(4), dispatches[int(seed)%len(dispatches)]
 		p := newAppPool(t, 2+rng.IntN(4), func(c *ControllerConfig) { c.Dispatch = dispatch }, concurrency(slots))
 		wasted := map[*testWorker]time.Duration{}
 		for step := range 2000 {

@@ -31,7 +31,10 @@ type remembrance struct {
 }
 
 // memoryOf is how many finished jobs are remembered: those of two bindings, with what ran beside them.
-func memoryOf(cfg *ConsumerConfig) int { return 2 * (cfg.Window + cfg.Concurrency) }
+func memoryOf(cfg *ConsumerConfig) int {
+	// A flow may grant a smaller window, and the two together are largest at the full one.
+	return 2 * (cfg.Window + settlingLimit(cfg.Window) + cfg.Concurrency)
+}
 
 func (r *remembered) add(id string, j rememberedJob, limit int) {
 	if r.jobs == nil {

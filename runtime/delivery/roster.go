@@ -15,6 +15,9 @@ const (
 	RoundRobin Dispatch = "RoundRobin"
 	// LeastOutstanding takes the worker with the fewest unsettled jobs, and among equals the one that was served longest ago.
 	LeastOutstanding Dispatch = "LeastOutstanding"
+	// Batched is RoundRobin in which a turn takes up to 64 of the jobs that are waiting, so that they
+	// share a frame.
+	Batched Dispatch = "Batched"
 )
 
 // roster is the ring of live bindings in registration order, with the free demand of each and of all.

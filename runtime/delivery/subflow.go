@@ -11,6 +11,7 @@ type subflow struct {
 	entries  container.Deque[*entry] // nil where nothing arrived yet
 	above    int                     // taken over, above the watermark
 	held     int                     // arrived and not taken over
+	settled  int                     // of held, those with an outcome
 	buffered int
 	expected int64 // everything below it arrived
 	next     int64 // everything below it was started or settled
@@ -145,7 +146,8 @@ func (c *Consumer) admit(now Now, seq int64) bool {
 
 // full reports whether there is no room for a sequence. The next to start is taken always: the others wait for it.
 func (c *Consumer) full(seq int64) bool {
-	return c.sub.held >= c.registration.window && seq != c.sub.next
+	s, window := &c.sub, c.registration.window
+	return s.held-min(s.settled, settlingLimit(window)) >= window && seq != s.next
 }
 
 // refuse answers for a delivery that is not admissible, so that those behind it need not wait for it. It is never run and never
@@ -214,6 +216,7 @@ func (c *Consumer) take(now Now, seq int64) {
 		s.set(seq, takenMark)
 	case e.state == settledEntry:
 		s.held--
+		s.settled--
 		if out := e.settlement.Output; out != nil {
 			s.outputBytes -= len(out.Body)
 			e.settlement.Output = nil // the entry may share its memory with one that stays long
@@ -255,6 +258,7 @@ func (c *Consumer) settleWith(now Now, e *entry, s protocol.Settlement) {
 	}
 	s.WorkerSeq, s.MessageID, s.Attempt, s.Reason = d.WorkerSeq, d.Job.MessageID, d.Attempt, protocol.ClipReason(s.Reason)
 	e.settlement = s
+	c.sub.settled++
 	if s.Output != nil {
 		c.sub.outputBytes += len(s.Output.Body)
 	}

@@ -339,7 +339,8 @@ func (w *world) check() {
 	}
 	free := 0
 	for _, b := range c.roster.ring {
-		if b.bound+b.settling > max(b.window, c.cfg.MaxWindow, b.adopted) || b.current > b.demand {
+		if b.bound+b.settling-settlingLimit(b.window) > max(b.window, c.cfg.MaxWindow, b.adopted) ||
+			b.bound > max(b.window, c.cfg.MaxWindow, b.adopted) || b.current > b.demand {
 			w.t.Fatalf("I-3/I-4: binding %s: bound %d settling %d current %d demand %d", b.id, b.bound, b.settling, b.current, b.demand)
 		}
 		free += b.free

@@ -9,9 +9,10 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// write sends the next batch if none is in flight and there is something to write.
+// write sends the next batch if none is in flight and there is something to write. A host
+// closes the intake before it stops, so accepts do not wait then.
 func (c *Controller) write() {
-	if c.writes.busy() {
+	if c.writes.busy() || c.intake.open && !c.members.due() && c.writes.defersAccepts(c.now) {
 		return
 	}
 	b := c.writes.next()

@@ -155,6 +155,16 @@ func (v *controllerView) claimed(conn delivery.ConnID, claims []protocol.Claim) 
 	}
 }
 
+// claimedIn counts the deliveries of a binding that a claim has completed in place of a settlement.
+func (v *controllerView) claimedIn(b *bindingView) (n int64) {
+	for _, d := range b.deliveries {
+		if !d.heard && v.proven[d.ref.StoreSeq] {
+			n++
+		}
+	}
+	return n
+}
+
 // adopted checks one job that a binding took over by a claim: it was proven, nobody else has it, and the sequence is the next.
 func (v *controllerView) adopted(conn delivery.ConnID, b *bindingView, a protocol.Adopted) {
 	ref := queue.JobRef{MessageID: a.MessageID, StoreSeq: a.StoreSeq}

@@ -65,7 +65,7 @@ func newConsumerView(s *sidecar) *consumerView {
 
 func (v *consumerView) reconfigured(c delivery.ConsumerConfig) {
 	v.window, v.concurrency = max(v.window, c.Window), max(v.concurrency, c.Concurrency)
-	v.memory = max(v.memory, 2*(c.Window+c.Concurrency))
+	v.memory = max(v.memory, 2*(c.Window+settlingLimit(c.Window)+c.Concurrency))
 }
 
 func (v *consumerView) before(event delivery.ConsumerEvent) {
@@ -371,7 +371,8 @@ func (v *consumerView) after() {
 	}
 	// Handlers of ended bindings keep running beside a full window of each flow, and a binding may begin with what two before it left.
 	flows := len(v.s.links)
-	if limit := 3 * flows * (v.window + v.concurrency); sum.Unsettled > limit || sum.Buffered > flows*v.window {
+	limit := 3 * flows * (v.window + settlingLimit(v.window) + v.concurrency)
+	if sum.Unsettled > limit || sum.Buffered > flows*v.window {
 		v.w.violate("I-12", "%s holds %d unsettled, %d of them buffered, of a window of %d", v.s.name, sum.Unsettled, sum.Buffered, v.window)
 	}
 }

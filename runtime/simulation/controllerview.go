@@ -55,6 +55,7 @@ type controllerView struct {
 	guards map[int64][]guard
 
 	featureView
+	batchView
 }
 
 // bindingView is a binding as its messages show it.
@@ -120,7 +121,7 @@ func newControllerView(p *producer) *controllerView {
 		bindings: map[string]*bindingView{}, latest: map[string]*deliveryView{},
 		accepted: map[queue.JobRef]bool{}, finished: map[queue.JobRef]bool{}, owed: map[queue.JobRef]bool{}, returned: map[queue.JobRef]int{}, gone: map[protocol.Incarnation]bool{},
 		claims: map[delivery.ConnID][]protocol.Claim{}, proven: map[int64]bool{}, lost: map[string]int{}, guards: map[int64][]guard{},
-		featureView: newFeatureView(),
+		featureView: newFeatureView(), batchView: batchView{accepts: map[queue.JobRef]delivery.Now{}},
 	}
 }
 
@@ -171,6 +172,8 @@ func (v *controllerView) before(event delivery.Event) {
 		if len(v.processes[e.PodUID]) > 0 { // else it knows no such pod, and need not remember
 			v.gone[protocol.Incarnation{PodUID: e.PodUID, BootNonce: e.BootNonce}] = true
 		}
+	case delivery.SetIntake:
+		v.closed = !e.Open
 	case delivery.Redriven:
 		v.redriven(e)
 	case delivery.RunNowRequested:
@@ -201,6 +204,9 @@ func (v *controllerView) acknowledged(conn delivery.ConnID, m protocol.StoredAck
 	}
 	if o := ep.offers[m.Token]; o.stored && o.id == m.MessageID {
 		delete(ep.offers, m.Token)
+		if ref := ep.answered[m.Token]; ref.StoreSeq != 0 {
+			v.accepts[ref] = v.clock()
+		}
 	}
 }
 
@@ -341,6 +347,7 @@ func (v *controllerView) after(event delivery.Event, actions []delivery.Action) 
 	}
 	if v.failures == 0 && !v.loading {
 		v.checkHeld()
+		v.checkUnwritten()
 		v.checkStats(dispatched)
 	}
 }
@@ -409,7 +416,10 @@ func (v *controllerView) applied(e delivery.Applied) {
 	if e.Op != v.applying {
 		return // a repeat
 	}
-	v.answered, v.applying = e.Op, 0
+	v.answered, v.applying, v.answeredAt = e.Op, 0, v.clock()
+	if len(v.batch.Stores)+len(v.batch.Accepts) > 0 {
+		v.retrying = e.Err != nil
+	}
 	if e.Err != nil {
 		return
 	}
@@ -440,6 +450,7 @@ func (v *controllerView) apply(a delivery.ApplyBatch) {
 		v.w.violate("I-6", "%s appends after cursor %d, it was told %d", v.p.name, a.Batch.Cursor, v.cursor)
 	}
 	for _, ref := range a.Batch.Accepts {
+		delete(v.accepts, ref)
 		if !v.accepted[ref] {
 			v.w.violate("I-8", "%s writes that the producer has forgotten %v, which it never said", v.p.name, ref)
 		}
@@ -687,7 +698,7 @@ func (v *controllerView) dispatched(b *bindingView, d protocol.Delivery) {
 	if b.sent > b.demand {
 		v.w.violate("I-3", "%s sends %d of %s, the demand ends at %d", v.p.name, b.sent, b.ref.BindingID, b.demand)
 	}
-	if inFlight := b.sent - b.heard; inFlight > int64(b.window) {
+	if inFlight := b.sent - b.heard; inFlight > int64(b.window) && inFlight-v.claimedIn(b) > int64(b.window) {
 		v.w.violate("I-4", "%s has %d in flight in %s, the window is %d", v.p.name, inFlight, b.ref.BindingID, b.window)
 	}
 	fresh := &deliveryView{binding: b, seq: d.WorkerSeq, ref: ref, attempt: d.Attempt, ticket: d.Ticket}

@@ -14,7 +14,7 @@ import (
 // results, checkpoints and callbacks.
 const featureEvery = 3
 
-// The situations in which the rules of the job features are put to the test.
+// The situations in which the rules of the job features and of batching are put to the test.
 const (
 	metClockStep     = "wall clock stepped"
 	metLimitsChanged = "limits changed"
@@ -33,13 +33,15 @@ const (
 	metCallback      = "callback stored"
 	metResumed       = "attempt resumed from a checkpoint"
 	metFenced        = "checkpoint fenced"
+	metSettlingLimit = "most outcomes awaited durability"
+	metAcceptWaited  = "accept waited for a batch"
 )
 
 // Situations lists the keys of Counts.Situations.
 var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
 	metBlockedKey, metOvertaking, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
-	metCallback, metResumed, metFenced,
+	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited,
 }
 
 // maxResult is the result limit of the flows that keep results. Handlers exceed it on purpose.

@@ -46,14 +46,22 @@ func (g *grant) most(confirmed int64) int64 {
 	return max(confirmed+above+int64(g.window), g.adopted)
 }
 
-// asked checks a demand: it is within what was granted, or no more than was asked for before under a larger window.
+// settlingLimit is how many outcomes that are not durable may return their demand.
+func settlingLimit(window int) int { return min(8*window, 1024) }
+
+// asked checks a demand: it is within what was granted and what the outcomes sent have returned, or
+// no more than was asked for before under a larger window.
 func (v *consumerView) asked(l *link, m protocol.Request) {
 	g := l.grants[m.BindingID]
 	if g == nil {
 		v.w.violate("I-4", "%s asks for jobs in binding %q, which nobody gave it", v.s.name, m.BindingID)
 		return
 	}
-	if most := g.most(m.ConfirmedSeq); m.RequestUpTo > max(most, l.demand) {
+	returned := min(len(l.pending), settlingLimit(g.window))
+	if returned == settlingLimit(g.window) && m.RequestUpTo > g.most(m.ConfirmedSeq) {
+		v.w.meet(metSettlingLimit)
+	}
+	if most := g.most(m.ConfirmedSeq) + int64(returned); m.RequestUpTo > max(most, l.demand) {
 		v.w.violate("I-4", "%s demands up to %d of %s with %d confirmed, the window of %d allows %d",
 			v.s.name, m.RequestUpTo, m.BindingID, m.ConfirmedSeq, g.window, most)
 	}

@@ -196,7 +196,7 @@ var mutants = []struct {
 	{"the consumer demands one more than it was granted", "calm", consumerDemandsMore, []string{"I-4"}},
 	{"the consumer takes any binding", "enemies", consumerTakesAnyBinding, []string{"I-7", "I-8", "I-9", "I-12"}},
 	{"the consumer says drained too early", "drain storm", consumerDrainsEarly, []string{"drain"}},
-	{"the consumer never confirms", "calm", consumerNeverConfirms, []string{"I-10"}},
+	{"the consumer never confirms", "calm", consumerNeverConfirms, []string{"I-4", "I-10"}},
 	{"the consumer panics", "calm", consumerPanics, []string{"panic"}},
 }
 

@@ -205,6 +205,17 @@ var Profiles = []Profile{
 		},
 	},
 	{
+		// Workers finish jobs much faster than the queue stores their outcomes, which a crash then loses.
+		Name: "slow commits", Jobs: [2]int{80, 160}, Workers: [2]int{1, 2}, Submitters: [2]int{1, 2}, Storm: 8 * time.Second,
+		FaultEvery: time.Second, Network: calmNetwork, Queue: queueFaults{slow: 0.05, latency: 400 * time.Millisecond},
+		Handler: handlerFaults{nack: 0.01, mean: 2 * time.Millisecond},
+		Chaos:   []weighted{{ProducerCrashed, 3}, {ProducerCrashedMidStep, 2}, {Takeover, 1}, {StreamCut, 2}, {Reconfigured, 1}},
+		tune: func(rng *rand.Rand, t *tunables) {
+			t.controller.BacklogJobs, t.controller.BacklogBytes, t.controller.MaxBatch = 1000, 1<<20, 1024
+			t.controller.MemoryBytes, t.consumer.Window, t.credits = 1<<20, pick(rng, 1, 2, 5), 100
+		},
+	},
+	{
 		Name: "stuck confirms", Jobs: [2]int{20, 60}, Workers: [2]int{1, 3}, Submitters: [2]int{1, 2}, Storm: 100 * time.Second,
 		FaultEvery: 20 * time.Second, Network: calmNetwork, Queue: quickQueue, Handler: goodHandler, MustProgress: true,
 		Chaos: []weighted{{ConfirmStuck, 1}},
@@ -338,7 +349,7 @@ func (p Profile) draw(rng *rand.Rand) tunables {
 	t.consumer.Concurrency = pick(rng, 1, 1, 1, 2, 4)
 	t.consumer.HandlerTimeout = pick(rng, 0, 2*time.Second, 10*time.Second, 5*time.Minute)
 	t.credits = pick(rng, 1, 1, 2, 10, 100)
-	c.Dispatch = pick(rng, delivery.RoundRobin, delivery.LeastOutstanding)
+	c.Dispatch = pick(rng, delivery.RoundRobin, delivery.LeastOutstanding, delivery.Batched)
 	if !p.Volatile {
 		c.WatermarkScope = "flow"
 	}
