@@ -133,6 +133,7 @@ func TestProducerRefusesUnusableJobOptions(t *testing.T) {
 	for _, options := range []workpulling.ProducerOptions{
 		{Keys: workpulling.KeyOptions{StrictOrder: true, MaxConcurrency: 2}},
 		{Limits: workpulling.LimitOptions{StartsPerSecond: -1}},
+		{Dispatch: "Random"},
 		{Results: workpulling.ResultOptions{MaxBytes: 1 << 20}},
 		{Results: workpulling.ResultOptions{Retention: time.Hour, MaxBytes: 100}},
 		{Results: workpulling.ResultOptions{Retention: time.Hour, MaxResultBytes: 9 << 20}},

@@ -3,9 +3,12 @@ package workpulling
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
+	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -74,6 +77,19 @@ func durationText(d time.Duration) string {
 	return d.String()
 }
 
+// Dispatch is a policy for choosing the worker of the next job. Workers with a free slot go first.
+type Dispatch = delivery.Dispatch
+
+const (
+	// DispatchRoundRobin gives the workers one job each, in turn.
+	DispatchRoundRobin = delivery.RoundRobin
+	// DispatchLeastOutstanding chooses the worker that holds the fewest jobs.
+	DispatchLeastOutstanding = delivery.LeastOutstanding
+	// DispatchBatched gives up to 64 waiting jobs in each turn. It saves CPU when many workers run
+	// very short jobs.
+	DispatchBatched = delivery.Batched
+)
+
 // KeyOptions limit the jobs that share a JobOptions.Key.
 type KeyOptions struct {
 	// MaxConcurrency is the most jobs of one key that run at once (0 for no limit).
@@ -118,6 +134,8 @@ func (o ResultOptions) maxResult() int {
 func (o ProducerOptions) checkJobOptions() error {
 	largest := int64(o.Results.maxResult())
 	switch {
+	case !slices.Contains([]Dispatch{"", DispatchRoundRobin, DispatchLeastOutstanding, DispatchBatched}, o.Dispatch):
+		return fmt.Errorf("workpulling: Dispatch is %q, and must be RoundRobin, LeastOutstanding or Batched", o.Dispatch)
 	case o.Keys.MaxConcurrency < 0 || o.Limits.MaxConcurrency < 0 || !(o.Limits.StartsPerSecond >= 0):
 		return errors.New("workpulling: the numbers in Keys and Limits must not be negative")
 	case o.Keys.StrictOrder && o.Keys.MaxConcurrency > 1:

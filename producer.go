@@ -68,6 +68,8 @@ type ProducerOptions struct {
 	// StopGrace is how long Run goes on, at most, when its context has ended, to let running handlers confirm (5 s).
 	StopGrace time.Duration
 
+	// Dispatch chooses among the workers that have room for a job (DispatchRoundRobin).
+	Dispatch Dispatch
 	// Keys and Limits hold jobs back although a worker has room for them.
 	Keys   KeyOptions
 	Limits LimitOptions
@@ -161,6 +163,9 @@ func (o *ProducerOptions) setDefaults() {
 func (o ProducerOptions) config() delivery.ControllerConfig {
 	config := delivery.DefaultControllerConfig()
 	config.DeliveryConfirmation = true
+	if o.Dispatch != "" {
+		config.Dispatch = o.Dispatch
+	}
 	if o.BacklogJobs > 0 {
 		config.BacklogJobs = o.BacklogJobs
 	}

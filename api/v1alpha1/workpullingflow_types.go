@@ -122,7 +122,8 @@ type WorkPullingFlowSpec struct {
 
 	// dispatch is who of the workers with free demand gets the next job.
 	// RoundRobin takes turns, LeastOutstanding takes the one with the fewest
-	// unsettled jobs.
+	// unsettled jobs. Batched gives up to 64 waiting jobs in each turn, which
+	// saves CPU when many workers run very short jobs.
 	//
 	// +optional
 	// +kubebuilder:default=RoundRobin
@@ -221,7 +222,7 @@ type WorkPullingFlowSpec struct {
 
 // DispatchPolicy is who of the workers with free demand gets the next job.
 //
-// +kubebuilder:validation:Enum=RoundRobin;LeastOutstanding
+// +kubebuilder:validation:Enum=RoundRobin;LeastOutstanding;Batched
 type DispatchPolicy string
 
 const (
@@ -229,6 +230,8 @@ const (
 	DispatchRoundRobin DispatchPolicy = "RoundRobin"
 	// DispatchLeastOutstanding takes the worker with the fewest unsettled jobs.
 	DispatchLeastOutstanding DispatchPolicy = "LeastOutstanding"
+	// DispatchBatched takes turns, and gives up to 64 waiting jobs in each.
+	DispatchBatched DispatchPolicy = "Batched"
 )
 
 // ProducerRuntimeSpec configures the runtime in the producer pod.

@@ -15,7 +15,7 @@ spec:
   payload:
     maxBytes: 262144
   deduplicationWindowSeconds: 3600
-  dispatch: RoundRobin # or LeastOutstanding, where jobs differ much in length
+  dispatch: RoundRobin # or LeastOutstanding for jobs of very different length, or Batched for very short ones
   redelivery:
     maxAttempts: 10
     backoff:

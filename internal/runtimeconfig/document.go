@@ -51,7 +51,7 @@ type Producer struct {
 	HeartbeatSec         int64  `json:"heartbeatSeconds"`
 	DeadlineSec          int64  `json:"deadlineSeconds"`
 	MaxWindow            int    `json:"maxFlowControlWindow"` // 0 = no cap beyond the protocol's
-	Dispatch             string `json:"dispatch,omitempty"`   // RoundRobin or LeastOutstanding
+	Dispatch             string `json:"dispatch,omitempty"`   // a v1alpha1.DispatchPolicy
 	// RecoverNonce is bumped by a person to start anew after a terminal failure. Halted is the failure that happened under this very
 	// nonce, as far as the operator knows: the queue is not loaded then.
 	RecoverNonce int64 `json:"recoverNonce,omitempty"`

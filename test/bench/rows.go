@@ -33,7 +33,7 @@ var rivals = []struct{ ours, peer string }{
 var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-http-local", "jetstream-memory", "relay", "relay-hops"}
 
 // crowded are the systems that are also measured with many workers.
-var crowded = []string{"direct-memory", "direct-local"}
+var crowded = []string{"direct-memory", "direct-local", "direct-memory-batched", "direct-local-batched"}
 
 // unbounded are the systems whose backlog is bounded by what the stage says.
 var unbounded = []string{"direct-memory", "direct-local", "direct-postgres", "direct-local-distinct-keys", "direct-local-scheduled"}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/test/bench/internal/bounds"
 	"github.com/workpulling/workpulling/test/bench/internal/ours"
 	"github.com/workpulling/workpulling/test/bench/internal/peers"
@@ -15,6 +16,8 @@ func systems() []trial.System {
 		&ours.Plain{},
 		&ours.Direct{Backend: ours.Local},
 		&ours.Direct{Backend: ours.PostgreSQL},
+		&ours.Direct{Backend: ours.Memory, Dispatch: workpulling.DispatchBatched},
+		&ours.Direct{Backend: ours.Local, Dispatch: workpulling.DispatchBatched},
 		&ours.Direct{Backend: ours.Memory, Mix: ours.Keys},
 		&ours.Direct{Backend: ours.Local, Mix: ours.Keys},
 		&ours.Direct{Backend: ours.Local, Mix: ours.DistinctKeys},

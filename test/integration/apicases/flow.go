@@ -160,6 +160,7 @@ var flowCases = []Case{
 		Refused: "deadlineSeconds must be at least four times heartbeatSeconds",
 	},
 
+	{Name: "dispatch in batches", Base: Flow, Object: []string{`spec: {dispatch: Batched}`}},
 	{Name: "dispatch by load", Base: Flow, Object: []string{`spec: {dispatch: LeastOutstanding}`}},
 	{
 		Name: "a change of the dispatch", Base: Flow, Update: []string{`spec: {dispatch: LeastOutstanding}`},

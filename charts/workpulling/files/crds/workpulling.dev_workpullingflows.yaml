@@ -195,10 +195,12 @@ spec:
                 description: |-
                   dispatch is who of the workers with free demand gets the next job.
                   RoundRobin takes turns, LeastOutstanding takes the one with the fewest
-                  unsettled jobs.
+                  unsettled jobs. Batched gives up to 64 waiting jobs in each turn, which
+                  saves CPU when many workers run very short jobs.
                 enum:
                 - RoundRobin
                 - LeastOutstanding
+                - Batched
                 type: string
               intake:
                 default:

@@ -13,18 +13,23 @@ import (
 type Direct struct {
 	Backend Backend
 	Mix     Mix
-	program *program
+	// Dispatch is empty for the default.
+	Dispatch workpulling.Dispatch
+	program  *program
 }
 
 // Name implements trial.System.
 func (d *Direct) Name() string {
-	return strings.TrimSuffix("direct-"+string(d.Backend)+"-"+string(d.Mix), "-")
+	return strings.TrimSuffix("direct-"+string(d.Backend)+"-"+string(d.Mix)+strings.ToLower(string(d.Dispatch)), "-")
 }
 
 // Settings implements trial.System.
 func (d *Direct) Settings() string {
 	if d.Mix != "" {
 		return "like direct-" + string(d.Backend) + "; " + d.Mix.settings()
+	}
+	if d.Dispatch != "" {
+		return "like direct-" + string(d.Backend) + "; dispatch: " + string(d.Dispatch)
 	}
 	switch d.Backend {
 	case Memory:
@@ -77,6 +82,7 @@ func (d *Direct) Serve(ctx context.Context, s *trial.Stage, role string) (func()
 		Queue: d.Backend.queueOf(s, url), Listen: "127.0.0.1:0", SharedSecret: s.Path(secretDir),
 		BacklogJobs: max(1_000_000, 2*s.Backlog), BacklogBytes: max(1<<30, 2*int64(s.Backlog)*int64(s.PayloadBytes)),
 		DeduplicationWindow: s.Deduplication, Keys: workpulling.KeyOptions{StrictOrder: d.Mix == DistinctKeys},
+		Dispatch: d.Dispatch,
 	})
 	if err != nil {
 		return nil, err
