@@ -136,6 +136,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	}
 	var result queue.Result
 	err = q.write(ctx, epoch, func(now time.Time) error {
+		q.rows.prefetch(&batch)
 		plan, err := ledger.Apply(q.rows, q.cursor, checked, now)
 		if err != nil {
 			return err

@@ -24,6 +24,7 @@ type table struct {
 	hashed      uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
 	stored      int
 	dead        int
+	prefetched  int // never read; it keeps the compiler from dropping the loads of prefetch
 }
 
 func newTable() *table {
