@@ -47,6 +47,9 @@ type binding struct {
 	bound    int // unsettled jobs in slots
 	settling int // settled ones that are not durable yet
 
+	bytes   int64  // that its unsettled jobs take at the worker
+	sending []*job // see job.sending, in the order of their worker sequences
+
 	ring int    // position in the roster
 	free int    // its part of the roster's free demand
 	load int    // position in the roster's order of loads, -1 outside

@@ -11,6 +11,7 @@ import (
 // (frames.go). It does not decide what becomes of a job that leaves a binding.
 type bindingSet struct {
 	*env
+	jobs     *jobTable
 	roster   *roster
 	breakers *breakers
 	pods     *podRegistry
@@ -19,6 +20,7 @@ type bindingSet struct {
 
 	made     uint64     // bindings ever made
 	inFlight int        // unsettled jobs
+	sending  int        // see job.sending
 	framed   []*binding // have something to send at the end of this step
 }
 
@@ -52,6 +54,7 @@ func (s *bindingSet) remove(now Now, b *binding, f fate) (unsettled []*job) {
 		b.conn = nil
 	}
 	s.pods.noteUnbound(now, b.pod)
+	s.received(b, b.current)
 	for b.slots.Len() > 0 {
 		if j := b.slots.Pop(); j != nil {
 			j.binding = nil
@@ -92,6 +95,7 @@ func (s *bindingSet) assign(b *binding, j *job) {
 	b.slots.Push(j)
 	b.bound++
 	s.inFlight++
+	s.charge(b, j)
 	j.place, j.binding, j.workerSeq = bound, b, b.current
 	j.dispatched, j.sampled = true, false
 }
@@ -113,6 +117,7 @@ func (s *bindingSet) adopt(b *binding, j *job) {
 func (s *bindingSet) unassign(j *job) {
 	j.binding.bound--
 	s.inFlight--
+	s.discharge(j.binding, j)
 	j.binding.removeSuspect(j)
 }
 

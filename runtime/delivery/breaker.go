@@ -81,7 +81,7 @@ func (br *breakers) refresh(now Now, b *binding) {
 }
 
 func (br *breakers) freeDemand(now Now, b *binding) int {
-	return br.pacer.admits(now, b, b.freeDemand(now, br.cfg.MaxWindow))
+	return br.admitsBytes(b, br.pacer.admits(now, b, b.freeDemand(now, br.cfg.MaxWindow)))
 }
 
 // join counts a binding under the revision of its worker.

@@ -21,6 +21,10 @@ type ControllerConfig struct {
 	MaxPayloadBytes int
 	// MemoryBytes is how much backlog payload stays in memory; the rest is read back when its turn comes (64 MiB).
 	MemoryBytes int64
+	// MaxMemoryBytes bounds all payloads in memory, including those that workers wait for or have not
+	// received yet (0 = no bound). Unwritten results may take another quarter of it, and unstored
+	// submissions of streams an eighth. One job always fits.
+	MaxMemoryBytes int64
 	// MaxAttempts is how many counted attempts a job gets before it becomes a dead letter (20; 0 = never give up). Uncounted
 	// deliveries are capped at five times that.
 	MaxAttempts int
@@ -104,6 +108,9 @@ type ConsumerConfig struct {
 	// ever), of all flows together.
 	MaxProducers int
 	ProducerIdle time.Duration
+	// MemoryBytes bounds the payloads of unsettled deliveries, of all flows together (0 = no bound).
+	// Each flow has an equal share, and receives no job that would take most of it.
+	MemoryBytes int64
 }
 
 // DefaultConsumerConfig returns the defaults stated at the fields.
@@ -125,6 +132,7 @@ func (c ControllerConfig) sane() ControllerConfig {
 	orDefault(&c.RetryInterval, d.RetryInterval)
 	orDefault(&c.MaxPayloadBytes, d.MaxPayloadBytes)
 	orDefault(&c.MemoryBytes, d.MemoryBytes)
+	c.MaxMemoryBytes = max(0, c.MaxMemoryBytes)
 	orDefault(&c.BackoffInitial, d.BackoffInitial)
 	orDefault(&c.BackoffMax, d.BackoffMax)
 	orDefault(&c.Heartbeat, d.Heartbeat)
@@ -156,7 +164,7 @@ func (c ConsumerConfig) sane() ConsumerConfig {
 	orDefault(&c.ResendInterval, d.ResendInterval)
 	orDefault(&c.ConfirmDelay, d.ConfirmDelay)
 	c.Window = min(c.Window, protocol.MaxFlowControlWindow)
-	c.HandlerTimeout = max(0, c.HandlerTimeout)
+	c.HandlerTimeout, c.MemoryBytes = max(0, c.HandlerTimeout), max(0, c.MemoryBytes)
 	c.MaxProducers, c.ProducerIdle = max(0, c.MaxProducers), max(0, c.ProducerIdle)
 	return c
 }

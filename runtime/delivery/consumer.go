@@ -45,6 +45,8 @@ type Consumer struct {
 	expiryTimer   *timer // of the earliest startBy
 	startedTold   int64
 	reportedSlots protocol.Slots
+	// unreportedBytes of payload have arrived since reportedSlots.
+	unreportedBytes int
 
 	timers *timers // the group's
 	counts struct{ started, confirmed, nacked, handedBack, abandoned, duplicates uint64 }
@@ -94,6 +96,7 @@ func (c *Consumer) status(now Now) ConsumerStatus {
 		Session:        c.registration.session,
 		Running:        c.runs,
 		Hung:           c.hung(),
+		OutputBytes:    c.outputBytes(),
 		Buffered:       c.sub.buffered,
 		Unsettled:      c.unsettled(),
 		LastRefusal:    c.registration.refusal,

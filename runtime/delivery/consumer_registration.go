@@ -63,7 +63,7 @@ func (c *Consumer) register(now Now) {
 	epoch, queue := r.lineage.latest()
 	c.send(protocol.RegisterConsumer{
 		Version: protocol.Version, Nonce: r.nonce, Incarnation: c.inc, Window: c.cfg.Window, Claims: c.claims(), Epoch: epoch, Queue: queue,
-		Watermark: r.watermark, MaxPayloadBytes: protocol.MaxPayloadBytes, Capabilities: workerCapabilities,
+		Watermark: r.watermark, MaxPayloadBytes: c.maxPayload(), Capabilities: workerCapabilities,
 	})
 	c.timers.set(r.timer, now+c.jitter(r.pause))
 	r.pause = slower(r.pause)

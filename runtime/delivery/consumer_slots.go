@@ -12,19 +12,22 @@ func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerT
 // slots returns the worker's handler slots as this flow's controller needs to know them.
 func (c *Consumer) slots() protocol.Slots {
 	g := c.group
-	return protocol.Slots{
+	return c.withBudget(protocol.Slots{
 		Total: c.cfg.Concurrency, Hung: c.running.abandoned,
 		Shared: c.running.len() - c.running.abandoned - (c.runs - c.detached),
 		Closed: !g.appReady || g.blocked(), RestartWanted: g.restartWanted(),
-	}
+	})
 }
 
 // reportSlots sends a change that no other message carried. Shared changes with every job of
-// another flow, so it waits for startReport.
+// another flow, so it waits for startReport, and so does the arrival of small jobs.
 func (c *Consumer) reportSlots(now Now) {
 	slots := c.slots()
 	if slots == c.reportedSlots || !c.bound() || !c.connected || c.registration.unanswered {
 		return
+	}
+	if c.unreportedBytes < reportReceivedBytes {
+		slots.ReceivedSeq = c.reportedSlots.ReceivedSeq
 	}
 	if slots.Shared = c.reportedSlots.Shared; slots != c.reportedSlots {
 		c.sendHeartbeat(now)

@@ -54,7 +54,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
 	c.breakers = &breakers{env: e, jobs: c.jobs, pacer: c.pacer, roster: c.roster, revisions: map[revisionKey]*revision{}}
 	c.bindings = &bindingSet{
-		env: e, roster: c.roster, breakers: c.breakers, pods: c.pods, members: c.members, tickets: c.tickets,
+		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, pods: c.pods, members: c.members, tickets: c.tickets,
 	}
 	c.fetcher = newFetcher(e, c.jobs, c.writes, c.members, c.bindings)
 	c.dispatcher = &dispatcher{

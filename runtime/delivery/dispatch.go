@@ -86,8 +86,6 @@ func (d *dispatcher) give(now Now, b *binding, j *job) {
 		b.suspects = append(b.suspects, j)
 	}
 	d.bindings.frame(j, j.Body)
-	if d.jobs.memory > d.cfg.MemoryBytes {
-		d.jobs.unload(j)
-	}
-	d.roster.setFree(b, max(0, b.free-1))
+	d.bindings.unloadWhenSent(b, j)
+	d.roster.setFree(b, max(0, b.free-1)*oneIf(!b.windowFull()))
 }

@@ -29,6 +29,8 @@ type env struct {
 	todo    Todo
 	lastOp  OpID
 	dropped map[string]uint64
+
+	throttled Throttled
 }
 
 func (e *env) emit(a Action)      { e.todo.Actions = append(e.todo.Actions, a) }

@@ -96,6 +96,8 @@ func (f *fetcher) addRead(demand int) bool {
 		return false
 	case len(f.reading) > 0 && f.bytes+int64(j.Size) > fetchBytes:
 		return false
+	case !f.mayOverdraw(j):
+		return false
 	case j.resend:
 		f.resends.Pop()
 	default:
@@ -216,7 +218,7 @@ func (f *fetcher) resend(b *binding, from, to int64) {
 		switch j := b.slots.At(seq); {
 		case j == nil:
 			f.bindings.tellTaken(b, seq)
-		case j.place != bound:
+		case j.place != bound, seq <= b.reported.ReceivedSeq:
 		case j.Loaded():
 			f.bindings.frame(j, j.Body)
 		case !j.resend:

@@ -285,6 +285,7 @@ func (s *ConsumerStatus) add(part ConsumerStatus) {
 	s.EverRegistered = s.EverRegistered || part.EverRegistered
 	s.Running += part.Running
 	s.Hung += part.Hung
+	s.OutputBytes += part.OutputBytes
 	s.Buffered += part.Buffered
 	s.Unsettled += part.Unsettled
 	s.Started += part.Started

@@ -27,6 +27,9 @@ type job struct {
 	history   *failureHistory // nil until a try fails
 	unwritten *unwritten      // nil for most jobs
 
+	headerBytes  int32 // while it is loaded, if memory is bounded
+	chargedBytes int32 // its part of binding.bytes
+
 	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
 	place       place
 	cancel      cancelState
@@ -38,6 +41,7 @@ type job struct {
 	hasHistory  bool // the queue may have attempts of it
 	expired     bool // settling into the dead letters, because it did not start in time
 	resend      bool // bound, and its payload must be read for a resend
+	sending     bool // bound, and in memory until the worker has received it
 	dead        bool // settling into the dead letters rather than as confirmed
 	finished    bool // settling into the dead letters, although its handler finished
 	redriven    bool // and not read since: it may have ended before the Redriven event arrived

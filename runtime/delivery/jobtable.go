@@ -16,7 +16,9 @@ type jobTable struct {
 	backlog *backlog.Backlog[*job]
 	// byID has every live job, except those that the backlog Holds without their id.
 	byID   map[string]*job
-	memory int64 // payload bytes
+	memory int64 // bytes of payloads, checkpoints and headerBytes
+	// headerBytes is the part of memory that countHeaders has added.
+	headerBytes int64
 
 	deadLetters  int64 // in the queue
 	releaseTimer *timer
@@ -48,7 +50,7 @@ func (t *jobTable) reset(deadLetters int64) map[string]*job {
 	}
 	t.backlog = backlog.New(func() *job { return new(job) })
 	t.configure()
-	t.byID, t.memory = make(map[string]*job, len(before)), 0
+	t.byID, t.memory, t.headerBytes = make(map[string]*job, len(before)), 0, 0
 	t.deadLetters = deadLetters
 	return before
 }
@@ -102,6 +104,7 @@ func (t *jobTable) add(j *job) {
 func (t *jobTable) track(j *job) {
 	t.byID[j.Body.MessageID] = j
 	t.ordered = t.ordered || j.HasOptions()
+	t.countHeaders(j)
 	t.memory += j.memory()
 }
 
@@ -110,7 +113,7 @@ func (j *job) memory() int64 {
 	if !j.Loaded() {
 		return 0
 	}
-	return int64(j.Size) + int64(len(j.Body.Checkpoint))
+	return int64(j.Size+j.headerBytes) + int64(len(j.Body.Checkpoint))
 }
 
 // forget removes a job that has ended, and lets the next job of its key start.
@@ -188,11 +191,14 @@ func (t *jobTable) fill(j *job, body protocol.Job) {
 		t.identify(j, body.MessageID)
 	}
 	t.backlog.FinishRead(j, body)
+	t.countHeaders(j)
 	t.memory += j.memory()
 }
 
 // unload drops the payload of a job outside the backlog from memory.
 func (t *jobTable) unload(j *job) {
 	t.memory -= j.memory()
+	t.headerBytes -= int64(j.headerBytes)
+	j.headerBytes = 0
 	j.Unload()
 }

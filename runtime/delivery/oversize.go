@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ type oversizeJob struct {
 
 // receives reports whether the worker announced support for the size of the job's payload.
 func (b *binding) receives(j *job) bool {
-	return int(j.Size) <= max(b.maxPayload, protocol.BasePayloadBytes)
+	return int(j.Size) <= cmp.Or(b.maxPayload, protocol.BasePayloadBytes)
 }
 
 // receiverFor returns a worker that has free demand and can receive the job, or nil.

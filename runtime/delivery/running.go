@@ -84,7 +84,7 @@ func (c *Consumer) startNext(now Now) bool {
 			if c.running.len() >= c.cfg.Concurrency || !c.accepting() || c.inDoubt(now) || c.registration.unanswered {
 				return false
 			}
-			if s.outputBytes >= maxOutputBytes {
+			if c.outputsFull() {
 				return false
 			}
 			if started = !c.answerKnown(now, e) && !c.handBackIfExpired(now, e); started {

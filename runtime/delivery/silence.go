@@ -63,7 +63,7 @@ func (c *Consumer) sendHeartbeat(now Now) {
 // spoke notes that a message carried the binding, the started sequence and the slots.
 func (c *Consumer) spoke(now Now) {
 	c.sent = now
-	c.startedTold, c.reportedSlots = c.sub.started, c.slots()
+	c.startedTold, c.reportedSlots, c.unreportedBytes = c.sub.started, c.slots(), 0
 	c.timers.stop(c.startedTimer)
 	if !c.beatTimer.armed() {
 		c.timers.set(c.beatTimer, now+c.registration.heartbeat)

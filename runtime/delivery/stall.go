@@ -84,6 +84,10 @@ func (d *dispatcher) oversizeStall() string {
 	if len(d.oversize) == 0 || slices.ContainsFunc(d.roster.ring, func(b *binding) bool { return b.receives(d.oversize[0].job) }) {
 		return ""
 	}
+	if slices.ContainsFunc(d.roster.ring, func(b *binding) bool { return b.reported.WindowBytes != 0 }) {
+		return fmt.Sprintf("no bound worker has the memory for a job of %d bytes: raise the pool's "+
+			"spec.runtime.resources.limits.memory, or give it fewer flows", d.oversize[0].job.Size)
+	}
 	return fmt.Sprintf("no bound worker can receive jobs above %d MiB: restart the workers with the current runtime",
 		protocol.BasePayloadBytes>>20)
 }

@@ -86,6 +86,8 @@ type Stats struct {
 	ResultsOmitted uint64
 	// Adopted counts running jobs that went on in a new binding by a worker's claim, Claimed those completed by one.
 	Adopted, Claimed uint64
+	// Throttled counts how often a bound on memory made the flow take less.
+	Throttled Throttled
 	// Dropped counts refused or ignored messages by reason (B-280).
 	Dropped map[string]uint64
 
@@ -138,6 +140,8 @@ type ConsumerStatus struct {
 	Running        int    // handlers in progress, abandoned ones included
 	Buffered       int    // deliveries not started
 	Unsettled      int    // running, buffered, settlements not taken over, and finished jobs that no controller was told of
+	// OutputBytes is the size of the results that no producer has stored yet.
+	OutputBytes int64
 	// Hung counts those of Running that are past their timeout.
 	Hung int
 	// LastRefusal is why the latest registration was refused, else empty.

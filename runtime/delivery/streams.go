@@ -161,6 +161,7 @@ func (ws *workerStreams) request(now Now, b *binding, m protocol.Request) {
 	}
 	b.noteStarted(m.StartedSeq)
 	b.reported = m.Slots
+	ws.bindings.received(b, m.Slots.ReceivedSeq)
 	b.demand = max(b.demand, m.RequestUpTo)
 	ws.bindings.refresh(now, b)
 	if m.ViaTimeout {
@@ -179,6 +180,7 @@ func (ws *workerStreams) noteStarted(now Now, b *binding, started int64, slots p
 	}
 	b.noteStarted(started)
 	b.reported = slots
+	ws.bindings.received(b, slots.ReceivedSeq)
 	return true
 }
 

@@ -107,6 +107,7 @@ func (c *Consumer) deliver(now Now, m protocol.SequencedMessage) {
 		room = room[1:]
 		e.state, e.delivery = bufferedEntry, *d
 		c.sub.put(d.WorkerSeq, e)
+		c.unreportedBytes += len(d.Job.Payload)
 		if d.StartWithin > 0 {
 			c.limitStart(now, e)
 		}

@@ -112,7 +112,7 @@ func (w *writeBatcher) discard(j *job) {
 
 // hasRoom reports whether a result or checkpoint of that size may wait for a write.
 func (w *writeBatcher) hasRoom(size int) bool {
-	return size == 0 || w.unwrittenBytes+size <= maxUnwrittenBytes
+	return size == 0 || w.resultsFit() && w.unwrittenBytes+size <= maxUnwrittenBytes
 }
 
 // written takes note that an operation is durable.

@@ -143,5 +143,5 @@ func (c *Controller) keepsPayload(j *job, hasOptions bool) bool {
 	}
 	waiting := c.jobs.backlog.Counts()
 	room = room && int64(waiting.Ready) < max(c.cfg.MemoryBytes/minJobBytes, minReadyJobs)
-	return room && waiting.Cold == 0 || c.dispatcher.enabled && c.roster.free > waiting.Runnable
+	return room && waiting.Cold == 0 || c.dispatcher.enabled && c.roster.free > waiting.Runnable && c.fetcher.mayOverdraw(j)
 }

@@ -256,6 +256,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 		},
 		func() error {
 			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
+			pressure := backpressure{producer: p}
 			for {
 				frame, err := p.patient(out, stream.Recv)
 				if err != nil {
@@ -265,6 +266,9 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 					batches.Store(true)
 				}
 				if err := p.fromProducer(conn, owner, out, frame, budget, spans); err != nil {
+					return err
+				}
+				if err := pressure.wait(stream.Context(), frame); err != nil {
 					return err
 				}
 				wire.Recycle(frame)

@@ -198,6 +198,12 @@ type Slots struct {
 	Closed bool
 	// RestartWanted says that a handler hangs and the worker has finished its other jobs.
 	RestartWanted bool
+	// WindowBytes stops deliveries while the worker's unsettled jobs take this much memory. 0 means no
+	// bound, and a negative value no room.
+	WindowBytes int64
+	// ReceivedSeq is the worker sequence up to which all deliveries have arrived. It is set together
+	// with WindowBytes.
+	ReceivedSeq int64
 }
 
 // Request is demand (G-063): the worker accepts worker sequences up to RequestUpTo. It also carries the settled watermark

@@ -350,6 +350,10 @@ func (p Profile) draw(rng *rand.Rand) tunables {
 	t.consumer.HandlerTimeout = pick(rng, 0, 2*time.Second, 10*time.Second, 5*time.Minute)
 	t.credits = pick(rng, 1, 1, 2, 10, 100)
 	c.Dispatch = pick(rng, delivery.RoundRobin, delivery.LeastOutstanding, delivery.Batched)
+	// A generator of their own keeps the bounds on memory from changing the rest of a seed's world.
+	bounds := rand.New(rand.NewPCG(uint64(c.BacklogJobs+c.MaxBatch+c.MaxFrameBytes), uint64(t.credits+t.consumer.Window)))
+	c.MaxMemoryBytes = pick(bounds, 0, 0, c.MemoryBytes, 2*c.MemoryBytes)
+	t.consumer.MemoryBytes = pick(bounds, int64(0), 0, 1000, 10_000, 1<<20)
 	if !p.Volatile {
 		c.WatermarkScope = "flow"
 	}

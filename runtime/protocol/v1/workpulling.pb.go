@@ -2104,6 +2104,12 @@ type Slots struct {
 	Closed bool `protobuf:"varint,4,opt,name=closed,proto3" json:"closed,omitempty"`
 	// restart_wanted says that a handler hangs and the worker has finished its other jobs.
 	RestartWanted bool `protobuf:"varint,5,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
+	// window_bytes stops deliveries while the worker's unsettled jobs take this much memory. 0 means
+	// no bound, and a negative value no room.
+	WindowBytes int64 `protobuf:"varint,14,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
+	// received_seq is the worker sequence up to which all deliveries have arrived. It is set together
+	// with window_bytes.
+	ReceivedSeq   int64 `protobuf:"varint,15,opt,name=received_seq,json=receivedSeq,proto3" json:"received_seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2171,6 +2177,20 @@ func (x *Slots) GetRestartWanted() bool {
 		return x.RestartWanted
 	}
 	return false
+}
+
+func (x *Slots) GetWindowBytes() int64 {
+	if x != nil {
+		return x.WindowBytes
+	}
+	return 0
+}
+
+func (x *Slots) GetReceivedSeq() int64 {
+	if x != nil {
+		return x.ReceivedSeq
+	}
+	return 0
 }
 
 type Settlement struct {
@@ -5076,13 +5096,15 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"startedSeq\x12\x1f\n" +
 	"\vvia_timeout\x18\x06 \x01(\bR\n" +
 	"viaTimeout\x12+\n" +
-	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\x88\x01\n" +
+	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\xce\x01\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x12\n" +
 	"\x04hung\x18\x02 \x01(\rR\x04hung\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\rR\x06shared\x12\x16\n" +
 	"\x06closed\x18\x04 \x01(\bR\x06closed\x12%\n" +
-	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\"\xf0\x02\n" +
+	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\x12!\n" +
+	"\fwindow_bytes\x18\x0e \x01(\x03R\vwindowBytes\x12!\n" +
+	"\freceived_seq\x18\x0f \x01(\x03R\vreceivedSeq\"\xf0\x02\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +

@@ -1935,6 +1935,16 @@ func (m *Slots) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ReceivedSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ReceivedSeq))
+		i--
+		dAtA[i] = 0x78
+	}
+	if m.WindowBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.WindowBytes))
+		i--
+		dAtA[i] = 0x70
+	}
 	if m.RestartWanted {
 		i--
 		if m.RestartWanted {
@@ -4059,6 +4069,12 @@ func (m *Slots) SizeVT() (n int) {
 	}
 	if m.RestartWanted {
 		n += 2
+	}
+	if m.WindowBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.WindowBytes))
+	}
+	if m.ReceivedSeq != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ReceivedSeq))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9069,6 +9085,44 @@ func (m *Slots) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.RestartWanted = bool(v != 0)
+		case 14:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field WindowBytes", wireType)
+			}
+			m.WindowBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.WindowBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ReceivedSeq", wireType)
+			}
+			m.ReceivedSeq = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ReceivedSeq |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -43,6 +43,7 @@ func encodeSlots(s protocol.Slots) *pb.Slots {
 	}
 	return &pb.Slots{
 		Total: uint32(s.Total), Hung: uint32(s.Hung), Shared: uint32(s.Shared), Closed: s.Closed, RestartWanted: s.RestartWanted,
+		WindowBytes: s.WindowBytes, ReceivedSeq: s.ReceivedSeq,
 	}
 }
 
@@ -50,6 +51,7 @@ func decodeSlots(s *pb.Slots) protocol.Slots {
 	return protocol.Slots{
 		Total: int(s.GetTotal()), Hung: int(s.GetHung()), Shared: int(s.GetShared()),
 		Closed: s.GetClosed(), RestartWanted: s.GetRestartWanted(),
+		WindowBytes: s.GetWindowBytes(), ReceivedSeq: s.GetReceivedSeq(),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 // Job is the caller's job type: a pointer to a struct that embeds Entry.
 type Job[J any] interface {
+	comparable
 	entry() *Entry[J]
 	// Failures returns how often the job itself has failed, 0 for an untried job. The backlog asks
 	// each time the job enters.

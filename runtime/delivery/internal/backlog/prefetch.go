@@ -64,6 +64,16 @@ func (b *Backlog[J]) NextRead(batched, demand int) (j J, needed bool) {
 	return e.job, e.urgent || !e.tried() && batched < b.untriedShortfall() || b.ready()+batched < demand
 }
 
+// AwaitsRead reports whether a dispatch, a sample or an expiry cannot happen before a payload is read.
+func (b *Backlog[J]) AwaitsRead() bool {
+	if b.indexFetching > 0 {
+		for range b.index.Expired {
+			return true
+		}
+	}
+	return b.Next() == *new(J) || b.sample != nil && b.sample.Fetching()
+}
+
 // StartRead notes that the job that NextRead returned is being read. FinishRead or RetryRead must
 // follow, unless the job is removed first.
 func (b *Backlog[J]) StartRead() {

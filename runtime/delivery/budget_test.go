@@ -1,0 +1,112 @@
+package delivery
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+const largeBytes = 1 << 20
+
+// largeWorld has a producer with room for three large jobs. Its workers get the payloads that test
+// workers expect, after onDelivery has seen the frame.
+func largeWorld(t *testing.T, onDelivery func(*testWorker) (arrives bool)) *world {
+	w := newWorld(t, func(c *ControllerConfig) { c.MemoryBytes, c.MaxMemoryBytes = largeBytes, 3*largeBytes })
+	w.toWorker = func(tw *testWorker, m protocol.ToWorker) bool {
+		frame, ok := m.(protocol.SequencedMessage)
+		for i, d := range frame.Deliveries {
+			frame.Deliveries[i].Job = newJob(d.Job.MessageID)
+		}
+		return !ok || onDelivery(tw)
+	}
+	return w
+}
+
+func submitLarge(w *world, n int) {
+	p, payload := w.producer(n), make([]byte, largeBytes)
+	for i := range n {
+		p.submit(protocol.Job{MessageID: strconv.Itoa(i), Payload: payload})
+	}
+}
+
+func withMemory(bytes int64) func(*ConsumerConfig) {
+	return func(c *ConsumerConfig) { c.MemoryBytes, c.Concurrency = bytes, 20 }
+}
+
+func TestPayloadsCountUntilTheWorkerHasReceivedThem(t *testing.T) {
+	arrives := false
+	w := largeWorld(t, func(*testWorker) bool { return arrives })
+	a := w.worker("a", withMemory(1<<30))
+	submitLarge(w, 12)
+	w.advance(time.Second)
+	stats := w.ctl.Stats()
+	w.same("jobs and bytes on their way", []int64{int64(stats.InFlight), stats.MemoryBytes}, []int64{3, 3 * largeBytes})
+	w.same("throttling is counted", stats.Throttled.Reads > 0, true)
+
+	arrives = true
+	w.advance(10 * time.Second)
+	w.same("running jobs", len(a.running), 12)
+	w.same("within the cache", w.ctl.Stats().MemoryBytes <= largeBytes, true)
+}
+
+func TestAJobAboveEveryBoundOfTheProducerStillRuns(t *testing.T) {
+	w := largeWorld(t, func(*testWorker) bool { return true })
+	cfg := w.ctl.cfg
+	cfg.MemoryBytes, cfg.MaxMemoryBytes = 1, 1
+	w.step(Reconfigure{Config: cfg})
+	submitLarge(w, 4)
+	w.worker("a", withMemory(1<<30)).serve(confirmAll)
+	w.advance(time.Second)
+	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(4))
+}
+
+func TestAWorkerHoldsNoMoreThanItsMemory(t *testing.T) {
+	w := largeWorld(t, func(*testWorker) bool { return true })
+	a := w.worker("a", withMemory(4*largeBytes))
+	submitLarge(w, 12)
+	w.advance(time.Second)
+	w.same("running jobs", len(a.running), 3)
+	w.same("throttling is counted", w.ctl.Stats().Throttled.Windows > 0, true)
+	a.serve(confirmAll)
+	w.advance(time.Second)
+	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(12))
+}
+
+func TestAJobWaitsForAWorkerThatHasTheMemory(t *testing.T) {
+	w := largeWorld(t, func(*testWorker) bool { return true })
+	small := w.worker("small", withMemory(largeBytes)).serve(confirmAll)
+	submitLarge(w, 1)
+	w.advance(time.Second)
+	w.same("jobs of the small worker", len(small.order), 0)
+	if stall := w.ctl.Stats().Stall; !strings.Contains(stall, "spec.runtime.resources.limits.memory") {
+		t.Errorf("the stall %q names no remedy", stall)
+	}
+	w.worker("large", withMemory(3*largeBytes)).serve(confirmAll)
+	w.advance(time.Second)
+	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(1))
+}
+
+func TestHungHandlersCountAgainstTheWorkersMemory(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", func(c *ConsumerConfig) {
+		c.MemoryBytes, c.Concurrency, c.HandlerTimeout = int64(3*len(newJob("a").Payload)), 20, time.Second
+	})
+	w.producer(3).submit(newJob("a"), newJob("b"), newJob("c"))
+	w.advance(time.Minute)
+	w.equal("started jobs", a.order, []string{"a", "b"})
+	a.serve(confirmAll)
+	w.advance(time.Minute)
+	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(3))
+}
+
+func TestUnstoredBytesCongestStreams(t *testing.T) {
+	w := largeWorld(t, func(*testWorker) bool { return true })
+	w.holdApply = true
+	submitLarge(w, 2)
+	w.same("while the write hangs", w.ctl.Congested(0), true)
+	w.release()
+	w.same("after the write", w.ctl.Congested(0), false)
+}

@@ -1,0 +1,42 @@
+package endpoint
+
+import (
+	"context"
+
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// checkEveryBytes is how much a producer stream may submit between two checks for congestion.
+const checkEveryBytes = 256 << 10
+
+// backpressure stops reading a producer stream while its submissions would exceed the Controller's
+// memory. The submitter then waits in gRPC's flow control.
+type backpressure struct {
+	producer  *Producer
+	unchecked int // bytes
+}
+
+// wait counts a frame that was handed to the loop, and returns when the next may be read.
+func (b *backpressure) wait(ctx context.Context, frame *pb.ProducerFrame) error {
+	if b.unchecked += frame.SizeVT(); b.unchecked < checkEveryBytes {
+		return nil
+	}
+	b.unchecked = 0
+	for p := b.producer; ; {
+		var written <-chan struct{}
+		if err := p.loop.call(ctx, func() {
+			if p.controller != nil && p.failure == nil && p.controller.Congested(p.submitterConn) {
+				written = p.queueChanged.wait()
+			}
+		}); err != nil || written == nil {
+			return err
+		}
+		select {
+		case <-written:
+		case <-p.loop.done:
+			return ErrUnavailable
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
