@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/grpc/encoding"
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
+	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
 )
@@ -129,46 +131,51 @@ func BenchmarkCodec(b *testing.B) {
 	}
 }
 
-// FuzzCodec compares the codec with the standard one for arbitrary bytes, alone and before deliveries that make the frame a large one.
+// FuzzCodec compares the codec with the standard one for arbitrary bytes, as each kind of frame and
+// as a delivery beside one with a large payload.
 func FuzzCodec(f *testing.F) {
 	for _, frame := range codecFrames() {
-		raw, err := proto.Marshal(frame)
-		if err != nil {
-			f.Fatal(err)
+		if proto.Size(frame) < 1<<10 {
+			raw := marshal(f, frame)
+			f.Add(raw)
+			f.Add(append(raw, raw...))
+			f.Add(raw[:len(raw)/2])
 		}
-		f.Add(raw)
-		f.Add(append(raw, raw...))
-		f.Add(raw[:len(raw)/2])
 	}
-	large, err := proto.Marshal(codecFrames()["many"])
-	if err != nil {
-		f.Fatal(err)
-	}
+	f.Add(marshal(f, codecFrames()["small"].GetSequenced().GetDeliveries()[0]))
+	f.Add(marshal(f, wire.EncodeFromProducer(true, protocol.Produced{Session: "s", Token: 1, Job: job})[0]))
+	f.Add(marshal(f, &appv1.SidecarFrame{Deliveries: []*appv1.Delivery{{MessageId: "m", Headers: []*appv1.Header{{Key: "k"}}}}}))
+	f.Add([]byte("\x2a\x06\x12\x04\x08\x02\x08\x00")) // a header whose key is a number
+	large := marshal(f, &pb.SequencedMessage{Deliveries: []*pb.Delivery{{Job: &pb.Job{Payload: make([]byte, 16<<10)}}}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		compareCodecs(t, raw)
-		compareCodecs(t, append(bytes.Clone(raw), large...))
-		compareCodecs(t, append(bytes.Clone(large), raw...))
-		compareCodecs(t, inside(raw))
+		for _, kind := range []proto.Message{
+			&pb.ControllerFrame{}, &pb.WorkerFrame{}, &pb.ProducerFrame{}, &pb.GrantFrame{}, &appv1.AppFrame{}, &appv1.SidecarFrame{},
+		} {
+			compareCodecs(t, kind, raw)
+		}
+		compareCodecs(t, &pb.ControllerFrame{}, field(3, append(field(2, raw), large...)))
 	})
 }
 
-// inside puts bytes into the message of a large frame.
-func inside(raw []byte) []byte {
-	body := protowire.AppendBytes(protowire.AppendTag(nil, 2, protowire.BytesType), raw)
-	filler := &pb.SequencedMessage{BindingId: "b", Deliveries: []*pb.Delivery{{WorkerSeq: 1, Job: &pb.Job{MessageId: "m", Payload: make([]byte, 40<<10)}}}}
-	rest, err := proto.Marshal(filler)
+func marshal(t testing.TB, m proto.Message) []byte {
+	raw, err := proto.Marshal(m)
 	if err != nil {
-		panic(err)
+		t.Fatal(err)
 	}
-	return protowire.AppendBytes(protowire.AppendTag(nil, 3, protowire.BytesType), append(body, rest...))
+	return raw
+}
+
+func field(number protowire.Number, raw []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), raw)
 }
 
 // compareCodecs checks that the codec reads whatever the standard one reads, and returns only
 // messages that the standard one can write. vtprotobuf tolerates some malformed encodings, such as a
-// varint that overflows, and keeps unknown fields as they came.
-func compareCodecs(t *testing.T, raw []byte) {
+// varint that overflows, and ignores the wire types within a map entry. Headers are therefore
+// compared only after the standard codec has written them again.
+func compareCodecs(t *testing.T, kind proto.Message, raw []byte) {
 	t.Helper()
-	want, got := new(pb.ControllerFrame), new(pb.ControllerFrame)
+	want, got := proto.Clone(kind), proto.Clone(kind)
 	wantErr := proto.Unmarshal(raw, want)
 	if err := (wire.Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(raw)}, got); err != nil {
 		if wantErr == nil {
@@ -176,26 +183,27 @@ func compareCodecs(t *testing.T, raw []byte) {
 		}
 		return
 	}
-	if _, err := proto.Marshal(got); err != nil {
-		t.Fatalf("read %v: %v", got, err)
-	}
+	marshal(t, got)
 	if wantErr != nil {
 		return
 	}
-	data, err := wire.Codec{}.Marshal(want)
-	if err != nil {
-		t.Fatal(err)
-	}
-	again := new(pb.ControllerFrame)
-	if err := proto.Unmarshal(data.Materialize(), again); err != nil {
-		t.Fatal(err)
-	}
-	for how, frame := range map[string]*pb.ControllerFrame{"read": got, "written": again} {
-		if proto.Equal(want, frame) { // much faster than the comparison below
-			continue
+	same := func(how string, options ...cmp.Option) {
+		if proto.Equal(want, got) { // much faster than Diff
+			return
 		}
-		if diff := cmp.Diff(want, frame, protocmp.Transform(), protocmp.IgnoreUnknown()); diff != "" {
+		options = append(options, protocmp.Transform(), protocmp.IgnoreUnknown(), cmpopts.EquateNaNs())
+		if diff := cmp.Diff(want, got, options...); diff != "" {
 			t.Fatalf("%s differently (-want +got):\n%s", how, diff)
 		}
 	}
+	same("read", protocmp.IgnoreFields(&pb.Job{}, "headers"))
+	if err := (wire.Codec{}).Unmarshal(mem.BufferSlice{mem.SliceBuffer(marshal(t, want))}, got); err != nil {
+		t.Fatal(err)
+	}
+	same("read again")
+	data, err := wire.Codec{}.Marshal(want)
+	if err = errors.Join(err, proto.Unmarshal(data.Materialize(), got)); err != nil {
+		t.Fatal(err)
+	}
+	same("written")
 }
