@@ -82,13 +82,14 @@ func (l *layer) attach(a attachment) {
 		l.attachments = map[attachmentKey][]byte{}
 	}
 	l.attachments[a.attachmentKey] = a.value
+	l.heap += int64(len(a.value)) + attachmentHeap
 }
 
 // sortedAttachments returns what the tree has to learn, without those of jobs that have ended since.
 func (l *layer) sortedAttachments() []attachment {
 	var sorted []attachment
 	for key, value := range l.attachments {
-		if r := l.rows[key.number]; r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
+		if r := l.rows.get(key.number); r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
 			sorted = append(sorted, attachment{key, value})
 		}
 	}

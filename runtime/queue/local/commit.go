@@ -128,7 +128,7 @@ func (q *Queue) keep(rows []row, record []byte) {
 		clear(rows)
 		q.rows = rows
 	}
-	if q.record = nil; cap(record) <= mostBytesKept {
+	if q.record = nil; int64(cap(record)) <= min(mostBytesKept, q.memory/8) {
 		q.record = record
 	}
 }
@@ -159,7 +159,7 @@ func (q *Queue) sync(c *changes) error {
 	if !q.journal.holds(q.record) {
 		return q.bypass(c)
 	}
-	if !q.journal.fits(q.record) || len(q.active.rows)+len(q.active.attachments) >= q.mostRows {
+	if !q.journal.fits(q.record) || q.active.rows.len()+len(q.active.attachments) >= q.mostRows || q.active.heap >= q.memory/memoryShares {
 		if err := q.freeze(); err != nil {
 			return err
 		}
@@ -174,6 +174,7 @@ func (q *Queue) sync(c *changes) error {
 	}
 	q.mu.Lock()
 	q.active.add(c)
+	q.peak = max(q.peak, q.demand())
 	q.mu.Unlock()
 	return nil
 }
@@ -199,7 +200,7 @@ func (q *Queue) bypass(c *changes) error {
 	}
 	q.doubtful = true
 	if _, err := q.transact(func(t *table) error {
-		if err := t.write(l.sorted(), l.sortedAttachments(), l.state.cursor); err != nil {
+		if err := t.write(l.whole(), l.state.cursor); err != nil {
 			return err
 		}
 		return t.writeRest(l)

@@ -41,6 +41,9 @@ func busyChild() {
 	}
 	b.epoch, b.cursor = epoch, state.Cursor
 	report("epoch %d", epoch)
+	if _, err := q.Compact(ctx, epoch, 0); err != nil { // starts to give space back
+		fatal(err)
+	}
 	var wg sync.WaitGroup
 	wg.Go(b.storeForever)
 	for range 3 {
@@ -130,12 +133,39 @@ type history struct {
 // is in the journal, nor while that is written to the tree.
 func TestKill(t *testing.T) {
 	for name, rows := range map[string]int{"in the journal": 0, "in the tree": 16} {
-		t.Run(name, func(t *testing.T) { testKill(t, rows) })
+		t.Run(name, func(t *testing.T) { testKill(t, t.TempDir(), 12, rows, func(*history) {}, func() {}) })
 	}
 }
 
-func testKill(t *testing.T, rows int) {
-	rounds, dir := 12, t.TempDir()
+// Each child starts on a file whose free pages lie between those of stored jobs, and is killed while it
+// makes holes of them.
+func TestKillWhileSpaceIsGivenBack(t *testing.T) {
+	f := newSpaceFlow(t, local.Hasty(local.Options{Dir: t.TempDir()}, 16))
+	skipWithoutHoles(t, f.q)
+	testKill(t, f.options.Dir, 4, 16, func(all *history) {
+		b := queue.Batch{Cursor: f.cursor}
+		for seq := f.cursor + 1; seq < f.cursor+120; seq += 2 {
+			id, ballast := fmt.Sprint("kept-", seq), randomRef(seq+1)
+			b.Stores = append(b.Stores, request(id, payloadOf(id)), request(ballast.MessageID, make([]byte, 300_000)))
+			b.Confirms, all.stored[id] = append(b.Confirms, ballast), seq
+		}
+		for _, batch := range []queue.Batch{{Cursor: b.Cursor, Stores: b.Stores}, {Confirms: b.Confirms}} {
+			_, err := f.q.Apply(t.Context(), f.epoch, batch)
+			f.must(err)
+		}
+		f.must(f.q.Close())
+	}, func() {
+		t.Logf("the child left %d KiB", f.allocated(local.FileName)>>10)
+		f.open()
+	})
+	f.idle(0)
+	live, err := local.BucketBytes(f.q)
+	f.must(err)
+	f.expectTree("in the end", 4*mib, 10*mib+2*live["jobs"])
+}
+
+// testKill kills a child in each round, and calls before and after around it.
+func testKill(t *testing.T, dir string, rounds, rows int, before func(*history), after func()) {
 	if text := os.Getenv("WORKPULLING_KILLS"); text != "" {
 		var err error
 		if rounds, err = strconv.Atoi(text); err != nil {
@@ -146,12 +176,14 @@ func testKill(t *testing.T, rows int) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	all := history{stored: map[string]int64{}, status: map[string]string{}}
 	for round := range rounds {
+		before(&all)
 		lines := 1 + random.IntN(60)
 		runAndKill(t, dir, rows, lines, time.Duration(random.IntN(3000))*time.Microsecond, &all)
 		verify(t, dir, &all)
 		if t.Failed() {
 			t.Fatalf("failed after kill %d", round+1)
 		}
+		after()
 	}
 	t.Logf("%d kills, %d jobs, %d settled, epoch %d", rounds, len(all.stored), len(all.status), all.epoch)
 }
@@ -207,6 +239,9 @@ func (h *history) note(t *testing.T, line string) {
 // verify opens the queue and compares it with all that was acknowledged. What was not acknowledged may be there, but whole.
 func verify(t *testing.T, dir string, all *history) {
 	t.Helper()
+	if err := local.Export(t.Context(), local.Options{Dir: dir}, func(queue.Snapshot) error { return nil }); err != nil {
+		t.Errorf("exporting the files as the kill left them: %v", err)
+	}
 	q := open(t, dir)
 	rows, state, epoch := load(t, q)
 	if epoch <= all.epoch {

@@ -24,5 +24,5 @@
 //   - Heap use does not depend on the number of rows: a layer is bounded in rows and bytes. The tree is memory-mapped, so the kernel may show
 //     its cached pages as resident; it takes them back when it needs to.
 //
-// The tree's file only grows to its high-water mark and the reserve; space of settled jobs is used again, not returned.
+// The space of settled jobs is used again. What stays unused is given back to the volume, as long as Compact is called regularly.
 package local

@@ -19,34 +19,52 @@ import (
 type draft struct {
 	view
 	changes
-	own     *layer // holds the changes as well, as the first of the layers, if others in the group are to see them
-	shared  bool
-	space   *space
-	room    int64 // bytes that the changes may still take of the space that the tree has
-	changed bool
-	drained bool // writing the layers to the tree would free no more space
+	own      *layer // holds the changes as well, as the first of the layers, if others in the group are to see them
+	shared   bool
+	space    *space
+	room     int64 // bytes that the changes may still take of the space that the tree has
+	changed  bool
+	fromTree row  // what Entry read last
+	drained  bool // writing the layers to the tree would free no more space
+}
+
+var _ ledger.Direct = (*draft)(nil)
+
+// Entry implements ledger.Direct. An error of the tree is left to ByID.
+func (d *draft) Entry(ref queue.JobRef) *ledger.Entry {
+	r := d.row(ref.StoreSeq)
+	if r == nil {
+		r = &d.fromTree
+		r.Entry, _, _ = d.BySequence(ref.StoreSeq)
+	}
+	if r.gone || r.JobRef != ref {
+		return nil
+	}
+	return &r.Entry
 }
 
 // put adds a row. An operation looks at nothing any more when it puts its first.
-func (d *draft) put(r row) {
+func (d *draft) put(r *row) {
 	d.changed = true
-	d.rows = append(d.rows, r)
+	d.rows = append(d.rows, *r)
 	if d.shared {
 		d.own.put(r)
 	}
 }
 
 // apply adds one planned change; job is the encoded bytes of a new entry.
-func (d *draft) apply(c ledger.Change, job []byte) {
+func (d *draft) apply(c *ledger.Change, job []byte) {
 	r := row{Entry: c.After, fresh: c.New()}
-	r.Reason = d.afford(r.Reason)
+	if r.Reason != c.Before.Reason {
+		r.Reason = d.afford(r.Reason)
+	}
 	if c.New() && !r.Settled() {
 		r.job = job
 	}
 	stored, dead := c.Growth()
 	d.state.stored += stored
 	d.state.dead += dead
-	d.put(r)
+	d.put(&r)
 }
 
 // note adds an audit line.
@@ -141,8 +159,8 @@ func (d *draft) forget(now time.Time, window time.Duration, limit int) (int, err
 		if l.oldest.IsZero() || now.Before(l.oldest.Add(window)) {
 			continue
 		}
-		for seq, r := range l.rows {
-			if !r.gone && r.Expired(now, window) && d.row(seq) == r {
+		for r := range l.rows.all {
+			if !r.gone && r.Expired(now, window) && d.row(r.StoreSeq) == r {
 				due = append(due, r.Entry)
 			}
 		}
@@ -155,7 +173,7 @@ func (d *draft) forget(now time.Time, window time.Duration, limit int) (int, err
 		last = nil
 	}
 	for _, e := range due {
-		d.put(row{Entry: e, gone: true})
+		d.put(&row{Entry: e, gone: true})
 	}
 	if len(due) > 0 {
 		d.swept = last
@@ -202,28 +220,27 @@ func (d *draft) sweptKey() (key []byte) {
 // take sets apart what the new jobs of a plan need, so that the reserve stays; an error means that they must wait, and changes
 // nothing. Without new jobs it asks for nothing.
 func (d *draft) take(changes []ledger.Change, jobs [][]byte) error {
-	bytes, count := 0, 0
-	for _, change := range changes {
-		if change.Job >= 0 {
-			bytes += len(jobs[change.Job])
-			if d := change.After.Details; d != nil {
-				bytes += len(d.Submitter) + len(d.Schedule.Key)
-			}
+	cost, count := int64(0), 0
+	for i := range changes {
+		if change := &changes[i]; change.Job >= 0 {
+			cost += jobCost(&change.After, len(jobs[change.Job]))
 			count++
 		}
 	}
 	if count == 0 {
 		return nil
 	}
-	return d.makeRoom(bytes, count)
+	return d.makeRoom(cost, count)
 }
 
-// makeRoom sets apart what new jobs of so many bytes need.
-func (d *draft) makeRoom(bytes, count int) error {
-	if err := d.ensureRoom(costOf(bytes, count) + int64(count)*d.state.reservePerJob()); err != nil {
+// makeRoom sets apart the cost of new jobs and their share of the reserve.
+func (d *draft) makeRoom(cost int64, count int) error {
+	after := d.state
+	after.stored += int64(count)
+	if err := d.ensureRoom(cost + reserve(after) - d.reserve()); err != nil {
 		return err
 	}
-	d.spend(costOf(bytes, count))
+	d.spend(cost)
 	return nil
 }
 
@@ -259,12 +276,15 @@ func (d *draft) useReserve(cost int64) error {
 
 // afford cuts a text for people short where only the last of the reserve is left for what must pass.
 func (d *draft) afford(text string) string {
-	if len(text) <= shortText {
-		return text
-	}
-	d.spend(2 * int64(len(text)))
-	if d.room < d.reserve()-reserveText {
-		return strings.ToValidUTF8(text[:shortText], "")
+	switch cost := 2 * int64(len(text)); {
+	case text == "":
+	case d.ensureRoom(cost-reserveText) == nil:
+		d.spend(cost)
+	case d.room < reserveLast/2+(d.state.stored+d.state.dead)*reservePerJob/4:
+		return ""
+	default:
+		text = strings.ToValidUTF8(text[:min(len(text), shortText)], "")
+		d.spend(int64(len(text)))
 	}
 	return text
 }

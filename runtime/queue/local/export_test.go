@@ -70,6 +70,8 @@ func SpoilEntry(tx *bolt.Tx, seq int64, spoil func(*ledger.Entry)) error {
 	return rows.Put(seqKey(e.StoreSeq), encodeEntry(e))
 }
 
+func encodeEntry(e ledger.Entry) []byte { return sealEntry(nil, seqKey(e.StoreSeq), &e) }
+
 // SpoilRow rewrites the raw row of a sequence; nil deletes it.
 func SpoilRow(tx *bolt.Tx, seq int64, spoil func([]byte) []byte) error {
 	return spoilRecord(tx.Bucket(bucketRows), seqKey(seq), spoil)
@@ -157,14 +159,53 @@ func FillAudit(t testing.TB, q *Queue, lines int) {
 	}
 }
 
-// LayeredBytes is the size of the attachments that are held in memory.
+// LayeredBytes is the size of the jobs and attachments that are held in memory.
 func LayeredBytes(q *Queue) (bytes int) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	for _, l := range q.layers() {
+		for r := range l.rows.all {
+			bytes += len(r.job)
+		}
 		for _, value := range l.attachments {
 			bytes += len(value)
 		}
 	}
 	return bytes
+}
+
+// ReclaimEvery is the time between two checks for unused space.
+const ReclaimEvery = reclaimEvery
+
+// AwaitBackground waits for the reclaimer and for the layer that is on its way to the tree.
+func AwaitBackground(q *Queue) error {
+	q.reclaimer.running.Lock()
+	defer q.reclaimer.running.Unlock()
+	_ = q.committer.Hold(context.Background())
+	defer q.committer.Release()
+	return q.settled()
+}
+
+// DenyHoles makes the queue take its file system for one that cannot punch holes.
+func DenyHoles(q *Queue) { q.space.sparse = false }
+
+// BucketBytes returns the size of the pages of each bucket.
+func BucketBytes(q *Queue) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	return sizes, q.db.View(func(tx *bolt.Tx) error {
+		return tx.ForEach(func(name []byte, b *bolt.Bucket) error {
+			stats := b.Stats()
+			sizes[string(name)] = int64(stats.LeafAlloc + stats.BranchAlloc)
+			return nil
+		})
+	})
+}
+
+// HasHoles reports whether the queue's file system can punch holes.
+func HasHoles(q *Queue) bool { return q.space.sparse }
+
+// Repack moves the records of a bucket together, in one transaction.
+func Repack(q *Queue, bucket string) error {
+	_, err := q.transact(func(t *table) error { t.repack([]byte(bucket), nil, largestPiece, 0); return t.failure })
+	return err
 }

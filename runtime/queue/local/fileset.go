@@ -2,7 +2,6 @@ package local
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -125,21 +124,17 @@ type journalEnd struct {
 }
 
 func (j *journal) findEnd() (end journalEnd, err error) {
-	half := make([]byte, j.half)
-	for _, start := range []int64{0, j.half} {
-		if _, err := j.file.ReadAt(half, start); err != nil {
+	for at := int64(0); at < 2*j.half; at += journalBlock {
+		mark, record, err := j.read(at, 0) // no generation is 0, so this reads only the header
+		if end.claimed = max(end.claimed, mark.number); mark.number > end.number {
+			_, record, err = j.read(at, mark.generation)
+		}
+		if err != nil {
 			return end, err
 		}
-		for blocks := half; len(blocks) > 0; blocks = blocks[journalBlock:] {
-			if binary.BigEndian.Uint32(blocks) != journalMagic {
-				continue
-			}
-			mark := journalMark{generation: binary.BigEndian.Uint64(blocks[8:]), number: binary.BigEndian.Uint64(blocks[16:])}
-			end.claimed = max(end.claimed, mark.number)
-			if record := j.record(blocks, mark.generation); record != nil && mark.number > end.number {
-				r := newReader(record[journalHeader:])
-				end.journalMark, end.state = mark, r.state()
-			}
+		if record != nil {
+			r := newReader(record[journalHeader:])
+			end.journalMark, end.state = mark, r.state()
 		}
 	}
 	return end, nil

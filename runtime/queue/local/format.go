@@ -2,7 +2,6 @@ package local
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -16,7 +15,7 @@ func (q *Queue) raiseFormatFor(c *changes) error {
 	format := uint64(Format)
 	if c.extended {
 		format = FormatJobFeatures
-	} else if slices.ContainsFunc(c.rows, row.large) {
+	} else if c.large() {
 		format = FormatLargePayloads
 	}
 	if q.format.Load() >= format {
@@ -32,7 +31,16 @@ func (q *Queue) raiseFormatFor(c *changes) error {
 	return nil
 }
 
-func (r row) large() bool { return r.PayloadBytes > protocol.BasePayloadBytes }
+func (c *changes) large() bool {
+	for i := range c.rows {
+		if c.rows[i].large() {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *row) large() bool { return r.PayloadBytes > protocol.BasePayloadBytes }
 
 func (t *table) raiseFormat(format uint64) {
 	t.format = max(t.format, format)

@@ -93,6 +93,8 @@ func (q *Queue) replaceTree(ctx context.Context, staged *stagedTree) error {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.treeWriter.Lock()
+	defer q.treeWriter.Unlock()
 	q.snapshots.cancel(errors.New("an import replaced the queue"))
 	q.db, staged.db = staged.db, q.db
 	q.space, staged.space = staged.space, q.space
@@ -180,7 +182,7 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			if len(imported.Job.Payload) > 0 {
 				r.job = encodeJob(imported.Job)
 			}
-			if _, err := t.writeEntry(&r); err != nil {
+			if err := t.writeEntry(&r); err != nil {
 				return err
 			}
 			t.addAttachment(attachment{kindCheckpoint.key(r.StoreSeq), imported.Job.Checkpoint})
@@ -219,7 +221,7 @@ func (st *stagedTree) writeIDs(ctx context.Context, ids *idSorter) (err error) {
 	var previous queue.JobRef
 	for err == nil && !ids.empty() {
 		err = st.update(func(t *table) error {
-			t.ids.FillPercent = appendFill
+			t.ids.FillPercent = 0.9 // they come in order, but later ids need room between them
 			for n := 0; n < idsPerTransaction && !ids.empty(); n++ {
 				ref, err := ids.pop()
 				if err != nil {

@@ -25,10 +25,10 @@ type journal struct {
 	file disk
 	journalShape
 	journalMark
-	at      int64 // where the next record goes, in the half of the generation after the mark's
-	last    int64 // where the last one begins that was found at opening
-	written int64 // up to here the blocks of the half were written once; a sync of such blocks does without the file system's own log
-	failed  bool  // at holds what a failed write left
+	at      int64    // where the next record goes, in the half of the generation after the mark's
+	last    int64    // where the last one begins that was found at opening
+	written [2]int64 // up to here the blocks of each half were written once; a sync of such blocks does without the file system's own log
+	failed  bool     // at holds what a failed write left
 }
 
 // disk is what a journal needs of a file.
@@ -162,12 +162,12 @@ func (j *journal) write(blocks []byte, end int64) error {
 	if _, err := j.file.WriteAt(blocks, start+j.at); err != nil {
 		return err
 	}
-	if end > j.written {
+	if written := &j.written[(j.generation+1)%2]; end > *written {
 		ahead := min(end+writtenAhead, j.half)
 		if err := writeZeros(j.file, start+end, ahead-end); err != nil {
 			return err
 		}
-		j.written = ahead
+		*written = ahead
 	}
 	return j.file.Sync()
 }
@@ -187,10 +187,7 @@ func (j *journal) erase() error {
 // turn ends the generation: the next record opens the other half, which must be free.
 func (j *journal) turn() journalMark {
 	j.generation++
-	j.at, j.written = 0, j.half
-	if j.generation < 2 { // else the half was full once
-		j.written = 0
-	}
+	j.at = 0
 	return j.journalMark
 }
 
@@ -200,20 +197,20 @@ func (j *journal) checksum(record []byte) uint32 {
 
 // replay visits the changes of each group that follows a mark in its generation, and goes to their end. It returns how many there are.
 func (j *journal) replay(mark journalMark, visit func(changes []byte) error) (int, error) {
-	half := make([]byte, j.half)
 	generation := mark.generation + 1
-	if _, err := j.file.ReadAt(half, j.start(generation)); err != nil {
-		return 0, err
-	}
-	j.journalMark, j.at, j.last, j.written = mark, 0, 0, j.half
+	j.journalMark, j.at, j.last = mark, 0, 0
 	groups := 0
-	for j.at < j.half {
-		record := j.record(half[j.at:], generation)
-		if record == nil {
-			break
-		}
-		if number := binary.BigEndian.Uint64(record[16:]); number != j.number+1 {
-			return groups, fmt.Errorf("%w: damaged queue.log: group %d follows group %d", queue.ErrConflict, number, j.number)
+	for at := int64(0); at < j.half; at = max(at+journalBlock, j.at) {
+		found, record, err := j.read(j.start(generation)+at, generation)
+		switch {
+		case err != nil:
+			return groups, err
+		case record == nil:
+			continue
+		case at > j.at:
+			return groups, fmt.Errorf("%w: damaged queue.log: a group behind group %d is there, but not the next", queue.ErrConflict, j.number)
+		case found.number != j.number+1:
+			return groups, fmt.Errorf("%w: damaged queue.log: group %d follows group %d", queue.ErrConflict, found.number, j.number)
 		}
 		if err := visit(record[journalHeader:]); err != nil {
 			return groups, err
@@ -223,12 +220,26 @@ func (j *journal) replay(mark journalMark, visit func(changes []byte) error) (in
 		j.last = j.at
 		j.at += padded(record)
 	}
-	for at := j.at; at < j.half; at += journalBlock {
-		if j.record(half[at:], generation) != nil {
-			return groups, fmt.Errorf("%w: damaged queue.log: a group behind group %d is there, but not the next", queue.ErrConflict, j.number)
-		}
-	}
 	return groups, nil
+}
+
+// read returns what the header in a block claims, or zero if there is none. It also returns the record
+// if that is whole and of the generation.
+func (j *journal) read(at int64, generation uint64) (claim journalMark, record []byte, err error) {
+	header := make([]byte, journalHeader)
+	if _, err := j.file.ReadAt(header, at); err != nil || binary.BigEndian.Uint32(header) != journalMagic {
+		return claim, nil, err
+	}
+	claim = journalMark{generation: binary.BigEndian.Uint64(header[8:]), number: binary.BigEndian.Uint64(header[16:])}
+	length := int64(binary.BigEndian.Uint32(header[24:])) + journalHeader
+	if claim.generation != generation || at%j.half+length > j.half {
+		return claim, nil, nil
+	}
+	record = make([]byte, length)
+	if _, err := j.file.ReadAt(record, at); err != nil {
+		return claim, nil, err
+	}
+	return claim, j.record(record, generation), nil
 }
 
 // secure makes the last record durable that was found: its writer may have ended before it was, or been told that it was not. A sync

@@ -1,10 +1,10 @@
 package local
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -15,9 +15,8 @@ import (
 
 // layer is what a generation of the journal changes: it lies over the tree until it is written there.
 type layer struct {
-	rows        map[int64]*row
+	rows        rowSet
 	ids         map[string]*row // the newest of each id, which may be gone
-	free        []row           // where the next rows go
 	attachments map[attachmentKey][]byte
 	before      outcomes      // before all changes
 	state       state         // after all changes
@@ -26,6 +25,8 @@ type layer struct {
 	audit       []queue.AuditLine
 	groups      int       // whose changes these are
 	cost        int64     // bounds the space that the changes need in the tree
+	replayed    bool      // its rows do not know whether they are fresh
+	heap        int64     // estimates the memory that the layer holds
 	oldest      time.Time // no window in here started earlier; zero without any
 	swept       []byte    // no window of the tree up to this key is to be found any more
 }
@@ -38,55 +39,63 @@ type row struct {
 	fresh bool   // the tree knows nothing of the entry
 }
 
+// The memory of a row and of an attachment, with their indexes but without their texts and values.
+const (
+	rowHeap        = 288
+	attachmentHeap = 96
+)
+
 func newLayer(s state) *layer {
-	return &layer{rows: map[int64]*row{}, ids: map[string]*row{}, state: s, before: s.outcomes}
+	return &layer{rows: rowSet{base: s.cursor}, ids: map[string]*row{}, state: s, before: s.outcomes}
 }
 
-// put adds a row, over one that may be there.
-func (l *layer) put(r row) {
-	at := l.rows[r.StoreSeq]
+// put adds a copy of a row, over one that may be there.
+func (l *layer) put(r *row) {
+	at, fresh, job := l.rows.get(r.StoreSeq), r.fresh, r.job
 	if at != nil {
-		r.fresh = at.fresh
-		if r.job == nil && !r.over() {
-			r.job = at.job
+		fresh = at.fresh
+		if job == nil && !r.over() {
+			job = at.job
 		}
 	} else {
-		at = l.place()
-		l.rows[r.StoreSeq] = at
-		if known := l.ids[r.MessageID]; known == nil || known.StoreSeq < r.StoreSeq { // else the id was stored anew
+		at = l.rows.add(r.StoreSeq)
+		l.heap += rowHeap + int64(len(r.MessageID))
+		if fresh || l.isNewest(r) {
 			l.ids[r.MessageID] = at
 		}
 	}
-	*at = r
+	l.heap += int64(len(job) + len(r.Reason) - len(at.job) - len(at.Reason))
+	*at = *r
+	at.fresh, at.job = fresh, job
 	if r.Aging() && !r.gone && (l.oldest.IsZero() || r.Since.Before(l.oldest)) {
 		l.oldest = r.Since
 	}
 }
 
+// isNewest reports whether the layer has no later job with the row's id.
+func (l *layer) isNewest(r *row) bool {
+	known := l.ids[r.MessageID]
+	return known == nil || known.StoreSeq < r.StoreSeq
+}
+
+// whole returns all that the tree has to learn. The ids are sorted and apart from the rows, so that
+// each page of their index is written once, however many transactions the layer takes. They come
+// first, because the first release does not add the id of a row that it finds in the tree.
+func (l *layer) whole() piece {
+	p := piece{rows: l.rows.sorted(), attachments: l.sortedAttachments()}
+	p.ids = make([]*row, 0, len(p.rows))
+	for _, r := range p.rows {
+		// Only a row that is gone can share its id with a later one.
+		if r.gone && l.ids[r.MessageID] == r || !r.gone && (r.fresh || l.replayed) {
+			p.ids = append(p.ids, r)
+		}
+	}
+	slices.SortFunc(p.ids, func(a, b *row) int { return strings.Compare(a.MessageID, b.MessageID) })
+	return p
+}
+
 // over tells whether the job needs its bytes no more.
 func (r *row) over() bool { return r.gone || r.Settled() }
-
-// rowsAtATime are made together.
-const rowsAtATime = 64
-
-func (l *layer) place() *row {
-	if len(l.free) == 0 {
-		l.free = make([]row, rowsAtATime)
-	}
-	at := &l.free[0]
-	l.free = l.free[1:]
-	return at
-}
-
-// sorted are the rows in ascending sequence.
-func (l *layer) sorted() []*row {
-	rows := make([]*row, 0, len(l.rows))
-	for _, r := range l.rows {
-		rows = append(rows, r)
-	}
-	slices.SortFunc(rows, func(a, b *row) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
-	return rows
-}
 
 // changes are what a group does to a layer.
 type changes struct {
@@ -105,7 +114,7 @@ type changes struct {
 // add puts the changes into the layer.
 func (l *layer) add(c *changes) {
 	for i := range c.rows {
-		l.put(c.rows[i])
+		l.put(&c.rows[i])
 	}
 	for _, a := range c.attachments {
 		l.attach(a)
@@ -173,7 +182,7 @@ func appendRow(b []byte, r *row) []byte {
 	if r.job != nil {
 		flags |= rowJob
 	}
-	b = appendEntry(binary.AppendUvarint(append(b, flags), uint64(r.StoreSeq)), r.Entry)
+	b = appendEntry(binary.AppendUvarint(append(b, flags), uint64(r.StoreSeq)), &r.Entry)
 	if r.job != nil {
 		b = append(binary.AppendUvarint(b, uint64(len(r.job))), r.job...)
 	}

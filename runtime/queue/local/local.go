@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -49,6 +50,8 @@ const (
 
 	// mostRows bounds a layer, and so the heap.
 	mostRows = 64 << 10
+	// memoryShares divides Options.MemoryBytes among two layers and one transaction of the tree.
+	memoryShares = 3
 
 	fileName    = "queue.db"
 	journalName = "queue.log"
@@ -76,6 +79,9 @@ type Options struct {
 	// Holder names this process to one that is kept out of the directory meanwhile, in at most 256 bytes on one line; longer ones are cut.
 	// Empty means its number and its host.
 	Holder string
+	// MemoryBytes is roughly the most heap that the queue uses for changes on their way to the tree,
+	// beside one group of writes. Less memory means more frequent writes. Zero means about 200 MiB.
+	MemoryBytes int64
 
 	half     int64 // bytes of half a new journal; zero means a share of the volume
 	mostRows int   // zero means mostRows
@@ -91,21 +97,28 @@ type Queue struct {
 	window atomic.Int64
 	format atomic.Uint64
 
-	committer *groupcommit.Committer[operationBody] // held during a Load
-	journal   *journal                              // of the committer's holder, as what follows
-	record    []byte                                // is used again, as is
-	rows      []row
-	settling  *settling // nil if nothing is frozen
-	mostRows  int
-	perRow    int64 // bytes that a row touched in the last piece; the settling's
-	swept     bool  // the tree holds no attachment of an ended job
-	doubtful  bool  // a group that went to the tree at once failed, and may show there
+	committer     *groupcommit.Committer[operationBody] // held during a Load
+	journal       *journal                              // of the committer's holder, as what follows
+	record        []byte                                // is used again, as is
+	rows          []row
+	settling      *settling // nil if nothing is frozen
+	mostRows      int
+	memory        int64
+	perID, perRow int64    // bytes that each touched in the last piece; the settling's
+	repacker      repacker // the settling's
+	peak          int64    // the highest demand since the reclaimer looked
+	swept         bool     // the tree holds no attachment of an ended job
+	doubtful      bool     // a group that went to the tree at once failed, and may show there
 
 	mu     sync.RWMutex // guards which layers there are and what they hold; only the holder of the committer adds to the active one
 	active *layer
 	frozen *layer // nil, or on its way to the tree
 
+	// treeWriter is held during a write transaction and the measurement after it. It comes after mu.
+	treeWriter sync.Mutex
+
 	snapshots snapshots
+	reclaimer reclaimer
 
 	gate     func() error // tests make commits hang or fail here; nil otherwise
 	treeGate func() error // and the tree's here
@@ -130,8 +143,11 @@ func Open(ctx context.Context, options Options) (*Queue, error) {
 	if options.Dir == "" || options.FlowUID == "" {
 		return nil, errors.New("local queue: Dir and FlowUID are required")
 	}
-	q := &Queue{clock: options.Clock, random: options.Random, mostRows: cmp.Or(options.mostRows, mostRows), perRow: firstRow}
+	q := &Queue{clock: options.Clock, random: options.Random, mostRows: cmp.Or(options.mostRows, mostRows), perID: firstRow, perRow: firstRow}
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.commit, Apart: func(error) bool { return true }})
+	if q.memory = options.MemoryBytes; q.memory <= 0 {
+		q.memory = math.MaxInt64
+	}
 	if q.clock == nil {
 		q.clock = time.Now //nolint:forbidigo // the default of the injected clock
 	}
@@ -243,6 +259,7 @@ func (q *Queue) remember(fields []byte) error {
 		return errStaleTree
 	}
 	q.active.add(c)
+	q.active.replayed = true
 	return nil
 }
 
@@ -255,6 +272,7 @@ func (q *Queue) Close() error {
 	if !q.committer.Close() {
 		return nil
 	}
+	q.reclaimer.running.Lock() // it sees that the committer is closed, and no other starts
 	q.snapshots.close()
 	_ = q.drain()
 	return q.release()

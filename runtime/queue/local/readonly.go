@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"os"
 	"path/filepath"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -62,8 +63,8 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 		return err
 	}
 	q.active = newLayer(t.state)
-	if err := t.checkIndexes(ctx); err != nil || format == oldestFormat {
-		return err
+	if format == oldestFormat {
+		return t.checkIndexes(ctx, nil)
 	}
 	_, _, secretErr := t.secret()
 	_, workersErr := t.readWorkers()
@@ -75,17 +76,24 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 		return err
 	}
 	_, err = q.replay(mark)
-	return errors.Join(err, q.journal.close())
+	if err := errors.Join(err, q.journal.close()); err != nil {
+		return err
+	}
+	return t.checkIndexes(ctx, q.layers())
 }
 
 // checkIndexes compares the indexes of ids and windows, which have no checksums, with the entries.
-// Sums of hashes do that in sequential reads and constant memory.
-func (t *table) checkIndexes(ctx context.Context) error {
+// Sums of hashes do that in sequential reads and constant memory. It skips the ids of the layers, which
+// reach the tree before their entries.
+func (t *table) checkIndexes(ctx context.Context, layers []*layer) error {
 	var balance uint64
 	var pages pageBudget
 	seed := maphash.MakeSeed()
 	hash := func(key string, value []byte) uint64 {
 		pages.spend(t.meta.Tx(), 0)
+		if slices.ContainsFunc(layers, func(l *layer) bool { return l.ids[key] != nil }) {
+			return 0
+		}
 		return maphash.String(seed, key+string(value))
 	}
 	for _, b := range [...]bucket{rows, tombs, dead} {

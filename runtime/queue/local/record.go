@@ -60,17 +60,20 @@ const (
 	flagDetails
 )
 
-func encodeEntry(e ledger.Entry) []byte {
-	b := make([]byte, 0, 96+len(e.MessageID)+len(e.Reason))
+// entryBytes is enough room for most entries of these texts.
+func entryBytes(e *ledger.Entry) int { return 68 + len(e.MessageID) + len(e.Reason) }
+
+// sealEntry encodes the record of an entry into an empty buffer.
+func sealEntry(b, key []byte, e *ledger.Entry) []byte {
 	if b = appendEntry(b, e); e.Details != nil {
 		b[1] |= flagDetails
 		b = appendDetails(b, e.Details)
 	}
-	return seal(seqKey(e.StoreSeq), b)
+	return seal(key, b)
 }
 
 // appendEntry encodes all of an entry but its sequence and its details.
-func appendEntry(b []byte, e ledger.Entry) []byte {
+func appendEntry(b []byte, e *ledger.Entry) []byte {
 	flags := byte(0)
 	if e.Accepted {
 		flags |= flagAccepted
@@ -105,7 +108,7 @@ func decodeEntry(key, record []byte) (ledger.Entry, error) {
 	return e, nil
 }
 
-// entry reads what appendEntry or encodeEntry wrote.
+// entry reads what appendEntry or sealEntry wrote.
 func (r *reader) entry() ledger.Entry {
 	e := ledger.Entry{Status: ledger.Status(r.Byte())}
 	flags := r.Byte()

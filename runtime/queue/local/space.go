@@ -10,38 +10,44 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
 const (
 	// reserveBytes stay behind every store for the commits that store nothing: a tree that is never overwritten in place needs free
 	// pages even to forget something. They are enough for a thousand changes that lie wide apart.
 	reserveBytes = 4 << 20
-	// reservePerJob stays as well for each unsettled job: its tombstone is written long before the pages that it leaves can be
-	// used again.
-	reservePerJob = 256
+	// reservePerJob stays as well for each unsettled job, for a short reason and a back-off. Its
+	// tombstone needs nothing, because it is smaller than the job; see repack.
+	reservePerJob = 96
 	// reservePerOutcome is added to that in a queue with results or callbacks, which a full volume
 	// has to record too.
-	reservePerOutcome = 512
-	// reserveLast is the part of the reserve that they leave, so that they can be removed again.
+	reservePerOutcome = 672
+	// reserveEarly is added for the first earlyJobs of a queue that has had neither so far, and yet
+	// may have to record them on a full volume.
+	reserveEarly = 160
+	earlyJobs    = 32 << 10
+	// reserveLast is the part of the reserve that results and callbacks leave, so that they can be removed again.
 	reserveLast = reserveBytes / 4
 	// reserveText is the part of the reserve that texts for people may use. Beyond it they are cut short: nothing depends on them.
 	reserveText = reserveBytes / 2
 	// shortText is what remains of them then, in bytes.
 	shortText = 64
 
-	// costPerJob is what the tree grows by for a job, beside its bytes.
-	costPerJob = 1 << 10
-
 	// growBytes is the most that the file takes from the volume ahead of its need.
-	growBytes = 16 << 20
+	growBytes = 8 << 20
 )
 
 // space is the part of the volume that belongs to the tree's file: pages in use, free pages, and a tail that no page has used yet. The
 // engine lets a file grow by holes, which a full volume cannot fill; so stores take real space for the tail and leave a reserve
 // of it, and what must pass on a full volume lives on that.
+//
+// After reclaim, end can lie below size, and the free pages above it can be holes. bbolt takes the
+// lowest free page first, so it reaches no hole while the pages in use fit below end.
 type space struct {
 	file    *os.File
 	page    int64
+	sparse  bool       // the file system can punch holes and fill them again
 	growing sync.Mutex // one takes space at a time, and nobody else waits for that
 
 	mu   sync.Mutex // guards what follows
@@ -68,7 +74,7 @@ func openSpace(path string, page int) (*space, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &space{file: file, page: int64(page)}, nil
+	return &space{file: file, page: int64(page), sparse: supportsHoles(file)}, nil
 }
 
 func (s *space) close() error { return s.file.Close() }
@@ -79,8 +85,13 @@ func (s *space) measure(db *bolt.DB) error {
 	return db.View(func(tx *bolt.Tx) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		switch {
+		case s.size == 0 && s.sparse:
+			s.end = min(firstHole(s.file), tx.Size()) / s.page * s.page
+		case s.end >= s.size:
+			s.end = max(s.end, tx.Size()) // the new pages were written
+		}
 		s.size, s.free = tx.Size(), int64(stats.FreePageN+stats.PendingPageN)*s.page
-		s.end = max(s.end, s.size) // pages below that were written once
 		return nil
 	})
 }
@@ -103,8 +114,9 @@ func (s *space) used() int64 {
 func (s *space) grow(bytes int64) (int64, error) {
 	s.growing.Lock()
 	defer s.growing.Unlock()
-	bytes = (bytes + s.page - 1) / s.page * s.page
-	ahead := min(max(s.used()/8, 1<<20), growBytes) / s.page * s.page
+	bytes = s.wholePages(bytes)
+	end, _ := s.extent()
+	ahead := min(max(end/8, 1<<20), growBytes) / s.page * s.page
 	if err := s.extend(bytes + ahead); err == nil {
 		return bytes + ahead, nil
 	}
@@ -116,15 +128,25 @@ func (s *space) grow(bytes int64) (int64, error) {
 func (s *space) hold(missing int64) {
 	s.growing.Lock()
 	defer s.growing.Unlock()
-	for ; missing >= s.page; missing /= 2 {
-		_ = s.extend(missing)
+	for step := missing; missing > 0 && step > s.page/2; {
+		if bytes := s.wholePages(min(step, missing)); s.extend(bytes) == nil {
+			missing -= bytes
+		} else {
+			step /= 2
+		}
 	}
 }
 
-func (s *space) extend(bytes int64) error {
+func (s *space) wholePages(bytes int64) int64 { return (bytes + s.page - 1) / s.page * s.page }
+
+func (s *space) extent() (end, size int64) {
 	s.mu.Lock()
-	end := s.end
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	return s.end, s.size
+}
+
+func (s *space) extend(bytes int64) error {
+	end, _ := s.extent()
 	if err := allocate(s.file, end, bytes); err != nil {
 		return err
 	}
@@ -137,19 +159,63 @@ func (s *space) extend(bytes int64) error {
 	return nil
 }
 
-// reserve is how many bytes must stay behind a store.
-func reserve(s state) int64 { return reserveBytes + (s.stored+s.dead)*s.reservePerJob() }
-
-func (s *state) reservePerJob() int64 {
-	if s.outcomes == (outcomes{}) {
-		return reservePerJob
+// shrink lowers the end, so that the blocks above it can be given back.
+func (s *space) shrink(end int64) {
+	s.growing.Lock()
+	defer s.growing.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.sparse {
+		end = max(end, s.size)
 	}
-	return reservePerJob + reservePerOutcome
+	s.end = min(s.end, s.wholePages(end))
+}
+
+// punch gives back those blocks of a range of free pages that lie above the end.
+func (s *space) punch(from, to int64) error {
+	s.growing.Lock()
+	defer s.growing.Unlock()
+	end, _ := s.extent()
+	if from = max(from, end); from >= to {
+		return nil
+	}
+	return punchHole(s.file, from, to-from)
+}
+
+// truncate cuts the file off above the end, but not below size.
+func (s *space) truncate(size int64) error {
+	s.growing.Lock()
+	defer s.growing.Unlock()
+	end, _ := s.extent()
+	return s.file.Truncate(max(end, size))
+}
+
+// reserve is how many bytes must stay behind a store.
+func reserve(s state) int64 {
+	jobs := s.stored + s.dead
+	if s.outcomes == (outcomes{}) {
+		return reserveBytes + jobs*reservePerJob + min(jobs, earlyJobs)*reserveEarly
+	}
+	return reserveBytes + jobs*(reservePerJob+reservePerOutcome)
 }
 
 // attachmentCost bounds what the tree grows by for an attachment of so many bytes.
-func attachmentCost(bytes int) int64 { return int64(bytes)*7/6 + costPerJob/2 }
+func attachmentCost(bytes int) int64 { return int64(bytes)*7/6 + 512 }
 
-// costOf bounds what the tree grows by for new jobs of so many bytes: two records of a job to a page, and its entry, its id and their
-// keys, on pages that may be half full.
-func costOf(bytes, jobs int) int64 { return int64(bytes)*7/6 + int64(jobs)*costPerJob }
+// jobCost estimates what the tree grows by for a new job of so many encoded bytes.
+func jobCost(e *ledger.Entry, bytes int) int64 {
+	const (
+		pageBytes  = 4096
+		partExtra  = elementBytes + 16 // key, count and checksum
+		entryExtra = elementBytes + 72 // key and fields of a fixed size
+		indexExtra = elementBytes + 8
+	)
+	// Any two parts share a page. A smaller part leaves at most its own size of a page unused.
+	last := bytes%partBytes + partExtra
+	cost := bytes/partBytes*pageBytes/2 + min(pageBytes/2, last*pageBytes/(pageBytes-last))
+	cost += entryExtra + len(e.MessageID) + 2*(indexExtra+len(e.MessageID)) // half of the index can be unused
+	if d := e.Details; d != nil {
+		cost += len(d.Submitter) + len(d.Schedule.Key)
+	}
+	return int64(cost + cost/32) // with the branch pages
+}

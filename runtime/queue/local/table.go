@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -62,8 +60,13 @@ func bucketOf(status ledger.Status) bucket {
 	}
 }
 
-// appendFill is how full pages get in buckets whose keys rise; the engine's default of one half suits random keys.
-const appendFill = 0.9
+// How full a page is left when it splits.
+const (
+	// appendFill is for buckets whose keys rise.
+	appendFill = 1.0
+	// idFill suits both random ids and rising ones.
+	idFill = 0.7
+)
 
 // initialise makes the buckets of an empty queue.
 func initialise(tx *bolt.Tx, flow string, shape journalShape) error {
@@ -127,21 +130,24 @@ type table struct {
 	}
 	details detailsBlock
 
+	cursors map[*bolt.Bucket]*bolt.Cursor // for get
+	key     []byte                        // used again for each key; bbolt copies those that it keeps
+	values  []byte                        // the rest of a block for values, which bbolt does not copy
+
 	format  uint64
 	state   state
 	failure error // the first write that the engine refused; the whole transaction is void then
 }
 
 func openTable(tx *bolt.Tx) (*table, error) {
-	t := &table{}
+	t := &table{cursors: map[*bolt.Bucket]*bolt.Cursor{}}
 	for i, b := range [...]**bolt.Bucket{&t.meta, &t.ids, &t.rows, &t.dead, &t.tombs, &t.jobs, &t.aging, &t.audit} {
 		if *b = tx.Bucket(buckets[i]); *b == nil {
 			return nil, fmt.Errorf("%w: bucket %s is missing", queue.ErrConflict, buckets[i])
 		}
-		if *b != t.ids {
-			(*b).FillPercent = appendFill
-		}
+		(*b).FillPercent = appendFill
 	}
+	t.ids.FillPercent = idFill
 	t.workers, t.format = tx.Bucket(bucketWorkers), uint64(keySeq(t.meta.Get(keyFormat)))
 	var err error
 	if t.state, err = decodeState(keyState, t.meta.Get(keyState)); err != nil {
@@ -161,7 +167,7 @@ func (t *table) journal() (journalShape, journalMark, error) {
 
 // ByID implements ledger.View.
 func (t *table) ByID(id string) (ledger.Entry, bool, error) {
-	key := t.ids.Get([]byte(id))
+	key := t.get(t.ids, t.idKey(id))
 	if key == nil {
 		return ledger.Entry{}, false, nil
 	}
@@ -174,7 +180,7 @@ func (t *table) ByID(id string) (ledger.Entry, bool, error) {
 
 func (t *table) entry(key []byte) (ledger.Entry, bool, error) {
 	for _, b := range [...]bucket{rows, tombs, dead} {
-		if record := t.bucket(b).Get(key); record != nil {
+		if record := t.get(t.bucket(b), key); record != nil {
 			e, err := t.decode(b, key, record)
 			return e, err == nil, err
 		}
@@ -226,36 +232,52 @@ func (t *table) job(seq int64) (protocol.Job, error) {
 	return job, nil
 }
 
-// write brings the tree to what the rows say, whatever it knew of them before. The ids go in their order: so each page of their index is
-// met once, and its keys are added one behind the other.
-func (t *table) write(changed []*row, attachments []attachment, cursor int64) error {
-	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the layer
-	t.put(t.meta, keyState, encodeState(keyState, t.state))
-	var added []*row
-	for _, r := range changed {
-		known, err := t.writeEntry(r)
-		if err != nil {
-			return err
-		}
-		if !known && !r.gone {
-			added = append(added, r)
-		}
-	}
-	slices.SortFunc(added, func(a, b *row) int { return strings.Compare(a.MessageID, b.MessageID) })
-	for _, r := range added {
-		t.put(t.ids, []byte(r.MessageID), seqKey(r.StoreSeq))
-	}
-	t.flushDetails()
-	return t.writeAttachments(attachments)
+// piece is a part of a layer that one transaction writes.
+type piece struct {
+	ids         []*row // their ids are added to the index, or removed if they are gone
+	rows        []*row
+	attachments []attachment
 }
 
-// writeEntry writes one row but for its id, unless that is forgotten. It returns whether the tree knew the entry.
-func (t *table) writeEntry(r *row) (known bool, err error) {
-	key := seqKey(r.StoreSeq)
+func (p *piece) len() int { return len(p.ids) + len(p.rows) + len(p.attachments) }
+
+// cut splits off the first n changes.
+func (p *piece) cut(n int) (head, rest piece) {
+	ids := min(n, len(p.ids))
+	rows := min(n-ids, len(p.rows))
+	n -= ids + rows
+	return piece{p.ids[:ids], p.rows[:rows], p.attachments[:n]}, piece{p.ids[ids:], p.rows[rows:], p.attachments[n:]}
+}
+
+// write brings the tree to what a piece says, whatever it knew before.
+func (t *table) write(p piece, cursor int64) error {
+	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the layer
+	t.put(t.meta, keyState, encodeState(keyState, t.state))
+	for _, r := range p.ids {
+		switch id := t.idKey(r.MessageID); {
+		case r.gone:
+			t.delete(t.ids, id)
+		case r.fresh || keySeq(t.get(t.ids, id)) != r.StoreSeq:
+			t.put(t.ids, id, t.seqKey(r.StoreSeq))
+		}
+	}
+	for _, r := range p.rows {
+		if err := t.writeEntry(r); err != nil {
+			return err
+		}
+	}
+	t.flushDetails()
+	return t.writeAttachments(p.attachments)
+}
+
+// writeEntry writes one row but for its id.
+func (t *table) writeEntry(r *row) (err error) {
+	var known bool
+	key := t.seqKey(r.StoreSeq)
 	var before ledger.Entry
 	if !r.fresh {
 		if before, known, err = t.entry(key); err != nil {
-			return known, err
+			return err
 		}
 	}
 	if known && (r.gone || bucketOf(before.Status) != bucketOf(r.Status)) {
@@ -266,7 +288,7 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 			t.deleteAttachment(k.key(r.StoreSeq))
 		}
 	}
-	t.putEntry(r, known && !before.Settled())
+	t.putEntry(key, r, known && !before.Settled())
 	switch over := r.over(); {
 	case !known && !over:
 		if r.large() {
@@ -278,19 +300,16 @@ func (t *table) writeEntry(r *row) (known bool, err error) {
 	}
 	aged, ages := known && before.Aging(), r.Aging() && !r.gone
 	if aged && !ages {
-		t.delete(t.aging, agingKey(before))
+		t.delete(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &before))
 	} else if ages && !aged {
-		t.put(t.aging, agingKey(r.Entry), nil)
+		t.put(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &r.Entry), nil)
 	}
-	if known && r.gone && bytes.Equal(t.ids.Get([]byte(r.MessageID)), key) { // else the id was stored anew
-		t.delete(t.ids, []byte(r.MessageID))
-	}
-	return known, nil
+	return nil
 }
 
 // putEntry writes an entry with its details, unless it is gone. attached says that the tree may have
 // details of it in an attachment.
-func (t *table) putEntry(r *row, attached bool) {
+func (t *table) putEntry(key []byte, r *row, attached bool) {
 	own := r.Entry
 	if own.Details != nil && t.format < FormatJobFeatures && !r.over() {
 		t.putDetails(r.StoreSeq, slotOf(&own))
@@ -299,7 +318,7 @@ func (t *table) putEntry(r *row, attached bool) {
 		t.putDetails(r.StoreSeq, detailsSlot{})
 	}
 	if !r.gone {
-		t.put(t.bucket(bucketOf(r.Status)), seqKey(r.StoreSeq), encodeEntry(own))
+		t.put(t.bucket(bucketOf(r.Status)), key, sealEntry(t.buffer(entryBytes(&own)), key, &own))
 	}
 }
 
@@ -314,7 +333,7 @@ func (t *table) putParts(b *bolt.Bucket, prefix, fields []byte) {
 func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, leastBytes int) {
 	for part := 0; ; part++ {
 		key := partKey(prefix, part)
-		record := b.Get(key)
+		record := t.get(b, key)
 		if record == nil && part*partBytes >= leastBytes {
 			return
 		}
@@ -351,9 +370,47 @@ func (t *table) finish(l *layer, shape journalShape, mark journalMark) error {
 }
 
 // agingKey sorts by the start of the window; flipping the sign bit makes times before 1970 sort first.
-func agingKey(e ledger.Entry) []byte {
-	key := binary.BigEndian.AppendUint64(nil, uint64(e.Since.UnixNano())^(1<<63))
-	return append(key, seqKey(e.StoreSeq)...)
+func agingKey(e ledger.Entry) []byte { return appendAgingKey(nil, &e) }
+
+const agingKeyBytes = 16
+
+func appendAgingKey(b []byte, e *ledger.Entry) []byte {
+	b = binary.BigEndian.AppendUint64(b, uint64(e.Since.UnixNano())^(1<<63))
+	return binary.BigEndian.AppendUint64(b, uint64(e.StoreSeq))
+}
+
+// buffer returns an empty slice with room for so many bytes.
+func (t *table) buffer(size int) []byte {
+	const blockBytes = 4 << 10
+	if size > len(t.values) {
+		t.values = make([]byte, max(size, blockBytes))
+	}
+	b := t.values[:0:size]
+	t.values = t.values[size:]
+	return b
+}
+
+func (t *table) seqKey(seq int64) []byte {
+	return binary.BigEndian.AppendUint64(t.buffer(8), uint64(seq))
+}
+
+// idKey is valid until its next call.
+func (t *table) idKey(id string) []byte {
+	t.key = append(t.key[:0], id...)
+	return t.key
+}
+
+// get is b.Get without the allocations of a new cursor.
+func (t *table) get(b *bolt.Bucket, key []byte) []byte {
+	cursor := t.cursors[b]
+	if cursor == nil {
+		cursor = b.Cursor()
+		t.cursors[b] = cursor
+	}
+	if found, value := cursor.Seek(key); bytes.Equal(found, key) {
+		return value
+	}
+	return nil
 }
 
 func (t *table) put(b *bolt.Bucket, key, value []byte) { t.wrote(b.Put(key, value)) }

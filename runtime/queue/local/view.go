@@ -25,7 +25,7 @@ func (v *view) holding() *view {
 // row is the newest that the layers say about a sequence, or nil.
 func (v *view) row(seq int64) *row {
 	for _, l := range v.layers {
-		if r := l.rows[seq]; r != nil {
+		if r := l.rows.get(seq); r != nil {
 			return r
 		}
 	}
@@ -95,7 +95,7 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 // job is what the layers hold of a job: its bytes, or nothing if it is over, or is elsewhere: in the tree if anywhere.
 func (v *view) job(seq int64) (job []byte, elsewhere bool) {
 	for _, l := range v.layers {
-		if r := l.rows[seq]; r != nil && (r.job != nil || r.over()) {
+		if r := l.rows.get(seq); r != nil && (r.job != nil || r.over()) {
 			return r.job, false
 		}
 	}
@@ -113,8 +113,8 @@ func (v *view) changedFor(b bucket) []row {
 func (v *view) pick(limit int, matters func(*row) bool) []row {
 	var newest []*row
 	for _, l := range v.layers {
-		for seq, r := range l.rows {
-			if matters(r) && v.row(seq) == r {
+		for r := range l.rows.all {
+			if matters(r) && v.row(r.StoreSeq) == r {
 				newest = append(newest, r)
 			}
 		}

@@ -32,7 +32,8 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			return err
 		}
 		d.extended = d.extended || plan.Extended
-		for _, change := range plan.Changes {
+		for i := range plan.Changes {
+			change := &plan.Changes[i]
 			var job []byte
 			if change.Job >= 0 {
 				job = jobs[change.Job]
@@ -52,9 +53,12 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	return result, nil
 }
 
+// probeCost is the cost of the job for which HasRoom asks.
+const probeCost = 1 << 10
+
 // HasRoom implements queue.Roomy.
 func (q *Queue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return d.makeRoom(0, 1) })
+	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return d.makeRoom(probeCost, 1) })
 }
 
 // Redrive implements queue.WorkQueue.
@@ -95,7 +99,7 @@ func (q *Queue) alter(
 		}
 		line := queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)}
 		if err = d.note(line); err == nil {
-			d.apply(change, nil)
+			d.apply(&change, nil)
 		}
 		return err
 	})
@@ -106,7 +110,7 @@ func (q *Queue) alter(
 }
 
 // Compact implements queue.WorkQueue. Ids lie anywhere in their index, so on a full volume many of them may need more pages than
-// there are free; a few then make room for more.
+// there are free; a few then make room for more. It also starts to give unused space back to the volume.
 func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
 	for {
 		removed := 0
@@ -115,6 +119,7 @@ func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int,
 			return err
 		})
 		if err == nil {
+			q.startReclaim()
 			return removed, nil
 		}
 		if limit /= 8; limit == 0 || !outOfSpace(err) {
