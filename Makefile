@@ -229,6 +229,13 @@ bench-operator: cluster-bin ## Measure the operator with a thousand workers on a
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) go test -tags integration -count=1 -v -timeout 0 ./test/integration/scale \
 		-run 'TestAThousandWorkers|TestDeployments' -args $(ARGS)
 
+.PHONY: bench-elastic
+bench-elastic: cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs under bursts, a rollout and a node drain, and update docs/elastic-benchmark.md (ARGS=-h; with ARGS, printed only)
+	@hack/setup.sh cluster brokers
+	@$(PROGRESS) "building the elastic benchmark" go build -C test/elastic -o $(abspath bin/elastic) .
+	@$(PROGRESS) "building its worker" go build -C test/elastic -o $(abspath bin/elastic-worker) ./worker
+	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic $(or $(ARGS),-write docs/elastic-benchmark.md)
+
 .PHONY: bench-console
 bench-console: workpulling ## Measure the console's pages over a million jobs, and its cost to the flow (ARGS='-jobs n -rounds n')
 	@go test -C test/console -tags browser -timeout 0 -run '^$$' -bench . -benchtime 1x . $(ARGS)

@@ -1,0 +1,53 @@
+package main
+
+import (
+	_ "embed"
+	"strings"
+	"text/template"
+)
+
+// maxPods is every system's limit on pods that are not terminating.
+const maxPods = 6
+
+// The kinds of workload.
+const (
+	kindPool       = "WorkerPool"
+	kindDeployment = "Deployment"
+	kindJob        = "Job"
+)
+
+// system is one way to run the jobs.
+type system struct {
+	// Name is also that of the system's namespace and RabbitMQ queue.
+	Name, Title      string
+	APIVersion, Kind string
+	// Mode is the argument of the worker program.
+	Mode string
+	// GraceSeconds is the pod's termination grace period. 0 leaves the default.
+	GraceSeconds int
+}
+
+var allSystems = []system{
+	{Name: "pool", Title: "WorkerPool", APIVersion: "workpulling.dev/v1alpha1", Kind: kindPool, Mode: "http"},
+	{Name: "deployment", Title: "Deployment, default grace", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume"},
+	{Name: "tuned", Title: "Deployment, tuned", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", GraceSeconds: 120},
+	{Name: "job", Title: "Job per message", Kind: kindJob, Mode: "once", GraceSeconds: 120},
+}
+
+// manifestValues are what the templates of a system read.
+type manifestValues struct {
+	system
+	Image, Program, Recorder, Broker string
+	Version, MaxPods, WindowSeconds  int
+}
+
+//go:embed manifests.yaml.tmpl
+var manifestText string
+
+var manifests = template.Must(template.New("").Parse(manifestText))
+
+func render[T any](name string, values T) (string, error) {
+	var text strings.Builder
+	err := manifests.ExecuteTemplate(&text, name, values)
+	return text.String(), err
+}
