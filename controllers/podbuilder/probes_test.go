@@ -53,7 +53,7 @@ func TestSidecarIsToldTheProbes(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got result
-		for _, variable := range pod.Spec.InitContainers[1].Env {
+		for _, variable := range pod.Spec.InitContainers[0].Env {
 			if variable.Name == runtimeconfig.EnvProbes {
 				got.Variable = variable.Value
 			}

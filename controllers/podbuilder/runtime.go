@@ -97,14 +97,25 @@ func asSidecar(c corev1.Container) corev1.Container {
 	return c
 }
 
-// install copies the prestop program into a volume, because an app's image may have no shell and no program of ours.
-func (r Runtime) install(subcommand string) corev1.Container {
+// withPrestopInstall makes the sidecar copy the prestop program into a volume, because an app's image
+// may have no shell and no program of ours. The kubelet starts no later container before the hook
+// ends, and a hook delays the pod less than an init container does.
+func withPrestopInstall(sidecar corev1.Container) corev1.Container {
+	sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: volumeBin, MountPath: runtimeconfig.BinDir})
+	sidecar.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{
+		Exec: &corev1.ExecAction{Command: []string{binSidecar, "install-prestop", runtimeconfig.BinDir}},
+	}}
+	return sidecar
+}
+
+// installLauncher copies the prestop program into the same volume, and links the launcher to it.
+func (r Runtime) installLauncher() corev1.Container {
 	return corev1.Container{
 		Name:            runtimeconfig.ContainerInstall,
 		Image:           r.Image,
 		ImagePullPolicy: corev1.PullIfNotPresent,
 		Command:         []string{binSidecar},
-		Args:            []string{subcommand, runtimeconfig.BinDir},
+		Args:            []string{"install-launcher", runtimeconfig.BinDir},
 		Resources:       *r.Resources.DeepCopy(),
 		SecurityContext: restricted(r.user),
 		VolumeMounts:    []corev1.VolumeMount{{Name: volumeBin, MountPath: runtimeconfig.BinDir}},

@@ -115,13 +115,15 @@ func addWorkerRuntime(spec *corev1.PodSpec, rt Runtime, pool *v1alpha1.WorkerPoo
 	// The API server's token is the sidecar's alone, whatever the template says of automounting: that never mounts where something is.
 	sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: volumeState, MountPath: runtimeconfig.StateDir},
 		corev1.VolumeMount{Name: volumeAPI, MountPath: runtimeconfig.APIDir, ReadOnly: true})
-	install := rt.install("install-prestop")
+	var first []corev1.Container
 	if command := pool.Spec.Handler.Command; command != nil {
-		// A runtime image without the launcher fails here, where podhealth can name the cause.
-		install = rt.install("install-launcher")
+		// A runtime image without the launcher fails in this container, where podhealth can name the cause.
+		first = []corev1.Container{rt.installLauncher(), sidecar}
 		addLauncher(spec, command)
+	} else {
+		first = []corev1.Container{withPrestopInstall(sidecar)}
 	}
-	spec.InitContainers = append([]corev1.Container{install, sidecar}, spec.InitContainers...)
+	spec.InitContainers = append(first, spec.InitContainers...)
 	spec.Volumes = append(spec.Volumes, volumes(ConfigName(pool), runtimeconfig.WorkerName(pool.Name))...)
 	spec.Volumes = append(spec.Volumes, apiVolume(),
 		corev1.Volume{Name: volumeBin, VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},

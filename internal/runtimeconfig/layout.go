@@ -33,7 +33,7 @@ const (
 	// ProducerSocket is gRPC over a Unix socket for the app beside a producer sidecar: workpulling.v1, producer endpoints alone.
 	ProducerSocket = RunDir + "/producer.sock"
 	WorkerSocket   = RunDir + "/worker.sock" // gRPC of workpulling.app.v1 over a Unix socket, for a worker's app
-	BinDir         = "/opt/workpulling/bin"  // emptyDir filled by the init container
+	BinDir         = "/opt/workpulling/bin"  // emptyDir that the runtime fills at the start
 	PrestopBin     = BinDir + "/prestop"
 )
 
@@ -41,7 +41,7 @@ const (
 const (
 	ReservedPrefix   = "workpulling-"
 	ContainerSidecar = "workpulling-sidecar" // native sidecar: init container with restartPolicy Always
-	ContainerInstall = "workpulling-install" // init container that copies prestop
+	ContainerInstall = "workpulling-install" // init container that installs the launcher of a command
 	ContainerGateway = "workpulling-gateway" // the only container of a producer without a template
 	VolumeData       = "workpulling-data"
 )

@@ -56,32 +56,6 @@ spec:
       name: workpulling-run
   initContainers:
   - args:
-    - install-prestop
-    - /opt/workpulling/bin
-    command:
-    - /workpulling/sidecar
-    image: workpulling/runtime:v0.1.0
-    imagePullPolicy: IfNotPresent
-    name: workpulling-install
-    resources:
-      limits:
-        memory: 512Mi
-      requests:
-        cpu: 50m
-        memory: 64Mi
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsNonRoot: true
-      seccompProfile:
-        type: RuntimeDefault
-    volumeMounts:
-    - mountPath: /opt/workpulling/bin
-      name: workpulling-bin
-  - args:
     - worker
     command:
     - /workpulling/sidecar
@@ -113,6 +87,13 @@ spec:
           fieldPath: spec.nodeName
     image: workpulling/runtime:v0.1.0
     imagePullPolicy: IfNotPresent
+    lifecycle:
+      postStart:
+        exec:
+          command:
+          - /workpulling/sidecar
+          - install-prestop
+          - /opt/workpulling/bin
     livenessProbe:
       failureThreshold: 6
       httpGet:
@@ -187,6 +168,8 @@ spec:
     - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       name: workpulling-api-access
       readOnly: true
+    - mountPath: /opt/workpulling/bin
+      name: workpulling-bin
   - image: example.com/migrate:1
     name: migrate
     resources: {}

@@ -86,32 +86,6 @@ spec:
       name: workpulling-run
   initContainers:
   - args:
-    - install-prestop
-    - /opt/workpulling/bin
-    command:
-    - /workpulling/sidecar
-    image: workpulling/runtime:v0.1.0
-    imagePullPolicy: IfNotPresent
-    name: workpulling-install
-    resources:
-      limits:
-        memory: 512Mi
-      requests:
-        cpu: 50m
-        memory: 64Mi
-    securityContext:
-      allowPrivilegeEscalation: false
-      capabilities:
-        drop:
-        - ALL
-      readOnlyRootFilesystem: true
-      runAsNonRoot: true
-      seccompProfile:
-        type: RuntimeDefault
-    volumeMounts:
-    - mountPath: /opt/workpulling/bin
-      name: workpulling-bin
-  - args:
     - worker
     command:
     - /workpulling/sidecar
@@ -143,6 +117,13 @@ spec:
           fieldPath: spec.nodeName
     image: workpulling/runtime:v0.1.0
     imagePullPolicy: IfNotPresent
+    lifecycle:
+      postStart:
+        exec:
+          command:
+          - /workpulling/sidecar
+          - install-prestop
+          - /opt/workpulling/bin
     livenessProbe:
       failureThreshold: 6
       httpGet:
@@ -217,6 +198,8 @@ spec:
     - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
       name: workpulling-api-access
       readOnly: true
+    - mountPath: /opt/workpulling/bin
+      name: workpulling-bin
   restartPolicy: Always
   serviceAccountName: resizer
   terminationGracePeriodSeconds: 150
