@@ -152,7 +152,7 @@ func TestB232_B025a_ExhaustedHandshakeReloads(t *testing.T) {
 
 func TestB233_ConfirmThatCannotBeWrittenReloadsNothing(t *testing.T) {
 	w := newWorld(t, nil)
-	a, b := w.worker("a", nil), w.worker("b", nil)
+	a, b := w.worker("a", concurrency(2)), w.worker("b", concurrency(2))
 	p := w.producer(10)
 	w.submit(p, "", 4)
 	session := w.ctl.Stats().Session

@@ -37,6 +37,8 @@ type binding struct {
 	suspects   []*job         // bound jobs that may crash the app
 	recalledAt Now
 	pace       pace
+	// startedAtCheck is started as of the last check for long jobs.
+	startedAtCheck int64
 
 	adopted   int  // jobs that came by claims, beyond the window if need be
 	resolving bool // the host looks up claims of it

@@ -159,6 +159,7 @@ func (c *Controller) pump(now Now) {
 		}
 		c.jobs.releaseDelayed(now)
 		c.expire()
+		c.pacer.detectLongJobs(now, c.roster)
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)
 		c.dispatcher.recall(now)

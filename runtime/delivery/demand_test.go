@@ -71,7 +71,7 @@ func TestB108_SlowWorkerGetsItsShareByDemand(t *testing.T) {
 func TestB109_UnstartedJobsAreRecalledForAnIdleWorker(t *testing.T) {
 	w, a, _ := withJobs(t, 10, nil)
 	b := w.worker("b", nil)
-	w.advance(4 * time.Second)
+	w.advance(longJob / 2)
 	if len(b.running) != 1 {
 		t.Fatal("the idle worker got nothing")
 	}
@@ -84,7 +84,9 @@ func TestB109_UnstartedJobsAreRecalledForAnIdleWorker(t *testing.T) {
 	for _, d := range b.starts {
 		w.equal("attempt", d.Attempt, 1)
 	}
-	handedBack := st.HandedBack
+	w.advance(4 * time.Second)
+	w.equal("in flight once the jobs have proved long", w.ctl.Stats().InFlight, 2)
+	handedBack := w.ctl.Stats().HandedBack
 	w.advance(time.Minute)
 	if again := w.ctl.Stats().HandedBack - handedBack; again > 0 {
 		t.Fatalf("%d more jobs were moved between two busy workers", again)

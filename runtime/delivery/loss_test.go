@@ -110,7 +110,7 @@ func TestB168_JobsWaitForAWorker(t *testing.T) {
 func TestB169_SilentWorkerIsLostAtItsDeadline(t *testing.T) {
 	w, a, _ := withJobs(t, 3, nil)
 	a.dead = true // it hangs: the stream stays open
-	b := w.worker("b", nil)
+	b := w.worker("b", concurrency(5))
 	w.advance(9 * time.Second)
 	w.equal("still held", w.ctl.Stats().Bindings[0].InFlight, 3)
 	w.submit(w.producer(10), "new", 2)

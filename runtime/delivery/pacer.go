@@ -9,8 +9,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// pacer keeps jobs in the backlog until they are about to start, once a flow has options or limits.
-// A job that waits at a worker can be neither overtaken nor held back.
+// pacer keeps jobs in the backlog until they are about to start, once a flow has options, limits or
+// long jobs. A job that waits at a worker can be neither overtaken nor held back, and behind a long
+// job it loses its turn.
 type pacer struct {
 	*env
 	jobs *jobTable
@@ -21,6 +22,34 @@ type pacer struct {
 	// meanRun is the moving average of how long a job takes a slot, or 0 before the first has ended.
 	meanRun time.Duration
 	hung    []hungAttempts
+
+	// untilUnpaced is how many short jobs in a row end the pacing that a long job has started.
+	untilUnpaced int
+	longCheckAt  Now
+}
+
+const (
+	// longJob is how long a worker may start none of its waiting jobs before the flow is paced.
+	longJob = time.Second
+	// shortRun is how many short jobs in a row show that a flow has no long ones any more.
+	shortRun = 1000
+)
+
+// detectLongJobs paces the flow if a worker has had waiting jobs, and started none, since the last
+// check. It needs no timer, because a job is overtaken only in a step.
+func (p *pacer) detectLongJobs(now Now, r *roster) {
+	if now < p.longCheckAt || r.queuingCount == 0 || r.len() < 2 {
+		return
+	}
+	p.longCheckAt = now + longJob
+	for _, b := range r.ring {
+		if b.queuing && b.conn != nil && b.started == b.startedAtCheck {
+			if oldest, n := b.waitingJobs(b.queueLength()); n > 0 && now-oldest.sentAt >= longJob {
+				p.untilUnpaced = shortRun
+			}
+		}
+		b.startedAtCheck = b.started
+	}
 }
 
 // hungAttempts are the abandoned attempts that may still run on one pod. They count against the
@@ -48,7 +77,12 @@ func (p *pace) advance(now Now) {
 	}
 }
 
-func (p *pacer) active() bool { return p.jobs.ordered || p.flowLimited() }
+func (p *pacer) active() bool { return p.jobs.ordered || p.flowLimited() || p.hasLongJobs() }
+
+// hasLongJobs is false for a flow without a backlog, whose jobs can wait only at workers.
+func (p *pacer) hasLongJobs() bool {
+	return p.untilUnpaced > 0 && (p.cfg.BacklogJobs > 0 || p.cfg.BacklogBytes > 0)
+}
 
 func (e *env) flowLimited() bool { return e.cfg.MaxConcurrency > 0 || e.cfg.StartsPerSecond > 0 }
 
@@ -120,6 +154,9 @@ func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement
 	if cmp.Or(m.Duration, took) < paceWindow {
 		b.pace.advance(now)
 		b.pace.current++
+		p.untilUnpaced = max(0, p.untilUnpaced-1)
+	} else if p.untilUnpaced > 0 {
+		p.untilUnpaced = shortRun
 	}
 }
 

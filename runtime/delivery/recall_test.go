@@ -3,6 +3,7 @@ package delivery
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,4 +99,40 @@ func TestSuspensionRecallsPrefetchedJobs(t *testing.T) {
 	p.step(SetIntake{Open: true, Dispatch: true})
 	p.confirms(20, 10*time.Second)
 	p.equal("calls", p.calls, 20)
+}
+
+func TestJobsBehindALongOneKeepTheirTurn(t *testing.T) {
+	p := newAppPool(t, 2, nil, concurrency(1))
+	p.took = time.Hour
+	p.add("long", 1)
+	p.took = appStep
+	p.add("first", 98)
+	p.add("later", 900)
+	p.runFor(2*longJob + 100*appStep)
+	started := 0
+	for id := range p.ends[p.workers[1]] {
+		started += oneIf(strings.HasPrefix(id, "first"))
+	}
+	p.equal("first jobs started while later ones are left", []any{started, p.calls < 999}, []any{98, true})
+}
+
+func TestOnlyLongJobsLimitPrefetching(t *testing.T) {
+	p := newAppPool(t, 2, nil, concurrency(1))
+	inFlightAfter := func(took, d time.Duration) int {
+		p.took = took
+		p.runFor(d)
+		return p.ctl.Stats().InFlight
+	}
+	p.took = longJob / 2
+	p.add("a", 250)
+	if n := inFlightAfter(longJob/2, 5*longJob); n < 50 {
+		t.Errorf("with short jobs the workers hold %d, want their windows", n)
+	}
+	p.equal("held with long jobs", inFlightAfter(5*longJob, 3*longJob), 2)
+	for i := range 5 {
+		p.add(fmt.Sprint("b", i, "-"), 250)
+	}
+	if n := inFlightAfter(appStep, 3*longJob+shortRun*appStep*6/10); n < 50 {
+		t.Errorf("after a run of short jobs the workers hold %d, want their windows", n)
+	}
 }
