@@ -132,27 +132,3 @@ func (e *endpoint) completedOther(m protocol.Produced, digest queue.Digest) bool
 	}
 	return false
 }
-
-// spareHandshakes holds finished handshakes for reuse. Nothing else refers to them: the write
-// batcher drops one when it is stored, endpoint.tokens when it is completed, endpoint.order last.
-type spareHandshakes []*handshake
-
-const maxSpare = 4096
-
-func (s *spareHandshakes) put(h *handshake) {
-	if len(*s) < maxSpare {
-		*h = handshake{}
-		*s = append(*s, h)
-	}
-}
-
-func (s *spareHandshakes) get() *handshake {
-	last := len(*s) - 1
-	if last < 0 {
-		return new(handshake)
-	}
-	h := (*s)[last]
-	(*s)[last] = nil
-	*s = (*s)[:last]
-	return h
-}

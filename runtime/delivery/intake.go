@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
+	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -21,7 +22,9 @@ type intake struct {
 	endpoints map[ConnID]*endpoint
 	ordered   []*endpoint // in the order of attachment
 	storing   int         // submissions taken and not stored yet
-	spare     spareHandshakes
+	// Nothing else refers to a spare handshake: the write batcher drops it when it is stored,
+	// endpoint.tokens when it is completed, and endpoint.order last.
+	spare container.FreeList[handshake]
 }
 
 // fullPause is when to submit a job again that the queue could not take.
@@ -159,7 +162,7 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 		in.refuse(e, m, code, reason, wait)
 		return
 	}
-	h := in.spare.get()
+	h := in.spare.Get()
 	*h = handshake{endpoint: e, session: in.session, token: m.Token, job: m.Job, id: m.Job.MessageID, digest: digest, since: now}
 	h.schedule = m.Schedule
 	if in.capabilities.Has(protocol.CanInspect) {
@@ -272,7 +275,7 @@ func (in *intake) storedAck(e *endpoint, m protocol.StoredAck) {
 		in.writes.queueAccept(queue.JobRef{MessageID: h.id, StoreSeq: h.seq})
 	}
 	for e.order.Len() > 0 && e.order.Front().acked {
-		in.spare.put(e.order.Pop())
+		in.spare.Put(e.order.Pop())
 	}
 	if e.order.Len() == 0 {
 		in.timers.stop(e.storedTimer)

@@ -19,6 +19,8 @@ type subflow struct {
 	demand   int64 // RequestUpTo
 	// outputBytes is the size of the outputs in settlements that are not taken over.
 	outputBytes int
+
+	spare container.FreeList[entry]
 }
 
 // maxOutputBytes is the outputBytes at which a flow's jobs stop starting. The running handlers can
@@ -46,9 +48,6 @@ type entry struct {
 	sentAt     Now
 	sent       bool
 }
-
-// entriesTogether is how many entries of one frame share their memory at most: one that stays long keeps the others' from being freed.
-const entriesTogether = 32
 
 // takenMark stands for every sequence that is taken over above the watermark: nothing else of them is kept (I-12).
 var takenMark = &entry{state: takenEntry}
@@ -90,7 +89,6 @@ func (s *subflow) gap() bool { return s.entries.End() > s.expected }
 // changes nothing, but that an envelope which breaks a limit is answered for.
 func (c *Consumer) deliver(now Now, m protocol.SequencedMessage) {
 	turnedAway := false
-	var room []entry
 	for i := range m.Deliveries {
 		d := &m.Deliveries[i]
 		if err := d.Validate(); err != nil {
@@ -100,11 +98,7 @@ func (c *Consumer) deliver(now Now, m protocol.SequencedMessage) {
 		if !c.admit(now, d.WorkerSeq) {
 			continue
 		}
-		if len(room) == 0 {
-			room = make([]entry, min(len(m.Deliveries)-i, entriesTogether))
-		}
-		e := &room[0]
-		room = room[1:]
+		e := c.sub.spare.Get()
 		e.state, e.delivery = bufferedEntry, *d
 		c.sub.put(d.WorkerSeq, e)
 		c.unreportedBytes += len(d.Job.Payload)
@@ -220,7 +214,6 @@ func (c *Consumer) take(now Now, seq int64) {
 		s.settled--
 		if out := e.settlement.Output; out != nil {
 			s.outputBytes -= len(out.Body)
-			e.settlement.Output = nil // the entry may share its memory with one that stays long
 		}
 	case e.state == bufferedEntry:
 		s.held--
@@ -231,6 +224,9 @@ func (c *Consumer) take(now Now, seq int64) {
 	if e != nil {
 		e.state = takenEntry
 		s.entries.Set(seq, takenMark)
+		if e.sent { // otherwise the outbox may still refer to it
+			s.spare.Put(e)
+		}
 	}
 	s.above++
 	c.active(now)

@@ -11,6 +11,9 @@ type Deque[T any] struct {
 	count int
 }
 
+// keptRing is the size below which a ring does not shrink, because each batch would grow it again.
+const keptRing = 2048
+
 // Len returns the number of items.
 func (d *Deque[T]) Len() int { return d.count }
 
@@ -66,7 +69,7 @@ func (d *Deque[T]) Pop() T {
 	d.ring[i] = zero
 	d.first++
 	d.count--
-	if len(d.ring) > 64 && d.count < len(d.ring)/4 {
+	if len(d.ring) > keptRing && d.count < len(d.ring)/4 {
 		d.resize(len(d.ring) / 2)
 	}
 	return item
