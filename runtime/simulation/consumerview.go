@@ -317,6 +317,9 @@ func (v *consumerView) settled(l *link, binding string, s protocol.Settlement) {
 		v.w.violate("I-8", "%s settles %s %d of %s as %d after %d", v.s.name, s.MessageID, s.WorkerSeq, binding, s.Outcome, old.Outcome)
 	}
 	v.settlements[key] = s
+	if g := l.grants[binding]; g != nil {
+		g.settled[s.WorkerSeq] = true
+	}
 	if binding == l.binding {
 		l.pending[s.WorkerSeq] = v.s.clock.read(v.w.now)
 	}

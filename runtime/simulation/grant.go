@@ -1,6 +1,10 @@
 package simulation
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"maps"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // grant is what a worker heard of its part in a binding, and so what it may ask for there (I-4).
 type grant struct {
@@ -8,13 +12,14 @@ type grant struct {
 	adopted int64          // the highest sequence of a job that came with one
 	taken   map[int64]bool // sequences that the controller took over, those that the worker confirmed as a whole left out
 	wholly  int64          // up to here all are
+	settled map[int64]bool // sequences whose outcome was sent, and is not taken over
 }
 
 // acknowledged notes an answer to the latest registration.
 func (l *link) acknowledged(m protocol.RegistrationAck) {
 	g := l.grants[m.BindingID]
 	if g == nil || m.BindingID != l.binding { // a worker begins a binding anew that it has left
-		g = &grant{taken: map[int64]bool{}}
+		g = &grant{taken: map[int64]bool{}, settled: map[int64]bool{}}
 		l.grants[m.BindingID] = g
 	}
 	g.window = max(g.window, m.Window)
@@ -29,6 +34,7 @@ func (g *grant) takenOver(m protocol.SettledAck) {
 	for _, seq := range m.Above {
 		g.taken[seq] = true
 	}
+	maps.DeleteFunc(g.settled, func(seq int64, _ bool) bool { return seq <= g.wholly || g.taken[seq] })
 }
 
 // most is the highest demand that a worker may have which says that everything up to confirmed is taken over: the window counts what is
@@ -57,7 +63,7 @@ func (v *consumerView) asked(l *link, m protocol.Request) {
 		v.w.violate("I-4", "%s asks for jobs in binding %q, which nobody gave it", v.s.name, m.BindingID)
 		return
 	}
-	returned := min(len(l.pending), settlingLimit(g.window))
+	returned := min(len(g.settled), settlingLimit(g.window))
 	if returned == settlingLimit(g.window) && m.RequestUpTo > g.most(m.ConfirmedSeq) {
 		v.w.meet(metSettlingLimit)
 	}
