@@ -18,6 +18,7 @@ var faultlessProfile = Profile{
 		t.controller.BacklogJobs, t.controller.BacklogBytes, t.controller.MaxWindow = 1000, 1<<20, 10_000
 		t.controller.MaxBatch, t.credits = 1024, 100
 		t.consumer.Window, t.consumer.HandlerTimeout = pick(rng, 10, 50), 0
+		t.controller.MaxMemoryBytes, t.consumer.MemoryBytes = 0, 0 // a lack of memory leaves slots free
 	},
 }
 
