@@ -11,7 +11,7 @@
 // Invariants:
 //   - Every start is an incarnation of its own: the pod's UID, and a nonce that was never used before.
 //   - SIGTERM ends it in order, as sidecar/worker and sidecar/producer say; it never exits in the middle of a job by itself.
-//   - Its heap stays below nine tenths of the container's memory limit, so that garbage alone gets nothing killed.
+//   - Its heap stays below nine tenths of the container's memory limit, because it takes less work when memory is short.
 package main
 
 import (
@@ -69,9 +69,9 @@ func command() *cobra.Command {
 			Short: "Pull jobs and post them to the app beside",
 			Args:  cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return start(*level, "workpulling-worker", func(log logr.Logger, incarnation protocol.Incarnation, traces trace.TracerProvider) error {
+				return start(*level, "workpulling-worker", func(log logr.Logger, incarnation protocol.Incarnation, traces trace.TracerProvider, memory int64) error {
 					options := worker.DefaultOptions(log, incarnation, place.Place)
-					options.TracerProvider = traces
+					options.TracerProvider, options.MemoryLimit = traces, memory
 					return worker.Run(cmd.Context(), options)
 				})
 			},
@@ -81,9 +81,9 @@ func command() *cobra.Command {
 			Short: "Take jobs in, store them and dispatch them to workers",
 			Args:  cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return start(*level, "workpulling-producer", func(log logr.Logger, incarnation protocol.Incarnation, traces trace.TracerProvider) error {
+				return start(*level, "workpulling-producer", func(log logr.Logger, incarnation protocol.Incarnation, traces trace.TracerProvider, memory int64) error {
 					options := producer.DefaultOptions(log, incarnation, place.Place)
-					options.TracerProvider = traces
+					options.TracerProvider, options.MemoryLimit = traces, memory
 					return producer.Run(cmd.Context(), options)
 				})
 			},
@@ -119,9 +119,9 @@ func installLauncher(dir string) error {
 	return err
 }
 
-// start gives run its logger, its tracing under the name service, and this process start's
-// incarnation: the pod's UID and a fresh boot nonce.
-func start(level, service string, run func(logr.Logger, protocol.Incarnation, trace.TracerProvider) error) error {
+// start gives run its logger, its tracing under the name service, the limit of its heap, and this
+// process start's incarnation: the pod's UID and a fresh boot nonce.
+func start(level, service string, run func(logr.Logger, protocol.Incarnation, trace.TracerProvider, int64) error) error {
 	log, flush, err := newLogger(level)
 	if err != nil {
 		return err
@@ -132,10 +132,10 @@ func start(level, service string, run func(logr.Logger, protocol.Incarnation, tr
 		return errors.New("the environment variable " + runtimeconfig.EnvPodUID + " is missing: the operator sets it when it builds the pod")
 	}
 	log = log.WithValues("pod", os.Getenv(runtimeconfig.EnvPodName), "bootNonce", incarnation.BootNonce[:8])
-	heap.Bound(log, memlimit.FromCgroup)
+	memory := heap.Bound(log, memlimit.FromCgroup)
 	traces, stopTracing := otlp.Start(log.WithName("tracing"), service)
 	defer stopTracing()
-	if err := run(log, incarnation, traces); err != nil {
+	if err := run(log, incarnation, traces, memory); err != nil {
 		log.Error(err, "The sidecar ended")
 		return err
 	}

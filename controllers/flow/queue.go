@@ -2,6 +2,7 @@ package flow
 
 import (
 	"fmt"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -43,7 +44,7 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 	case s.State == runtimeconfig.StateLoading:
 		return conditions.False(kind, v1alpha1.ReasonQueueLoading, "the producer loads the queue")
 	case s.QueueCode == runtimeconfig.QueueFull:
-		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint())
+		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint(s.QueueMessage))
 	case !s.QueueAvailable:
 		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "operations of the queue fail: "+s.QueueMessage+o.databaseHint())
 	case s.BacklogFull && s.BacklogJobs > 0 && flowstats.Startable(s) == 0:
@@ -76,8 +77,11 @@ func formatNote(format int) string {
 const lockHint = "; the producer goes on by itself when that process ends: bring the node it runs on back, or shut that down; leave queue.lock alone"
 
 // fullHint says how a full queue gets room.
-func (o *observation) fullHint() string {
+func (o *observation) fullHint(cause string) string {
 	const begin = "; new jobs are refused, and stored ones go on: "
+	if strings.Contains(cause, runtimeconfig.MemoryRemedy) {
+		return begin + "more workers also make room"
+	}
 	if o.flow.Spec.Queue.IsShared() {
 		return begin + "make room in the database, or end its read-only state"
 	}

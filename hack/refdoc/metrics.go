@@ -54,6 +54,7 @@ func inPod(kind string) string {
 }
 
 func registerProducer(r registry) {
+	telemetry.RegisterMemory(r, func() map[string]uint64 { return map[string]uint64{"results": 1} })
 	r.MustRegister(telemetry.NewProducer(func(context.Context) (endpoint.ProducerStats, error) {
 		return endpoint.ProducerStats{
 			Stats: delivery.Stats{Dropped: map[string]uint64{"a": 1}, Bindings: make([]delivery.BindingStats, 1)}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
@@ -70,6 +71,7 @@ func registerProducer(r registry) {
 }
 
 func registerWorker(r registry) {
+	telemetry.RegisterMemory(r, func() map[string]uint64 { return map[string]uint64{"results": 1} })
 	r.MustRegister(telemetry.NewWorker(func() delivery.ConsumerStatus {
 		return delivery.ConsumerStatus{
 			Dropped: map[string]uint64{"a": 1}, Flows: []delivery.ConsumerStatus{{Flow: "flow", Dropped: map[string]uint64{"a": 1}}},

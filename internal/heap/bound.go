@@ -18,20 +18,35 @@ const (
 	mostGrowth  = 400
 )
 
+// outsideBytes is the least that a container needs beside the heap: for the program's code, page
+// tables and sockets.
+const outsideBytes = 16 << 20
+
 // Bound tells the garbage collector how much memory container has, unless GOMEMLIMIT says it, and lets the heap grow below that, unless
 // GOGC says how. Without the limit the heap may double before it is collected, and a full backlog would be killed for its garbage.
-func Bound(log logr.Logger, container memlimit.Provider) {
-	limit, err := memlimit.Set(memlimit.WithProvider(container))
+// It returns the limit of the heap in bytes, or 0 if there is none.
+func Bound(log logr.Logger, container memlimit.Provider) int64 {
+	limit, err := memlimit.Set(memlimit.WithProvider(func() (uint64, error) {
+		bytes, err := container()
+		if bytes > 2*outsideBytes && bytes < 10*outsideBytes {
+			bytes = (bytes - outsideBytes) * 10 / 9 // the library takes nine tenths
+		}
+		return bytes, err
+	}))
 	if err != nil {
 		log.Error(err, "The memory limit of the container is not known; set GOMEMLIMIT if this process is killed for memory")
-		return
+		return 0
 	}
-	if limit == math.MaxInt64 || os.Getenv("GOGC") != "" {
-		return
+	if limit == math.MaxInt64 {
+		return 0
+	}
+	if os.Getenv("GOGC") != "" {
+		return limit
 	}
 	log.V(1).Info("Keeping the heap below the memory limit of the container", "bytes", limit)
 	debug.SetGCPercent(mostGrowth)
 	follow(limit, mostGrowth)
+	return limit
 }
 
 // growth has a heap collected before it takes half of the limit, within the bounds. Nearer to the limit the collector looks after itself.

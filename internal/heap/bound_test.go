@@ -16,7 +16,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
-const container = 128 << 20
+const container = 192 << 20
 
 // fresh puts the collector into the state of a new process, until the end of the test.
 func fresh(t *testing.T) {
@@ -51,6 +51,7 @@ func TestTheCollectorKnowsTheContainersLimit(t *testing.T) {
 	}{
 		"a limit":                {provider: memlimit.Limit(container), limit: int64(ninety), percent: mostGrowth},
 		"a limit, and a person":  {gogc: "70", provider: memlimit.Limit(container), limit: int64(ninety), percent: 100},
+		"a small limit":          {provider: memlimit.Limit(106 << 20), limit: 90 << 20, percent: mostGrowth},
 		"no limit that is known": {provider: func() (uint64, error) { return 0, errors.New("no cgroup file system") }, limit: math.MaxInt64, percent: 100},
 	} {
 		t.Run(name, func(t *testing.T) {

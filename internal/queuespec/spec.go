@@ -35,6 +35,8 @@ type Spec struct {
 
 	// Dir holds a Local queue, and Holder names this process to others that find it locked.
 	Dir, Holder string
+	// MemoryBytes bounds the heap of a Local queue; 0 means no bound.
+	MemoryBytes int64
 	// LossFile counts the jobs of a Memory queue.
 	LossFile string
 	// ConnString leads to a PostgreSQL queue.
@@ -91,7 +93,10 @@ func (s Spec) Import(ctx context.Context, snapshot queue.Snapshot) error {
 }
 
 func (s Spec) localOptions() local.Options {
-	return local.Options{Dir: s.Dir, FlowUID: s.ID(), Flow: s.Flow, DeduplicationWindow: s.DeduplicationWindow, Holder: s.Holder}
+	return local.Options{
+		Dir: s.Dir, FlowUID: s.ID(), Flow: s.Flow, DeduplicationWindow: s.DeduplicationWindow, Holder: s.Holder,
+		MemoryBytes: s.MemoryBytes,
+	}
 }
 
 // PostgreSQLOptions returns what the functions of package postgres take.

@@ -38,3 +38,6 @@ const (
 	VerifiedByReview = "TokenReview" // by the API server
 	Unverified       = "Unavailable" // not at all
 )
+
+// MemoryRemedy is part of every message about a sidecar that lacks memory.
+const MemoryRemedy = "raise spec.runtime.resources.limits.memory"

@@ -25,7 +25,7 @@ func (p *Producer) watchRoom(ctx context.Context) {
 		since, reason := p.fullness(ctx)
 		switch full := reason != nil; {
 		case full && !told:
-			p.log.Info("the queue is full: new jobs are refused until there is room, and stored ones are worked off; enlarge the volume or look after the database",
+			p.log.Info("the queue is full: new jobs are refused until there is room, and stored ones are worked off; enlarge the volume or the memory, or look after the database",
 				"cause", reason.Error())
 			told = true
 		case !full && told:

@@ -46,6 +46,8 @@ type connection struct {
 	jobURL string
 	token  token
 
+	reserveResult func(bytes int64) (release func()) // may be nil
+
 	received int  // bytes
 	used     bool // it has been idle
 	// success is the last answer that confirmed a job without a result under the limit successLimit.
@@ -201,7 +203,7 @@ func (c *connection) parseAnswer(maxResultBytes int) (result endpoint.Result, re
 			continue
 		}
 		c.limit.N = math.MaxInt64
-		body, size, whole := readBody(answer, maxResultBytes)
+		body, size, whole := c.readBody(answer, maxResultBytes)
 		if !whole {
 			return endpoint.Result{Outcome: protocol.Nacked, Reason: "the handler's answer broke off", Interrupted: true}, false, nil
 		}
@@ -210,16 +212,30 @@ func (c *connection) parseAnswer(maxResultBytes int) (result endpoint.Result, re
 	}
 }
 
+// smallResultBytes is how much of a result is read without a reservation.
+const smallResultBytes = 16 << 10
+
 // readBody consumes the body of an answer. It returns the length, and as much of the start as may be
 // needed of a result or a failure.
-func readBody(answer *http.Response, maxResultBytes int) (start []byte, size int64, whole bool) {
+func (c *connection) readBody(answer *http.Response, maxResultBytes int) (start []byte, size int64, whole bool) {
 	keep := int64(min(maxResultBytes, protocol.MaxResultBytes))
 	if !succeeded(answer) {
 		keep = maxErrorBytes
 	}
 	var err error
 	if keep > 0 {
-		if start, err = io.ReadAll(io.LimitReader(answer.Body, keep)); err != nil {
+		if start, err = io.ReadAll(io.LimitReader(answer.Body, min(keep, smallResultBytes))); err != nil {
+			return nil, 0, false
+		}
+	}
+	if len(start) == smallResultBytes {
+		if answer.ContentLength > 0 {
+			keep = min(keep, answer.ContentLength)
+		}
+		if c.reserveResult != nil {
+			defer c.reserveResult(keep)()
+		}
+		if start, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(start), answer.Body), keep)); err != nil {
 			return nil, 0, false
 		}
 	}

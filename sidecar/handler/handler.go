@@ -60,6 +60,9 @@ type HTTP struct {
 	// DisconnectAfter returns how long to wait for the answer to an abandoned attempt; 0, the default,
 	// is without limit. Set it before the first call of a method.
 	DisconnectAfter func() time.Duration
+	// ReserveResult, if set, waits for memory before a large result of at most that size is read. Set it
+	// before the first call of a method.
+	ReserveResult func(bytes int64) (release func())
 
 	connections *connections
 	reports     *reportServer
@@ -117,6 +120,7 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 			return endpoint.Result{Outcome: protocol.HandedBack, Reason: err.Error()}
 		}
 		used := c.used
+		c.reserveResult = h.ReserveResult
 		result, reusable, err := c.exchangeOrDisconnect(ctx, h.DisconnectAfter(), &d, h.source)
 		h.reports.remove(c)
 		if reusable {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/heap"
 )
 
 // structuredOverhead is what JSON and base64 may add to a payload.
@@ -43,6 +45,29 @@ func (i *Intake) bodyTooLarge(kind string) problem {
 func (i *Intake) outOfMemory() problem {
 	return kindNoCredit.because(fmt.Sprintf("The requests in progress use up the intake's %d bytes of memory for bodies. "+
 		"Nothing was stored: repeat the request after the time in Retry-After.", i.options.MemoryBytes)).after(time.Second)
+}
+
+// What a request and a stream of lines take of the memory besides their bodies.
+const (
+	requestBytes = 32 << 10
+	streamBytes  = 512 << 10
+)
+
+func tooManyRequests() problem {
+	return kindNoCredit.because("The producer has no memory for another request. Repeat it after the time in Retry-After; " +
+		"for more requests at once, " + heap.Remedy + " of the flow.").after(time.Second)
+}
+
+// whileHeld counts a response body against the memory while write sends it, so that slow readers
+// cannot hold unbounded memory.
+func (i *Intake) whileHeld(body []byte, write func()) error {
+	size := min(int64(len(body)), i.options.MemoryBytes)
+	if !i.memory.TryAcquire(size) {
+		return i.outOfMemory()
+	}
+	defer i.memory.Release(size)
+	write()
+	return nil
 }
 
 // read takes the body in, bounded. It holds its share of the memory until release, and is gone then.
@@ -109,5 +134,6 @@ func checkCoding(w http.ResponseWriter, r *http.Request) error {
 
 func tooLarge(limit int64) problem {
 	return kindTooLarge.because(fmt.Sprintf(
-		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference.", limit))
+		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference. "+
+			"If the flow allows more, its producer lacks the memory: %s.", limit, heap.Remedy))
 }

@@ -66,6 +66,8 @@ type Options struct {
 	StreamTime time.Duration
 	// MemoryBytes bounds all bodies that are being handled (64 MiB); beyond it callers get 429.
 	MemoryBytes int64
+	// Reserve, if set, admits a request that takes that much memory besides its body.
+	Reserve func(bytes int64) (release func(), ok bool)
 	// OnAnswer is told every status, for metrics.
 	OnAnswer func(status int)
 	// OnRefusal is told every refused identity.
@@ -94,6 +96,9 @@ func New(options Options) *Intake {
 	setDefault(&options.StreamTime, time.Hour)
 	if options.MemoryBytes <= 0 {
 		options.MemoryBytes = 64 << 20
+	}
+	if options.Reserve == nil {
+		options.Reserve = func(int64) (func(), bool) { return func() {}, true }
 	}
 	if options.OnAnswer == nil {
 		options.OnAnswer = func(int) {}
@@ -179,6 +184,12 @@ func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPoli
 		kindUnknownFlow.because("this intake serves the flow " + i.options.Name).write(w)
 		return
 	}
+	release, ok := i.options.Reserve(requestBytes)
+	if !ok {
+		tooManyRequests().write(w)
+		return
+	}
+	defer release()
 	if policy.passOn(w, r, rights[0]) {
 		return
 	}

@@ -145,8 +145,7 @@ func (i *Intake) readJobPayload(w http.ResponseWriter, r *http.Request, s jobs.S
 		return err
 	}
 	extendDeadline(w, i.options.StoreTimeout)
-	writePayload(w, job, fmt.Sprint("job-", ref.StoreSeq))
-	return nil
+	return i.whileHeld(job.Payload, func() { writePayload(w, job, fmt.Sprint("job-", ref.StoreSeq)) })
 }
 
 func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
@@ -159,15 +158,8 @@ func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if err != nil {
 		return err
 	}
-	// Any submitter can ask for its results, so slow readers must not hold unbounded memory.
-	size := min(int64(len(result.Body)), i.options.MemoryBytes)
-	if !i.memory.TryAcquire(size) {
-		return i.outOfMemory()
-	}
-	defer i.memory.Release(size)
 	extendDeadline(w, i.options.StoreTimeout)
-	download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body)
-	return nil
+	return i.whileHeld(result.Body, func() { download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body) })
 }
 
 // download answers with a submitter's or handler's bytes, which a browser must not display or run.

@@ -50,8 +50,7 @@ func (i *Intake) readPayload(w http.ResponseWriter, r *http.Request, by jobs.Cal
 		return endpoint.ErrNotFound
 	}
 	i.options.Log.Info("A person read the payload of a dead letter", "by", by.Subject, "messageID", l.MessageID, "sequence", l.StoreSeq)
-	writePayload(w, job, fmt.Sprint("dead-letter-", l.StoreSeq))
-	return nil
+	return i.whileHeld(job.Payload, func() { writePayload(w, job, fmt.Sprint("dead-letter-", l.StoreSeq)) })
 }
 
 func writePayload(w http.ResponseWriter, job protocol.Job, filename string) {

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -21,6 +22,13 @@ func (i *Intake) isStream(r *http.Request) (bool, error) {
 	line, err := i.peekLine(r)
 	if err != nil {
 		return false, err
+	}
+	if len(line) > lineBuffer { // the body keeps it, and may wait for memory before it is read again
+		release, ok := i.options.Reserve(int64(len(line)))
+		if !ok {
+			return false, tooManyRequests()
+		}
+		context.AfterFunc(r.Context(), release)
 	}
 	reader := newReader(r.Header)
 	first := reader.one(line)

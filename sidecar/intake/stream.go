@@ -64,6 +64,11 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 	if err := checkCoding(w, r); err != nil {
 		return err
 	}
+	release, ok := i.options.Reserve(streamBytes)
+	if !ok {
+		return tooManyRequests()
+	}
+	defer release()
 	limit := i.bodyLimit(typeEvent)
 	s := &stream{
 		intake: i, reader: newReader(r.Header), header: r.Header, owner: owner, wait: wait, writer: w, control: http.NewResponseController(w),
@@ -234,6 +239,9 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		jobs[n] = decoded{err: a.err}
 		if a.err == nil {
 			jobs[n] = s.reader.one(a.raw)
+		}
+		if len(a.raw) > lineBuffer { // the reader refers to its last line, which soon counts no longer
+			s.reader = newReader(s.header)
 		}
 	}
 	spans := s.intake.startSpans(ctx, s.header, jobs)

@@ -103,6 +103,7 @@ func queueSpec(o Options, document runtimeconfig.Producer, window time.Duration)
 		Type: orElse(document.QueueType, queueLocal), Flow: queue.FlowName{Namespace: document.Namespace, Name: document.Flow},
 		FlowUID: document.FlowUID, QueueID: document.QueueID, DeduplicationWindow: window,
 		Dir: o.DataDir, Holder: holder(o), LossFile: o.LossFile,
+		MemoryBytes: newMemoryBounds(o).Share(localQueueShare),
 	}
 }
 

@@ -22,6 +22,9 @@ type Options struct {
 	Incarnation protocol.Incarnation
 	// TracerProvider records submissions, dead letters and lost attempts; nil for none.
 	TracerProvider trace.TracerProvider
+	// MemoryLimit is how many bytes the heap of the process may take. The sidecar takes less than its
+	// settings allow to stay below it. 0 means no limit.
+	MemoryLimit int64
 
 	ConfigFile, CAFile, TLSDir, TokenFile, APIDir, DataDir string
 	// IntakeSocket is where the app beside submits, ProducerSocket where it opens producer streams; empty for nowhere.

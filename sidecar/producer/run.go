@@ -15,8 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -39,7 +41,8 @@ func New(options Options) (*Sidecar, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sidecar{Options: options, first: document, registry: prometheus.NewRegistry()}
+	s := &sidecar{Options: options, first: document, registry: prometheus.NewRegistry(), memory: newMemoryBounds(options)}
+	s.fit(&document.Value)
 	s.wanted.Store(&document)
 	s.document.Store(&document)
 	if err := s.build(document.Value); err != nil {
@@ -48,6 +51,7 @@ func New(options Options) (*Sidecar, error) {
 	s.registry.MustRegister(telemetry.NewProducer(s.member.stats), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	made := &Sidecar{s}
+	telemetry.RegisterMemory(s.registry, s.throttled)
 	telemetry.RegisterCallbacks(s.registry, made.Callbacks)
 	return made, nil
 }
@@ -106,6 +110,7 @@ func (s *Sidecar) QueueError() error { return s.parts.member.view.Load().cause }
 type sidecar struct {
 	Options
 	registry *prometheus.Registry
+	memory   memoryBounds
 	// first is the configuration that the sidecar began with, wanted the newest, document the one in force.
 	first            config.Document[runtimeconfig.Producer]
 	wanted, document atomic.Pointer[config.Document[runtimeconfig.Producer]]
@@ -150,13 +155,13 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	}
 	s.certificate = certificate
 	telemetry.RegisterCertificate(s.registry, certificate, func() (transport.Bundle, error) { return transport.ReadBundle(s.CAFile) })
-	secure := &services{member: s.member, peer: s.peer, access: jobs.ByToken(authenticator)}
+	secure := &services{member: s.member, memory: s.memory, peer: s.peer, access: jobs.ByToken(authenticator)}
 	if s.streams, err = listenStreams(s.TransportAddress, certificate, secure); err != nil {
 		return err
 	}
 	subject := ownSubject(s.APIDir, document.Namespace)
 	if s.ProducerSocket != "" {
-		beside := &services{member: s.member, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
+		beside := &services{member: s.member, memory: s.memory, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
 		if s.SocketAdministrator != "" {
 			beside.subject, beside.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
 		}
@@ -234,6 +239,8 @@ func (s *sidecar) openIntake(
 		Halted:     s.member.halted,
 		Volatile:   document.QueueType == queueMemory,
 		Log:        s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
+
+		MemoryBytes: s.memory.bodyBytes(), Reserve: s.memory.reserveRequest(),
 
 		TracerProvider: s.TracerProvider,
 	})
@@ -334,6 +341,7 @@ func (s *sidecar) run(ctx context.Context) error {
 
 // apply puts a new version of the configuration in force.
 func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
+	s.fit(&next.Value)
 	if id := queueID(next.Value); id != s.queue.identity.id {
 		s.Log.Info("The flow uses another queue now; restarting", "from", s.queue.identity.id, "to", id)
 		s.restart()
@@ -382,7 +390,8 @@ func listenStreams(address string, certificate *transport.Certificate, services 
 	if err != nil {
 		return nil, fmt.Errorf("listening for workers: %w", err)
 	}
-	server := transport.NewServer(transport.ServerTLS(certificate))
+	secure := transport.ServerTLS(certificate)
+	server := transport.NewServer(secure, heap.Credentials(credentials.NewTLS(secure)))
 	services.register(server)
 	return &streams{listener: listener, server: server}, nil
 }

@@ -34,8 +34,8 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			s.Log.Error(err, "The record of an earlier failure can be neither read nor replaced: every restart ends here until it is removed")
 		}
 		return endpoint.NewProducer(endpoint.ProducerOptions{
-			Config:           controllerConfig(document),
-			Queue:            s.queue,
+			Config:           s.memory.controllerConfig(document),
+			Queue:            s.memory.bound(s.queue, document),
 			Owner:            owner,
 			Log:              s.Log.WithName("controller"),
 			OperationTimeout: seconds(document.OperationTimeoutSec),
@@ -97,7 +97,7 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	p.SetOperationTimeout(seconds(document.OperationTimeoutSec))
 	p.SetResultBounds(resultBounds(document))
 	s.member.sender.Load().SetURL(document.CallbackURL)
-	p.Reconfigure(controllerConfig(document))
+	p.Reconfigure(s.memory.controllerConfig(document))
 	p.SetIntake(intakeOf(document))
 }
 

@@ -27,6 +27,7 @@ type services struct {
 	protocolv1.UnimplementedProducerMemberServer
 	protocolv1.UnimplementedSourcesServer
 	member *member
+	memory memoryBounds
 	// peer is the member at an address; on the socket with this pod's own token.
 	peer func(address string) transport.Peer
 	// subject is whom a caller on the socket acts as; empty over TLS, where callers present tokens.
@@ -62,17 +63,19 @@ func (s *services) of(p *endpoint.Producer) protocolv1.WorkPullingServer {
 // Pull serves a worker, or tells it where the active producer is.
 func (s *services) Pull(stream protocolv1.WorkPulling_PullServer) error {
 	if p := s.member.producer(); p != nil {
-		return s.of(p).Pull(stream)
+		return serveWithin(s.memory.workers, stream, s.of(p).Pull)
 	}
 	return transport.RefuseAsStandby(stream, s.active())
 }
 
 // Produce serves a producer endpoint, or passes its stream on.
 func (s *services) Produce(stream protocolv1.WorkPulling_ProduceServer) error {
-	if p := s.member.producer(); p != nil {
-		return s.of(p).Produce(stream)
-	}
-	return transport.RelayProduce(stream, s.peer(s.active()))
+	return serveWithin(s.memory.submitters, stream, func(stream protocolv1.WorkPulling_ProduceServer) error {
+		if p := s.member.producer(); p != nil {
+			return s.of(p).Produce(stream)
+		}
+		return transport.RelayProduce(stream, s.peer(s.active()))
+	})
 }
 
 func (s *services) active() string {

@@ -8,8 +8,10 @@ import (
 
 	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
 )
 
@@ -41,6 +43,7 @@ func Serve(path string, maxReceive int, register func(grpc.ServiceRegistrar)) (*
 	}
 	server := grpc.NewServer(
 		grpc.ForceServerCodecV2(wire.Codec{}),
+		heap.Credentials(insecure.NewCredentials()),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxRecvMsgSize(maxReceive),
 		grpc.StaticStreamWindowSize(windowBytes),

@@ -20,6 +20,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/appprobe"
 	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -38,6 +39,9 @@ type Options struct {
 	Incarnation protocol.Incarnation
 	// TracerProvider records each job's wait and attempts; nil for none.
 	TracerProvider trace.TracerProvider
+	// MemoryLimit is how many bytes the heap of the process may take. The sidecar takes less than its
+	// settings allow to stay below it. 0 means no limit.
+	MemoryLimit int64
 
 	ConfigFile, CAFile, TLSDir, TokenFile string
 	// APIDir holds what a client of the API server needs, for the Lease of the pod, which is called PodName. Without a token in it the worker
@@ -100,6 +104,7 @@ type Sidecar struct{ parts *sidecar }
 type sidecar struct {
 	Options
 	registry *prometheus.Registry
+	memory   *heap.Budget // nil without a limit
 	// first is the configuration that the sidecar began with, document the one in force.
 	first    config.Document[runtimeconfig.Worker]
 	document atomic.Pointer[config.Document[runtimeconfig.Worker]]
@@ -129,6 +134,7 @@ func New(options Options) (*Sidecar, error) {
 		return nil, fmt.Errorf("decoding the app's probes: %w", err)
 	}
 	s := &sidecar{Options: options, first: document, registry: prometheus.NewRegistry()}
+	s.memory = heap.NewBudget(options.Log.WithName("memory"), options.MemoryLimit)
 	// The port comes first: who has it is the only sidecar of the pod, and no other may touch the files and the socket of that one.
 	if options.ControlAddress != "" {
 		if s.listener, err = net.Listen("tcp", options.ControlAddress); err != nil {
@@ -228,7 +234,7 @@ func (s *sidecar) serve() error {
 // open opens the listeners; that of the app is open until streams ends.
 func (s *sidecar) open(streams context.Context) error {
 	if s.AppSocket != "" {
-		beside, err := socket.Serve(s.AppSocket, handler.MaxAppFrameBytes, s.app.streams.Register)
+		beside, err := socket.Serve(s.AppSocket, handler.MaxAppFrameBytes, s.registerApp)
 		if err != nil {
 			return err
 		}
@@ -293,10 +299,11 @@ func (s *sidecar) makeWorker(left []endpoint.LeftRun, probes []runtimeconfig.Con
 		timeout:         func() time.Duration { return handlerTimeout(&s.document.Load().Value) },
 		disconnectAfter: func() time.Duration { return disconnectAfter(&s.document.Load().Value) },
 	})
+	s.boundResults()
 	prober := cmp.Or(s.Prober, &appprobe.Prober{Host: s.AppHost})
 	s.app.probes = appprobe.NewMonitor(s.Log.WithName("probes"), probes, prober.Run, s.tell)
 	s.worker = endpoint.NewWorker(endpoint.WorkerOptions{
-		Config:      consumerConfig(document.Value),
+		Config:      s.withinMemory(consumerConfig(document.Value)),
 		Incarnation: s.Incarnation,
 		Flows:       s.sources(),
 		Log:         s.Log.WithName("consumer"),
@@ -306,6 +313,7 @@ func (s *sidecar) makeWorker(left []endpoint.LeftRun, probes []runtimeconfig.Con
 		TracerProvider: s.TracerProvider,
 	})
 	s.app.retarget(document.Value)
+	telemetry.RegisterMemory(s.registry, s.memory.Throttled)
 	telemetry.RegisterAppStreams(s.registry, s.app.streams.Open)
 	s.registry.MustRegister(telemetry.NewWorker(s.worker.Status), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -379,7 +387,7 @@ func (s *sidecar) tell() {
 func (s *sidecar) consumerConfig() delivery.ConsumerConfig {
 	config := consumerConfig(s.document.Load().Value)
 	config.Concurrency = s.app.concurrency(config.Concurrency)
-	return config
+	return s.withinMemory(config)
 }
 
 func (s *sidecar) apply(next config.Document[runtimeconfig.Worker]) {

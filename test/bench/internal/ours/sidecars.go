@@ -34,6 +34,8 @@ type Sidecars struct {
 	// Remote says that the producing app is in another pod, and sends each job in its own request.
 	Remote  bool
 	sources []runtimeconfig.ProducerSource
+	// memoryLimit is that of the heap, in a process that serves.
+	memoryLimit int64
 }
 
 // containerBytes is the memory limit that a sidecar has by default.
@@ -94,7 +96,7 @@ const (
 
 // Serve implements trial.System.
 func (s *Sidecars) Serve(ctx context.Context, stage *trial.Stage, role string) (func() error, error) {
-	heap.Bound(logr.Discard(), memlimit.Limit(containerBytes))
+	s.memoryLimit = heap.Bound(logr.Discard(), memlimit.Limit(containerBytes))
 	if role == "producer" {
 		return s.serveProducer(ctx, stage)
 	}
@@ -183,6 +185,8 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	}
 	stop := runSidecar(ctx, func(ctx context.Context) error {
 		return producer.Run(ctx, producer.Options{
+			MemoryLimit: s.memoryLimit,
+
 			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "producer", BootNonce: "bench"}, Authenticator: authenticator,
 			ConfigFile: filepath.Join(dir, "config.json"), CAFile: caFile(stage), TLSDir: string(identity(stage)),
 			TokenFile: filepath.Join(dir, "token"), APIDir: dir, DataDir: filepath.Join(dir, "data"), LossFile: filepath.Join(dir, "loss"),
@@ -231,6 +235,8 @@ func (s *Sidecars) serveWorker(ctx context.Context, stage *trial.Stage, number i
 	}
 	stop := runSidecar(ctx, func(ctx context.Context) error {
 		return worker.Run(ctx, worker.Options{
+			MemoryLimit: s.memoryLimit,
+
 			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: uidOf(number), BootNonce: "bench"},
 			ConfigFile: filepath.Join(dir, "config.json"), CAFile: caFile(stage), TLSDir: string(identity(stage)),
 			TokenFile: filepath.Join(dir, "token"), DrainSocket: filepath.Join(dir, "drain.sock"), AppSocket: appSocket(stage, number), RunningFile: filepath.Join(dir, "running"),

@@ -1,0 +1,98 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
+	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
+)
+
+// Each buffer of a worker takes one nth of its memory; docs/design/memory.md has the table.
+const (
+	payloadsShare = 2
+	handlersShare = 4
+	// resultsShare is that of the results being read, and again of those that are not stored yet.
+	resultsShare = 16
+)
+
+const (
+	// handlerBytes is about what a running job takes besides its payload and a large result.
+	handlerBytes = 64 << 10
+	// resultsPoll is how often a handler that waits for memory checks whether results were stored.
+	resultsPoll = 10 * time.Millisecond
+)
+
+// withinMemory returns a configuration that the memory can hold.
+func (s *sidecar) withinMemory(config delivery.ConsumerConfig) delivery.ConsumerConfig {
+	if s.memory == nil {
+		return config
+	}
+	config.MemoryBytes = s.memory.Share(payloadsShare)
+	if most := int(s.memory.Share(handlersShare) / handlerBytes); config.Concurrency > most {
+		config.Concurrency = most
+		s.memory.Throttle("concurrency")
+	}
+	return config
+}
+
+// boundResults makes the HTTP handler wait for memory before it reads a large result. The app then
+// waits to write it.
+func (s *sidecar) boundResults() {
+	if s.memory == nil {
+		return
+	}
+	share := s.memory.Share(resultsShare)
+	reading := semaphore.NewWeighted(share)
+	s.app.http.ReserveResult = func(bytes int64) (release func()) {
+		bytes = min(bytes, share)
+		if !reading.TryAcquire(bytes) {
+			s.memory.Throttle("result-frames")
+			if reading.Acquire(s.lifetime, bytes) != nil {
+				return func() {}
+			}
+		}
+		s.awaitStoredResults(s.lifetime)
+		return func() { reading.Release(bytes) }
+	}
+}
+
+// awaitStoredResults returns when the results that no producer has stored fit their share.
+func (s *sidecar) awaitStoredResults(ctx context.Context) {
+	for first := true; s.worker.Status().OutputBytes > s.memory.Share(resultsShare); first = false {
+		if first {
+			s.memory.Throttle("results")
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(resultsPoll):
+		}
+	}
+}
+
+// registerApp registers the app's streams, which are not read while results fill the memory.
+func (s *sidecar) registerApp(server grpc.ServiceRegistrar) {
+	var frames *heap.Frames
+	if s.memory != nil {
+		frames = s.memory.Frames("result-frames", s.memory.Share(resultsShare))
+		frames.BeforeNext = s.awaitStoredResults
+	}
+	appv1.RegisterWorkerServer(server, gatedStreams{s.app.streams, frames})
+}
+
+type gatedStreams struct {
+	appv1.WorkerServer
+	frames *heap.Frames
+}
+
+// Work implements appv1.WorkerServer.
+func (g gatedStreams) Work(stream appv1.Worker_WorkServer) error {
+	gated, done := heap.Gate(g.frames, stream)
+	defer done()
+	return g.WorkerServer.Work(gated)
+}
