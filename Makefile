@@ -110,6 +110,12 @@ test-sources: ## Test each job source against its broker, and kill all parts und
 	@WORKPULLING_SOURCE_BIN=$(abspath bin/source) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "source tests" \
 		go test -v -tags sources -count=1 -timeout 40m -parallel 10 ./test/sources -run '$(or $(FOCUS),.)'
 
+.PHONY: test-memory
+test-memory: ## Run the sidecars at extreme settings under real memory limits, as root (FOCUS=regexp, such as Limit/128MiB/window)
+	@hack/setup.sh go postgres
+	@WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "memory tests" \
+		go test -v -tags crash -count=1 -timeout 0 $(ARGS) ./test/memory -run '$(or $(FOCUS),.)'
+
 .PHONY: test-console
 test-console: workpulling ## Test the web console in Chromium against a real run (FOCUS=regexp)
 	@hack/setup.sh browser

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # nightly.sh is the long work: a million seeds, every deliberate bug, every fuzzer,
-# ten minutes of killed processes in each of the crash tests, a soak (the main job
+# ten minutes of killed processes in each of the crash tests, memory limits, a soak (the main job
 # with many documents and some kills), race tests, benchmarks, chaos, the local
 # cluster's own faults, the whole integration and end-to-end suites, and the tests of
 # monitoring, installation, upgrades and other versions of Kubernetes and Helm.
@@ -58,6 +58,7 @@ done
 once mutants make mutants RECORD=1
 once fuzz make fuzz TIME="$fuzz" RECORD=1
 once crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$page"
+once memory make test-memory
 once soak make demo DOCUMENTS="$soak"
 once lagging-caches go test ./controllers/pool -timeout 1h -run TestNoCacheMakesAWorkerTooMany -lagging-seeds 200
 once race make test-race

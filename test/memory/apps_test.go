@@ -1,0 +1,233 @@
+//go:build crash
+
+package memory
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
+	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// remedy is what every refusal for lack of memory must name.
+const remedy = "spec.runtime.resources.limits.memory"
+
+// post submits a body, and returns the status and body of the response, or 0 without one.
+func (r *run) post(flow pod, contentType, key string, body io.Reader) (int, []byte) {
+	request, err := http.NewRequestWithContext(r.ctx, http.MethodPost, "https://"+flow.Intake+"/v1/flows/"+flow.Name+"/jobs", body)
+	if err != nil {
+		r.cancel(err)
+		return 0, nil
+	}
+	request.Header = http.Header{"Authorization": {"Bearer " + r.token}, "Content-Type": {contentType}, "Expect": {"100-continue"}}
+	if key != "" {
+		request.Header.Set("Idempotency-Key", key)
+	}
+	answer, err := r.client.Do(request)
+	if err != nil {
+		return 0, nil
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body)
+	if answer.StatusCode == http.StatusServiceUnavailable && bytes.Contains(text, []byte("queue-full")) {
+		r.full.Store(true)
+	}
+	return answer.StatusCode, text
+}
+
+// postUntilStored repeats a request until the response lists all its jobs as stored.
+func (r *run) postUntilStored(flow pod, contentType, key string, body []byte, jobs int) {
+	r.retry(func() bool {
+		status, text := r.post(flow, contentType, key, bytes.NewReader(body))
+		if status/100 == 4 && status != http.StatusTooManyRequests {
+			r.cancel(fmt.Errorf("a submission got %d: %s", status, text))
+		}
+		return status/100 == 2 && bytes.Count(text, []byte(`"sequence"`)) == jobs
+	})
+	r.stored.Add(int64(jobs))
+}
+
+func postBinary(r *run, flow pod, first, count int) {
+	for n := range count {
+		r.postUntilStored(flow, "text/plain", fmt.Sprint(flow.Name, "-", first+n), r.content, 1)
+	}
+}
+
+// events returns count CloudEvents in JSON.
+func (r *run) events(first, count int) [][]byte {
+	events := make([][]byte, count)
+	for n := range events {
+		events[n] = fmt.Appendf(nil, `{"specversion":"1.0","id":"%d","source":"test","type":"test","datacontenttype":"text/plain","data":"%s"}`,
+			first+n, r.content)
+	}
+	return events
+}
+
+func postLines(r *run, flow pod, first, count int) {
+	r.postUntilStored(flow, "application/x-ndjson", "", bytes.Join(r.events(first, count), []byte("\n")), count)
+}
+
+func postBatches(r *run, flow pod, first, count int) {
+	const largest = 1000
+	for done := 0; done < count; done += largest {
+		events := r.events(first+done, min(largest, count-done))
+		r.postUntilStored(flow, "application/cloudevents-batch+json", "", fmt.Appendf(nil, "[%s]", bytes.Join(events, []byte(","))), len(events))
+	}
+}
+
+func (r *run) peer(flow pod, token string) func() transport.Peer {
+	return func() transport.Peer {
+		return transport.Peer{Address: flow.Transport, TLS: r.identity.ClientTLS(), Token: func(context.Context) (string, error) { return token, nil }}
+	}
+}
+
+// reply sends a job back with its error.
+type reply struct {
+	job     protocol.Job
+	err     error
+	answers chan<- *reply
+}
+
+func (a *reply) Answered(answer endpoint.Answer) (acknowledged bool) {
+	a.err = answer.Err
+	a.answers <- a
+	return true
+}
+
+// produce submits over one gRPC stream, with all the credit that it gets.
+func produce(r *run, flow pod, first, count int) {
+	client := endpoint.NewClient(endpoint.ClientOptions{Dial: endpoint.DialProducerPeer(r.peer(flow, r.token)), CreditWait: patience})
+	go client.Run(r.ctx) //nolint:errcheck // it ends with the case
+	answers, open := make(chan *reply, 256), 0
+	padding := strings.Repeat("h", r.headers)
+	for n := 0; ; {
+		for ; n < count && open < cap(answers) && !(r.untilFull && r.full.Load()); n, open = n+1, open+1 {
+			job := protocol.Job{MessageID: strconv.Itoa(first + n), Payload: r.content}
+			if r.keyed {
+				job.Headers = map[string]string{protocol.HeaderKey: job.MessageID}
+			} else if padding != "" {
+				job.Headers = map[string]string{"ce-padding": padding}
+			}
+			client.Post(endpoint.Submission{Job: job, Reply: &reply{job: job, answers: answers}})
+		}
+		if open == 0 {
+			return
+		}
+		var a *reply
+		select {
+		case <-r.ctx.Done():
+			return
+		case a = <-answers:
+		}
+		if errors.As(a.err, new(*endpoint.QueueFullError)) && strings.Contains(a.err.Error(), remedy) {
+			r.full.Store(true)
+		}
+		switch {
+		case a.err == nil:
+			r.stored.Add(1)
+			open--
+		case r.untilFull && r.full.Load():
+			open--
+		default:
+			time.AfterFunc(time.Second, func() { client.Post(endpoint.Submission{Job: a.job, Reply: a}) })
+		}
+	}
+}
+
+// handle checks a job that has reached an app.
+func (r *run) handle(payloadBytes int) {
+	if payloadBytes != r.payload {
+		r.cancel(fmt.Errorf("an app got %d bytes, want %d", payloadBytes, r.payload))
+	}
+	r.hold()
+	r.handled.Add(1)
+}
+
+// serveHTTP starts an app, and returns its port.
+func (r *run) serveHTTP() int32 {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if n, err := io.Copy(io.Discard, request.Body); err == nil {
+			r.handle(int(n))
+			_, _ = w.Write(r.output)
+		}
+	}))
+	r.t.Cleanup(server.Close)
+	return int32(server.Listener.Addr().(*net.TCPAddr).Port)
+}
+
+// serveStream is an app that takes jobs from its sidecar's socket until the stream breaks.
+func (r *run) serveStream(socket string) error {
+	conn, err := grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.Codec{}), grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes)))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stream, err := appv1.NewWorkerClient(conn).Work(r.ctx)
+	if err != nil {
+		return err
+	}
+	err = stream.Send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "test"}, EarlierEnded: true})
+	for err == nil {
+		var frame *appv1.SidecarFrame
+		frame, err = stream.Recv()
+		var outcomes []*appv1.Outcome
+		for i, d := range frame.GetDeliveries() {
+			r.handle(len(d.GetPayload()))
+			outcomes = append(outcomes, &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED, Output: r.output})
+			if r.result > 0 || i == len(frame.GetDeliveries())-1 {
+				err, outcomes = errors.Join(err, stream.Send(&appv1.AppFrame{Outcomes: outcomes})), nil
+			}
+		}
+	}
+	return err
+}
+
+// startCrowd runs workers in this process, because only their number matters to the producer.
+func (r *run) startCrowd(flow pod) {
+	handler := endpoint.HandlerFunc(func(_ context.Context, d protocol.Delivery) endpoint.Result {
+		r.handle(len(d.Job.Payload))
+		return endpoint.Result{Outcome: protocol.Confirmed}
+	})
+	for i := range r.crowd {
+		name := fmt.Sprint("crowd", i)
+		token, err := r.identity.Token(name)
+		r.must(err)
+		dial, dialed := endpoint.DialPeer(r.peer(flow, token)), make(chan struct{}, 1)
+		w := endpoint.NewWorker(endpoint.WorkerOptions{
+			Config: delivery.DefaultConsumerConfig(), Incarnation: protocol.Incarnation{PodUID: name, BootNonce: "first"},
+			ReconnectMin: time.Minute, ReconnectMax: time.Minute,
+			Flows: []endpoint.Source{{Handler: handler, Dial: func(ctx context.Context) (endpoint.Stream, error) {
+				stream, err := dial(ctx)
+				select {
+				case dialed <- struct{}{}:
+				default:
+				}
+				return stream, err
+			}}},
+		})
+		go w.Run(r.ctx) //nolint:errcheck // it ends with the case
+		w.SetAppReady(true)
+		select {
+		case <-dialed:
+		case <-r.ctx.Done():
+		}
+	}
+}

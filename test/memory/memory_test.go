@@ -1,0 +1,266 @@
+//go:build crash
+
+package memory
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+	"github.com/workpulling/workpulling/runtime/sharedsecret"
+	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+)
+
+const (
+	mib = 1 << 20
+	// patience bounds a case. It only ends one that has stalled.
+	patience = 10 * time.Minute
+)
+
+// scenario is what a case does. Every bound in the CRDs is at its maximum, in every case.
+type scenario struct {
+	name, queue string
+	// jobs of payload bytes are submitted to each flow, by that many submitters at once.
+	jobs, payload, submitters int
+	submit                    func(r *run, flow pod, first, count int)
+	// headers is the size of each job's headers, and keyed gives each job a key of its own.
+	headers int
+	keyed   bool
+	// backlog starts the workers when all jobs are stored or the queue is full. untilFull demands the
+	// latter, and ends the submissions there.
+	backlog, untilFull bool
+	// flows, workers and concurrency are 1 by default. crowd adds workers that have no sidecar.
+	flows, workers, concurrency, crowd int
+	streamApp                          bool
+	result                             int // bytes
+}
+
+// scenarios returns the cases for a limit, which holds jobs of largest bytes. Without
+// the budgets, each would need more than the limit.
+func scenarios(limit, largest int) []scenario {
+	n, results := limit*3/2/largest, limit*3/2/protocol.MaxResultBytes
+	return []scenario{
+		{name: "window", queue: "Local", jobs: n, payload: largest, submit: postBinary, submitters: n},
+		{name: "concurrency", queue: "Local", jobs: n, payload: largest, submit: postBinary, submitters: 2, concurrency: 1000, streamApp: true},
+		{name: "workers", queue: "Local", jobs: n, payload: largest, submit: postBinary, submitters: 2, backlog: true, workers: 12, concurrency: 4},
+		{name: "flows", queue: "Local", jobs: 6, payload: limit / 64, submit: postBinary, submitters: 1, backlog: true, flows: 16},
+		{name: "credit", queue: "Local", jobs: n, payload: largest, submit: produce, submitters: 1},
+		{name: "streams", queue: "Local", jobs: n, payload: largest, submit: produce, submitters: n},
+		{name: "lines", queue: "Local", jobs: n, payload: largest, submit: postLines, submitters: 4},
+		{name: "batches", queue: "Local", jobs: limit / (8 << 10), payload: 8 << 10, submit: postBatches, submitters: 32, concurrency: 16},
+		{name: "headers", queue: "Local", jobs: limit / (12 << 10), payload: 1, headers: 15 << 10, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 64},
+		{name: "keys", queue: "Local", jobs: 1 << 30, payload: 1, keyed: true, submit: produce, submitters: 4, backlog: true, untilFull: true, streamApp: true, concurrency: 1000},
+		{name: "results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 1000, result: protocol.MaxResultBytes},
+		{name: "stream-results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 1000, streamApp: true, result: protocol.MaxResultBytes},
+		{name: "many-results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, backlog: true, workers: 12, concurrency: 2, result: protocol.MaxResultBytes},
+		{name: "crowd", queue: "Local", jobs: 5000, payload: 1 << 10, submit: produce, submitters: 1, crowd: limit / (64 << 10)},
+		{name: "memory-backlog", queue: "Memory", jobs: n, payload: largest, submit: postBinary, submitters: 4, backlog: true},
+		{name: "memory-small-jobs", queue: "Memory", jobs: 1 << 30, payload: 256, submit: produce, submitters: 4, backlog: true, untilFull: true, streamApp: true, concurrency: 1000},
+		{name: "memory-results", queue: "Memory", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 8, result: protocol.MaxResultBytes},
+		{name: "postgres", queue: "PostgreSQL", jobs: n, payload: largest, submit: produce, submitters: 4, backlog: true, workers: 4, concurrency: 4},
+	}
+}
+
+func TestSidecarsStayWithinTheirLimit(t *testing.T) {
+	own := ownCgroup(t)
+	for _, size := range []struct{ limit, largest int }{{128 * mib, 8 * mib}, {512 * mib, protocol.MaxPayloadBytes}} {
+		for _, s := range scenarios(size.limit, size.largest) {
+			t.Run(fmt.Sprintf("%dMiB/%s", size.limit/mib, s.name), func(t *testing.T) { newRun(t, own, size.limit, s).play() })
+		}
+	}
+}
+
+func TestAJobThatCannotFitIsRefusedWithTheRemedy(t *testing.T) {
+	r := newRun(t, ownCgroup(t), 64*mib, scenario{queue: "Local", payload: protocol.MaxPayloadBytes})
+	flow := r.startProducer(0)
+	var status int
+	var body []byte
+	r.retry(func() bool {
+		status, body = r.post(flow, "text/plain", "large", bytes.NewReader(r.content))
+		return status != 0
+	})
+	if status != http.StatusRequestEntityTooLarge || !bytes.Contains(body, []byte(remedy)) {
+		t.Errorf("got %d %s, want 413 with %q", status, body, remedy)
+	}
+}
+
+// run is one case under way.
+type run struct {
+	scenario
+	t        *testing.T
+	ctx      context.Context //nolint:containedctx // the life of the case
+	cancel   context.CancelCauseFunc
+	cgroup   cgroup
+	limit    int
+	dir      string
+	identity sharedsecret.Dir
+	token    string
+	client   *http.Client
+	content  []byte // of every payload
+	output   []byte // of every result
+	// hold returns when the apps may answer: they keep their first jobs, so that every buffer fills.
+	hold func()
+
+	stored, handled atomic.Int64
+	full            atomic.Bool // the queue has refused a job
+}
+
+func newRun(t *testing.T, own cgroup, limit int, s scenario) *run {
+	r := &run{scenario: s, t: t, cgroup: own, limit: limit, content: bytes.Repeat([]byte("x"), s.payload), output: make([]byte, s.result)}
+	r.must(interrupted.Err())
+	var err error
+	r.dir, err = os.MkdirTemp("", "wp") //nolint:usetesting // short, for the sockets in it
+	r.must(err)
+	t.Cleanup(func() { r.must(os.RemoveAll(r.dir)) })
+	ctx, stop := context.WithTimeout(interrupted, patience)
+	t.Cleanup(stop)
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	r.identity, err = sharedsecret.Make(filepath.Join(r.dir, "identity"), time.Now())
+	r.must(err)
+	r.token, err = r.identity.Token("submitter")
+	r.must(err)
+	r.client = &http.Client{Transport: &http.Transport{TLSClientConfig: r.identity.ClientTLS(), ExpectContinueTimeout: time.Minute}}
+	t.Cleanup(r.client.CloseIdleConnections)
+	r.hold = sync.OnceFunc(func() { <-time.After(3 * time.Second) })
+	return r
+}
+
+func (r *run) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// retry calls try until it succeeds or the case ends.
+func (r *run) retry(try func() bool) {
+	for r.ctx.Err() == nil && !try() {
+		select {
+		case <-r.ctx.Done():
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+func (r *run) play() {
+	flows := make([]pod, max(1, r.flows))
+	for i := range flows {
+		flows[i] = r.startProducer(i)
+	}
+	var submitters sync.WaitGroup
+	for _, flow := range flows {
+		for i, each := 0, r.jobs/r.submitters; i < r.submitters; i++ {
+			submitters.Go(func() { r.submit(r, flow, i*each, each) })
+		}
+	}
+	submitted := int64(len(flows) * (r.jobs / r.submitters * r.submitters))
+	r.retry(func() bool { return !r.backlog || r.full.Load() || r.stored.Load() == submitted })
+	for i := range max(1, r.workers) {
+		r.startWorker(i, flows)
+	}
+	r.startCrowd(flows[0])
+	submitters.Wait()
+	if r.untilFull {
+		submitted = r.stored.Load()
+	}
+	var confirmed int64
+	r.retry(func() bool {
+		confirmed = 0
+		for _, flow := range flows {
+			confirmed += int64(field(scrape(flow.Metrics), "workpulling_flow_confirmed_jobs_total"))
+		}
+		return confirmed >= submitted
+	})
+	r.t.Logf("%d jobs of %d bytes stored, %d handled, %d confirmed", r.stored.Load(), r.payload, r.handled.Load(), confirmed)
+	r.must(context.Cause(r.ctx))
+	if submitted == 0 || r.handled.Load() < submitted {
+		r.t.Errorf("%d of %d jobs were handled", r.handled.Load(), submitted)
+	}
+	if omitted := field(scrape(flows[0].Metrics), "workpulling_flow_omitted_results_total"); omitted > 0 {
+		r.t.Errorf("%d results were not kept", omitted)
+	}
+}
+
+// newPod makes the directory of a sidecar with its document.
+func newPod[T runtimeconfig.Producer | runtimeconfig.Worker](r *run, name string, document T) pod {
+	p := pod{Name: name, Dir: filepath.Join(r.dir, name), Identity: r.identity, Metrics: transporttest.FreeAddress(r.t)}
+	text, _, err := runtimeconfig.Marshal(document)
+	r.must(err)
+	r.must(os.Mkdir(p.Dir, 0o700))
+	r.must(os.WriteFile(p.path("config.json"), []byte(text), 0o600))
+	return p
+}
+
+func (r *run) startProducer(number int) pod {
+	name := fmt.Sprint("producer", number)
+	document := runtimeconfig.Producer{
+		Namespace: "test", Flow: name, FlowUID: name, QueueType: r.queue, Intake: runtimeconfig.IntakeOpen,
+		PayloadMaxBytes: protocol.MaxPayloadBytes, BacklogMaxJobs: 100_000_000, BacklogMaxBytes: 1 << 44, DeduplicationSec: 604_800,
+		MaxAttempts: 20, DeadlineSec: 60, OperationTimeoutSec: 300,
+	}
+	if r.result > 0 {
+		document.ResultRetentionSec, document.ResultsMaxBytes, document.MaxResultBytes = 86_400, 1<<44, protocol.MaxResultBytes
+	}
+	p := newPod(r, name, document)
+	p.Transport, p.Intake = transporttest.FreeAddress(r.t), transporttest.FreeAddress(r.t)
+	if r.queue == "PostgreSQL" {
+		server := postgrestest.Shared(r.t)
+		r.must(os.WriteFile(p.path("dsn"), []byte(server.URL(server.Database(r.t))), 0o600))
+	}
+	r.start(p)
+	return p
+}
+
+func (r *run) startWorker(number int, flows []pod) {
+	document := runtimeconfig.Worker{
+		Namespace: "test", Pool: "pool", Window: protocol.MaxFlowControlWindow, Concurrency: cmp.Or(r.concurrency, 1), HandlerTimeoutSec: 600,
+	}
+	for _, flow := range flows {
+		document.Flows = append(document.Flows, runtimeconfig.WorkerFlow{
+			Name: flow.Name, ProducerAddress: flow.Transport, ProducerHost: sharedsecret.ServerName,
+		})
+	}
+	if r.streamApp {
+		document.Handler = runtimeconfig.HandlerStream
+	} else {
+		document.HandlerPort = r.serveHTTP()
+	}
+	p := newPod(r, fmt.Sprint("worker", number), document)
+	r.start(p)
+	if r.streamApp {
+		go r.retry(func() bool { return r.serveStream(p.path("app.sock")) == nil })
+	}
+}
+
+// scrape returns a sidecar's metrics, or "" if it does not answer.
+func scrape(address string) string {
+	client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	answer, err := client.Get("http://" + address + "/metrics")
+	if err != nil {
+		return ""
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body)
+	return regexp.MustCompile(`(?m)^#.*$`).ReplaceAllString(string(text), "")
+}
+
+// throttledBuffers lists the buffers that made a sidecar take less.
+func throttledBuffers(address string) (buffers []string) {
+	for _, match := range regexp.MustCompile(`memory_throttled_total\{buffer="(.*)"\} [^0]`).FindAllStringSubmatch(scrape(address), -1) {
+		buffers = append(buffers, match[1])
+	}
+	return buffers
+}
