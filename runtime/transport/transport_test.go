@@ -348,6 +348,37 @@ func TestOutboxNeverBlocksAndKeepsOrder(t *testing.T) {
 	}
 }
 
+func TestOutboxSendsEveryMessageWithoutBeingClosed(t *testing.T) {
+	const senders, each = 4, 1000
+	out := transport.NewOutbox[[2]int]()
+	var offering sync.WaitGroup
+	defer offering.Wait()
+	for sender := range senders {
+		offering.Go(func() {
+			for i := range each {
+				out.Offer([2]int{sender, i})
+			}
+		})
+	}
+	var next [senders]int
+	left := senders * each
+	err := out.Run(t.Context(), func(messages ...[2]int) error {
+		for _, m := range messages {
+			if m[1] != next[m[0]] {
+				t.Fatalf("message %d of sender %d, want %d", m[1], m[0], next[m[0]])
+			}
+			next[m[0]]++
+		}
+		if left -= len(messages); left == 0 {
+			out.Close()
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestOutboxOfASlowPeerIsAborted(t *testing.T) {
 	out := transport.NewOutbox[int]()
 	for i := range transport.OutboxDepth + 1 {
