@@ -49,7 +49,7 @@ func (r *record) plot() ([]byte, error) {
 	for i, entry := range []struct {
 		text  string
 		color color.Color
-	}{{"Running a job", runningColor}, {"Running a job, later killed", killedColor}, {"Starting, idle or stopping", podColor}} {
+	}{{"Running a job", runningColor}, {"Running, later killed", killedColor}, {"Starting, idle or stopping", podColor}} {
 		legend := plot.NewLegend()
 		legend.Top, legend.Left, legend.XOffs, legend.YOffs = true, true, 5*margin+vg.Length(i)*legendWidth, -margin
 		legend.Add(" "+entry.text, &plotter.Line{FillColor: entry.color})

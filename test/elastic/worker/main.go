@@ -69,7 +69,9 @@ func serve(ctx context.Context) error {
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
 		}
+		w.WriteHeader(http.StatusNoContent)
 	})}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
