@@ -46,11 +46,16 @@ var crashes = []scenario{
 		p := w.produce("a", w.open())
 		p.before = failing(1, hasAccepts, errCrash)
 		p.submit("x")
+		w.advance(time.Second)
+		w.equal("crashed", p.dead, true)
 		w.survives(p, 0)
 	}},
 	{"after Accept, before dispatch (B-026)", func(w *world) {
 		p := w.produce("a", w.open())
+		p.after = failing(1, hasAccepts, errCrash)
 		p.submit("x")
+		w.advance(time.Second)
+		w.equal("crashed", p.dead, true)
 		w.survives(p, 0)
 	}},
 	{"after dispatch to a worker that lives (B-027)", func(w *world) {

@@ -115,9 +115,10 @@ var queueFaults = []scenario{
 			w.Run(string(stage), func(t *testing.T) {
 				w := w.anew(t)
 				p := w.produce("a", w.open())
-				w.work("w", p)
 				p.before = failing(forEver, match, fmt.Errorf("wrapped: %w", queue.ErrConflict))
 				p.submit("1")
+				w.advance(time.Second) // the accept is written apart from the confirm
+				w.work("w", p)
 				w.advance(patience)
 				if len(p.failed) != 1 || p.failed[0].Stage != stage || !errors.Is(p.failed[0].Cause, queue.ErrConflict) {
 					w.Errorf("failed with %v", p.failed)
@@ -136,8 +137,10 @@ var queueFaults = []scenario{
 	{"notices follow durability and name the stored sequence (B-148, B-149)", func(w *world) {
 		p := w.produce("a", w.open())
 		p.before = failing(1, hasConfirms, errFlaky)
-		w.work("w", p)
 		p.submit("1")
+		w.advance(time.Second) // a batch with the accept would be split and repeated at once
+		w.work("w", p)
+		w.equal("confirms that wait", p.ctl.Stats().DirtyConfirms, 1)
 		w.equal("notices before the write", len(p.notices), 0)
 		w.advance(patience)
 		w.equal("notices", p.notices, []string{"1"})
