@@ -59,9 +59,12 @@ func (r *run) postUntilStored(flow pod, contentType, key string, body []byte, jo
 		if status/100 == 4 && status != http.StatusTooManyRequests {
 			r.cancel(fmt.Errorf("a submission got %d: %s", status, text))
 		}
-		return status/100 == 2 && bytes.Count(text, []byte(`"sequence"`)) == jobs
+		stored := status/100 == 2 && bytes.Count(text, []byte(`"sequence"`)) == jobs
+		if stored {
+			r.stored.Add(int64(jobs))
+		}
+		return stored
 	})
-	r.stored.Add(int64(jobs))
 }
 
 func postBinary(r *run, flow pod, first, count int) {

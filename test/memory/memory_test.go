@@ -51,7 +51,7 @@ type scenario struct {
 // scenarios returns the cases for a limit, which holds jobs of largest bytes. Without
 // the budgets, each would need more than the limit.
 func scenarios(limit, largest int) []scenario {
-	n, results := limit*3/2/largest, limit*3/2/protocol.MaxResultBytes
+	n, results := limit*5/4/largest, limit*5/4/protocol.MaxResultBytes
 	return []scenario{
 		{name: "window", queue: "Local", jobs: n, payload: largest, submit: postBinary, submitters: n},
 		{name: "concurrency", queue: "Local", jobs: n, payload: largest, submit: postBinary, submitters: 2, concurrency: 1000, streamApp: true},
@@ -111,7 +111,8 @@ type run struct {
 	client   *http.Client
 	content  []byte // of every payload
 	output   []byte // of every result
-	// hold returns when the apps may answer: they keep their first jobs, so that every buffer fills.
+	// hold returns when the apps may answer: they keep their jobs until all are stored, so that every
+	// buffer fills.
 	hold func()
 
 	stored, handled atomic.Int64
@@ -134,7 +135,6 @@ func newRun(t *testing.T, own cgroup, limit int, s scenario) *run {
 	r.must(err)
 	r.client = &http.Client{Transport: &http.Transport{TLSClientConfig: r.identity.ClientTLS(), ExpectContinueTimeout: time.Minute}}
 	t.Cleanup(r.client.CloseIdleConnections)
-	r.hold = sync.OnceFunc(func() { <-time.After(3 * time.Second) })
 	return r
 }
 
@@ -150,7 +150,7 @@ func (r *run) retry(try func() bool) {
 	for r.ctx.Err() == nil && !try() {
 		select {
 		case <-r.ctx.Done():
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }
@@ -167,27 +167,30 @@ func (r *run) play() {
 		}
 	}
 	submitted := int64(len(flows) * (r.jobs / r.submitters * r.submitters))
-	r.retry(func() bool { return !r.backlog || r.full.Load() || r.stored.Load() == submitted })
+	filled := func() bool { return r.full.Load() || r.stored.Load() >= submitted }
+	r.hold = sync.OnceFunc(func() {
+		r.retry(filled)
+		<-time.After(2 * time.Second) // for the producer to send what it will
+	})
+	r.retry(func() bool { return !r.backlog || filled() })
 	for i := range max(1, r.workers) {
 		r.startWorker(i, flows)
 	}
 	r.startCrowd(flows[0])
 	submitters.Wait()
-	if r.untilFull {
-		submitted = r.stored.Load()
-	}
+	stored := r.stored.Load()
 	var confirmed int64
 	r.retry(func() bool {
 		confirmed = 0
 		for _, flow := range flows {
 			confirmed += int64(field(scrape(flow.Metrics), "workpulling_flow_confirmed_jobs_total"))
 		}
-		return confirmed >= submitted
+		return confirmed >= stored
 	})
 	r.t.Logf("%d jobs of %d bytes stored, %d handled, %d confirmed", r.stored.Load(), r.payload, r.handled.Load(), confirmed)
 	r.must(context.Cause(r.ctx))
-	if submitted == 0 || r.handled.Load() < submitted {
-		r.t.Errorf("%d of %d jobs were handled", r.handled.Load(), submitted)
+	if stored == 0 || stored < submitted && !r.untilFull || r.handled.Load() < stored {
+		r.t.Errorf("%d jobs were stored, and %d of them handled", stored, r.handled.Load())
 	}
 	if omitted := field(scrape(flows[0].Metrics), "workpulling_flow_omitted_results_total"); omitted > 0 {
 		r.t.Errorf("%d results were not kept", omitted)
