@@ -44,9 +44,13 @@ func TestProducerCrashInTheHandshake(t *testing.T) {
 				return nil
 			}
 			p.submit(newJob("x"))
+			w.advance(acceptDelay)
 			w.applyErr = nil
 		}, false, 0, 1},
-		{"B-026 after Accept", func(w *world, p *testProducer) { p.submit(newJob("x")) }, false, 0, 1},
+		{"B-026 after Accept", func(w *world, p *testProducer) {
+			p.submit(newJob("x"))
+			w.advance(acceptDelay)
+		}, false, 0, 1},
 		{"B-029 after Confirm, before its reply", func(w *world, p *testProducer) {
 			w.worker("early", nil).serve(confirmAll)
 			w.lostReply = func(b queue.Batch) error {
