@@ -66,7 +66,8 @@ func (s *Sidecars) Settings() string {
 	}
 	ends := fmt.Sprintf("batched CloudEvents over HTTP in, one POST per job out on loopback, %d at a time per worker", httpConcurrency)
 	if s.Streams {
-		ends = fmt.Sprintf("%d gRPC streams in, one per worker out, on Unix sockets", produceStreams)
+		ends = fmt.Sprintf("%d gRPC streams in with %s credits each, one per worker out, on Unix sockets; the apps use wire.Codec",
+			produceStreams, streamCredits)
 	}
 	return "apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; " +
 		ends + "; " + s.Backend.settings()
