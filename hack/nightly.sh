@@ -61,6 +61,7 @@ once crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$page"
 once memory make test-memory
 once soak make demo DOCUMENTS="$soak"
 once lagging-caches go test ./controllers/pool -timeout 1h -run TestNoCacheMakesAWorkerTooMany -lagging-seeds 200
+once full-volume go test ./runtime/queue/local -timeout 1h -run TestLargeFullVolumeDrains -drain-volume 128
 once race make test-race
 once integration make test-integration
 once chaos make chaos MINUTES="${CHAOS_MINUTES:-10}" RESULTS="$page"

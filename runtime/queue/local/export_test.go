@@ -209,3 +209,9 @@ func Repack(q *Queue, bucket string) error {
 	_, err := q.transact(func(t *table) error { t.repack([]byte(bucket), nil, largestPiece, 0); return t.failure })
 	return err
 }
+
+// LeaveRoom makes the queue count only so many bytes of its reserve.
+func LeaveRoom(q *Queue, bytes int64) {
+	q.space.shrink(q.space.used() + bytes)
+	_ = q.space.truncate(max(q.space.size, q.space.end))
+}

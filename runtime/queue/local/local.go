@@ -80,7 +80,8 @@ type Options struct {
 	// Empty means its number and its host.
 	Holder string
 	// MemoryBytes is roughly the most heap that the queue uses for changes on their way to the tree,
-	// beside one group of writes. Less memory means more frequent writes. Zero means about 200 MiB.
+	// beside one group of writes. Less memory means more frequent writes. With zero, only the
+	// size of the journal bounds it.
 	MemoryBytes int64
 
 	half     int64 // bytes of half a new journal; zero means a share of the volume

@@ -404,3 +404,23 @@ func TestCrashBetweenThePiecesOfALayer(t *testing.T) {
 		}
 	}
 }
+
+// A repack fails if a reader holds the freed pages. The drain must not go on without it.
+func TestRepackingIsRepeatedAfterAnError(t *testing.T) {
+	dir := smallVolume(t, 12)
+	f := newSpaceFlow(t, local.Options{Dir: filepath.Join(dir, "queue")})
+	f.storeUntilFull(256)
+	f.confirm(every(int(f.cursor), 4)[:f.cursor/4])
+	f.must(local.Drain(f.q))
+	before, err := local.BucketBytes(f.q)
+	f.must(err)
+	local.LeaveRoom(f.q, mib)
+	defer queuetest.Fill(t, dir)()
+	failure := error(syscall.ENOSPC)
+	local.SetTreeGate(f.q, func() (err error) { err, failure = failure, nil; return err })
+	f.confirm([]int{1})
+	f.must(local.Drain(f.q))
+	if after, err := local.BucketBytes(f.q); err != nil || after["jobs"] > before["jobs"]*9/10 {
+		t.Errorf("the jobs take %d of %d bytes, error %v", after["jobs"], before["jobs"], err)
+	}
+}

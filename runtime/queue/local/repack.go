@@ -5,7 +5,7 @@ import "bytes"
 const (
 	// repackBelow is the room at which repack starts, before results and callbacks are refused.
 	repackBelow = reserveLast * 3 / 2
-	// repackUrgent is the room at which it ignores its pause, early enough for its own transactions.
+	// repackUrgent leaves enough room for its own transactions.
 	repackUrgent = reserveLast / 2
 	// repackFill makes bbolt merge every page that has lost a key with its neighbour: it merges below
 	// half of FillPercent, and splits at no more than a whole page.
@@ -18,8 +18,8 @@ type repacker struct {
 	key    []byte
 	// After a pass over the whole tree, the layers write as much before the next.
 	pause int64
-	// exhausted limits urgent passes to one for each layer.
-	exhausted bool
+	// urgent is the room at which the pause is ignored. It halves with each pass within a layer.
+	urgent int64
 }
 
 // repackedBuckets are those that jobs leave or enter in any order.
@@ -29,7 +29,7 @@ var repackedBuckets = [][]byte{bucketJobs, bucketRows, bucketTombs, bucketDead, 
 // their pages partly used, while their tombstones need new ones.
 func (q *Queue) repack() {
 	r := &q.repacker
-	if room := q.space.room(); room >= repackBelow || r.pause > 0 && (room >= repackUrgent || r.exhausted) {
+	if room := q.space.room(); room >= repackBelow || r.pause > 0 && room >= r.urgent {
 		return
 	}
 	if _, err := q.space.grow(reserveBytes); err == nil {
@@ -37,12 +37,15 @@ func (q *Queue) repack() {
 	}
 	for ended := 0; q.space.room() < reserveBytes; {
 		var next []byte
-		_, err := q.transact(func(t *table) error {
-			next = t.repack(repackedBuckets[r.bucket], r.key, q.space.room()/2, q.space.page)
+		// A reader can hold a part of the room for a moment, so after an error the next piece tries again.
+		if _, err := q.transact(func(t *table) error {
+			next = t.repack(repackedBuckets[r.bucket], r.key, q.space.room()/4, q.space.page)
 			return t.failure
-		})
-		if err != nil || ended > len(repackedBuckets) {
-			r.pause, r.exhausted = q.space.used(), true
+		}); err != nil {
+			return
+		}
+		if ended > len(repackedBuckets) {
+			r.pause, r.urgent = q.space.used(), min(repackUrgent, q.space.room()/2)
 			return
 		}
 		if r.key = next; next == nil {

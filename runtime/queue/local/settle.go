@@ -79,6 +79,9 @@ const (
 	// A piece of a layer is one transaction: it needs free pages for all that it touches before it gives others back.
 	smallestPiece = 2 << 20
 	largestPiece  = 32 << 20
+	// pieceChanges bounds a piece too. bbolt splits pages only at the commit, and appending to a page
+	// that has outgrown the processor's caches is slow.
+	pieceChanges = 4096
 	// pieceHeap is the heap that a transaction needs for each byte of its pages.
 	pieceHeap = 3
 	// firstRow is how many bytes a row of the first piece is thought to touch.
@@ -91,10 +94,10 @@ const (
 // the tree contradicts itself, but nobody meets that: the layer lies over it until the end, also after a crash.
 func (q *Queue) writePieces(work *settling) error {
 	limit := work.rest.len()
-	q.repacker.exhausted = false
+	q.repacker.urgent = repackUrgent
 	q.repack()
 	for {
-		n, expected := q.fit(&work.rest, limit, q.pieceBytes(work.layer))
+		n, expected := q.fit(&work.rest, min(limit, pieceChanges), q.pieceBytes(work.layer))
 		head, rest := work.rest.cut(n)
 		last := rest.len() == 0
 		bytes, err := q.transact(func(t *table) error {
