@@ -12,6 +12,8 @@ import (
 	"testing"
 )
 
+const cgroupMount = "/sys/fs/cgroup"
+
 // cgroupFiles names the files of the memory controller in one version of cgroups.
 type cgroupFiles struct{ limit, swap, peak, events string }
 
@@ -37,10 +39,10 @@ func ownCgroup(t *testing.T) cgroup {
 	for line := range strings.Lines(string(text)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if slices.Contains(strings.Split(fields[1], ","), "memory") {
-			own = cgroup{filepath.Join("/sys/fs/cgroup/memory", fields[2]), version1}
+			own = cgroup{filepath.Join(cgroupMount, "memory", fields[2]), version1}
 			break
 		} else if fields[1] == "" {
-			own = cgroup{filepath.Join("/sys/fs/cgroup", fields[2]), version2}
+			own = cgroup{filepath.Join(cgroupMount, fields[2]), version2}
 		}
 	}
 	driver, err := own.child(t)
