@@ -216,7 +216,7 @@ func (r *run) startCrowd(flow pod) {
 		dial, dialed := endpoint.DialPeer(r.peer(flow, token)), make(chan struct{}, 1)
 		w := endpoint.NewWorker(endpoint.WorkerOptions{
 			Config: delivery.DefaultConsumerConfig(), Incarnation: protocol.Incarnation{PodUID: name, BootNonce: "first"},
-			ReconnectMin: time.Minute, ReconnectMax: time.Minute,
+			ReconnectMin: patience, ReconnectMax: patience,
 			Flows: []endpoint.Source{{Handler: handler, Dial: func(ctx context.Context) (endpoint.Stream, error) {
 				stream, err := dial(ctx)
 				select {

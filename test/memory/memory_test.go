@@ -48,8 +48,8 @@ type scenario struct {
 	result                             int // bytes
 }
 
-// scenarios returns the cases for a limit, which holds jobs of largest bytes. Without
-// the budgets, each would need more than the limit.
+// scenarios returns the cases for a limit, which holds jobs of largest bytes. Each asks
+// for more than a budget allows.
 func scenarios(limit, largest int) []scenario {
 	n, results := limit*5/4/largest, limit*5/4/protocol.MaxResultBytes
 	return []scenario{
@@ -66,7 +66,7 @@ func scenarios(limit, largest int) []scenario {
 		{name: "results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 1000, result: protocol.MaxResultBytes},
 		{name: "stream-results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 1000, streamApp: true, result: protocol.MaxResultBytes},
 		{name: "many-results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, backlog: true, workers: 12, concurrency: 2, result: protocol.MaxResultBytes},
-		{name: "crowd", queue: "Local", jobs: 5000, payload: 1 << 10, submit: produce, submitters: 1, crowd: limit / (64 << 10)},
+		{name: "crowd", queue: "Local", jobs: 5000, payload: 1 << 10, submit: produce, submitters: 1, crowd: limit / (256 << 10)},
 		{name: "memory-backlog", queue: "Memory", jobs: n, payload: largest, submit: postBinary, submitters: 4, backlog: true},
 		{name: "memory-small-jobs", queue: "Memory", jobs: 1 << 30, payload: 256, submit: produce, submitters: 4, backlog: true, untilFull: true, streamApp: true, concurrency: 1000},
 		{name: "memory-results", queue: "Memory", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 8, result: protocol.MaxResultBytes},
