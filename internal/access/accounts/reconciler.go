@@ -71,7 +71,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	cache, in := r.Keeper.Client, client.InNamespace(request.Name)
 	producers := client.MatchingLabels{v1alpha1.LabelRole: v1alpha1.RoleProducer}
 	if err := errors.Join(
-		cache.List(ctx, &flows, in, client.Limit(1)), cache.List(ctx, &sets, in, producers), cache.List(ctx, &pods, in, producers),
+		cache.List(ctx, &flows, in, client.Limit(1)), cache.List(ctx, &sets, in, producers, client.UnsafeDisableDeepCopy),
+		cache.List(ctx, &pods, in, producers, client.UnsafeDisableDeepCopy),
 	); err != nil {
 		return ctrl.Result{}, fmt.Errorf("listing flows and their producers: %w", err)
 	}
@@ -108,7 +109,8 @@ func (r *Reconciler) mayForward(ctx context.Context, namespace string) (bool, er
 	review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{
 		ResourceAttributes: &authorizationv1.ResourceAttributes{Namespace: namespace, Verb: "create", Resource: "pods", Subresource: "portforward"},
 	}}
-	if err := r.Keeper.Client.Create(ctx, review); err != nil {
+	// A review is not stored, so the client must not look for it in its cache.
+	if err := r.Keeper.Client.Create(ctx, review, client.DisableReadYourWritesConsistency); err != nil {
 		return false, fmt.Errorf("checking the operator's right to forward ports: %w", err)
 	}
 	if review.Status.Allowed {
