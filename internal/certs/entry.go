@@ -104,13 +104,18 @@ func (e entry) verified(own *x509.CertPool, hosts []string, now time.Time) (*x50
 
 // outside are the roots of all issuers outside that a Secret depends on. Most of its entries name the same.
 func outside(data map[string][]byte) (roots []*x509.Certificate) {
+	var names []string
+	for name := range data {
+		if strings.HasSuffix(name, suffixAuthority) || strings.HasSuffix(name, suffixNextAuthority) || strings.HasSuffix(name, suffixFormer) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
 	read := map[string]bool{}
-	for _, name := range slices.Sorted(maps.Keys(data)) {
-		for _, suffix := range []string{suffixAuthority, suffixNextAuthority, suffixFormer} {
-			if text := string(data[name]); strings.HasSuffix(name, suffix) && !read[text] {
-				read[text] = true
-				roots = append(roots, without(rootsIn(data[name]), roots)...)
-			}
+	for _, name := range names {
+		if !read[string(data[name])] {
+			read[string(data[name])] = true
+			roots = append(roots, without(rootsIn(data[name]), roots)...)
 		}
 	}
 	return roots

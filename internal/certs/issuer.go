@@ -100,11 +100,12 @@ func (i *Issuer) Ensure(ctx context.Context, s Serving) (Issued, error) {
 	return out, i.write(ctx, client.ObjectKeyFromObject(secret), secret.ResourceVersion != "", changed)
 }
 
-// secret reads the Secret of a namespace; one that is not there is empty.
+// secret reads the Secret of a namespace; one that is not there is empty. Its data is the cache's
+// own and must not be changed: a copy for each reconcile would cost as much as the namespace is large.
 func (i *Issuer) secret(ctx context.Context, namespace string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	key := client.ObjectKey{Namespace: namespace, Name: runtimeconfig.TLSSecretName}
-	if err := client.IgnoreNotFound(i.Keeper.Client.Get(ctx, key, secret)); err != nil {
+	if err := client.IgnoreNotFound(i.Keeper.Client.Get(ctx, key, secret, client.UnsafeDisableDeepCopy)); err != nil {
 		return nil, fmt.Errorf("reading the certificates of %s: %w", namespace, err)
 	}
 	secret.Namespace, secret.Name = key.Namespace, key.Name
@@ -226,7 +227,7 @@ func (i *Issuer) write(ctx context.Context, key client.ObjectKey, exists bool, d
 	if err != nil {
 		return fmt.Errorf("encoding the certificates of %s: %w", key.Namespace, err)
 	}
-	if err := i.Keeper.Client.Patch(ctx, secret, client.RawPatch(types.MergePatchType, body)); err != nil {
+	if err := i.Keeper.Client.Patch(ctx, secret, client.RawPatch(types.StrategicMergePatchType, body)); err != nil {
 		return fmt.Errorf("patching the certificates of %s: %w", key.Namespace, err)
 	}
 	return nil
@@ -360,11 +361,12 @@ func verify(cert *x509.Certificate, between, roots *x509.CertPool, hosts []strin
 		now = ahead
 	}
 	for _, host := range hosts {
-		if _, err := cert.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: between, CurrentTime: now}); err != nil {
+		if err := cert.VerifyHostname(host); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now})
+	return err
 }
 
 // chainIn are the certificates between the first in a PEM text and its root.

@@ -56,6 +56,8 @@ type entry struct {
 	live      Snapshot
 	published Snapshot
 	writtenAt time.Time
+	// pending means that live differs from published and waits for the interval.
+	pending bool
 }
 
 // NewRegistry returns a Registry that publishes a mere change of numbers at most once an interval.
@@ -235,10 +237,11 @@ func waits(s Snapshot) bool { return s.Connected && Startable(s.Stats) > 0 }
 
 // publish takes the live snapshot over where it is time or urgent, and says whether it did.
 func (r *Registry) publish(e *entry, now time.Time) bool {
-	if !differs(e.published, e.live) || !urgent(e.published, e.live) && now.Sub(e.writtenAt) < r.interval {
+	e.pending = differs(e.published, e.live)
+	if !e.pending || !urgent(e.published, e.live) && now.Sub(e.writtenAt) < r.interval {
 		return false
 	}
-	e.published, e.writtenAt = e.live, now
+	e.published, e.writtenAt, e.pending = e.live, now, false
 	return true
 }
 
@@ -261,7 +264,7 @@ func (r *Registry) flush() {
 	var due []types.NamespacedName
 	r.mu.Lock()
 	for flow, e := range r.flows {
-		if r.publish(e, now) {
+		if e.pending && r.publish(e, now) {
 			due = append(due, flow)
 		}
 	}

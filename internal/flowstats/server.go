@@ -63,6 +63,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	server := grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(s.TLS)),
 		grpc.ConnectionTimeout(handshakeTime),
+		grpc.ReadBufferSize(0), // TLS already buffers, and gRPC's 32 KiB would be held for each producer
 		grpc.MaxRecvMsgSize(maxReport),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
