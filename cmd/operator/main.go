@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr"
 	"k8s.io/klog/v2"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -54,6 +55,9 @@ func parse(args []string) (operator.Options, logr.Logger, error) {
 }
 
 func run(ctx context.Context, options operator.Options, log logr.Logger) error {
+	if _, err := memlimit.Set(memlimit.WithRatio(operator.HeapShare)); err != nil {
+		log.Info("The memory limit of the container is not known; set GOMEMLIMIT if the operator is killed for memory", "cause", err.Error())
+	}
 	config, err := ctrl.GetConfig()
 	if err != nil {
 		return fmt.Errorf("finding the API server: %w", err)

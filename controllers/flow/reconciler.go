@@ -117,6 +117,11 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if a.obstacle.Reason == v1alpha1.ReasonQuotaExceeded {
 		applyErr = nil // the back-off of errors would notice a raised quota minutes late
 	}
+	if o.set == nil && len(flow.Status.Conditions) == 0 && applyErr == nil && a.obstacle.Reason == "" {
+		// The new StatefulSet brings the next reconcile, which writes the first status. If the
+		// operator is behind, the producer runs by then, and one write replaces two.
+		return ctrl.Result{RequeueAfter: time.Second}, nil
+	}
 	ready, statusErr := r.writeStatus(ctx, o, p, a)
 	if err := errors.Join(applyErr, statusErr); err != nil {
 		return ctrl.Result{}, err

@@ -3,12 +3,14 @@ package pool
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
@@ -18,23 +20,34 @@ import (
 
 // accountCheck is the result of looking for other pods under a ServiceAccount.
 type accountCheck struct {
-	account   string
 	at        time.Time
 	condition conditions.Condition
 }
 
 // accountDedicated returns the condition ServiceAccountDedicated, or the zero Condition after a
 // failure. The cache holds only our pods, so the API server is asked, at most every restEvery.
-func (r *Reconciler) accountDedicated(ctx context.Context, o *observation, known *remembered) conditions.Condition {
-	account := o.model().ServiceAccount()
-	if last := known.sharing; last.account == account && o.now.Sub(last.at) < restEvery {
-		return last.condition
+func (r *Reconciler) accountDedicated(ctx context.Context, o *observation) conditions.Condition {
+	key, m := types.NamespacedName{Namespace: o.pool.Namespace, Name: o.model().ServiceAccount()}, r.memory
+	expired := func(_ types.NamespacedName, check accountCheck) bool { return o.now.Sub(check.at) >= restEvery }
+	m.mu.Lock()
+	check := m.accounts[key]
+	m.mu.Unlock()
+	if !expired(key, check) {
+		return check.condition
 	}
-	known.sharing = accountCheck{account: account, at: o.now}
+	check = accountCheck{at: o.now, condition: r.checkAccount(ctx, key.Namespace, key.Name)}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.accounts, expired)
+	m.accounts[key] = check
+	return check.condition
+}
+
+func (r *Reconciler) checkAccount(ctx context.Context, namespace, account string) conditions.Condition {
 	var pods metav1.PartialObjectMetadataList
 	pods.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("PodList"))
 	err := r.Live.List(ctx, &pods, &client.ListOptions{
-		Namespace: o.pool.Namespace,
+		Namespace: namespace,
 		FieldSelector: fields.AndSelectors(fields.OneTermEqualSelector("spec.serviceAccountName", account),
 			fields.OneTermNotEqualSelector("status.phase", string(corev1.PodSucceeded)),
 			fields.OneTermNotEqualSelector("status.phase", string(corev1.PodFailed))),
@@ -49,8 +62,7 @@ func (r *Reconciler) accountDedicated(ctx context.Context, o *observation, known
 	for i := range pods.Items {
 		names[i] = pods.Items[i].Name
 	}
-	known.sharing.condition = dedicated(account, names)
-	return known.sharing.condition
+	return dedicated(account, names)
 }
 
 func dedicated(account string, otherPods []string) conditions.Condition {

@@ -20,6 +20,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -39,12 +40,21 @@ type outcome struct {
 	again bool
 	// unmarked says that node autoscalers may have to be told of more workers, when the budget for that is full again.
 	unmarked bool
+	// statusDue is how long a status that was held back may still wait; 0 if none was.
+	statusDue time.Duration
 }
 
+// say adds an Event, or extends the one with the same reason. The recorder would count a second
+// one as a repetition of the first, which costs a write and loses its text.
 func (o *outcome) say(kind, reason, action, format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.events = append(o.events, occurrence{kind, reason, action, fmt.Sprintf(format, args...)})
+	note := fmt.Sprintf(format, args...)
+	if i := slices.IndexFunc(o.events, func(e occurrence) bool { return e.reason == reason }); i >= 0 {
+		o.events[i].note = conditions.Truncate(o.events[i].note + "; " + note)
+		return
+	}
+	o.events = append(o.events, occurrence{kind, reason, action, note})
 }
 
 func (o *outcome) lookAgain() {
@@ -105,9 +115,9 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 			logger.V(1).Info("Leaving a worker that is busy after all", "error", err)
 			return nil
 		}
-		return r.markAndDelete(ctx, pool, step, known, out)
+		return r.dismiss(ctx, pool, step, known, out)
 	case Delete:
-		return r.markAndDelete(ctx, pool, step, known, out)
+		return r.dismiss(ctx, pool, step, known, out)
 	case Drain:
 		out.lookAgain()
 		if !w.Draining {
@@ -158,16 +168,14 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
 }
 
-func (r *Reconciler) markAndDelete(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
+// dismiss deletes a worker that holds no job. It is not marked first, because the deletion shows
+// as well that it leaves, and a pod that ends quickly then needs no patch at all.
+func (r *Reconciler) dismiss(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
 	w := step.Worker
-	if w.Counted || !w.Draining {
-		if err := r.mark(ctx, w, step.Why, known); err != nil {
-			return err
-		}
-	}
 	if err := r.delete(ctx, w); err != nil {
 		return err
 	}
+	known.written.end(w.Name, writtenPod{uid: w.pod.UID, deleted: true})
 	out.say(corev1.EventTypeNormal, "WorkerDeleted", "Deleting", "Deleted worker %s of %s: %s", w.Name, pool.Name, step.Why)
 	return nil
 }
@@ -191,7 +199,7 @@ func (r *Reconciler) relabel(ctx context.Context, w Worker, labels, annotations 
 	if err := r.Client.Patch(ctx, pod, client.RawPatch(types.MergePatchType, body)); err != nil {
 		return client.IgnoreNotFound(err)
 	}
-	known.written.end(w.Name, writtenPod{pod.UID, pod.ResourceVersion})
+	known.written.end(w.Name, writtenPod{uid: pod.UID, version: pod.ResourceVersion})
 	return nil
 }
 
@@ -247,7 +255,7 @@ func (r *Reconciler) createOne(ctx context.Context, pool *v1alpha1.WorkerPool, o
 	if err := r.Client.Create(ctx, pod); err != nil {
 		return &createError{pod: pod, cause: err}
 	}
-	known.written.end(pod.Name, writtenPod{pod.UID, pod.ResourceVersion})
+	known.written.end(pod.Name, writtenPod{uid: pod.UID, version: pod.ResourceVersion})
 	r.Metrics.Step(pool.Namespace, pool.Name, "Create")
 	out.say(corev1.EventTypeNormal, "WorkerCreated", "Creating", "Created worker %s", pod.Name)
 	return nil

@@ -17,7 +17,9 @@ import (
 // configOf is the ConfigMap that the workers of pool read, and re-read. There are so many of them at most.
 func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error) {
 	document := podbuilder.WorkerDocument(pool)
-	document.LeaseRenewSec = int64(runtimeconfig.LeaseInterval(workers) / time.Second)
+	interval := runtimeconfig.LeaseInterval(workers)
+	document.LeaseRenewSec = int64(interval / time.Second)
+	document.LeaseRenewBoundSec = int64(runtimeconfig.BoundLeaseInterval(interval) / time.Second)
 	text, _, err := runtimeconfig.Marshal(document)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,8 @@
 //     consistency), and what they show is compared with what was written; after a start, after any write with an unknown outcome, and where
 //     the cache is behind all the same, pods are read from the API server itself. So a stale cache never creates one worker too many.
 //   - A worker that may hold a job is deleted only after it said that it is drained, or after the drain timeout. No answer is "busy".
-//   - A worker that leaves is out of status.selector and status.replicas from the moment it is asked to drain.
+//   - A worker that leaves is out of status.selector and status.replicas from the moment it is asked to drain. One that is
+//     deleted instead leaves the selector at the next reconcile, if its pod is still there.
 //   - spec is never written; spec.replicas belongs to whoever writes the scale subresource. The operator is one of those where
 //     spec.scaleToZero is set: it goes from 0 to 1 and from 1 to 0, never another step, and never over somebody else's write.
 //   - The last worker goes only where everything is known, and says that there is nothing to do. What is not known holds what there is.

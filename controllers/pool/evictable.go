@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -11,6 +12,11 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 )
+
+// movableRate is how many idle workers of all pools are marked per second. A large fleet that falls
+// idle at once would otherwise use up the operator's requests for pods, and scaling would wait.
+// The marks that protect busy workers do not count.
+const movableRate, movableBurst = 10, 200
 
 // evictableBook is what this process knows of the jobs of a pool's workers, and how many it may still mark.
 type evictableBook struct {
@@ -80,8 +86,9 @@ func (r *Reconciler) keepEvictable(ctx context.Context, o *observation, known *r
 	book.activities = activities
 	budget := book.take(now)
 	markings := planEvictable(o.snapshot, busy, activities, now, budget)
-	book.budget -= len(markings)
 	out.unmarked = len(markings) == budget
+	markings = slices.DeleteFunc(markings, func(m marking) bool { return m.To == EvictableYes && r.movable != nil && !r.movable.TryAccept() })
+	book.budget -= len(markings)
 	errs := make([]error, len(markings))
 	var group errgroup.Group
 	group.SetLimit(asking)

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/flowcontrol"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
@@ -193,6 +194,18 @@ func TestMarkingAThousandWorkersIsBounded(t *testing.T) {
 	}
 	if n := h.minutes(4, 0); n != 0 {
 		t.Errorf("%d writes before the workers are known to be idle again", n)
+	}
+}
+
+func TestIdleWorkersShareOneLimitAndBusyOnesDoNot(t *testing.T) {
+	h := newHerd(t)
+	const burst = 7
+	h.r.movable = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(1e-9, burst, h.clock)
+	if n := h.minutes(7, 0); n != burst {
+		t.Errorf("%d idle workers were marked, want %d", n, burst)
+	}
+	if n := h.minutes(3, 100); n != 100 {
+		t.Errorf("%d busy workers were marked, want 100", n)
 	}
 }
 

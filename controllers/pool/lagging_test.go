@@ -400,6 +400,27 @@ func TestAWorkerWithoutItsLabelIsFoundByTheNextOperator(t *testing.T) {
 	}
 }
 
+// A cache that still shows a deleted worker does not make the operator remove another one.
+func TestADeletedWorkerIsNotCountedAgain(t *testing.T) {
+	c := newCluster(t, 1)
+	c.random, c.rash, c.cache.rash = rand.New(lucky{}), true, true
+	workers := &fakeSidecars{Control: c.site, running: map[types.UID]int32{}}
+	c.r.Control = workers
+	c.look()
+	for range 3 {
+		c.calm()
+	}
+	c.cache.seen = len(c.history)
+	first := c.pods()[0].UID
+	c.scaleTo(2)
+	c.look()
+	workers.running[first] = 1 // it would not be chosen again
+	c.look()
+	if got := c.pods(); len(got) != 2 || got[0].UID == first {
+		t.Errorf("%d workers, want the last 2:\n%s", len(got), c.log.String())
+	}
+}
+
 // moody is the control of workers that hold a job, and may not answer.
 type moody struct {
 	*site

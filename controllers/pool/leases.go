@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -19,7 +20,8 @@ type LeaseState string
 const (
 	// LeaseUnknown says nothing: there is none, or it does not say how long it is good for.
 	LeaseUnknown LeaseState = ""
-	// LeaseFresh was renewed, or seen for the first time, within the time that it is good for.
+	// LeaseFresh was renewed, or seen for the first time, within the time that it is good for. The
+	// Lease of a worker that is not Unbound is always fresh, because such a worker seldom renews it.
 	LeaseFresh LeaseState = "Fresh"
 	// LeaseExpired was not.
 	LeaseExpired LeaseState = "Expired"
@@ -36,18 +38,24 @@ type leaseBook struct {
 type leaseSeen struct {
 	version string
 	since   time.Time
+	// bound means that the worker was not Unbound at the last look.
+	bound bool
 }
 
 // look notes the version of a Lease, and says what to think of it.
-func (b *leaseBook) look(now time.Time, pod types.UID, version string, good time.Duration) LeaseState {
+func (b *leaseBook) look(now time.Time, pod types.UID, version string, good time.Duration, bound bool) LeaseState {
 	if version == "" || good <= 0 {
 		return LeaseUnknown
 	}
 	seen, found := b.seen[pod]
-	if !found || seen.version != version {
-		seen = leaseSeen{version, now}
-		b.seen[pod] = seen
+	switch {
+	case seen.bound && !bound:
+		// A worker that had always renewed would have done so up to an interval ago.
+		seen = leaseSeen{version: version, since: now.Add(-good / runtimeconfig.LeaseMissed)}
+	case bound || !found || seen.version != version:
+		seen = leaseSeen{version: version, since: now, bound: bound}
 	}
+	b.seen[pod] = seen
 	if now.Sub(seen.since) > good {
 		return LeaseExpired
 	}
@@ -87,7 +95,7 @@ func (r *Reconciler) observeLeases(ctx context.Context, o *observation, known *r
 			continue
 		}
 		var lease coordinationv1.Lease
-		err := r.Client.Get(ctx, leaseKey(o.pool.Namespace, w.UID), &lease)
+		err := r.Client.Get(ctx, leaseKey(o.pool.Namespace, w.UID), &lease, client.UnsafeDisableDeepCopy)
 		if apierrors.IsNotFound(err) {
 			continue
 		}
@@ -96,7 +104,7 @@ func (r *Reconciler) observeLeases(ctx context.Context, o *observation, known *r
 		}
 		good := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
 		longest = max(longest, good)
-		w.Lease = known.leases.look(now, w.pod.UID, lease.ResourceVersion, good)
+		w.Lease = known.leases.look(now, w.pod.UID, lease.ResourceVersion, good, !w.Unbound)
 	}
 	fresh, expired := o.snapshot.leases()
 	o.snapshot.LeasesTell = known.leases.judge(now, fresh, expired, longest)

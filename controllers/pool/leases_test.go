@@ -58,7 +58,7 @@ func (p *poolOfLeases) pass(d time.Duration, renewed ...types.UID) (expired []ty
 	}
 	fresh := 0
 	for _, uid := range []types.UID{"a", "b", "c"} {
-		switch p.book.look(p.now, uid, p.versions[uid], good) {
+		switch p.book.look(p.now, uid, p.versions[uid], good, false) {
 		case LeaseExpired:
 			expired = append(expired, uid)
 		case LeaseFresh:
@@ -114,15 +114,39 @@ func TestLeasesAreJudgedByThisProcessClock(t *testing.T) {
 	}
 }
 
+func TestALeaseExpiresOnlyWhileItsWorkerIsUnbound(t *testing.T) {
+	b, now := leaseBook{seen: map[types.UID]leaseSeen{}}, time.Unix(1000, 0)
+	for i, step := range []struct {
+		after   time.Duration
+		version string
+		bound   bool
+		want    LeaseState
+	}{
+		{0, "1", true, LeaseFresh},
+		{time.Hour, "1", true, LeaseFresh},
+		{time.Hour, "1", false, LeaseFresh},
+		{good * 3 / 4, "1", false, LeaseFresh},
+		{time.Second, "1", false, LeaseExpired},
+		{time.Second, "2", false, LeaseFresh},
+		{good + time.Second, "2", false, LeaseExpired},
+		{time.Second, "2", true, LeaseFresh},
+	} {
+		now = now.Add(step.after)
+		if got := b.look(now, "a", step.version, good, step.bound); got != step.want {
+			t.Errorf("look %d: %s, want %s", i, got, step.want)
+		}
+	}
+}
+
 func TestALeaseThatPromisesNothingSaysNothing(t *testing.T) {
 	b := leaseBook{seen: map[types.UID]leaseSeen{}}
-	if got := b.look(time.Unix(0, 0), "a", "1", 0); got != LeaseUnknown {
+	if got := b.look(time.Unix(0, 0), "a", "1", 0, false); got != LeaseUnknown {
 		t.Errorf("without a duration: %q", got)
 	}
-	if got := b.look(time.Unix(0, 0), "a", "", good); got != LeaseUnknown {
+	if got := b.look(time.Unix(0, 0), "a", "", good, false); got != LeaseUnknown {
 		t.Errorf("without a Lease: %q", got)
 	}
-	b.look(time.Unix(0, 0), "a", "1", good)
+	b.look(time.Unix(0, 0), "a", "1", good, false)
 	b.keep(nil)
 	if len(b.seen) != 0 {
 		t.Errorf("%v is remembered of pods that are gone", b.seen)

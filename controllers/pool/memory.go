@@ -13,6 +13,8 @@ import (
 type memory struct {
 	mu    sync.Mutex
 	pools map[types.UID]*remembered
+	// accounts are the last checks for other pods under each ServiceAccount. Pools share them.
+	accounts map[types.NamespacedName]accountCheck
 }
 
 // remembered belongs to one pool. One reconcile at a time uses it.
@@ -35,15 +37,17 @@ type remembered struct {
 	// refusal is why the last creation failed, with the spec of refusedGeneration.
 	refusal           podhealth.Problem
 	refusedGeneration int64
-	// sharing is the last check for other pods under the pool's ServiceAccount.
-	sharing accountCheck
 	// evictable is what was seen of the workers' jobs, for node autoscalers.
 	evictable evictableBook
+	// heldSince is when the status that waits to be written was first held back.
+	heldSince time.Time
 	// zero is what was seen for the step between no worker and one.
 	zero zeroBook
 }
 
-func newMemory() *memory { return &memory{pools: map[types.UID]*remembered{}} }
+func newMemory() *memory {
+	return &memory{pools: map[types.UID]*remembered{}, accounts: map[types.NamespacedName]accountCheck{}}
+}
 
 func (m *memory) of(pool types.UID) *remembered {
 	m.mu.Lock()
@@ -101,6 +105,7 @@ type written struct {
 type writtenPod struct {
 	uid     types.UID
 	version string
+	deleted bool
 }
 
 // begin notes that a pod is about to be written, end what came of it.
@@ -112,7 +117,7 @@ func (w *written) end(pod string, of writtenPod) {
 	if w.pods == nil {
 		w.pods = map[string]writtenPod{}
 	}
-	if before := w.pods[pod]; of.version == "" {
+	if before := w.pods[pod]; of.version == "" && !of.deleted {
 		of = before
 	}
 	w.pods[pod] = of

@@ -202,12 +202,14 @@ func (r *Reconciler) awaitWrites(ctx context.Context, namespace string, known *r
 		var pod corev1.Pod
 		switch err := r.Client.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, &pod, client.UnsafeDisableDeepCopy); {
 		case apierrors.IsNotFound(err):
-			if wrote.uid != "" {
+			if wrote.deleted {
+				delete(known.known, wrote.uid)
+			} else if wrote.uid != "" {
 				known.known[wrote.uid] = name
 			}
 		case err != nil:
 			return fmt.Errorf("waiting for the cache to see worker %s: %w", name, err)
-		case wrote.uid == pod.UID && older(pod.ResourceVersion, wrote.version):
+		case wrote.uid == pod.UID && (older(pod.ResourceVersion, wrote.version) || wrote.deleted && pod.DeletionTimestamp == nil):
 			known.trusted = false
 		}
 	}
@@ -300,9 +302,14 @@ func pace(update v1alpha1.UpdateSpec, desired int) (surge, unavailable int, err 
 func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *remembered) {
 	whom := o.snapshot.Workers
 	if known.trusted {
-		whom = append(askAbout(o.snapshot), known.cordons.due(whom, o.now)...)
+		busy, _ := o.busyWorkers()
+		whom = append(askAbout(o.snapshot, busy), known.cordons.due(whom, o.now)...)
 	}
 	r.ask(ctx, o, whom)
+	if plan := MakePlan(o.snapshot); plan.startsDrain() {
+		// Another worker may be idle, and would then leave instead.
+		r.ask(ctx, o, filter(o.snapshot.Workers, func(w Worker) bool { return !w.asked }))
+	}
 	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
 	for i, w := range o.snapshot.Workers {
 		o.snapshot.Workers[i].Restarting = known.cordons.restarting(w, o.now)

@@ -3,6 +3,7 @@ package pool
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Verb is what is done to one worker.
@@ -49,10 +50,31 @@ func (p *Plan) add(verb Verb, w Worker, why string) {
 	p.Steps = append(p.Steps, Step{Verb: verb, Worker: w, Why: why})
 }
 
-// askAbout returns the workers whose answer the plan of s depends on: those that drain, and, where some have to go, all who could.
-func askAbout(s Snapshot) []Worker {
-	choosing := s.rolling() && !s.held() || count(s.Workers, Worker.live) > s.desired()
-	return filter(s.Workers, func(w Worker) bool { return w.Started && (w.leaving() || choosing && w.live()) })
+// askAbout returns the workers whose answer the plan of s depends on: those that drain, and those
+// that would leave if every worker were idle. Each question costs a TLS handshake. busy is what the
+// producers last reported, and decides only who is asked first.
+func askAbout(s Snapshot, busy map[string]bool) []Worker {
+	whom := filter(s.Workers, func(w Worker) bool { return w.Started && w.leaving() })
+	s.Workers = slices.Clone(s.Workers)
+	for i := range s.Workers {
+		if w := &s.Workers[i]; w.live() {
+			w.Work = &Work{}
+			if !busy[w.UID] {
+				w.Work.Idle = time.Second
+			}
+		}
+	}
+	for _, step := range MakePlan(s).Steps {
+		if step.Verb == Release {
+			whom = append(whom, step.Worker)
+		}
+	}
+	return whom
+}
+
+// startsDrain reports whether the plan removes a worker that is not known to be idle.
+func (p *Plan) startsDrain() bool {
+	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Verb == Drain && s.Worker.live() })
 }
 
 // MakePlan decides what to do. It is pure.

@@ -202,20 +202,26 @@ func TestVictimOrder(t *testing.T) {
 }
 
 func TestAskAbout(t *testing.T) {
-	names := func(s Snapshot) []string {
-		var list []string
-		for _, w := range askAbout(s) {
-			list = append(list, w.Name)
+	for name, tc := range map[string]struct {
+		snapshot Snapshot
+		busy     map[string]bool
+		want     []string
+	}{
+		"at rest":                      {snapshot: snapshotOf(2, make1("a"), make1("b"))},
+		"while one drains":             {snapshot: snapshotOf(1, make1("a"), make1("b").marked(1)), want: []string{"b"}},
+		"one too many":                 {snapshot: snapshotOf(2, make1("a"), make1("b"), make1("c")), want: []string{"a"}},
+		"one too many, one has a job":  {snapshotOf(2, make1("a"), make1("b"), make1("c")), map[string]bool{"a": true}, []string{"b"}},
+		"one too many, one is unready": {snapshot: snapshotOf(2, make1("a"), make1("b"), make1("c").unready()), want: []string{"c"}},
+		"two too many, one is pending": {snapshot: snapshotOf(1, make1("a"), make1("b").pending(), make1("c")), want: []string{"a"}},
+		"a rollout":                    {snapshot: snapshotOf(1, make1("a"), make1("b").old()), want: []string{"b"}},
+		"a rollout that must wait":     {snapshot: snapshotOf(2, make1("a").unready(), make1("b").old(), make1("c").unready())},
+	} {
+		var got []string
+		for _, w := range askAbout(tc.snapshot, tc.busy) {
+			got = append(got, w.Name)
 		}
-		return list
-	}
-	if got := names(snapshotOf(2, make1("a"), make1("b"))); got != nil {
-		t.Errorf("at rest it asks %v", got)
-	}
-	if diff := cmp.Diff([]string{"b"}, names(snapshotOf(1, make1("a"), make1("b").marked(1)))); diff != "" {
-		t.Errorf("while one drains (-want +got):\n%s", diff)
-	}
-	if diff := cmp.Diff([]string{"a", "c"}, names(snapshotOf(1, make1("a"), make1("b").pending(), make1("c")))); diff != "" {
-		t.Errorf("with one too many (-want +got):\n%s", diff)
+		if diff := cmp.Diff(tc.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
 	}
 }

@@ -100,6 +100,8 @@ type Reconciler struct {
 	MaxRollouts int
 	// SafeToEvict says that node autoscalers are told which workers are idle.
 	SafeToEvict bool
+	// StatusDelay is how long a status that only shows workers on their way may wait for the next one.
+	StatusDelay time.Duration
 	// NewName makes the name of a new worker.
 	NewName func(pool string) string
 
@@ -107,6 +109,8 @@ type Reconciler struct {
 	turns  *turns
 	// started is when this process began to look.
 	started time.Time
+	// movable limits how fast the idle workers of all pools are marked; nil means no limit.
+	movable flowcontrol.PassiveRateLimiter
 }
 
 var _ reconcile.Reconciler = (*Reconciler)(nil)
@@ -155,9 +159,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if again, taken := r.move(ctx, o, known); taken {
 		return ctrl.Result{RequeueAfter: again}, nil // the edit brings the next look
 	}
-	o.dedicated = r.accountDedicated(ctx, o, known)
-	// A pool that wakes has not waited for the answer of a worker that leaves.
-	r.observeWork(ctx, o, known)
+	o.dedicated = r.accountDedicated(ctx, o)
 	if err := r.takeTurn(ctx, o); err != nil {
 		return ctrl.Result{}, err
 	}
@@ -166,8 +168,10 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	case children.NamespaceTerminating(err), errors.Is(err, children.ErrStale):
 		return ctrl.Result{RequeueAfter: pollEvery}, nil
 	case err != nil:
-		return r.unable(ctx, o, err)
+		return r.unable(ctx, o, known, err)
 	}
+	// Whom to ask depends on the rest of the snapshot, so it comes last.
+	r.observeWork(ctx, o, known)
 	plan := MakePlan(o.snapshot)
 	if certificate.Missing != "" {
 		plan.Create = 0
@@ -191,7 +195,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if certificate.Missing != "" {
 		refusal = podhealth.Problem{Reason: v1alpha1.ReasonCertificatePending, Message: certificate.Missing}
 	}
-	statusErr := r.writeStatus(ctx, o, out, refusal)
+	statusErr := r.writeStatus(ctx, o, known, out, refusal)
 	if err := errors.Join(applyErr, statusErr); err != nil {
 		return ctrl.Result{}, err
 	}
@@ -268,7 +272,7 @@ func (e *surroundingError) Error() string { return e.cause.Error() }
 func (e *surroundingError) Unwrap() error { return e.cause }
 
 // unable says in the status why the pool cannot be reconciled, and has it tried again.
-func (r *Reconciler) unable(ctx context.Context, o *observation, err error) (ctrl.Result, error) {
+func (r *Reconciler) unable(ctx context.Context, o *observation, known *remembered, err error) (ctrl.Result, error) {
 	reason := v1alpha1.ReasonReconcileFailed
 	if named := (*surroundingError)(nil); errors.As(err, &named) {
 		reason = named.reason
@@ -284,7 +288,7 @@ func (r *Reconciler) unable(ctx context.Context, o *observation, err error) (ctr
 	}
 	out := &outcome{}
 	o.complain(out)
-	if err := errors.Join(err, r.writeStatus(ctx, o, out, o.unable)); err != nil {
+	if err := errors.Join(err, r.writeStatus(ctx, o, known, out, o.unable)); err != nil {
 		return ctrl.Result{}, err
 	}
 	return result, nil
@@ -298,10 +302,14 @@ func (o *observation) complain(out *outcome) {
 	}
 }
 
-func (r *Reconciler) writeStatus(ctx context.Context, o *observation, out *outcome, refusal podhealth.Problem) error {
+func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *remembered, out *outcome, refusal podhealth.Problem) error {
 	after := o.pool.DeepCopy()
 	var changed []conditions.Transition
 	after.Status, changed = makeStatus(o, refusal)
+	out.statusDue = known.statusDue(r.Clock.Now(), r.StatusDelay, interim(&o.pool.Status, &after.Status, changed))
+	if out.statusDue > 0 {
+		after, changed = o.pool, nil
+	}
 	wrote, err := patch.Status(ctx, r.Client, o.pool, after)
 	if client.IgnoreNotFound(err) != nil {
 		return err
@@ -372,6 +380,9 @@ func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duratio
 	}
 	if out.again || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {
 		next = min(next, pollEvery)
+	}
+	if out.statusDue > 0 {
+		next = min(next, out.statusDue)
 	}
 	if out.unmarked {
 		next = min(next, evictableBurst*time.Second)

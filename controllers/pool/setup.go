@@ -11,6 +11,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/flowcontrol"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -31,6 +32,7 @@ import (
 // begin to wait.
 func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, options controller.Options, reports, waiting <-chan event.GenericEvent) error {
 	r.memory, r.started = newMemory(), r.Clock.Now()
+	r.movable = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(movableRate, movableBurst, r.Clock)
 	turned := make(chan event.GenericEvent, turnsWaiting)
 	r.turns = newTurns(r.MaxRollouts, func(key types.NamespacedName) { sendTurn(turned, key) })
 	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {

@@ -22,11 +22,14 @@ type fakeSidecars struct {
 	mu       sync.Mutex
 	running  map[types.UID]int32
 	draining map[types.UID]bool
+	// questions counts the calls of Status.
+	questions int
 }
 
 func (c *fakeSidecars) Status(_ context.Context, w workercontrol.Target) (*protocolv1.WorkerStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.questions++
 	running, draining := c.running[types.UID(w.PodUID)], c.draining[types.UID(w.PodUID)]
 	return &protocolv1.WorkerStatus{Running: running, Cordoned: draining, Draining: draining, Drained: draining && running == 0}, nil
 }
@@ -85,22 +88,20 @@ func TestTheDrainOfAFailedProbeEndsWithTheRestart(t *testing.T) {
 		}
 	}
 	for name, tc := range map[string]struct {
-		rollout bool
-		then    func(*site)
+		asked bool
+		then  func(*site)
 	}{
-		"at rest":                            {false, restart},
-		"in a rollout, which asks everybody": {true, restart},
-		"or with the grace period":           {true, func(s *site) { s.clock.Step(11 * time.Minute) }},
+		"at rest":                  {false, restart},
+		"when everybody is asked":  {true, restart},
+		"or with the grace period": {true, func(s *site) { s.clock.Step(11 * time.Minute) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, c := siteWithSidecars(t, 1)
 			uid := s.pods()[0].UID
-			if tc.rollout {
-				s.image("packers", "never-ready:2")
-			}
 			for range 2 {
 				s.reconcile("packers")
 				c.draining[uid] = true
+				s.r.memory.of("pool-uid").trusted = !tc.asked
 				if s.reconcile("packers"); !c.draining[uid] {
 					t.Fatal("an app that is about to end gets jobs")
 				}

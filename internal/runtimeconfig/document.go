@@ -115,6 +115,9 @@ type Worker struct {
 	HangPolicy string `json:"hangPolicy,omitempty"`
 	// LeaseRenewSec is how often the sidecar renews the Lease of its pod.
 	LeaseRenewSec int64 `json:"leaseRenewSeconds,omitempty"`
+	// LeaseRenewBoundSec replaces LeaseRenewSec while the worker is bound to all its flows. An
+	// operator that does not take a binding as proof of life leaves it out.
+	LeaseRenewBoundSec int64 `json:"leaseRenewBoundSeconds,omitempty"`
 }
 
 // HandlerStream is the Worker.Handler of an app that opens a stream.

@@ -17,8 +17,8 @@ func WorkerLeaseName(podUID string) string { return ReservedPrefix + podUID }
 const (
 	leaseSteadyWorkers = 128
 	leaseSteady        = 32 * time.Second
-	// leaseMissed is how many renewals may be missed before a Lease has expired.
-	leaseMissed = 4
+	// LeaseMissed is how many renewals may be missed before a Lease has expired.
+	LeaseMissed = 4
 )
 
 // LeaseInterval is how often each of so many workers renews its Lease. It doubles with the pool, so that an autoscaler that moves a pool by
@@ -31,5 +31,9 @@ func LeaseInterval(workers int) time.Duration {
 	return interval
 }
 
+// BoundLeaseInterval is how often a bound worker renews its Lease. Its producers report that it is
+// alive, so the renewal only repairs a Lease that an etcd restore has set back.
+func BoundLeaseInterval(interval time.Duration) time.Duration { return 16 * interval }
+
 // LeaseDuration is how long a Lease that is renewed at an interval is believed in.
-func LeaseDuration(interval time.Duration) time.Duration { return leaseMissed * interval }
+func LeaseDuration(interval time.Duration) time.Duration { return LeaseMissed * interval }

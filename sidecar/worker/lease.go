@@ -53,7 +53,10 @@ type tenant struct {
 	clock  clock.WithTicker
 	// interval is how often the Lease is renewed.
 	interval func() time.Duration
-	changed  chan struct{} // something to look at now
+	// boundInterval replaces interval while bound is true, if it is longer.
+	boundInterval func() time.Duration
+	bound         func() bool
+	changed       chan struct{} // something to look at now
 	// doubted says whether a producer takes another process of the pod for the newer one.
 	doubted   func() bool
 	doubtedAt fencing.Now
@@ -92,12 +95,18 @@ func (s *sidecar) newTenant() (*tenant, error) {
 	}
 	t := &tenant{
 		log: s.Log.WithName("lease"), lease: lease, holder: fencing.HolderOf(s.Incarnation), clock: clock.RealClock{}, interval: interval,
-		changed: make(chan struct{}, 1), tried: make(chan struct{}), doubted: s.superseded,
-		tenure: fencing.NewTenure(s.Incarnation, interval(), rand.Float64),
+		changed: make(chan struct{}, 1), tried: make(chan struct{}), doubted: s.superseded, bound: s.bound,
+		boundInterval: func() time.Duration { return time.Duration(s.document.Load().Value.LeaseRenewBoundSec) * time.Second },
+		tenure:        fencing.NewTenure(s.Incarnation, interval(), rand.Float64),
 	}
 	t.began = t.clock.Now()
 	telemetry.RegisterLease(s.registry, t.held.Load, t.count.Load, t.writes.Load, t.failures.Load)
 	return t, nil
+}
+
+// bound says whether the worker is registered with the producers of all its flows.
+func (s *sidecar) bound() bool {
+	return !slices.ContainsFunc(s.worker.Status().Flows, func(f delivery.ConsumerStatus) bool { return !f.Registered })
 }
 
 // superseded says whether the last word of a producer was that another process of this pod took its place.
@@ -133,7 +142,7 @@ func (t *tenant) wait(ctx context.Context) {
 func (t *tenant) run(ctx context.Context) (over string) {
 	for ctx.Err() == nil {
 		interval := t.interval()
-		t.tenure.Reconfigure(t.now(), interval)
+		t.tenure.Reconfigure(t.now(), t.pace(interval))
 		t.doubt(interval)
 		step, wait := t.tenure.Next(t.now())
 		switch step {
@@ -147,6 +156,15 @@ func (t *tenant) run(ctx context.Context) (over string) {
 		}
 	}
 	return ""
+}
+
+// pace is how often the Lease is renewed now. A new worker has one interval in which to bind.
+// Failed calls are repeated at the shorter interval.
+func (t *tenant) pace(interval time.Duration) time.Duration {
+	if !t.tenure.Failing() && (t.now() < interval || t.bound()) {
+		return max(interval, t.boundInterval())
+	}
+	return interval
 }
 
 // doubt has the Lease looked at where a producer says that this process is over, but not so often that a whole pool of them is a load.

@@ -59,7 +59,7 @@ func Flags(options *Options, logging *zap.Options) *flag.FlagSet {
 	flags.BoolVar(&options.SafeToEvict, "safe-to-evict", options.SafeToEvict,
 		"tell the Cluster Autoscaler and Karpenter, by annotations, not to evict busy workers and Memory producers")
 	flags.DurationVar(&options.StatusInterval, "status-interval", options.StatusInterval,
-		"least time between two status writes of a flow of which only numbers changed")
+		"least time between two status writes of a flow of which only numbers changed; the status of a pool that scales waits up to a fifth of it")
 	flags.BoolVar(&options.NetworkPolicies, "network-policies", options.NetworkPolicies,
 		"make a NetworkPolicy for each flow and pool; off removes those that were made")
 	flags.TextVar(&options.Submitters, "network-policy-submitters", options.Submitters,

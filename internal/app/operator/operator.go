@@ -253,7 +253,7 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 		Client: manager.GetClient(), Live: manager.GetAPIReader(), Direct: direct, Recorder: recorder, Issuer: issuer, Confined: options.Confined,
 		Control: parts.Control(issuer), Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
 		BackOff: flowcontrol.NewBackOff(createBackOff, createBackOffMax), Image: options.RuntimeImage, Network: options.network(),
-		MaxRollouts: options.MaxConcurrentRollouts, SafeToEvict: options.SafeToEvict, Pods: pods,
+		MaxRollouts: options.MaxConcurrentRollouts, SafeToEvict: options.SafeToEvict, Pods: pods, StatusDelay: options.StatusInterval / 5,
 		NewName: func(pool string) string { return pool + "-" + rand.String(5) },
 	}
 	if err := pools.SetupWithManager(ctx, manager, control, o.flows(o.Registry.OnPublish), o.flows(o.Registry.OnWaiting)); err != nil {

@@ -92,6 +92,10 @@ func Defaults() Options {
 	}
 }
 
+// HeapShare is the part of the container's memory limit that the Go runtime may use. The rest is
+// for the program's code and the kernel's buffers for a connection from each producer.
+const HeapShare = 0.8
+
 // leastPause is what kubelet needs with its default settings.
 const leastPause = 90 * time.Second
 

@@ -87,7 +87,7 @@ var _ = Describe("GitOps tools", func() {
 
 		By("pods that start")
 		j.expect(ctx, flow, ready, v1alpha1.ReasonPodStarting, waiting)
-		j.expect(ctx, pool, progressing, v1alpha1.ReasonScalingUp, waiting)
+		j.expect(ctx, pool, ready, v1alpha1.ReasonWorkersUnready, waiting)
 		newNode(namespace)
 		newProducer(ctx, namespace, flowName)
 		j.expect(ctx, flow, ready, v1alpha1.ReasonServing, healthy)

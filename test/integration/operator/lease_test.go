@@ -122,10 +122,15 @@ var _ = Describe("The Leases of workers", func() {
 		if second.UID == pods[0].UID {
 			second = now[1]
 		}
-		leases = append(leases[:1], leasesOf(ctx, []corev1.Pod{second}, 2*time.Second)...)
-		renew(ctx, leases...)
+		bound(now...)
+		leasesOf(ctx, []corev1.Pod{second}, 2*time.Second)
+		Eventually(func(g Gomega) {
+			var pool v1alpha1.WorkerPool
+			g.Expect(env.Client.Get(ctx, client.ObjectKey{Namespace: namespace, Name: poolName}, &pool)).To(Succeed())
+			g.Expect(pool.Status.Registered).To(HaveValue(BeEquivalentTo(2)))
+		}).Should(Succeed())
 		bound()
-		Expect(look(leases...)).To(Equal(uids(now)))
+		Expect(look()).To(Equal(uids(now)))
 		Consistently(func() []string { return look() }).WithTimeout(10*time.Second).WithPolling(500*time.Millisecond).
 			Should(Equal(uids(now)), "workers were replaced though no Lease at all was renewed")
 	})
