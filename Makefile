@@ -233,7 +233,7 @@ bench-smoke: ## See that the benchmark works, with the rows that need no server 
 bench-operator: cluster-bin ## Measure the operator with a thousand workers on a real API server (ARGS='-flows=1000 -namespaces=20 -deployments' for ten thousand, and Deployments)
 	@hack/setup.sh go
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) go test -tags integration -count=1 -v -timeout 0 ./test/integration/scale \
-		-run 'TestAThousandWorkers|TestDeployments' -args $(ARGS)
+		-run TestAThousandWorkers -args $(ARGS)
 
 .PHONY: bench-elastic
 bench-elastic: cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs under bursts, a rollout and a node drain, and update docs/elastic-benchmark.md (ARGS=-h; with ARGS, printed only)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"golang.org/x/sync/errgroup"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -41,8 +42,12 @@ const (
 	operatorHost = "operator.test"
 	// administrator is how the API server calls the test.
 	administrator = "admin"
-	// pace is what each controller of the controller manager may ask for in a second: as much as the operator.
+	// pace limits the requests per second of each controller in the controller manager. The operator
+	// has the same limit for each kind of object.
 	pace, paceBurst = 100, 200
+	// editors is how many objects the test creates or scales at a time. One at a time would make the
+	// test's own requests the slowest part of a phase.
+	editors = 8
 )
 
 // size is how much there is. Each flow has a pool of its own.
@@ -69,7 +74,9 @@ type bed struct {
 	operator                   *process
 	speakers                   *producers
 
-	pools []types.NamespacedName
+	// pools are the pools, or the Deployments in their place, whose pods have labelPrefix before each label.
+	pools       []types.NamespacedName
+	labelPrefix string
 }
 
 func must(t testing.TB, err error) {
@@ -89,7 +96,7 @@ func newBed(t testing.TB) *bed {
 	ctrl.SetLogger(logr.Discard())
 	log := audit.New(t, administrator)
 	options := log.Options()
-	options.APIServerArgs = append(options.APIServerArgs, "--service-cluster-ip-range=10.0.0.0/16")
+	options.APIServerArgs = append(options.APIServerArgs, "--service-cluster-ip-range=10.0.0.0/16", "--profiling")
 	// Nobody sends heartbeats of the nodes that are played.
 	options.ControllerManagerArgs = []string{
 		"--controllers=*,-node-lifecycle-controller,-pod-garbage-collector-controller", "--service-cluster-ip-range=10.0.0.0/16",
@@ -103,7 +110,7 @@ func newBed(t testing.TB) *bed {
 	must(t, err)
 	b.authorize()
 	b.cache = b.newCache()
-	b.sites = newSidecars(t, env.Client, b.cache, runtimeconfig.LeaseInterval(1))
+	b.sites = newSidecars(t, env.Client, b.cache)
 	b.speakers = &producers{t: t, client: env.Client, reader: b.cache, sites: b.sites, address: b.reports}
 	startKubelet(t, env.Client, b.cache, b.sites)
 	return b
@@ -189,40 +196,64 @@ func (b *bed) spaces(n int) []string {
 	return names
 }
 
+// each calls do for 0 to n-1, with as many calls at a time as there are editors.
+func (b *bed) each(n int, do func(i int) error) {
+	b.t.Helper()
+	var group errgroup.Group
+	group.SetLimit(editors)
+	for i := range n {
+		group.Go(func() error { return do(i) })
+	}
+	must(b.t, group.Wait())
+}
+
 // populate makes the namespaces, flows and pools.
 func (b *bed) populate(s size) {
 	b.t.Helper()
 	spaces := b.spaces(s.namespaces)
-	for i := range s.flows {
+	b.pools = make([]types.NamespacedName, s.flows)
+	b.each(s.flows, func(i int) error {
 		namespace := spaces[i%s.namespaces]
 		flow := builders.MakeFlow(fmt.Sprintf("orders-%d", i), namespace).Memory().DeletionPolicy(v1alpha1.DeletionDiscard).Obj()
 		pool := builders.MakePool(fmt.Sprintf("packers-%d", i), namespace, flow.Name).Replicas(int32(s.workers)).Obj()
-		b.create(flow, pool)
-		key := client.ObjectKeyFromObject(pool)
-		b.pools = append(b.pools, key)
-		b.speakers.start(client.ObjectKeyFromObject(flow), flow.UID, key)
-	}
+		if err := b.env.Client.Create(b.t.Context(), flow); err != nil {
+			return err
+		}
+		b.pools[i] = client.ObjectKeyFromObject(pool)
+		b.speakers.start(client.ObjectKeyFromObject(flow), flow.UID, b.pools[i])
+		return b.env.Client.Create(b.t.Context(), pool)
+	})
 }
 
-// scale sets the replicas of all pools.
-func (b *bed) scale(workers int) {
+// scale sets the replicas of all pools, or of the Deployments in their place. kind is an empty
+// object of that type.
+func (b *bed) scale(kind client.Object, replicas int) {
 	b.t.Helper()
-	for _, key := range b.pools {
-		pool := &v1alpha1.WorkerPool{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}}
-		patch := client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"spec": {"replicas": %d}}`, workers))
-		must(b.t, b.env.Client.Patch(b.t.Context(), pool, patch))
-	}
+	patch := client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"spec": {"replicas": %d}}`, replicas))
+	b.each(len(b.pools), func(i int) error {
+		object := kind.DeepCopyObject().(client.Object)
+		object.SetNamespace(b.pools[i].Namespace)
+		object.SetName(b.pools[i].Name)
+		return b.env.Client.Patch(b.t.Context(), object, patch)
+	})
 }
 
 // await waits until everything is ready, and says how long that took.
 func (b *bed) await(what string, limit time.Duration, lacks func() string) time.Duration {
 	b.t.Helper()
 	began := time.Now()
-	for look := time.Tick(100 * time.Millisecond); ; <-look {
+	for told := began; ; {
+		checked := time.Now()
 		lack := lacks()
 		if lack == "" {
 			return time.Since(began)
 		}
+		if time.Since(told) > 30*time.Second {
+			told = time.Now()
+			b.t.Logf("%s: %.200s", what, lack)
+		}
+		// A check of many objects must not take the CPU from what is measured.
+		<-time.After(min(max(10*time.Since(checked), 100*time.Millisecond), time.Second))
 		if b.operator != nil && b.operator.ended() {
 			b.operator.showLog()
 			b.t.Fatalf("%s: the operator has ended", what)
@@ -233,48 +264,49 @@ func (b *bed) await(what string, limit time.Duration, lacks func() string) time.
 	}
 }
 
-// unready says what is missing until all flows serve and all pools have as many ready workers as they should.
-func (b *bed) unready() string {
+// unready says what is missing until every flow serves, and every pool has so many ready and
+// registered workers and no other pod.
+func (b *bed) unready(replicas int) string {
 	var flows v1alpha1.WorkPullingFlowList
 	var pools v1alpha1.WorkerPoolList
 	must(b.t, b.cache.List(b.t.Context(), &flows, client.UnsafeDisableDeepCopy))
 	must(b.t, b.cache.List(b.t.Context(), &pools, client.UnsafeDisableDeepCopy))
-	lacking := 0
-	var example string
-	for i := range pools.Items {
-		p := &pools.Items[i]
-		if p.Status.ObservedGeneration == p.Generation && ptr.Deref(p.Status.Ready, 0) == *p.Spec.Replicas && ptr.Deref(p.Status.Registered, 0) == *p.Spec.Replicas &&
-			conditionOf(p.Status.Conditions, v1alpha1.ConditionReady) == "True/"+v1alpha1.ReasonWorkersReady &&
-			conditionOf(p.Status.Conditions, v1alpha1.ConditionDrained) == "True/"+v1alpha1.ReasonNothingDraining &&
-			conditionOf(p.Status.Conditions, v1alpha1.ConditionProgressing) == "False/"+v1alpha1.ReasonStable {
-			continue
-		}
-		lacking++
-		example = fmt.Sprintf("%s/%s: %+v", p.Namespace, p.Name, p.Status)
-	}
-	for i := range flows.Items {
-		f := &flows.Items[i]
-		if conditionOf(f.Status.Conditions, v1alpha1.ConditionReady) == "True/"+v1alpha1.ReasonServing &&
-			conditionOf(f.Status.Conditions, v1alpha1.ConditionWorkersBound) == "True/"+v1alpha1.ReasonWorkersBound {
-			continue
-		}
-		lacking++
-		example = fmt.Sprintf("%s/%s: %+v", f.Namespace, f.Name, f.Status)
-	}
 	if want := 2 * len(b.pools); len(pools.Items)+len(flows.Items) < want {
 		return fmt.Sprintf("%d of %d are seen", len(pools.Items)+len(flows.Items), want)
 	}
-	if lacking == 0 {
-		return ""
+	is := func(count *int32) bool { return int(ptr.Deref(count, 0)) == replicas }
+	pools.Items = slices.DeleteFunc(pools.Items, func(p v1alpha1.WorkerPool) bool {
+		return p.Status.ObservedGeneration == p.Generation && is(p.Status.Ready) && is(p.Status.Registered) &&
+			conditionOf(p.Status.Conditions, v1alpha1.ConditionReady) == "True/"+v1alpha1.ReasonWorkersReady &&
+			conditionOf(p.Status.Conditions, v1alpha1.ConditionDrained) == "True/"+v1alpha1.ReasonNothingDraining &&
+			conditionOf(p.Status.Conditions, v1alpha1.ConditionProgressing) == "False/"+v1alpha1.ReasonStable
+	})
+	if n := len(pools.Items); n > 0 {
+		return fmt.Sprintf("%d pools are not ready, such as %s: %+v", n, pools.Items[0].Name, pools.Items[0].Status)
 	}
-	return fmt.Sprintf("%d of %d are not ready, such as %s", lacking, len(pools.Items)+len(flows.Items), example)
+	flows.Items = slices.DeleteFunc(flows.Items, func(f v1alpha1.WorkPullingFlow) bool {
+		return is(f.Status.Workers) && conditionOf(f.Status.Conditions, v1alpha1.ConditionReady) == "True/"+v1alpha1.ReasonServing &&
+			conditionOf(f.Status.Conditions, v1alpha1.ConditionWorkersBound) == "True/"+v1alpha1.ReasonWorkersBound
+	})
+	if n := len(flows.Items); n > 0 {
+		return fmt.Sprintf("%d flows are not ready, such as %s: %+v", n, flows.Items[0].Name, flows.Items[0].Status)
+	}
+	return b.count(replicas)
 }
 
-// workers are the worker pods that are there.
+// count says whether the pods are more or fewer than so many for each pool.
+func (b *bed) count(replicas int) string {
+	if n, want := len(b.workers()), replicas*len(b.pools); n != want {
+		return fmt.Sprintf("there are %d workers of %d", n, want)
+	}
+	return ""
+}
+
+// workers are the pods of the pools or Deployments.
 func (b *bed) workers() []corev1.Pod {
 	b.t.Helper()
 	var pods corev1.PodList
-	must(b.t, b.cache.List(b.t.Context(), &pods, client.MatchingLabels{v1alpha1.LabelRole: v1alpha1.RoleWorker}, client.UnsafeDisableDeepCopy))
+	must(b.t, b.cache.List(b.t.Context(), &pods, client.MatchingLabels{b.labelPrefix + v1alpha1.LabelRole: v1alpha1.RoleWorker}, client.UnsafeDisableDeepCopy))
 	return pods.Items
 }
 
@@ -283,34 +315,33 @@ func (b *bed) workers() []corev1.Pod {
 func (b *bed) asked(since time.Time, of func(user string) bool) []audit.Request {
 	b.t.Helper()
 	b.requests = append(b.requests, b.tail.Next(b.t)...)
-	return audit.Only(b.requests, func(r audit.Request) bool {
-		return !r.At.Before(since) && of(r.User.Username) && r.Object.Namespace != b.home
-	})
+	var list []audit.Request
+	for i := range b.requests {
+		if r := &b.requests[i]; !r.At.Before(since) && of(r.User.Username) && r.Object.Namespace != b.home {
+			list = append(list, *r)
+		}
+	}
+	return list
 }
 
 func (b *bed) byOperator(user string) bool { return user == environment.OperatorUser(b.home) }
-
-// byManager says whether a user is a controller of the controller manager.
-func byManager(user string) bool {
-	return user == "system:kube-controller-manager" || strings.HasPrefix(user, "system:serviceaccount:kube-system:")
-}
 
 // stored says whether a request asks for something to be stored: a review is not, nor a try.
 func stored(r audit.Request) bool {
 	return r.Writes() && !strings.HasSuffix(r.Object.Resource, "reviews") && !strings.Contains(r.URI, "dryRun=")
 }
 
-// rest waits until the operator has stored nothing for so long.
-func (b *bed) rest(quiet, limit time.Duration) {
+// rest waits until some users have stored nothing for so long, counted from no earlier than since.
+func (b *bed) rest(of func(user string) bool, since time.Time, quiet time.Duration) {
 	b.t.Helper()
-	b.await("coming to rest", limit, func() string {
-		if since := time.Now().Add(-quiet); since.After(b.operator.began) {
-			if recent := audit.Only(b.asked(since, b.byOperator), stored); len(recent) > 0 {
-				return fmt.Sprintf("the operator still writes: %v", audit.Counts(recent))
-			}
-			return ""
+	b.await("coming to rest", *patience, func() string {
+		if time.Since(since) < quiet {
+			return "it has only begun"
 		}
-		return "it has only begun"
+		if recent := audit.Only(b.asked(time.Now().Add(-quiet), of), stored); len(recent) > 0 {
+			return fmt.Sprintf("writes go on: %v", audit.Counts(recent))
+		}
+		return ""
 	})
 }
 

@@ -6,5 +6,8 @@
 // address something answers as its sidecar would, with the pool's own certificate, and keeps the worker's Lease; for every flow something
 // reports to the operator as its producer would, with a token that is bound to the producer's pod.
 //
+// With -deployments, Deployments of the same pods go through the same phases on a control plane of
+// their own, and the test prints the ratios of the times.
+//
 // The tests need the build tag integration, and a control plane of their own.
 package scale

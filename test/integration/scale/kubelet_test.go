@@ -149,6 +149,11 @@ func (k *kubelet) start(ctx context.Context, pod *corev1.Pod) error {
 	started := k.running[key] == pod.UID
 	k.next++
 	address := net.IPv4(127, 80, byte(k.next>>8), byte(k.next)).String()
+	if pod.Labels[v1alpha1.LabelRole] == v1alpha1.RoleProducer {
+		// The API server refuses a loopback address in the endpoints of a Service, and their
+		// controllers would keep trying. Nothing connects to a simulated producer.
+		address = net.IPv4(198, 18, byte(k.next>>8), byte(k.next)).String()
+	}
 	k.mu.Unlock()
 	if started {
 		return nil

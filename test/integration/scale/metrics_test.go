@@ -58,15 +58,6 @@ func (s scrape) sum(name string, labels ...string) float64 {
 	return total
 }
 
-// seconds adds up what the samples of a histogram add up to.
-func (s scrape) seconds(name string) float64 {
-	total := 0.0
-	for _, m := range s[name].GetMetric() {
-		total += m.GetHistogram().GetSampleSum()
-	}
-	return total
-}
-
 func has(m *dto.Metric, labels []string) bool {
 	for i := 0; i+1 < len(labels); i += 2 {
 		found := false

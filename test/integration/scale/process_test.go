@@ -5,6 +5,8 @@ package scale
 import (
 	"context"
 	"errors"
+	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,8 +16,14 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/workpulling/workpulling/internal/app/operator"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
+
+var prebuilt = flag.String("operator", "", "an operator to measure, instead of one built from this tree")
 
 // stopLimit is how long an operator may take to end by itself.
 const stopLimit = 30 * time.Second
@@ -31,6 +39,9 @@ type process struct {
 
 // program builds the operator, once for all tests.
 var program = sync.OnceValues(func() (string, error) {
+	if *prebuilt != "" {
+		return *prebuilt, nil
+	}
 	root, err := environment.RepositoryRoot()
 	if err != nil {
 		return "", err
@@ -43,6 +54,18 @@ var program = sync.OnceValues(func() (string, error) {
 	return binary, nil
 })
 
+// chartLimit is the operator's memory limit in the chart's default values, in bytes.
+func chartLimit(t testing.TB) float64 {
+	t.Helper()
+	root, err := environment.RepositoryRoot()
+	must(t, err)
+	text, err := os.ReadFile(filepath.Join(root, "charts", "workpulling", "values.yaml"))
+	must(t, err)
+	var values struct{ Resources corev1.ResourceRequirements }
+	must(t, yaml.Unmarshal(text, &values))
+	return values.Resources.Limits.Memory().AsApproximateFloat64()
+}
+
 // launch starts an operator, which ends with the test at the latest.
 func launch(t testing.TB, kubeconfig string, args ...string) *process {
 	t.Helper()
@@ -53,6 +76,8 @@ func launch(t testing.TB, kubeconfig string, args ...string) *process {
 	p := &process{t: t, log: log.Name(), exited: make(chan struct{}), began: time.Now()}
 	p.cmd = exec.Command(binary, args...)
 	p.cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	// In a pod the operator derives this from its cgroup.
+	p.cmd.Env = append(p.cmd.Env, fmt.Sprintf("GOMEMLIMIT=%.0f", operator.HeapShare*chartLimit(t)))
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)

@@ -145,7 +145,7 @@ func (p *producer) connect(ctx context.Context, pod *corev1.Pod) (protocolv1.Flo
 
 func (p *producer) describe(ctx context.Context, pod *corev1.Pod) (*protocolv1.FlowStats, error) {
 	var config corev1.ConfigMap
-	if err := p.reader.Get(ctx, types.NamespacedName{Namespace: p.flow.Namespace, Name: runtimeconfig.ProducerName(p.flow.Name)}, &config); err != nil {
+	if err := p.reader.Get(ctx, types.NamespacedName{Namespace: p.flow.Namespace, Name: runtimeconfig.ProducerName(p.flow.Name)}, &config, client.UnsafeDisableDeepCopy); err != nil {
 		return nil, err
 	}
 	return &protocolv1.FlowStats{

@@ -6,8 +6,10 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"strconv"
@@ -25,10 +27,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -41,8 +45,6 @@ type sidecars struct {
 	reader client.Reader
 	server *grpc.Server
 	served sync.WaitGroup
-	// renewing is how often each worker renews its Lease; zero means that nobody has any.
-	renewing time.Duration
 
 	mu        sync.Mutex
 	byAddress map[string]*sidecar
@@ -62,10 +64,10 @@ type sidecar struct {
 	cordoned, draining bool
 }
 
-func newSidecars(t testing.TB, c client.Client, reader client.Reader, renewing time.Duration) *sidecars {
+func newSidecars(t testing.TB, c client.Client, reader client.Reader) *sidecars {
 	t.Helper()
 	s := &sidecars{
-		t: t, client: c, reader: reader, renewing: renewing,
+		t: t, client: c, reader: reader,
 		byAddress: map[string]*sidecar{}, byPod: map[types.NamespacedName]*sidecar{}, byPool: map[types.NamespacedName]map[*sidecar]bool{},
 	}
 	s.server = grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: s.tlsFor})))
@@ -102,9 +104,7 @@ func (s *sidecars) open(ctx context.Context, pod *corev1.Pod, address string) er
 	s.byPool[w.pool][w] = true
 	s.mu.Unlock()
 	s.served.Go(func() { _ = s.server.Serve(listener) })
-	if s.renewing > 0 {
-		s.served.Go(func() { s.keepLease(living, pod) })
-	}
+	s.served.Go(func() { s.keepLease(living, pod) })
 	return nil
 }
 
@@ -135,8 +135,23 @@ func (s *sidecars) bound(pool types.NamespacedName) []*protocolv1.BoundWorker {
 	return list
 }
 
-// keepLease makes the Lease of a worker and renews it until the worker ends.
+// keepLease makes the Lease of a worker and renews it until the worker ends, at the pace that the
+// operator has configured for a bound worker.
 func (s *sidecars) keepLease(ctx context.Context, pod *corev1.Pod) {
+	var config corev1.ConfigMap
+	var document runtimeconfig.Worker
+	// The operator made it before the pod, so only a cache that is behind can lack it.
+	if wait.PollUntilContextCancel(ctx, 100*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+		return s.reader.Get(ctx, types.NamespacedName{Namespace: pod.Namespace, Name: podbuilder.ConfigOf(pod)}, &config) == nil, nil
+	}) != nil {
+		return
+	}
+	if err := json.Unmarshal([]byte(config.Data["config.json"]), &document); err != nil {
+		s.t.Errorf("the configuration of %s: %v", pod.Name, err)
+		return
+	}
+	unbound := time.Duration(document.LeaseRenewSec) * time.Second
+	bound := max(unbound, time.Duration(document.LeaseRenewBoundSec)*time.Second)
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{
 		Namespace: pod.Namespace, Name: runtimeconfig.WorkerLeaseName(string(pod.UID)),
 		Labels: map[string]string{
@@ -145,16 +160,17 @@ func (s *sidecars) keepLease(ctx context.Context, pod *corev1.Pod) {
 		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID}},
 	}, Spec: coordinationv1.LeaseSpec{
 		HolderIdentity: ptr.To(string(pod.UID) + "/boot"), LeaseTransitions: ptr.To[int32](1),
-		LeaseDurationSeconds: ptr.To(int32(runtimeconfig.LeaseDuration(s.renewing) / time.Second)), RenewTime: ptr.To(metav1.NowMicro()),
+		LeaseDurationSeconds: ptr.To(int32(runtimeconfig.LeaseDuration(unbound) / time.Second)), RenewTime: ptr.To(metav1.NowMicro()),
 	}}
 	if err := s.client.Create(ctx, lease); err != nil && ctx.Err() == nil {
 		s.t.Logf("making the Lease of %s: %v", pod.Name, err)
 	}
-	for ticker := time.Tick(s.renewing); ; {
+	// As in a sidecar, the first renewal comes at any moment of an interval.
+	for next := rand.N(bound); ; next = bound {
 		select {
 		case <-ctx.Done():
 			return
-		case now := <-ticker:
+		case now := <-time.After(next):
 			before := lease.DeepCopy()
 			lease.Spec.RenewTime = ptr.To(metav1.NewMicroTime(now))
 			_ = s.client.Patch(ctx, lease, client.MergeFrom(before)) // one that fails is made up for by the next
@@ -172,7 +188,7 @@ func (s *sidecars) tlsFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil, fmt.Errorf("nobody listens at %s any more", host)
 	}
 	var secret corev1.Secret
-	if err := s.reader.Get(hello.Context(), types.NamespacedName{Namespace: w.pool.Namespace, Name: runtimeconfig.TLSSecretName}, &secret); err != nil {
+	if err := s.reader.Get(hello.Context(), types.NamespacedName{Namespace: w.pool.Namespace, Name: runtimeconfig.TLSSecretName}, &secret, client.UnsafeDisableDeepCopy); err != nil {
 		return nil, err
 	}
 	entry := runtimeconfig.WorkerName(w.pool.Name)

@@ -5,11 +5,17 @@ package scale
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
 var (
@@ -21,42 +27,57 @@ var (
 	watched    = flag.Duration("watched", time.Minute, "how long writes are counted at rest")
 )
 
-// quiet is more than the operator lets changed numbers wait.
-const quiet = 12 * time.Second
+const (
+	// statusInterval is more than the operator lets changed counts wait.
+	statusInterval = 12 * time.Second
+	// trailing is more than the operator lets any other change of a status wait.
+	trailing = 3 * time.Second
+	// killed are the workers that are killed at once.
+	killed = 10
+)
 
-// killed are the workers that are killed at once.
-const killed = 10
+// The names of the phases.
+const (
+	phaseCreate  = "create"
+	phaseAdd     = "add a tenth"
+	phaseRemove  = "remove a tenth"
+	phaseKill    = "kill ten"
+	phaseIdle    = "idle"
+	phaseRestart = "start a new operator"
+)
 
-// limit is what docs/performance.md says of a phase of the usual size.
+// usual is the size for which limits are stated.
+var usual = size{flows: 100, workers: 10, namespaces: 4}
+
+// limit is what a phase of the usual size may cost.
 type limit struct {
-	took, cpu, p99 time.Duration // p99 is that of reconciles of pools
-	requests       int
-	resident       float64 // MiB
+	took, cpu, p99   time.Duration // p99 is that of reconciles of pools
+	writes, requests int
 }
 
-// stated are the limits of the phases. Machines that do other things as well get ten times the time and the memory. How many requests there are
-// depends on little but what coincides, and may be twice as much.
+// stated are the limits of the phases. Machines that do other things as well get ten times the time.
+// The counts allow for a machine so slow that no two changes of a status share a write.
 var stated = map[string]limit{
-	"create all":        {took: 50 * time.Second, cpu: 6 * time.Second, p99: 10 * time.Second, requests: 4500, resident: 160},
-	"rest":              {took: time.Minute, cpu: 2 * time.Second, p99: time.Second, requests: 15, resident: 160},
-	"10 % more":         {took: 15 * time.Second, cpu: 3 * time.Second, p99: 2 * time.Second, requests: 800, resident: 170},
-	"10 % less":         {took: 15 * time.Second, cpu: 5 * time.Second, p99: 2 * time.Second, requests: 800, resident: 170},
-	"10 workers killed": {took: 2 * time.Second, cpu: time.Second, p99: time.Second, requests: 100, resident: 160},
-	"another leader":    {took: 15 * time.Second, cpu: 4 * time.Second, p99: 3 * time.Second, requests: 450, resident: 180},
+	phaseCreate:  {took: 50 * time.Second, cpu: 6 * time.Second, p99: 10 * time.Second, writes: 4500, requests: 5500},
+	phaseAdd:     {took: 15 * time.Second, cpu: 3 * time.Second, p99: 2 * time.Second, writes: 800, requests: 950},
+	phaseRemove:  {took: 15 * time.Second, cpu: 5 * time.Second, p99: 2 * time.Second, writes: 700, requests: 950},
+	phaseKill:    {took: 2 * time.Second, cpu: time.Second, p99: time.Second, writes: 100, requests: 200},
+	phaseIdle:    {took: time.Minute, cpu: 2 * time.Second, p99: time.Second, requests: 130},
+	phaseRestart: {took: 15 * time.Second, cpu: 4 * time.Second, p99: 3 * time.Second, requests: 900},
 }
 
 // hold compares the phases with what is stated of them.
 func (m *meter) hold() {
 	m.t.Helper()
-	const slack, slackOfRequests = 10, 2
+	const slack = 10
 	for _, p := range m.phases {
 		l := stated[p.name]
 		for what, pair := range map[string][2]float64{
-			"seconds":                      {p.took.Seconds(), slack * l.took.Seconds()},
-			"seconds of CPU time":          {p.cpu.Seconds(), slack * l.cpu.Seconds()},
-			"seconds of a reconcile":       {p.pools.p99.Seconds(), slack * l.p99.Seconds()},
-			"requests":                     {float64(len(p.requests)), slackOfRequests * float64(l.requests)},
-			"MiB of the operator's memory": {p.resident / mebibyte, slack * l.resident},
+			"seconds":                {p.took.Seconds(), slack * l.took.Seconds()},
+			"seconds of CPU time":    {p.parts["operator"].cpu.Seconds(), slack * l.cpu.Seconds()},
+			"seconds of a reconcile": {p.p99.Seconds(), slack * l.p99.Seconds()},
+			"writes":                 {float64(len(p.writes)), float64(l.writes)},
+			"requests":               {float64(len(p.requests)), float64(l.requests)},
 		} {
 			if pair[0] > pair[1] {
 				m.t.Errorf("%s: %.1f %s, more than %.1f", p.name, pair[0], what, pair[1])
@@ -65,71 +86,100 @@ func (m *meter) hold() {
 	}
 }
 
-// TestAThousandWorkers measures an operator of many flows and workers, from their creation on, and holds it to what docs/performance.md says
-// of it: exactly, where that is a rule, and ten times over where it is a time or a size.
+// TestAThousandWorkers measures an operator of many flows and workers, from their creation on. At
+// any size the operator must write nothing at rest and stay inside the chart's memory limit.
 func TestAThousandWorkers(t *testing.T) {
+	// The simulated nodes share the CPU with what is measured.
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	s := size{flows: *flows, workers: *workers, namespaces: *namespaces}
-	b := newBed(t)
-	b.startOperator()
-	m := &meter{bed: b, profiler: &profiler{t, b.profiles}}
-	m.await(*patience)
-
-	m.phase("create all", func() {
-		b.populate(s)
-		b.await("creating", *patience, b.unready)
-	})
-	b.rest(quiet, *patience)
-	atRest := m.phase("rest", func() { <-time.After(*watched) })
-	if n := len(atRest.writes); n != 0 {
-		t.Errorf("%d writes in %s at rest:\n%s", n, *watched, sortedCounts(atRest.writes))
+	var ours, theirs []phase
+	t.Run("pools", func(t *testing.T) { ours = measurePools(t, s) })
+	if *deployments {
+		t.Run("deployments", func(t *testing.T) { theirs = measureDeployments(t, s) })
+		t.Log(compare(ours, theirs))
 	}
-	more := max(s.workers/10, 1)
-	m.phase("10 % more", func() {
-		b.scale(s.workers + more)
-		b.await("scaling up", *patience, b.unready)
-	})
-	m.phase("10 % less", func() {
-		b.scale(s.workers)
-		b.await("scaling down", *patience, b.unready)
-		b.await("deleting", *patience, func() string { return b.count(s.all()) })
-	})
-	b.rest(quiet, *patience)
-	m.phase(fmt.Sprintf("%d workers killed", killed), func() {
-		gone := map[string]bool{}
-		for _, pod := range b.workers()[:killed] {
-			gone[string(pod.UID)] = true
-			must(t, b.env.Client.Delete(t.Context(), &corev1.Pod{ObjectMeta: *pod.ObjectMeta.DeepCopy()}, client.GracePeriodSeconds(0)))
-		}
-		b.await("replacing", *patience, func() string {
-			for _, pod := range b.workers() {
-				if gone[string(pod.UID)] {
-					return "one that was killed is there"
-				}
-			}
-			if lack := b.count(s.all()); lack != "" {
-				return lack
-			}
-			return b.unready()
-		})
-	})
-	b.rest(quiet, *patience)
-	again := m.restart("another leader", s.all())
-	if n := len(again.writes); n != 0 {
-		t.Errorf("%d writes by a leader that found all at rest:\n%s", n, sortedCounts(again.writes))
-	}
-	if lack := b.unready(); lack != "" {
-		t.Errorf("after the restart %s", lack)
-	}
-	m.report()
-	if (s == size{flows: 100, workers: 10, namespaces: 4}) {
-		m.hold()
+	t.Logf("the operator's peak memory: %.0f MiB of the chart's %.0f MiB", peak(ours)/mebibyte, chartLimit(t)/mebibyte)
+	if peak(ours) > chartLimit(t) {
+		t.Error("the operator exceeded the chart's memory limit")
 	}
 }
 
-// count says where there are not so many workers.
-func (b *bed) count(want int) string {
-	if n := len(b.workers()); n != want {
-		return fmt.Sprintf("there are %d workers of %d", n, want)
+func measurePools(t *testing.T, s size) []phase {
+	t.Helper()
+	b := newBed(t)
+	b.startOperator()
+	m := &meter{bed: b, of: b.byOperator, profiler: newProfiler(b, "pools")}
+	m.awaitScrape("starting", func(scrape) string { return "" })
+	m.lifecycle(s, b, &v1alpha1.WorkerPool{})
+
+	b.rest(m.of, time.Time{}, statusInterval)
+	idle := m.phase(phaseIdle, 0, func() { <-time.After(*watched) })
+	b.operator.stop(t.Context())
+	b.operator, m.last = nil, nil
+	restart := m.phase(phaseRestart, statusInterval, func() {
+		b.startOperator()
+		m.awaitScrape(phaseRestart, func(now scrape) string {
+			connected := now.sum("workpulling_operator_flow_connected")
+			ready := now.sum("workpulling_operator_pool_workers", "state", "ready")
+			if int(connected) == s.flows && int(ready) == s.all() {
+				return ""
+			}
+			return fmt.Sprintf("%v flows report, %v workers are known as ready", connected, ready)
+		})
+		m.last = nil // the phase has all reconciles of this process
+	})
+	for _, p := range []phase{idle, restart} {
+		if len(p.writes) != 0 {
+			t.Errorf("%s: %d writes, want none:\n%s", p.name, len(p.writes), sortedCounts(p.writes))
+		}
 	}
-	return ""
+	if lack := b.unready(s.workers); lack != "" {
+		t.Errorf("after the restart %s", lack)
+	}
+	m.report()
+	if s == usual {
+		m.hold()
+	}
+	return m.phases
+}
+
+// workload is pools with their flows, or Deployments.
+type workload interface {
+	populate(size)
+	unready(replicas int) string
+}
+
+// lifecycle measures the phases that pools and Deployments have in common. kind is an empty object
+// of the type that is scaled.
+func (m *meter) lifecycle(s size, w workload, kind client.Object) {
+	m.t.Helper()
+	reach := func(name string, replicas int, change func()) {
+		m.phase(name, trailing, func() {
+			change()
+			m.await(name, *patience, func() string { return w.unready(replicas) })
+		})
+	}
+	more := s.workers + max(s.workers/10, 1)
+	reach(phaseCreate, s.workers, func() { w.populate(s) })
+	reach(phaseAdd, more, func() { m.scale(kind, more) })
+	reach(phaseRemove, s.workers, func() { m.scale(kind, s.workers) })
+	reach(phaseKill, s.workers, m.kill)
+}
+
+// kill deletes some workers by force, and waits until others run in their place.
+func (m *meter) kill() {
+	m.t.Helper()
+	before := m.workers()
+	gone := map[types.UID]bool{}
+	for _, pod := range before[:killed] {
+		gone[pod.UID] = true
+		must(m.t, m.env.Client.Delete(m.t.Context(), &corev1.Pod{ObjectMeta: *pod.ObjectMeta.DeepCopy()}, client.GracePeriodSeconds(0)))
+	}
+	m.await(phaseKill, *patience, func() string {
+		ready := slices.DeleteFunc(m.workers(), func(pod corev1.Pod) bool { return gone[pod.UID] || !podhealth.IsReady(&pod) })
+		if len(ready) < len(before) {
+			return fmt.Sprintf("%d of %d workers are ready", len(ready), len(before))
+		}
+		return ""
+	})
 }

@@ -13,8 +13,8 @@ import (
 
 // usage is what a process has taken.
 type usage struct {
-	cpu      time.Duration // since its start
-	resident float64       // bytes, now
+	cpu  time.Duration // since its start
+	peak float64       // resident bytes, since its start
 }
 
 // tick is the unit of CPU time in /proc.
@@ -22,9 +22,9 @@ const tick = 10 * time.Millisecond
 
 const proc = "/proc"
 
-// components are the parts of the control plane that this process has started, by name.
+// components are this process and the parts of the control plane that it has started, by name.
 func components() map[string]usage {
-	found := map[string]usage{}
+	found := map[string]usage{"test": usageOf("self")}
 	list, _ := filepath.Glob(proc + "/[0-9]*")
 	for _, dir := range list {
 		line, err := os.ReadFile(filepath.Join(dir, "cmdline"))
@@ -74,5 +74,9 @@ func usageOf(pid string) usage {
 		n, _ := strconv.ParseFloat(fields[i], 64)
 		return n
 	}
-	return usage{cpu: time.Duration(number(11)+number(12)) * tick, resident: number(21) * float64(os.Getpagesize())}
+	status, _ := os.ReadFile(filepath.Join(proc, pid, "status")) // empty if the process has just ended
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	peak, _, _ = strings.Cut(peak, "kB")
+	kibibytes, _ := strconv.ParseFloat(strings.TrimSpace(peak), 64)
+	return usage{cpu: time.Duration(number(11)+number(12)) * tick, peak: kibibytes * 1024}
 }
