@@ -230,7 +230,7 @@ bench-smoke: ## See that the benchmark works, with the rows that need no server 
 		-runs 1 -warm 0.2 -seconds 0.8
 
 .PHONY: bench-operator
-bench-operator: cluster-bin ## Measure the operator with a thousand workers on a real API server (ARGS='-flows=1000 -namespaces=20 -deployments' for ten thousand, and Deployments)
+bench-operator: cluster-bin ## Measure the operator with a thousand workers on a real API server (ARGS='-flows=1000 -namespaces=20 -deployments -patience=10m' for ten thousand, and Deployments)
 	@hack/setup.sh go
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) go test -tags integration -count=1 -v -timeout 0 ./test/integration/scale \
 		-run TestAThousandWorkers -args $(ARGS)

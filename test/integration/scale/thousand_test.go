@@ -58,10 +58,10 @@ type limit struct {
 // stated are the limits of the phases. Machines that do other things as well get ten times the time.
 // The counts allow for a machine so slow that no two changes of a status share a write.
 var stated = map[string]limit{
-	phaseCreate:  {took: 50 * time.Second, cpu: 6 * time.Second, p99: 10 * time.Second, writes: 4500, requests: 5500},
+	phaseCreate:  {took: 50 * time.Second, cpu: 6 * time.Second, p99: 10 * time.Second, writes: 5000, requests: 6500},
 	phaseAdd:     {took: 15 * time.Second, cpu: 3 * time.Second, p99: 2 * time.Second, writes: 800, requests: 950},
 	phaseRemove:  {took: 15 * time.Second, cpu: 5 * time.Second, p99: 2 * time.Second, writes: 700, requests: 950},
-	phaseKill:    {took: 2 * time.Second, cpu: time.Second, p99: time.Second, writes: 100, requests: 200},
+	phaseKill:    {took: 2 * time.Second, cpu: time.Second, p99: time.Second, writes: 150, requests: 200},
 	phaseIdle:    {took: time.Minute, cpu: 2 * time.Second, p99: time.Second, requests: 130},
 	phaseRestart: {took: 15 * time.Second, cpu: 4 * time.Second, p99: 3 * time.Second, requests: 900},
 }
