@@ -93,7 +93,7 @@ func (q *Queue) draft() (d *draft, done func()) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	own := newLayer(q.active.state)
-	d = &draft{own: own, space: q.space, room: q.room()}
+	d = &draft{own: own, format: q.format.Load(), space: q.space, room: q.room()}
 	d.state, d.changes.rows = own.state, q.rows[:0]
 	d.layers = append([]*layer{own}, q.layers()...)
 	var tx *bolt.Tx

@@ -21,6 +21,7 @@ type draft struct {
 	changes
 	own      *layer // holds the changes as well, as the first of the layers, if others in the group are to see them
 	shared   bool
+	format   uint64
 	space    *space
 	room     int64 // bytes that the changes may still take of the space that the tree has
 	changed  bool
@@ -57,6 +58,9 @@ func (d *draft) apply(c *ledger.Change, job []byte) {
 	r := row{Entry: c.After, fresh: c.New()}
 	if r.Reason != c.Before.Reason {
 		r.Reason = d.afford(r.Reason)
+	}
+	if !c.New() && r.Details != c.Before.Details && !d.affordBackOff(c) {
+		r.Details = c.Before.Details
 	}
 	if c.New() && !r.Settled() {
 		r.job = job
@@ -280,13 +284,33 @@ func (d *draft) afford(text string) string {
 	case text == "":
 	case d.ensureRoom(cost-reserveText) == nil:
 		d.spend(cost)
-	case d.room < reserveLast/2+(d.state.stored+d.state.dead)*reservePerJob/4:
+	case d.nearlyExhausted():
 		return ""
 	default:
 		text = strings.ToValidUTF8(text[:min(len(text), shortText)], "")
 		d.spend(int64(len(text)))
 	}
 	return text
+}
+
+// affordBackOff sets apart the space of a job's first back-off, and returns false if there is none.
+// Below FormatJobFeatures a back-off repeats the submitter, and a job can run without it.
+func (d *draft) affordBackOff(c *ledger.Change) bool {
+	before, after := c.Before.Details.Value(), c.After.Details.Value()
+	if d.extended || d.format >= FormatJobFeatures || !before.Schedule.NotBefore.IsZero() || after.Schedule.NotBefore.IsZero() {
+		return true
+	}
+	cost := 2 * int64(16+len(after.Submitter))
+	if d.ensureRoom(cost-reserveText) != nil && d.nearlyExhausted() {
+		return false
+	}
+	d.spend(cost)
+	return true
+}
+
+// nearlyExhausted reports that the rest of the reserve is needed for ending jobs.
+func (d *draft) nearlyExhausted() bool {
+	return d.room < reserveLast/2+(d.state.stored+d.state.dead)*reservePerJob/4
 }
 
 func (d *draft) spend(bytes int64) {

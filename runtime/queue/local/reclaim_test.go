@@ -192,7 +192,7 @@ func TestSpaceForEachFurtherJob(t *testing.T) {
 			t.Errorf("a job takes %d bytes of bucket %s, want at most %d", got, name, most)
 		}
 	}
-	f.expectTree("with the reserve of a small queue and one step of growth,", jobs*256, jobs*(most+160)+6*mib)
+	f.expectTree("with the reserve of a small queue, a step of growth and a flush under way,", jobs*256, jobs*(most+160)+10*mib)
 }
 
 // Space comes back while the flow is idle, although some jobs and all tombstones stay.
