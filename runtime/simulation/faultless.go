@@ -99,7 +99,7 @@ func (s *scheduleWatch) expiring(key string, wall time.Time) bool {
 func (s *scheduleWatch) look() (some, withOptions bool) {
 	w, c, wall := s.w, s.w.tunables.controller, s.w.active().wall()
 	all, byKey := s.running()
-	waiting := map[group]bool{}
+	waiting := map[group]time.Duration{} // when the oldest waiting job was stored
 	for _, f := range w.ledger.open {
 		// A job that has run waits for a back-off, and for a worker that suits it.
 		switch o := f.schedule; {
@@ -111,21 +111,26 @@ func (s *scheduleWatch) look() (some, withOptions bool) {
 		case s.keyLimit(f) > 0 && s.expiring(o.Key, wall):
 		case s.keyLimit(f) > 0 && byKey[o.Key] >= s.keyLimit(f), w.ledger.blocker(f, c) != nil:
 		default:
-			waiting[group{o.Priority, o.Key}], waiting[group{o.Priority, anyKey}] = true, true
+			for _, g := range []group{{o.Priority, o.Key}, {o.Priority, anyKey}} {
+				if oldest, ok := waiting[g]; !ok || f.storedAt < oldest {
+					waiting[g] = f.storedAt
+				}
+			}
 			withOptions = withOptions || !o.IsZero()
 		}
 	}
 	highWaited := s.highWaits
-	s.highWaits = waiting[group{protocol.PriorityHigh, anyKey}]
+	_, s.highWaits = waiting[group{protocol.PriorityHigh, anyKey}]
 	for g, old := range s.waits {
-		if !waiting[g] {
+		if _, ok := waiting[g]; !ok {
 			delete(s.waits, g)
 		} else if g.key == anyKey && s.highWaits && !highWaited {
 			old.passed = 0 // high jobs that arrive begin a round
 		}
 	}
-	for g := range waiting {
-		if s.waits[g] == nil {
+	for g, oldest := range waiting {
+		// The group may have been empty between two looks.
+		if s.waits[g] == nil || s.waits[g].since < oldest {
 			s.waits[g] = &wait{since: w.now}
 		}
 	}
