@@ -584,3 +584,45 @@ func TestAcceptWaitsBrieflyForAnotherWrite(t *testing.T) {
 		})
 	}
 }
+
+func TestSettlementsShareACommitWhileAFlowIsBacklogged(t *testing.T) {
+	const maxBatch = 32
+	for name, tc := range map[string]struct {
+		jobs, finished int
+		limit          int
+		then           func(*world, *testProducer)
+		// atOnce and later are the confirms of each batch, before and after then.
+		atOnce, later []int
+	}{
+		"no backlog":     {jobs: 20, finished: 2, atOnce: []int{1, 1}},
+		"a paced flow":   {jobs: 200, finished: 2, limit: 100, atOnce: []int{1, 1}},
+		"enough of them": {jobs: 200, finished: maxBatch/8 + 1, atOnce: []int{maxBatch/8 + 1}},
+		"the delay ends": {jobs: 200, finished: 2, then: func(w *world, _ *testProducer) { w.advance(settleDelay) }, later: []int{2}},
+		"a shutdown":     {jobs: 200, finished: 2, then: func(w *world, _ *testProducer) { w.step(SetIntake{}) }, later: []int{2}},
+		"a store":        {jobs: 200, finished: 2, then: func(_ *world, p *testProducer) { p.submit(newJob("new")) }, later: []int{2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, func(c *ControllerConfig) { c.MaxBatch, c.MaxConcurrency = maxBatch, tc.limit })
+			p := w.producer(300)
+			w.submit(p, "", tc.jobs)
+			a := w.worker("a", func(c *ConsumerConfig) { c.Concurrency = 10 })
+			w.advance(acceptDelay)
+			confirms := func() (each []int) {
+				for _, b := range w.batches {
+					each = append(each, len(b.Confirms))
+				}
+				w.batches = nil
+				return each
+			}
+			confirms()
+			for seq := 1; seq <= tc.finished; seq++ {
+				a.settles(int64(seq), fmt.Sprint(seq), 1, protocol.Confirmed)
+			}
+			w.same("at once", confirms(), tc.atOnce)
+			if tc.then != nil {
+				tc.then(w, p)
+			}
+			w.same("later", confirms(), tc.later)
+		})
+	}
+}
