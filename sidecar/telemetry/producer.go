@@ -58,7 +58,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		workers:      desc("bound_workers", "Workers with a binding."),
 		awaited:      desc("awaited_workers", "Workers that may still run jobs of before the last load, and are waited for before those go out again."),
 		queueUp:      desc("queue_available", "1 while the queue works."),
-		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume or database is full or read-only."),
+		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume, its database or the producer's memory is full, or its store is read-only."),
 		withheld:     desc("credit_withheld", "1 while no credit is granted because settlements cannot be written."),
 		tracked:      desc("tracked_workers", "Worker pods that are remembered, those without a binding included."),
 		streams:      desc("tracked_streams", "Streams of workers that are open."),
