@@ -156,6 +156,6 @@ func (r *replica) lacks(unready error) string {
 	if r.pool.streams() {
 		return "has opened no stream: it has to open one to the Unix socket in the variable " + runtimeconfig.EnvSocket
 	}
-	return fmt.Sprintf("does not listen on port %d of %s: it has to heed the variable PORT; one that cannot is run with --port %s=N and one replica",
+	return fmt.Sprintf("does not listen on port %d of %s yet: it must use the port in the variable PORT; if its port is fixed, run one replica with --port %s=N",
 		r.port, loopback, r.pool.Name)
 }
