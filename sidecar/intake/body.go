@@ -43,8 +43,12 @@ func (i *Intake) bodyTooLarge(kind string) problem {
 }
 
 func (i *Intake) outOfMemory() problem {
+	if i.options.OnMemoryFull != nil {
+		i.options.OnMemoryFull()
+	}
 	return kindNoCredit.because(fmt.Sprintf("The requests in progress use up the intake's %d bytes of memory for bodies. "+
-		"Nothing was stored: repeat the request after the time in Retry-After.", i.options.MemoryBytes)).after(time.Second)
+		"Nothing was stored: repeat the request after the time in Retry-After. To send more at once on a cluster, %s of the flow.",
+		i.options.MemoryBytes, heap.Remedy)).after(time.Second)
 }
 
 // What a request and a stream of lines take of the memory besides their bodies.

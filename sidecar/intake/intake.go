@@ -66,6 +66,8 @@ type Options struct {
 	StreamTime time.Duration
 	// MemoryBytes bounds all bodies that are being handled (64 MiB); beyond it callers get 429.
 	MemoryBytes int64
+	// OnMemoryFull is told each time that MemoryBytes refuses a caller, for metrics.
+	OnMemoryFull func()
 	// Reserve, if set, admits a request that takes that much memory besides its body.
 	Reserve func(bytes int64) (release func(), ok bool)
 	// OnAnswer is told every status, for metrics.

@@ -183,12 +183,16 @@ func operateJobs(t *testing.T, wrap func(http.Handler) http.Handler) {
 	w.producer.SetResultBounds(queue.ResultBounds{})
 	play(t, h, step{"admin", "GET jobs/ok/result", 404, "results-off"}, step{"admin", awaits + "ok <b>", 200, "!result"})
 
-	w = newJobWorld(t, func(o *intake.Options) { o.MemoryBytes = 4 })
+	refusals := 0
+	w = newJobWorld(t, func(o *intake.Options) { o.MemoryBytes, o.OnMemoryFull = 4, func() { refusals++ } })
 	h = wrap(w.server.Config.Handler)
 	play(t, h, step{"admin", awaits + "k 123", 201, ""})
-	slow := slowReader{httptest.NewRecorder(), func() { play(t, h, step{"admin", "GET jobs/k/result", 429, "memory"}) }}
+	slow := slowReader{httptest.NewRecorder(), func() { play(t, h, step{"admin", "GET jobs/k/result", 429, "limits.memory"}) }}
 	play(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { w.server.Config.Handler.ServeHTTP(slow, r) }),
 		step{"admin", "GET jobs/k/result", 200, ""})
+	if refusals != 1 {
+		t.Errorf("%d refusals for memory were counted, want 1", refusals)
+	}
 
 	w = newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
 		p.Queue, o.Authorizer = damagedQueue{queuetest.WithoutCapabilities(p.Queue)}, users

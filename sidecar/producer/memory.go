@@ -95,6 +95,13 @@ func (m memoryBounds) bodyBytes() int64 {
 	return max(m.Share(bodiesShare), largestBatch, min(m.Share(jobShare), protocol.MaxPayloadBytes)*3/2)
 }
 
+// bodiesFull is intake.Options.OnMemoryFull.
+func (m memoryBounds) bodiesFull() {
+	if m.Budget != nil {
+		m.Throttle("bodies")
+	}
+}
+
 // reserveRequest is intake.Options.Reserve.
 func (m memoryBounds) reserveRequest() func(bytes int64) (release func(), ok bool) {
 	if m.Budget == nil {

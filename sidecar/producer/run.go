@@ -240,7 +240,7 @@ func (s *sidecar) openIntake(
 		Volatile:   document.QueueType == queueMemory,
 		Log:        s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
 
-		MemoryBytes: s.memory.bodyBytes(), Reserve: s.memory.reserveRequest(),
+		MemoryBytes: s.memory.bodyBytes(), OnMemoryFull: s.memory.bodiesFull, Reserve: s.memory.reserveRequest(),
 
 		TracerProvider: s.TracerProvider,
 	})
