@@ -109,7 +109,7 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:XValidation:rule="!has(self.metadata) || ((!has(self.metadata.labels) || self.metadata.labels.all(k, !k.startsWith('workpulling.dev/'))) && (!has(self.metadata.annotations) || self.metadata.annotations.all(k, !k.startsWith('workpulling.dev/'))))",message="labels and annotations that start with workpulling.dev/ are reserved"
 	Template corev1.PodTemplateSpec `json:"template,omitzero"`
 
-	// flowControlWindow is how many unsettled jobs a worker may hold of each flow.
+	// flowControlWindow is how many unfinished jobs a worker may hold of each flow.
 	// The flow may cap it.
 	//
 	// +optional

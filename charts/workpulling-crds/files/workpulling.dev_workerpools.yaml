@@ -134,7 +134,7 @@ spec:
               flowControlWindow:
                 default: 50
                 description: |-
-                  flowControlWindow is how many unsettled jobs a worker may hold of each flow.
+                  flowControlWindow is how many unfinished jobs a worker may hold of each flow.
                   The flow may cap it.
                 format: int32
                 maximum: 10000
