@@ -122,13 +122,15 @@ var _ = Describe("The Leases of workers", func() {
 		if second.UID == pods[0].UID {
 			second = now[1]
 		}
-		bound(now...)
+		// The Lease comes first, so that the operator sees both workers lose a binding while they have one.
 		leasesOf(ctx, []corev1.Pod{second}, 2*time.Second)
+		bound(now...)
 		Eventually(func(g Gomega) {
 			var pool v1alpha1.WorkerPool
 			g.Expect(env.Client.Get(ctx, client.ObjectKey{Namespace: namespace, Name: poolName}, &pool)).To(Succeed())
 			g.Expect(pool.Status.Registered).To(HaveValue(BeEquivalentTo(2)))
 		}).Should(Succeed())
+		Consistently(func() []string { return look() }).WithTimeout(time.Second).WithPolling(500 * time.Millisecond).Should(Equal(uids(now)))
 		bound()
 		Expect(look()).To(Equal(uids(now)))
 		Consistently(func() []string { return look() }).WithTimeout(10*time.Second).WithPolling(500*time.Millisecond).
