@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,7 +55,11 @@ func parse(arguments []string) (options, error) {
 	if flags.NArg() > 0 || o.runs < 1 || o.seconds <= 0 || o.rate < 1 || !slices.Contains([]string{"markdown", "json"}, o.format) {
 		return o, errors.New("see bench -h")
 	}
-	return o, nil
+	var err error
+	if o.profiles != "" { // the processes of a trial run in other directories
+		o.profiles, err = filepath.Abs(o.profiles)
+	}
+	return o, err
 }
 
 func run(arguments []string) error {
@@ -86,6 +91,7 @@ func run(arguments []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	began := report.CPUTimes()
 	results, err := measure(ctx, o, chosen)
 	if err != nil {
 		return err
@@ -95,7 +101,7 @@ func run(arguments []string) error {
 			return err
 		}
 	}
-	if err := publish(o, arguments, results); err != nil {
+	if err := publish(o, arguments, report.ThisMachine(o.dir, began), results); err != nil {
 		return err
 	}
 	return judge(results)
@@ -165,9 +171,9 @@ func trialOf(o options, row report.Row) trial.Trial {
 }
 
 // publish prints the results and writes them where they are asked for.
-func publish(o options, arguments []string, results []report.Result) error {
+func publish(o options, arguments []string, machine report.Machine, results []report.Result) error {
 	document := report.Document{
-		Command: command(arguments), Machine: report.ThisMachine(o.dir),
+		Command: command(arguments), Machine: machine,
 		Results: results, Ratios: report.Compare(comparisons(), results), Settings: settings(results),
 	}
 	if o.format == "json" {

@@ -37,6 +37,7 @@ func runLong(ctx context.Context, o options, chosen []trial.System) error {
 		return err
 	}
 	var errs []error
+	began := report.CPUTimes()
 	for _, system := range chosen {
 		for _, size := range sizes {
 			figures, err := o.trialOf(system, trial.Stage{Backlog: size}).RunBacklog(ctx)
@@ -55,7 +56,7 @@ func runLong(ctx context.Context, o options, chosen []trial.System) error {
 			errs = append(errs, result.Figures.Grown())
 		}
 	}
-	document.Machine = report.ThisMachine(o.dir) // the load at the end
+	document.Machine = report.ThisMachine(o.dir, began) // the load at the end
 	fmt.Print(document.Backlog(), document.Soak(), document.Timeline())
 	errs = append(errs, o.record("backlog", document.Backlog()), o.record("soak", document.Soak()))
 	return errors.Join(errs...)

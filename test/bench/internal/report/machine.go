@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/workpulling/workpulling/internal/docgen"
@@ -23,12 +24,36 @@ type Machine struct {
 	Commit     string `json:"commit"`
 	// Load is the average of the last minute when the measuring was over; a load of its own is about as high as there are cores.
 	Load string `json:"load"`
+	// Steal is the share of the CPU time that the hypervisor withheld during the measurement.
+	Steal float64 `json:"steal"`
+}
+
+// CPUTimes returns the kernel's counters for all cores, or zeros if they cannot be read.
+func CPUTimes() procfs.CPUStat {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return procfs.CPUStat{}
+	}
+	stat, _ := fs.Stat()
+	return stat.CPUTotal
+}
+
+// stealShare returns the share of the time between two readings that the hypervisor withheld.
+func stealShare(from, to procfs.CPUStat) float64 {
+	total := func(c procfs.CPUStat) float64 {
+		return c.User + c.Nice + c.System + c.Idle + c.Iowait + c.IRQ + c.SoftIRQ + c.Steal
+	}
+	if total(to) <= total(from) {
+		return 0
+	}
+	return (to.Steal - from.Steal) / (total(to) - total(from))
 }
 
 // ThisMachine reads what the kernel says; what it does not say stays "unknown". dir is on the disk that was measured.
-func ThisMachine(dir string) Machine {
+// began is what CPUTimes returned before the measurement.
+func ThisMachine(dir string, began procfs.CPUStat) Machine {
 	m := Machine{CPU: field("/proc/cpuinfo", "model name"), Cores: runtime.NumCPU(), Kernel: "unknown", FileSystem: "unknown", Go: runtime.Version(), Load: "unknown"}
-	m.Commit = docgen.Commit()
+	m.Commit, m.Steal = docgen.Commit(), stealShare(began, CPUTimes())
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		m.Kernel = unix.ByteSliceToString(name.Sysname[:]) + " " + unix.ByteSliceToString(name.Release[:])
@@ -49,8 +74,8 @@ func ThisMachine(dir string) Machine {
 
 // provenance is the paragraph that opens a measurement.
 func (m Machine) provenance(command string) string {
-	return fmt.Sprintf("%#q at commit %s.\n%s, %d cores, %d GiB of memory, %s, %s, %s. Load average at the end: %s.\n",
-		command, m.Commit, m.CPU, m.Cores, m.MemoryGiB, m.Kernel, m.FileSystem, m.Go, m.Load)
+	return fmt.Sprintf("%#q at commit %s.\n%s, %d cores, %d GiB of memory, %s, %s, %s. Load average at the end: %s. Steal time: %.0f%%.\n",
+		command, m.Commit, m.CPU, m.Cores, m.MemoryGiB, m.Kernel, m.FileSystem, m.Go, m.Load, 100*m.Steal)
 }
 
 func fileSystem(kind int64) string {
