@@ -128,6 +128,9 @@ func (w *writeBatcher) resultsFit() bool {
 // MaxMemoryBytes. Credit counts jobs, not bytes, so the host must then read no further submissions
 // until a write has ended. local is the endpoint whose callers bound their bytes themselves.
 func (c *Controller) Congested(local ConnID) bool {
+	if c.cfg.MaxMemoryBytes == 0 {
+		return false
+	}
 	var bytes int64
 	count := func(h *handshake) {
 		if h.endpoint.conn != local {
@@ -140,5 +143,5 @@ func (c *Controller) Congested(local ConnID) bool {
 	for stores, n := &c.writes.stores, c.writes.stores.First(); n < stores.End(); n++ {
 		count(stores.At(n))
 	}
-	return c.cfg.MaxMemoryBytes > 0 && bytes > c.cfg.MaxMemoryBytes/unstoredShare
+	return bytes > c.cfg.MaxMemoryBytes/unstoredShare
 }
