@@ -26,8 +26,8 @@ type writeBatcher struct {
 	accepts container.Deque[queue.JobRef]
 	settles container.Deque[settleOp]
 
-	lingerTimer *timer // ends the wait of a small batch for more operations
-	lingering   bool   // the queued operations have begun that wait
+	acceptTimer *timer // ends the wait of accepts for other operations
+	acceptsWait bool   // the queued accepts have begun that wait
 
 	// again is the handshake batch that failed. It is repeated unchanged, because it may have been
 	// written after all, and its cursor refers to exactly these stores.
@@ -58,13 +58,9 @@ const maxSettleBytes = 8 << 20
 // that time leaves their ids remembered for longer, and loses nothing.
 const acceptDelay = 10 * time.Millisecond
 
-// settleDelay is how long settlements wait for others while a backlog keeps the workers busy. Jobs
-// have then waited much longer already, and the workers' windows do not wait for the commit.
-const settleDelay = 2 * time.Millisecond
-
 func newWriteBatcher(e *env) *writeBatcher {
 	return &writeBatcher{
-		env: e, retryAt: newDeadline(), lingerTimer: newDeadline(),
+		env: e, retryAt: newDeadline(), acceptTimer: newDeadline(),
 		settlement: settlementState{retryAt: newDeadline(), loneAt: newDeadline()},
 	}
 }
@@ -97,24 +93,19 @@ func (w *writeBatcher) repeating() bool { return w.again != nil }
 // err returns the latest error of the writes that are failing, or nil.
 func (w *writeBatcher) err() error { return cmp.Or(w.handshakeErr, w.full, w.settlement.err) }
 
-// lingers reports whether the next batch is small and should wait for more operations, because a
-// commit costs CPU and holds up the next store. A store never waits, and a settlement only if the
-// flow is backlogged.
-func (w *writeBatcher) lingers(now Now, backlogged bool) bool {
-	accepts, settles := w.accepts.Len(), w.settles.Len()
-	switch {
-	case accepts+settles == 0, w.stores.Len() > 0, w.repeating(), !w.settlement.healthy():
+// defersAccepts reports whether the next batch would hold only a few accepts and should wait. Nobody
+// waits for an accept, but its commit would hold up the next store.
+func (w *writeBatcher) defersAccepts(now Now) bool {
+	accepts := w.accepts.Len()
+	if accepts == 0 || 2*accepts > w.cfg.MaxBatch || w.stores.Len()+w.settles.Len() > 0 ||
+		w.repeating() || !w.settlement.healthy() {
 		return false
-	case 2*accepts > w.cfg.MaxBatch, 8*settles > w.cfg.MaxBatch, settles > 0 && !backlogged:
-		return false
-	case !w.lingering:
-		w.lingering = true
-		w.timers.set(w.lingerTimer, now+acceptDelay)
 	}
-	if settles > 0 && w.lingerTimer.at > now+settleDelay {
-		w.timers.expedite(w.lingerTimer, now+settleDelay)
+	if !w.acceptsWait {
+		w.acceptsWait = true
+		w.timers.set(w.acceptTimer, now+acceptDelay)
 	}
-	return w.lingerTimer.armed()
+	return w.acceptTimer.armed()
 }
 
 // next takes the operations for the next batch, which may be empty. The caller must send it.
@@ -122,10 +113,6 @@ func (w *writeBatcher) next() batch {
 	b := w.choose()
 	if b.empty() && w.settlementsGone() {
 		b = w.choose()
-	}
-	if w.accepts.Len() == 0 {
-		w.lingering = false
-		w.timers.stop(w.lingerTimer)
 	}
 	return b
 }
@@ -326,6 +313,10 @@ func (w *writeBatcher) takeAccepts(b *batch, room int) {
 	}
 	for range accepts {
 		b.accepts = append(b.accepts, w.accepts.Pop())
+	}
+	if w.accepts.Len() == 0 {
+		w.acceptsWait = false
+		w.timers.stop(w.acceptTimer)
 	}
 }
 

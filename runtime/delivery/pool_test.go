@@ -56,7 +56,7 @@ func TestB226_CostPerJobDoesNotGrowWithTheBacklog(t *testing.T) {
 		c := newBenchController(backlog)
 		c.bind(b226Window)
 		best := time.Hour
-		for range 32 { // a sample settles one batch, of 144 jobs
+		for range 50 {
 			begin := time.Now()
 			c.run(100)
 			best = min(best, time.Since(begin))
@@ -173,12 +173,7 @@ func (b *benchController) pump() {
 	}
 	k := min(16, len(b.acks))
 	if k == 0 {
-		if !b.ctl.writes.lingering {
-			panic("nothing to settle")
-		}
-		b.now += settleDelay
-		b.step(Tick{})
-		return
+		panic("nothing to settle")
 	}
 	ack := protocol.Ack{BindingRef: b.ref, Settlements: b.acks[:k]}
 	last := b.acks[k-1].WorkerSeq

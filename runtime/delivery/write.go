@@ -10,9 +10,9 @@ import (
 )
 
 // write sends the next batch if none is in flight and there is something to write. A host
-// closes the intake before it stops, so nothing lingers then.
+// closes the intake before it stops, so accepts do not wait then.
 func (c *Controller) write() {
-	if c.writes.busy() || c.intake.open && !c.members.due() && c.writes.lingers(c.now, c.backlogged()) {
+	if c.writes.busy() || c.intake.open && !c.members.due() && c.writes.defersAccepts(c.now) {
 		return
 	}
 	b := c.writes.next()
@@ -23,12 +23,6 @@ func (c *Controller) write() {
 	b.verify = c.fetcher.needsWrite()
 	c.regression.stamp(&b)
 	c.writes.send(b)
-}
-
-// backlogged reports whether a batch's worth of jobs waits for workers. A paced flow does not count,
-// because a job there may wait for the end of another to be durable.
-func (c *Controller) backlogged() bool {
-	return !c.pacer.active() && c.jobs.backlog.Counts().Runnable >= c.cfg.MaxBatch
 }
 
 // applied passes the result of a batch to the parts that wait for it.
