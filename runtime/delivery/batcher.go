@@ -48,7 +48,7 @@ type writeBatcher struct {
 	storeTurn  bool // a store went last while stores and accepts alternate
 }
 
-// maxBatchBytes bounds the payload of one batch; one store always fits.
+// maxBatchBytes bounds the payloads and headers of one batch; one store always fits.
 const maxBatchBytes = 16 << 20
 
 // maxSettleBytes likewise bounds the results, checkpoints and history of one batch.
@@ -298,7 +298,11 @@ func (w *writeBatcher) takeStores(b *batch, room int) {
 		b.stores = make([]*handshake, 0, stores)
 	}
 	for bytes := 0; stores > 0; stores-- {
-		bytes += len(w.stores.Front().job.Payload)
+		job := &w.stores.Front().job
+		bytes += len(job.Payload)
+		for key, value := range job.Headers {
+			bytes += len(key) + len(value)
+		}
 		if bytes > maxBatchBytes && len(b.stores) > 0 {
 			break
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,6 +57,28 @@ func TestOneBatchInFlightAndTheNextGathers(t *testing.T) {
 	w.release()
 	w.equal("batches", len(w.batches) <= 4, true)
 	w.equal("accepted", w.ctl.Stats().Accepted, 100)
+}
+
+func TestHeadersCountTowardsTheBytesOfABatch(t *testing.T) {
+	const fit = maxBatchBytes / protocol.MaxHeaderBytes
+	w := newWorld(t, nil)
+	headers := map[string]string{"h": strings.Repeat("v", protocol.MaxHeaderBytes-1)}
+	w.holdApply = true
+	for p := range 5 {
+		jobs := make([]protocol.Job, fit/4)
+		for i := range jobs {
+			jobs[i] = protocol.Job{MessageID: fmt.Sprint(p, "-", i), Headers: headers, Payload: []byte("x")}
+		}
+		w.producer(len(jobs)).submit(jobs...)
+	}
+	w.release()
+	w.advance(time.Second)
+	largest := 0
+	for _, b := range w.batches {
+		largest = max(largest, len(b.Stores))
+	}
+	w.equal("most stores in a batch", largest, fit-1)
+	w.equal("accepted", w.ctl.Stats().Accepted, 5*fit/4)
 }
 
 // failing makes the next n batches that match fail.

@@ -41,7 +41,7 @@ type ControllerConfig struct {
 	QueueBackoff  time.Duration
 	// IsolateConfirmAfter isolates a confirm that keeps failing (60 s).
 	IsolateConfirmAfter time.Duration
-	// MaxBatch is the most operations in one ApplyBatch (1,024).
+	// MaxBatch is the most operations in one ApplyBatch (4,096).
 	MaxBatch int
 	// MaxFrameBytes bounds the payload bytes of one SequencedMessage (1 MiB); one delivery always fits.
 	MaxFrameBytes int
@@ -83,7 +83,7 @@ func DefaultControllerConfig() ControllerConfig {
 		QueueAttempts:       3,
 		QueueBackoff:        100 * time.Millisecond,
 		IsolateConfirmAfter: time.Minute,
-		MaxBatch:            1024,
+		MaxBatch:            4096,
 		MaxFrameBytes:       1 << 20,
 		WakeAhead:           time.Minute,
 	}
