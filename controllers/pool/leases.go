@@ -6,7 +6,6 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -45,14 +44,15 @@ type leaseSeen struct {
 // look notes the version of a Lease, and says what to think of it.
 func (b *leaseBook) look(now time.Time, pod types.UID, version string, good time.Duration, bound bool) LeaseState {
 	if version == "" || good <= 0 {
+		b.seen[pod] = leaseSeen{bound: bound} // the binding may end before the Lease is first seen
 		return LeaseUnknown
 	}
-	seen, found := b.seen[pod]
+	seen := b.seen[pod]
 	switch {
 	case seen.bound && !bound:
 		// A worker that had always renewed would have done so up to an interval ago.
 		seen = leaseSeen{version: version, since: now.Add(-good / runtimeconfig.LeaseMissed)}
-	case bound || !found || seen.version != version:
+	case bound || seen.version != version:
 		seen = leaseSeen{version: version, since: now, bound: bound}
 	}
 	b.seen[pod] = seen
@@ -96,10 +96,7 @@ func (r *Reconciler) observeLeases(ctx context.Context, o *observation, known *r
 		}
 		var lease coordinationv1.Lease
 		err := r.Client.Get(ctx, leaseKey(o.pool.Namespace, w.UID), &lease, client.UnsafeDisableDeepCopy)
-		if apierrors.IsNotFound(err) {
-			continue
-		}
-		if err != nil {
+		if client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("reading the Lease of worker %s: %w", w.Name, err)
 		}
 		good := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second

@@ -138,6 +138,23 @@ func TestALeaseExpiresOnlyWhileItsWorkerIsUnbound(t *testing.T) {
 	}
 }
 
+func TestALeaseFirstSeenAfterItsBindingEndedExpiresWithTheOthers(t *testing.T) {
+	b, now := leaseBook{seen: map[types.UID]leaseSeen{}}, time.Unix(1000, 0)
+	b.look(now, "early", "1", good, true)
+	b.look(now, "late", "", 0, true)
+	for _, step := range []struct {
+		after time.Duration
+		want  LeaseState
+	}{{time.Minute, LeaseFresh}, {good * 3 / 4, LeaseFresh}, {time.Second, LeaseExpired}} {
+		now = now.Add(step.after)
+		for _, pod := range []types.UID{"early", "late"} {
+			if got := b.look(now, pod, "1", good, false); got != step.want {
+				t.Errorf("%s after another %s: %s, want %s", pod, step.after, got, step.want)
+			}
+		}
+	}
+}
+
 func TestALeaseThatPromisesNothingSaysNothing(t *testing.T) {
 	b := leaseBook{seen: map[types.UID]leaseSeen{}}
 	if got := b.look(time.Unix(0, 0), "a", "1", 0, false); got != LeaseUnknown {
