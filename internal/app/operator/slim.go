@@ -15,6 +15,7 @@ func slim(object any) (any, error) {
 	pod.Spec = corev1.PodSpec{
 		ServiceAccountName: pod.Spec.ServiceAccountName, NodeName: pod.Spec.NodeName, Volumes: documents(pod.Spec.Volumes),
 		TerminationGracePeriodSeconds: pod.Spec.TerminationGracePeriodSeconds, HostNetwork: pod.Spec.HostNetwork,
+		ImagePullSecrets: pod.Spec.ImagePullSecrets,
 	}
 	s := &pod.Status
 	pod.Status = corev1.PodStatus{

@@ -24,7 +24,7 @@ func whole(t *testing.T) *corev1.Pod {
 		t.Fatal(err)
 	}
 	pod.UID, pod.ResourceVersion, pod.ManagedFields = "uid", "7", []metav1.ManagedFieldsEntry{{Manager: "kubelet"}}
-	pod.Spec.NodeName = "node-1"
+	pod.Spec.NodeName, pod.Spec.ImagePullSecrets = "node-1", []corev1.LocalObjectReference{{Name: "registry"}}
 	pod.Status = corev1.PodStatus{
 		Phase: corev1.PodRunning, Reason: "Evicted", Message: "low on memory", PodIP: "10.0.0.7", HostIP: "10.0.0.1",
 		Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
@@ -64,10 +64,16 @@ func TestASlimPodSaysTheSame(t *testing.T) {
 		p.Status.Conditions = nil
 		return p
 	}
+	unpulled := func(p *corev1.Pod) *corev1.Pod {
+		p = unready(p)
+		p.Status.ContainerStatuses[0].State.Waiting.Reason = "ImagePullBackOff"
+		return p
+	}
 	said := func(p *corev1.Pod) []any {
 		return []any{
 			podbuilder.ConfigOf(p), podbuilder.FlowLabels(p), p.Spec.ServiceAccountName, p.Spec.NodeName, p.Status.PodIP, p.Spec.TerminationGracePeriodSeconds,
 			podhealth.IsReady(p), podhealth.IsTerminal(p), podhealth.RuntimeStarted(p), silence(p), podhealth.TerminalCause(p), podhealth.Diagnose(unready(p)),
+			podhealth.Diagnose(unpulled(p)),
 		}
 	}
 	if diff := cmp.Diff(said(pod), said(thin)); diff != "" {
