@@ -40,7 +40,7 @@ func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
 		used[podbuilder.ConfigOf(w.pod)] = true
 	}
 	var list corev1.ConfigMapList
-	if err := r.Client.List(ctx, &list, client.InNamespace(o.pool.Namespace), client.MatchingLabels{v1alpha1.LabelPool: o.pool.Name}, asTheyAre); err != nil {
+	if err := r.Client.List(ctx, &list, client.InNamespace(o.pool.Namespace), client.MatchingFields{indexPool: o.pool.Name}, asTheyAre); err != nil {
 		return fmt.Errorf("listing the configurations: %w", err)
 	}
 	for i := range list.Items {

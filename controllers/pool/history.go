@@ -60,7 +60,7 @@ func (r *Reconciler) detachUnsortedRevisions(ctx context.Context, pool *v1alpha1
 	if pool.DeletionTimestamp == nil || !collecting {
 		return nil
 	}
-	history, err := historyOf(ctx, r.Live, pool)
+	history, err := r.liveHistory(ctx, pool)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (r *Reconciler) ensureRevision(ctx context.Context, o *observation) error {
 	if err != nil {
 		return err
 	}
-	for _, reader := range []client.Reader{r.Client, r.Live} {
-		history, err := historyOf(ctx, reader, o.pool)
+	for _, read := range []historyReader{r.cachedHistory, r.liveHistory} {
+		history, err := read(ctx, o.pool)
 		if err != nil {
 			return err
 		}
@@ -132,10 +132,20 @@ func (r *Reconciler) record(ctx context.Context, o *observation, want *appsv1.Co
 	return err
 }
 
-// historyOf lists the revisions of pool, the oldest first.
-func historyOf(ctx context.Context, reader client.Reader, pool *v1alpha1.WorkerPool) ([]appsv1.ControllerRevision, error) {
+// historyReader lists the revisions of a pool, the oldest first.
+type historyReader func(context.Context, *v1alpha1.WorkerPool) ([]appsv1.ControllerRevision, error)
+
+func (r *Reconciler) cachedHistory(ctx context.Context, pool *v1alpha1.WorkerPool) ([]appsv1.ControllerRevision, error) {
+	return historyOf(ctx, r.Client, pool, client.MatchingFields{indexPool: pool.Name})
+}
+
+func (r *Reconciler) liveHistory(ctx context.Context, pool *v1alpha1.WorkerPool) ([]appsv1.ControllerRevision, error) {
+	return historyOf(ctx, r.Live, pool, client.MatchingLabels{v1alpha1.LabelPool: pool.Name})
+}
+
+func historyOf(ctx context.Context, reader client.Reader, pool *v1alpha1.WorkerPool, selector client.ListOption) ([]appsv1.ControllerRevision, error) {
 	var list appsv1.ControllerRevisionList
-	if err := reader.List(ctx, &list, client.InNamespace(pool.Namespace), client.MatchingLabels{v1alpha1.LabelPool: pool.Name}); err != nil {
+	if err := reader.List(ctx, &list, client.InNamespace(pool.Namespace), selector); err != nil {
 		return nil, fmt.Errorf("listing the revisions: %w", err)
 	}
 	return podbuilder.History(pool, list.Items), nil
@@ -195,7 +205,7 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 	if o.pool.DeletionTimestamp != nil {
 		return nil
 	}
-	history, err := historyOf(ctx, r.Client, o.pool)
+	history, err := r.cachedHistory(ctx, o.pool)
 	if err != nil {
 		return err
 	}

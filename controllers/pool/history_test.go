@@ -26,7 +26,7 @@ func packers() *v1alpha1.WorkerPool {
 // history is "number image", the oldest first.
 func (s *site) history(pool string) []string {
 	s.t.Helper()
-	revisions, err := historyOf(s.t.Context(), s.c, s.get(pool))
+	revisions, err := s.r.liveHistory(s.t.Context(), s.get(pool))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestADeletedRevisionComesBack(t *testing.T) {
 	s.settle("packers")
 	s.image("packers", "app:2")
 	s.settle("packers")
-	revisions, err := historyOf(t.Context(), s.c, s.get("packers"))
+	revisions, err := s.r.liveHistory(t.Context(), s.get("packers"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestADeletedRevisionComesBack(t *testing.T) {
 func TestARevisionGetsItsLabelsBack(t *testing.T) {
 	s := newSite(t, packers())
 	s.settle("packers")
-	revisions, err := historyOf(t.Context(), s.c, s.get("packers"))
+	revisions, err := s.r.liveHistory(t.Context(), s.get("packers"))
 	if err != nil {
 		t.Fatal(err)
 	}

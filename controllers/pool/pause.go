@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"sigs.k8s.io/controller-runtime/pkg/client"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 )
@@ -22,8 +20,8 @@ func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
 		return nil
 	}
-	for _, reader := range []client.Reader{r.Client, r.Live} {
-		history, err := historyOf(ctx, reader, o.pool)
+	for _, read := range []historyReader{r.cachedHistory, r.liveHistory} {
+		history, err := read(ctx, o.pool)
 		if err != nil {
 			return err
 		}

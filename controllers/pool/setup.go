@@ -92,6 +92,22 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 	}); err != nil {
 		return fmt.Errorf("indexing pools by their flow: %w", err)
 	}
+	for _, kind := range []client.Object{&corev1.ConfigMap{}, &appsv1.ControllerRevision{}} {
+		if err := indexer.IndexField(ctx, kind, indexPool, poolLabel); err != nil {
+			return fmt.Errorf("indexing %T by its pool: %w", kind, err)
+		}
+	}
+	return nil
+}
+
+// indexPool indexes ConfigMaps and ControllerRevisions by their pool's label. The cache would
+// answer a label selector by scanning the namespace.
+const indexPool = "metadata.labels.pool"
+
+func poolLabel(o client.Object) []string {
+	if name, found := o.GetLabels()[v1alpha1.LabelPool]; found {
+		return []string{name}
+	}
 	return nil
 }
 
