@@ -119,8 +119,8 @@ func (i *Issuer) next(ctx context.Context, before entry, s Serving, recalled *re
 		t := &turn{recollection: recalled, outside: i.Outside, serving: s, own: poolOf(ring.trusted()), pause: i.Pause, now: now}
 		return t.take(ctx, before)
 	}
-	if cert, ok := usable(before.cert, before.key, s, ring.signing(), now); ok {
-		return before.quiet(), issued(cert, s, now), nil
+	if out, ok := recalled.accepted.check(before, s, ring, now); ok {
+		return before.quiet(), out, nil
 	}
 	signed, err := ring.current.sign(Leaf{CommonName: s.Entry, Hosts: s.Hosts, Usage: x509.ExtKeyUsageServerAuth}, now)
 	if err != nil {

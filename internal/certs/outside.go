@@ -32,6 +32,8 @@ type recollection struct {
 	announced, settled time.Time
 	// told is the trouble that was told of last.
 	told string
+	// accepted is the last check that found a certificate of the operator's authority usable.
+	accepted acceptance
 }
 
 // recollections are those of all entries. The zero value has none.
