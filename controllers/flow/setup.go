@@ -3,6 +3,7 @@ package flow
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -43,7 +44,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 		Owns(&corev1.ConfigMap{}).Owns(&corev1.Service{}).Owns(&corev1.ServiceAccount{}).Owns(&rbacv1.Role{}).Owns(&rbacv1.RoleBinding{}).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(flowOfProducer)).
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(flowOfProducer)).
-		Watches(&v1alpha1.WorkerPool{}, handler.EnqueueRequestsFromMapFunc(flowsOfPool), generation).
+		Watches(&v1alpha1.WorkerPool{}, handler.EnqueueRequestsFromMapFunc(flowsOfPool), builder.WithPredicates(poolUseChanged)).
 		Watches(&corev1.Secret{}, certs.Watch(runtimeconfig.ProducerName(""), r.flowsOfNamespace)).
 		Watches(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.flowsOfNamespace), bundle).
 		Watches(&corev1.ConfigMap{}, children.WatchAnchors(v1alpha1.RoleProducer)).
@@ -66,6 +67,14 @@ var generationObserved = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) b
 	before, isSet := e.ObjectOld.(*appsv1.StatefulSet)
 	after, isSetToo := e.ObjectNew.(*appsv1.StatefulSet)
 	return isSet && isSetToo && before.Status.ObservedGeneration != after.Status.ObservedGeneration
+}}
+
+// poolUseChanged passes the changes of a pool that workersBound reads. Most changes only scale it.
+var poolUseChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
+	before, isPool := e.ObjectOld.(*v1alpha1.WorkerPool)
+	after, isPoolToo := e.ObjectNew.(*v1alpha1.WorkerPool)
+	return isPool && isPoolToo && (!slices.Equal(before.Spec.Flows, after.Spec.Flows) ||
+		before.ServiceAccount() != after.ServiceAccount() || (before.DesiredReplicas() == 0) != (after.DesiredReplicas() == 0))
 }}
 
 func flowOfProducer(_ context.Context, obj client.Object) []reconcile.Request {

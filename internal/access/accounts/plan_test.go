@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -57,6 +58,29 @@ func TestViewersForwardOnlyToPodsWithNothingElse(t *testing.T) {
 				t.Errorf("the pods of viewer, submitter and admin (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestOnlyAChangeOfSharingIsReconciled(t *testing.T) {
+	pod := func(role, container string) *corev1.Pod {
+		return &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{v1alpha1.LabelRole: role}},
+			Status:     corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{Name: container}}},
+		}
+	}
+	alone, shared := pod(v1alpha1.RoleProducer, runtimeconfig.ContainerGateway), pod(v1alpha1.RoleProducer, "mesh")
+	for name, test := range map[string]struct{ got, want bool }{
+		"a producer starts":        {sharingChanged.Create(event.CreateEvent{Object: alone}), false},
+		"a worker starts":          {sharingChanged.Create(event.CreateEvent{Object: pod(v1alpha1.RoleWorker, "app")}), false},
+		"a shared producer starts": {sharingChanged.Create(event.CreateEvent{Object: shared}), true},
+		"a shared producer ends":   {sharingChanged.Delete(event.DeleteEvent{Object: shared}), true},
+		"it becomes shared":        {sharingChanged.Update(event.UpdateEvent{ObjectOld: alone, ObjectNew: shared}), true},
+		"it stays shared":          {sharingChanged.Update(event.UpdateEvent{ObjectOld: shared, ObjectNew: shared}), false},
+		"it is no longer shared":   {sharingChanged.Update(event.UpdateEvent{ObjectOld: shared, ObjectNew: alone}), true},
+	} {
+		if test.got != test.want {
+			t.Errorf("%s: reconciled: %t, want %t", name, test.got, test.want)
+		}
 	}
 }
 

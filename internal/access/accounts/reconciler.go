@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
@@ -43,16 +44,13 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 		return []reconcile.Request{{NamespacedName: client.ObjectKey{Name: obj.GetNamespace()}}}
 	})
 	specChanged := builder.WithPredicates(predicate.GenerationChangedPredicate{})
-	producer := builder.WithPredicates(predicate.NewPredicateFuncs(func(obj client.Object) bool {
-		return obj.GetLabels()[v1alpha1.LabelRole] == v1alpha1.RoleProducer
-	}))
 	ours := builder.WithPredicates(predicate.NewPredicateFuncs(func(obj client.Object) bool {
 		return slices.ContainsFunc(access.Roles(), func(role access.Role) bool { return strings.HasPrefix(obj.GetName(), role.Name()) })
 	}))
 	err := ctrl.NewControllerManagedBy(mgr).Named("access-accounts").WithOptions(options).
 		Watches(&v1alpha1.WorkPullingFlow{}, namespace, specChanged).
 		Watches(&appsv1.StatefulSet{}, namespace, specChanged).
-		Watches(&corev1.Pod{}, namespace, producer).
+		Watches(&corev1.Pod{}, namespace, builder.WithPredicates(sharingChanged)).
 		Watches(&corev1.ServiceAccount{}, namespace, ours).
 		Watches(&rbacv1.Role{}, namespace, ours).
 		Watches(&rbacv1.RoleBinding{}, namespace, ours).
@@ -61,6 +59,18 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 		return fmt.Errorf("setting up the controller of access accounts: %w", err)
 	}
 	return nil
+}
+
+// sharingChanged passes the only events of pods that change planForwarding's result.
+var sharingChanged = predicate.Funcs{
+	CreateFunc: func(e event.CreateEvent) bool { return isSharedProducer(e.Object) },
+	DeleteFunc: func(e event.DeleteEvent) bool { return isSharedProducer(e.Object) },
+	UpdateFunc: func(e event.UpdateEvent) bool { return isSharedProducer(e.ObjectOld) != isSharedProducer(e.ObjectNew) },
+}
+
+func isSharedProducer(obj client.Object) bool {
+	pod, ok := obj.(*corev1.Pod)
+	return ok && pod.Labels[v1alpha1.LabelRole] == v1alpha1.RoleProducer && isShared(pod)
 }
 
 // Reconcile creates, updates or removes the accounts of the namespace that the request names.
