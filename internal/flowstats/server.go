@@ -25,6 +25,7 @@ import (
 const (
 	maxReport      = 4 << 20
 	maxHeaderBytes = 64 << 10
+	windowBytes    = 64 << 10
 	maxStreams     = 16 // of one connection; a producer has one
 	handshakeTime  = 10 * time.Second
 )
@@ -63,7 +64,8 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	server := grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(s.TLS)),
 		grpc.ConnectionTimeout(handshakeTime),
-		grpc.ReadBufferSize(0), // TLS already buffers, and gRPC's 32 KiB would be held for each producer
+		grpc.ReadBufferSize(0),                   // TLS already buffers, and gRPC's 32 KiB would be held for each producer
+		grpc.StaticStreamWindowSize(windowBytes), // a dynamic window costs a ping for each report
 		grpc.MaxRecvMsgSize(maxReport),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxConcurrentStreams(maxStreams),

@@ -119,13 +119,16 @@ func (m *Operator) ForgetPool(namespace, pool string) {
 
 // Flow sets the numbers of a flow that reports; without a report only the connection is known.
 func (m *Operator) Flow(namespace, flow string, connected bool, backlog, inFlight, deadLetters int64) {
+	jobs := map[string]int64{"backlog": backlog, "in_flight": inFlight, "dead_letter": deadLetters}
 	if !connected {
-		m.flowJobs.DeletePartialMatch(prometheus.Labels{"namespace": namespace, "flow": flow})
+		for state := range jobs { // a partial match would scan the series of all flows
+			m.flowJobs.DeleteLabelValues(namespace, flow, state)
+		}
 		m.flowReports.WithLabelValues(namespace, flow).Set(0)
 		return
 	}
 	m.flowReports.WithLabelValues(namespace, flow).Set(1)
-	for state, value := range map[string]int64{"backlog": backlog, "in_flight": inFlight, "dead_letter": deadLetters} {
+	for state, value := range jobs {
 		m.flowJobs.WithLabelValues(namespace, flow, state).Set(float64(value))
 	}
 }
