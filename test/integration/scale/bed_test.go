@@ -129,6 +129,7 @@ func (b *bed) authorize() {
 	rights, err := environment.OperatorRights(b.home)
 	must(b.t, err)
 	b.create(rights...)
+	b.allowForwarding()
 	account := func(name string) string {
 		b.create(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: b.home, Name: name}})
 		token, err := environment.RequestToken(b.t.Context(), b.env.Client, b.home, name, authenticationv1.TokenRequestSpec{ExpirationSeconds: ptr.To[int64](8 * 3600)})
@@ -151,6 +152,21 @@ func (b *bed) authorize() {
 		Contexts:       map[string]*clientcmdapi.Context{only: {Cluster: only, AuthInfo: only}},
 		CurrentContext: only,
 	}, b.kubeconfig))
+}
+
+// allowForwarding gives the operator the optional right that the chart gives it by default.
+func (b *bed) allowForwarding() {
+	b.t.Helper()
+	name := metav1.ObjectMeta{Name: "forwarder"}
+	b.create(
+		&rbacv1.ClusterRole{ObjectMeta: name, Rules: []rbacv1.PolicyRule{
+			{APIGroups: []string{""}, Resources: []string{"pods/portforward"}, Verbs: []string{"get", "create"}},
+		}},
+		&rbacv1.ClusterRoleBinding{
+			ObjectMeta: name, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: name.Name},
+			Subjects: []rbacv1.Subject{{Kind: rbacv1.UserKind, Name: environment.OperatorUser(b.home)}},
+		},
+	)
 }
 
 // newCache is what the played nodes and producers look into, and the test.

@@ -7,7 +7,8 @@
 // reports to the operator as its producer would, with a token that is bound to the producer's pod.
 //
 // With -deployments, Deployments of the same pods go through the same phases on a control plane of
-// their own, and the test prints the ratios of the times.
+// their own, and the test prints the ratios of the times. -restart=false leaves out the phases that
+// Deployments do not have.
 //
 // The tests need the build tag integration, and a control plane of their own.
 package scale

@@ -57,6 +57,7 @@ func (m *meter) phase(name string, quiet time.Duration, what func()) phase {
 		now.cpu -= before[part].cpu
 		p.parts[part] = now
 	}
+	profiled()
 	m.rest(m.of, began.Add(p.took), quiet)
 	p.requests = m.asked(began, m.of)
 	p.writes = audit.Only(p.requests, stored)
@@ -66,9 +67,9 @@ func (m *meter) phase(name string, quiet time.Duration, what func()) phase {
 		m.awaitScrape("reading the metrics", func(scrape) string { return "" })
 		p.reconciles, p.p99 = m.last.sum(histogram)-last.sum(histogram), m.last.quantile(0.99, last, histogram, "controller", "workerpool")
 	}
-	profiled()
 	m.phases = append(m.phases, p)
-	m.t.Logf("%s\n%s", p, sortedCounts(p.requests))
+	others := m.asked(began, func(user string) bool { return !m.of(user) })
+	m.t.Logf("%s\n%s\nand by the other controllers:\n%s", p, sortedCounts(p.requests), sortedCounts(others))
 	return p
 }
 

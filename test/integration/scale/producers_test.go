@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/protobuf/proto"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -93,28 +92,30 @@ func (p *producer) session(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()
-	var last *protocolv1.FlowStats
-	var sent time.Time
-	for ticker := time.Tick(reportEvery); ; {
-		next, err := p.describe(ctx, &pod)
+	// A sidecar checks for changes at each tick. This reports at the same ticks and sleeps through
+	// the others, because a real producer's CPU is on another machine.
+	changed := p.sites.changes(p.pool)
+	for began := time.Now(); ; {
+		report, err := p.describe(ctx, &pod)
 		if err != nil {
 			return err
 		}
-		if time.Since(sent) >= reportAtLeast || !proto.Equal(last, next) {
-			if err := stream.Send(next); err != nil {
-				return err
-			}
-			if _, err := stream.Recv(); err != nil {
-				return err
-			}
-			last, sent = next, time.Now()
+		if err := stream.Send(report); err != nil {
+			return err
+		}
+		if _, err := stream.Recv(); err != nil {
+			return err
 		}
 		select {
-		case <-ctx.Done():
-			return nil
 		case <-stream.Context().Done():
 			return stream.Context().Err()
-		case <-ticker:
+		case <-time.After(reportAtLeast):
+		case <-changed:
+			<-time.After(reportEvery - time.Since(began)%reportEvery)
+		}
+		select {
+		case <-changed: // the next report has these changes too
+		default:
 		}
 	}
 }
@@ -132,7 +133,8 @@ func (p *producer) connect(ctx context.Context, pod *corev1.Pod) (protocolv1.Flo
 		return nil, nil, err
 	}
 	secure := credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: operatorHost})
-	conn, err := grpc.NewClient(p.address, grpc.WithTransportCredentials(secure))
+	// As in a sidecar, the window is static. A dynamic one costs a ping for each acknowledgement.
+	conn, err := grpc.NewClient(p.address, grpc.WithTransportCredentials(secure), grpc.WithStaticStreamWindowSize(64<<10))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,16 +10,17 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"k8s.io/client-go/rest"
 )
 
 var profiles = flag.String("profiles", "",
-	"directory for profiles: of the API server's and the operator's CPU in the first seconds of each phase, and of the operator's heap at its end")
+	"directory for profiles: of the API server's and the operator's CPU during each phase, and of the operator's heap at its end")
 
-// profiledSeconds are how long a profile of the CPU is taken. A phase that ends before waits for it.
-const profiledSeconds = 15
+// profiledSeconds is the length of one CPU profile. A phase has several, which pprof can merge.
+const profiledSeconds = 10
 
 // profiler takes profiles of the API server and of the operator, if one runs.
 type profiler struct {
@@ -34,7 +35,7 @@ func newProfiler(b *bed, prefix string) *profiler {
 	return &profiler{bed: b, prefix: prefix, api: api}
 }
 
-// begin takes a profile of the CPU; what it returns waits for that, and takes one of the heap.
+// begin profiles the CPU until end is called, which then profiles the heap.
 func (p *profiler) begin(phase string) (end func()) {
 	if *profiles == "" {
 		return func() {}
@@ -42,11 +43,21 @@ func (p *profiler) begin(phase string) (end func()) {
 	name := filepath.Join(*profiles, p.prefix+"-"+strings.ReplaceAll(phase, " ", "-"))
 	cpu, operator := fmt.Sprintf("/debug/pprof/profile?seconds=%d", profiledSeconds), "http://"+p.profiles
 	var taking errgroup.Group
-	taking.Go(func() error { return save(p.api, p.env.Config.Host+cpu, name+".api.cpu") })
+	var ended atomic.Bool
+	follow := func(from *http.Client, host, part string) {
+		taking.Go(func() (err error) {
+			for i := 0; err == nil && !ended.Load(); i++ {
+				err = save(from, host+cpu, fmt.Sprintf("%s.%s.%d.cpu", name, part, i))
+			}
+			return err
+		})
+	}
+	follow(p.api, p.env.Config.Host, "api")
 	if p.operator != nil {
-		taking.Go(func() error { return save(http.DefaultClient, operator+cpu, name+".cpu") })
+		follow(http.DefaultClient, operator, "operator")
 	}
 	return func() {
+		ended.Store(true)
 		must(p.t, taking.Wait())
 		if p.operator != nil {
 			must(p.t, save(http.DefaultClient, operator+"/debug/pprof/heap?gc=1", name+".heap"))

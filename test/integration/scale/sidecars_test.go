@@ -49,7 +49,36 @@ type sidecars struct {
 	mu        sync.Mutex
 	byAddress map[string]*sidecar
 	byPod     map[types.NamespacedName]*sidecar
-	byPool    map[types.NamespacedName]map[*sidecar]bool
+	byPool    map[types.NamespacedName]*poolSidecars
+}
+
+// poolSidecars are the sidecars of one pool.
+type poolSidecars struct {
+	members map[*sidecar]bool
+	// changed holds a value while the pool's producer has a change to report.
+	changed chan struct{}
+}
+
+func (p *poolSidecars) notify() {
+	select {
+	case p.changed <- struct{}{}:
+	default:
+	}
+}
+
+// of returns the sidecars of a pool. The caller holds the mutex.
+func (s *sidecars) of(pool types.NamespacedName) *poolSidecars {
+	if s.byPool[pool] == nil {
+		s.byPool[pool] = &poolSidecars{members: map[*sidecar]bool{}, changed: make(chan struct{}, 1)}
+	}
+	return s.byPool[pool]
+}
+
+// changes signals when the result of bound changes.
+func (s *sidecars) changes(pool types.NamespacedName) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.of(pool).changed
 }
 
 // sidecar is that of one worker.
@@ -68,7 +97,7 @@ func newSidecars(t testing.TB, c client.Client, reader client.Reader) *sidecars 
 	t.Helper()
 	s := &sidecars{
 		t: t, client: c, reader: reader,
-		byAddress: map[string]*sidecar{}, byPod: map[types.NamespacedName]*sidecar{}, byPool: map[types.NamespacedName]map[*sidecar]bool{},
+		byAddress: map[string]*sidecar{}, byPod: map[types.NamespacedName]*sidecar{}, byPool: map[types.NamespacedName]*poolSidecars{},
 	}
 	s.server = grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: s.tlsFor})))
 	protocolv1.RegisterWorkerControlServer(s.server, s)
@@ -98,10 +127,8 @@ func (s *sidecars) open(ctx context.Context, pod *corev1.Pod, address string) er
 	}
 	s.mu.Lock()
 	s.byAddress[address], s.byPod[client.ObjectKeyFromObject(pod)] = w, w
-	if s.byPool[w.pool] == nil {
-		s.byPool[w.pool] = map[*sidecar]bool{}
-	}
-	s.byPool[w.pool][w] = true
+	s.of(w.pool).members[w] = true
+	s.of(w.pool).notify()
 	s.mu.Unlock()
 	s.served.Go(func() { _ = s.server.Serve(listener) })
 	s.served.Go(func() { s.keepLease(living, pod) })
@@ -113,7 +140,8 @@ func (s *sidecars) close(key types.NamespacedName) {
 	w, found := s.byPod[key]
 	if found {
 		delete(s.byPod, key)
-		delete(s.byPool[w.pool], w)
+		delete(s.of(w.pool).members, w)
+		s.of(w.pool).notify()
 		delete(s.byAddress, w.address)
 	}
 	s.mu.Unlock()
@@ -128,7 +156,7 @@ func (s *sidecars) bound(pool types.NamespacedName) []*protocolv1.BoundWorker {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var list []*protocolv1.BoundWorker
-	for w := range s.byPool[pool] {
+	for w := range s.of(pool).members {
 		list = append(list, &protocolv1.BoundWorker{PodUid: w.uid, PodName: w.name, Pool: pool.Name, Revision: w.revision, Draining: w.draining})
 	}
 	slices.SortFunc(list, func(a, b *protocolv1.BoundWorker) int { return strings.Compare(a.PodUid, b.PodUid) })
@@ -264,6 +292,10 @@ func (s *sidecars) change(ctx context.Context, expected string, how func(*sideca
 	if err != nil {
 		return nil, err
 	}
+	draining := w.draining
 	how(w)
+	if w.draining != draining {
+		s.of(w.pool).notify()
+	}
 	return w.describe(), nil
 }

@@ -24,6 +24,7 @@ var (
 	namespaces = flag.Int("namespaces", 4, "namespaces that they are spread over")
 	patience   = flag.Duration("patience", 5*time.Minute, "how long each step may take")
 	elects     = flag.Bool("leader-election", false, "whether the operator elects a leader, and ends where an overloaded API server does not let it renew its Lease")
+	restarts   = flag.Bool("restart", true, "whether the operator is also measured at rest and through a restart")
 	watched    = flag.Duration("watched", time.Minute, "how long writes are counted at rest")
 )
 
@@ -111,7 +112,20 @@ func measurePools(t *testing.T, s size) []phase {
 	m := &meter{bed: b, of: b.byOperator, profiler: newProfiler(b, "pools")}
 	m.awaitScrape("starting", func(scrape) string { return "" })
 	m.lifecycle(s, b, &v1alpha1.WorkerPool{})
+	if *restarts {
+		m.restAndRestart(s)
+	}
+	m.report()
+	if s == usual {
+		m.hold()
+	}
+	return m.phases
+}
 
+// restAndRestart measures the phases in which the operator must write nothing.
+func (m *meter) restAndRestart(s size) {
+	t, b := m.t, m.bed
+	t.Helper()
 	b.rest(m.of, time.Time{}, statusInterval)
 	idle := m.phase(phaseIdle, 0, func() { <-time.After(*watched) })
 	b.operator.stop(t.Context())
@@ -136,11 +150,6 @@ func measurePools(t *testing.T, s size) []phase {
 	if lack := b.unready(s.workers); lack != "" {
 		t.Errorf("after the restart %s", lack)
 	}
-	m.report()
-	if s == usual {
-		m.hold()
-	}
-	return m.phases
 }
 
 // workload is pools with their flows, or Deployments.
