@@ -60,7 +60,8 @@ var _ = Describe("A mistake", Label("bad"), func() {
 		Expect(err).NotTo(HaveOccurred())
 		Expect(list).To(HaveLen(5))
 		for _, effect := range list {
-			Expect(effect.Started).To(Equal(3), "maxAttempts is 3")
+			Expect(effect.Attempt).To(Equal(3), "maxAttempts is 3")
+			Expect(effect.Started).To(BeNumerically(">=", 3), "a trial job of a paused revision may use no attempt")
 		}
 	}, SpecTimeout(5*time.Minute))
 

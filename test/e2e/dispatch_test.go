@@ -12,11 +12,11 @@ import (
 
 var _ = Describe("spec.dispatch", Label("dispatch"), func() {
 	// One worker holds ten long jobs when a second comes, and then come twenty more: by turns each gets ten, and by what they hold both
-	// end with fifteen.
+	// end with fifteen. Each has twenty slots, because long jobs are not prefetched.
 	DescribeTable("says who gets the next job", func(ctx context.Context, policy string, first, second float64) {
 		b := newBed(ctx)
 		b.samples(ctx, `- {op: replace, path: /spec/replicas, value: 1}
-- {op: replace, path: /spec/concurrency, value: 10}
+- {op: replace, path: /spec/concurrency, value: 20}
 - {op: replace, path: /spec/handler/http/timeoutSeconds, value: 600}
 - {op: replace, path: /spec/drain/timeoutSeconds, value: 1}
 - {op: add, path: /spec/template/spec/containers/0/args/-, value: --at-least=9m}`)
