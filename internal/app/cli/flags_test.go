@@ -39,6 +39,7 @@ func TestWrongCalls(t *testing.T) {
 		"no cluster is configured":                                        {"rollout", "status", "wpool/x"},
 		"reading the kubeconfig":                                          {"rollout", "status", "x", "--kubeconfig", "/none"},
 		`invalid argument "soon"`:                                         {"run", "-f", "x", "--exit-when-empty=soon"},
+		"write --exit-when-empty=2s":                                      {"run", "-f", "x", "--exit-when-empty", "2s"},
 		"did you mean status?":                                            {"stats"},
 		"--data workpulling-data":                                         {"status"},
 		"--data is empty":                                                 {"suspend", "x", "--data="},

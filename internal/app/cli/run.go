@@ -48,6 +48,16 @@ type runFlags struct {
 	grace, exitWhenEmpty                                           time.Duration
 }
 
+// runArgs refuses arguments. The time of --exit-when-empty is optional, so after a space it is one.
+func runArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && cmd.Flags().Changed("exit-when-empty") {
+		if _, err := time.ParseDuration(args[0]); err == nil {
+			return fmt.Errorf("write --exit-when-empty=%s, with an equals sign", args[0])
+		}
+	}
+	return cobra.NoArgs(cmd, args)
+}
+
 func runCommand() *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
@@ -55,7 +65,7 @@ func runCommand() *cobra.Command {
 		Short:   "Run flows and their workers from manifests",
 		Long:    runLong,
 		Example: runExample,
-		Args:    usageArgs(cobra.NoArgs),
+		Args:    usageArgs(runArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			options, err := f.options(cmd)
 			if err != nil {
