@@ -61,3 +61,11 @@ func (c *Consumer) outputBytes() int64 {
 	}
 	return int64(bytes)
 }
+
+// OutputBytes is Status().OutputBytes, for callers that ask often.
+func (g *ConsumerGroup) OutputBytes() (bytes int64) {
+	for _, c := range g.flows {
+		bytes += c.outputBytes()
+	}
+	return bytes
+}

@@ -40,3 +40,37 @@ func (b *backpressure) wait(ctx context.Context, frame *pb.ProducerFrame) error 
 		}
 	}
 }
+
+// resultWaiters are the callers of AwaitStoredResults. They belong to the worker's loop.
+type resultWaiters struct {
+	signal
+	bytes int64 // the highest bound among them
+}
+
+// AwaitStoredResults returns when the results that no producer has stored take at most bytes, or when
+// ctx or the worker ends. It calls onWait each time that it has to wait.
+func (w *Worker) AwaitStoredResults(ctx context.Context, bytes int64, onWait func()) {
+	for {
+		var stored <-chan struct{}
+		if err := w.loop.call(ctx, func() {
+			if w.group.OutputBytes() > bytes {
+				stored, w.unstored.bytes = w.unstored.wait(), max(w.unstored.bytes, bytes)
+			}
+		}); err != nil || stored == nil {
+			return
+		}
+		onWait()
+		select {
+		case <-stored:
+		case <-w.loop.done:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (w *Worker) wakeResultWaiters() {
+	if u := &w.unstored; u.next != nil && w.group.OutputBytes() <= u.bytes {
+		u.raise()
+		u.bytes = 0
+	}
+}

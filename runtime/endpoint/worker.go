@@ -118,6 +118,7 @@ type Worker struct {
 	handlers    sync.WaitGroup
 	results     mailbox[*runner] // that have run a handler; not of the loop alone
 	take        func()           // takeResults
+	unstored    resultWaiters
 
 	mu         sync.Mutex
 	drained    chan struct{}
@@ -262,7 +263,7 @@ func (w *Worker) Reconfigure(config delivery.ConsumerConfig) {
 
 func (w *Worker) deadline() (delivery.Now, bool) { return w.group.NextDeadline() }
 func (w *Worker) tick()                          { w.step(delivery.ConsumerTick{}) }
-func (w *Worker) rest()                          {}
+func (w *Worker) rest()                          { w.wakeResultWaiters() }
 
 // heartbeat is the shortest of all flows: a pause longer than it may have cost one of them its binding.
 func (w *Worker) heartbeat() time.Duration { return w.beat }
