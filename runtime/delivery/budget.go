@@ -1,6 +1,10 @@
 package delivery
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // This file keeps the Controller within ControllerConfig.MaxMemoryBytes, and each worker within its
 // protocol.Slots.WindowBytes. Every bound admits one job of any size, so none stops the flow.
@@ -16,6 +20,13 @@ const (
 	unstoredShare = 8
 	// minResultsBytes keeps small results and history from delaying settlements.
 	minResultsBytes = 1 << 20
+	// Jobs in back-off take retryBytes each with their failure, up to a share of MaxMemoryBytes. Further
+	// ones are packed into packedRetryBytes each, up to another MaxMemoryBytes.
+	retriesShare     = 4
+	retryBytes       = 2 << 10
+	packedRetryBytes = 80
+	// minRetries keeps a few jobs that always fail from holding up the others.
+	minRetries = 1024
 )
 
 // Throttled counts how often a bound on memory made the flow take less.
@@ -26,6 +37,8 @@ type Throttled struct {
 	Windows uint64
 	// Results counts the results and checkpoints that a worker had to repeat.
 	Results uint64
+	// Retries counts how often the jobs in back-off came to hold up the untried ones.
+	Retries uint64
 }
 
 // countHeaders measures the headers of a job that has come into memory.
@@ -144,4 +157,48 @@ func (c *Controller) Congested(local ConnID) bool {
 		count(stores.At(n))
 	}
 	return bytes > c.cfg.MaxMemoryBytes/unstoredShare
+}
+
+// historyFits reports whether another attempt may wait for a write. Results leave room for some.
+func (w *writeBatcher) historyFits() bool {
+	most := int64(maxUnwrittenHistory)
+	if w.cfg.MaxMemoryBytes > 0 {
+		most = min(most, 2*max(w.cfg.MaxMemoryBytes/resultsShare, minResultsBytes)+int64(w.resultLimit()))
+	}
+	return int64(w.unwrittenBytes) <= most
+}
+
+// boundRetries holds up the cold jobs while those in back-off fill their memory.
+func (t *jobTable) boundRetries() {
+	whole, packed := int64(t.backedOff), int64(t.backlog.IndexedRetries())
+	full := t.cfg.MaxMemoryBytes > 0 && whole+packed >= minRetries &&
+		whole*retryBytes+packed*packedRetryBytes > t.cfg.MaxMemoryBytes+t.cfg.MaxMemoryBytes/retriesShare
+	t.throttled.Retries += uint64(oneIf(full && !t.backlog.ColdPaused()))
+	t.backlog.PauseCold(full)
+}
+
+// packRetry packs a job whose back-off is durable, if too many are in memory. As in a restart, what
+// the queue does not store about the job's failures is forgotten.
+func (t *jobTable) packRetry(j *job) {
+	switch {
+	case t.cfg.MaxMemoryBytes == 0 || int64(t.backedOff)*retryBytes <= t.cfg.MaxMemoryBytes/retriesShare:
+		return
+	case j.dirty || j.unwritten != nil || j.cancel != notCancelled || j.redriven || !t.live(j):
+		return
+	case j.history != nil && slices.ContainsFunc(j.history.hungOn, (*pod).hasHungHandler):
+		return
+	}
+	if t.backlog.PackRetry(j) {
+		t.unload(j)
+		t.forget(j)
+	}
+}
+
+// payloadLimitHint explains the refusal of a payload, because a host that bounds the memory may have
+// lowered MaxPayloadBytes.
+func (e *env) payloadLimitHint(j protocol.Job) string {
+	if e.cfg.MaxMemoryBytes == 0 || len(j.Payload) <= e.cfg.MaxPayloadBytes {
+		return ""
+	}
+	return "; if spec.payload.maxBytes allows more, the producer lacks the memory: raise spec.runtime.resources.limits.memory"
 }

@@ -110,3 +110,35 @@ func TestUnstoredBytesCongestStreams(t *testing.T) {
 	w.release()
 	w.same("after the write", w.ctl.Congested(0), false)
 }
+
+func TestJobsInBackoffStayWithinTheMemory(t *testing.T) {
+	const jobs = 2 * minRetries
+	w := newWorld(t, func(c *ControllerConfig) {
+		c.MemoryBytes, c.MaxMemoryBytes = 1, 10*retryBytes*retriesShare
+		c.BackoffInitial, c.BackoffMax = time.Minute, time.Minute
+	})
+	w.submit(w.producer(100), "job", jobs)
+	outcome := protocol.Delayed
+	a := w.worker("a", withMemory(1<<30)).serve(func(protocol.Delivery) protocol.Outcome { return outcome })
+	w.advance(time.Second / 2)
+	stats := w.ctl.Stats()
+	w.same("jobs in memory", len(w.ctl.jobs.byID), 10)
+	if tried := len(a.order); tried < minRetries || tried == jobs || stats.Throttled.Retries == 0 ||
+		!strings.Contains(stats.Stall, "spec.runtime.resources.limits.memory") {
+		t.Fatalf("%d of %d jobs were tried, with the stall %q and throttling %+v", tried, jobs, stats.Stall, stats.Throttled)
+	}
+
+	outcome = protocol.Confirmed
+	w.advance(2 * time.Minute)
+	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(jobs))
+	w.same("jobs counted as in back-off", w.ctl.jobs.backedOff, 0)
+}
+
+func TestARefusedPayloadNamesTheMemoryLimit(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxPayloadBytes, c.MaxMemoryBytes = 1, largeBytes })
+	p := w.producer(1)
+	p.submit(newJob("a"))
+	if len(p.refused) != 1 || !strings.Contains(p.refused[0].Reason, "spec.runtime.resources.limits.memory") {
+		t.Errorf("the refusals %+v name no remedy", p.refused)
+	}
+}

@@ -23,7 +23,8 @@ type ControllerConfig struct {
 	MemoryBytes int64
 	// MaxMemoryBytes bounds all payloads in memory, including those that workers wait for or have not
 	// received yet (0 = no bound). Unwritten results may take another quarter of it, and unstored
-	// submissions of streams an eighth. One job always fits.
+	// submissions of streams an eighth. Jobs in back-off may take another five quarters.
+	// One job always fits.
 	MaxMemoryBytes int64
 	// MaxAttempts is how many counted attempts a job gets before it becomes a dead letter (20; 0 = never give up). Uncounted
 	// deliveries are capped at five times that.

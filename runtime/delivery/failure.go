@@ -38,6 +38,9 @@ func (j *job) Failures() int {
 // recordFailure notes that the current try of j failed on p, for the reason in j.reason. Call it
 // before the job returns to the backlog, and reportFailure afterwards.
 func (s *settler) recordFailure(now Now, j *job, p *pod) {
+	if j.history == nil && j.PackedRetry() && j.Attempts > 0 {
+		j.history = &failureHistory{count: int(j.Attempts)}
+	}
 	if j.history == nil {
 		j.history = &failureHistory{firstAt: now}
 	} else {

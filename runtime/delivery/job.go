@@ -46,6 +46,7 @@ type job struct {
 	finished    bool // settling into the dead letters, although its handler finished
 	redriven    bool // and not read since: it may have ended before the Redriven event arrived
 	recalled    bool // from the one place that a shared worker keeps for the flow
+	backedOff   bool // it counts in jobTable.backedOff
 	sampled     bool // the current delivery tests a paused or recovering revision
 }
 

@@ -19,6 +19,8 @@ type jobTable struct {
 	memory int64 // bytes of payloads, checkpoints and headerBytes
 	// headerBytes is the part of memory that countHeaders has added.
 	headerBytes int64
+	// backedOff counts the jobs of byID that have been in a back-off.
+	backedOff int
 
 	deadLetters  int64 // in the queue
 	releaseTimer *timer
@@ -51,7 +53,7 @@ func (t *jobTable) reset(deadLetters int64) map[string]*job {
 	t.backlog = backlog.New(func() *job { return new(job) })
 	t.configure()
 	t.byID, t.memory, t.headerBytes = make(map[string]*job, len(before)), 0, 0
-	t.deadLetters = deadLetters
+	t.deadLetters, t.backedOff = deadLetters, 0
 	return before
 }
 
@@ -104,6 +106,7 @@ func (t *jobTable) add(j *job) {
 func (t *jobTable) track(j *job) {
 	t.byID[j.Body.MessageID] = j
 	t.ordered = t.ordered || j.HasOptions()
+	t.backedOff += oneIf(j.backedOff)
 	t.countHeaders(j)
 	t.memory += j.memory()
 }
@@ -116,7 +119,7 @@ func (j *job) memory() int64 {
 	return int64(j.Size+j.headerBytes) + int64(len(j.Body.Checkpoint))
 }
 
-// forget removes a job that has ended, and lets the next job of its key start.
+// forget removes a job that has ended or was packed, and lets the next job of its key start.
 func (t *jobTable) forget(j *job) {
 	if j.dead {
 		t.backlog.AddDeadLetter(j.Key, j.Seq)
@@ -124,6 +127,7 @@ func (t *jobTable) forget(j *job) {
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
 	j.place = nowhere
+	t.backedOff -= oneIf(j.backedOff)
 }
 
 // withdraw takes a job that find returned out of the backlog.
@@ -155,7 +159,10 @@ func (t *jobTable) runNow(j *job) bool {
 }
 
 // releaseDelayed makes the jobs runnable whose delay is over.
-func (t *jobTable) releaseDelayed(now Now) { t.backlog.Release(now) }
+func (t *jobTable) releaseDelayed(now Now) {
+	t.backlog.Release(now)
+	t.boundRetries()
+}
 
 // armTimers must end each step that may have changed the backlog.
 func (t *jobTable) armTimers(now Now) {

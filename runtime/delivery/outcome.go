@@ -51,7 +51,7 @@ func (s *settler) keepResult(j *job, answer *protocol.Output) {
 // is counted. A plain job's first success is left out, so that it costs no write.
 func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) {
 	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
-	if plain || !s.capabilities.Has(protocol.CanInspect) || s.writes.unwrittenBytes > maxUnwrittenHistory {
+	if plain || !s.capabilities.Has(protocol.CanInspect) || !s.writes.historyFits() {
 		return
 	}
 	attempt := queue.Attempt{

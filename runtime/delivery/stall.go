@@ -16,7 +16,7 @@ func (d *dispatcher) stall() string {
 	if d.roster.len() == 0 {
 		return d.keyStall()
 	}
-	return cmp.Or(d.workerStall(), d.oversizeStall(), d.keyStall(), d.retryStall(), d.creditStall(), d.capabilityStall())
+	return cmp.Or(d.workerStall(), d.oversizeStall(), d.keyStall(), d.retryStall(), d.backoffStall(), d.creditStall(), d.capabilityStall())
 }
 
 // keyStall explains an idle flow whose jobs wait for a dead letter or for an abandoned handler.
@@ -106,4 +106,13 @@ func (d *dispatcher) retryStall() string {
 			j.Seq, j.history.hungOn[i].worker.PodName)
 	}
 	return ""
+}
+
+// backoffStall explains untried jobs that wait because those in back-off fill their memory.
+func (d *dispatcher) backoffStall() string {
+	if !d.jobs.backlog.ColdPaused() || d.jobs.backlog.Counts().Cold == 0 {
+		return ""
+	}
+	return "untried jobs wait, because jobs in back-off fill the producer's memory: fix the handler, cancel those jobs, " +
+		"or raise the flow's spec.runtime.resources.limits.memory"
 }

@@ -124,6 +124,8 @@ func (s *settler) written(now Now, op settleOp) {
 	}
 	if op.end {
 		s.ended(now, j)
+	} else if j.backedOff {
+		s.jobs.packRetry(j)
 	}
 }
 
@@ -161,4 +163,6 @@ func (s *settler) retryAfter(now Now, j *job, wait time.Duration) {
 		s.writes.queueParts(j)
 	}
 	s.jobs.delay(j, now+wait)
+	s.jobs.backedOff += oneIf(!j.backedOff)
+	j.backedOff = true
 }

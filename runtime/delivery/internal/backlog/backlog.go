@@ -31,6 +31,8 @@ type Backlog[J Job[J]] struct {
 	reading []*Entry[J]
 	unnamed map[int64]*Entry[J] // those without a MessageID, by sequence
 
+	coldPaused bool // see PauseCold
+
 	yield  int       // how many untried jobs go before the next retry
 	sample *Entry[J] // see Sample
 	bytes  int64     // of the jobs outside the index

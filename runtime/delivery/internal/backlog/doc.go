@@ -10,7 +10,8 @@
 //   - Such a job holds up no other while its payload is not in memory.
 //   - Jobs with options are kept by a schedule.Index (indexed.go), which decides between them and the
 //     others. The job whose turn it is keeps that turn while its payload is read.
-//   - A job that is far from its turn is packed: it takes a few bytes and no pointer.
+//   - A job that is far from its turn is packed: it takes a few bytes and no pointer. Retries are
+//     packed on request, and the cold jobs can be paused for them (retries.go).
 //   - Next never offers a job that is delayed, blocked, expired or held.
 //
 // The order is decided in order.go. An attribute that affects it is a field of Meta (meta.go), the

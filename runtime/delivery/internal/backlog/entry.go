@@ -42,10 +42,11 @@ type Entry[J any] struct {
 type entryState uint8
 
 const (
-	occupying entryState = 1 << iota // it is outside, and counts against its key's limit
-	taken                            // it left with Take
-	handedOut                        // the caller has had it, and may keep state in it
-	idle                             // the latest Sweep found it in memory
+	occupying   entryState = 1 << iota // it is outside, and counts against its key's limit
+	taken                              // it left with Take
+	handedOut                          // the caller has had it, and may keep state in it
+	idle                               // the latest Sweep found it in memory
+	packedRetry                        // see PackRetry
 )
 
 func (s *entryState) clear(flag entryState) (was bool) {

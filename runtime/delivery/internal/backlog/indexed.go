@@ -246,6 +246,9 @@ func (b *Backlog[J]) peekIndexed(id schedule.ID) *Entry[J] {
 	}
 	j := b.index.Job(id)
 	e := b.unpack(packedJob{metaOfIndexed(j), j.IDHash})
+	if j.Tried {
+		e.state, e.failures = packedRetry, 1
+	}
 	if e.id = id; j.NotBefore != 0 {
 		e.timed, e.due = true, time.Duration(j.NotBefore-b.started)
 		e.scheduled = b.index.Scheduled(id)

@@ -31,11 +31,15 @@ func (b *Backlog[J]) Next() J {
 func (b *Backlog[J]) nextTurn() (schedule.ID, *Entry[J]) {
 	id, plainTurn := b.index.Next(b.plainRunnable() > 0, b.yield > 0)
 	if plainTurn {
-		if e := b.nextPlain(); e != nil && (id == 0 || e.Seq < b.index.Job(id).Seq) {
+		if e := b.nextPlain(); e != nil && (id == 0 || b.goesBefore(e, b.index.Job(id))) {
 			return 0, e
 		}
 	}
 	return id, nil
+}
+
+func (b *Backlog[J]) goesBefore(plain *Entry[J], indexed schedule.Job) bool {
+	return plain.Seq < indexed.Seq || b.yield > 0 && indexed.Tried && !plain.tried()
 }
 
 func (b *Backlog[J]) nextPlain() *Entry[J] {

@@ -12,7 +12,7 @@ const (
 // Prefetch queues cold jobs for a payload read: some beyond the workers' demand if memory has room,
 // otherwise only those that a worker waits for.
 func (b *Backlog[J]) Prefetch(demand int, memoryHasRoom bool) {
-	for b.fresh.unloaded() > 0 && b.wantsMore(demand, memoryHasRoom) {
+	for b.fresh.unloaded() > 0 && !b.coldPaused && b.wantsMore(demand, memoryHasRoom) {
 		b.prefetchOldest()
 	}
 }
@@ -29,7 +29,7 @@ func (b *Backlog[J]) wantsMore(demand int, memoryHasRoom bool) bool {
 // PrefetchUntried queues the few cold jobs that failing retries need to yield to, whatever the
 // demand. Call it only while no read is in flight.
 func (b *Backlog[J]) PrefetchUntried() {
-	if b.wanted.Len() == 0 || b.wanted.Peek().tried() {
+	if !b.coldPaused && (b.wanted.Len() == 0 || b.wanted.Peek().tried()) {
 		for range min(b.untriedShortfall(), b.fresh.unloaded()) {
 			b.prefetchOldest()
 		}

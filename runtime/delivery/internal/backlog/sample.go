@@ -57,7 +57,7 @@ func (b *Backlog[J]) ForgetSample() { b.sample = nil }
 
 func (b *Backlog[J]) untriedUpTo(seq int64) *Entry[J] {
 	best := b.fresh.upTo(seq)
-	if packed := b.fresh.packed.upTo(seq); packed > 0 && (best == nil || packed > best.Seq) {
+	if packed := b.fresh.packed.upTo(seq); packed > 0 && !b.coldPaused && (best == nil || packed > best.Seq) {
 		best = b.peekPacked(packed)
 	}
 	for _, entries := range [][]*Entry[J]{b.returned.Items(), b.wanted.Items()} {

@@ -121,6 +121,9 @@ func (x *Index) Len() int {
 // Runnable is Counts().Runnable.
 func (x *Index) Runnable() int { return x.sums.runnable }
 
+// Tried counts the jobs that were added with Job.Tried.
+func (x *Index) Tried() int { return x.tried }
+
 // Add enters a job whose sequence is not in the Index.
 func (x *Index) Add(j Job, now int64) ID {
 	k := x.beginEdit(x.keys.enter(j.Key))
