@@ -1,25 +1,46 @@
 package intake
 
 import (
+	"crypto/tls"
 	"net"
+	"net/http"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // maxShare is how many of maxConnections one address may have: half, so that nobody shuts the door for all others by holding connections open,
 // and a proxy that many are behind has room.
 const maxShare = maxConnections / 2
 
-// shares is a listener that ends connections of an address which has its share already.
+// minIdle is how long a connection must be idle before it is closed for another. Its last response
+// may still be in a buffer at first.
+const minIdle = 250 * time.Millisecond
+
+// shares is a listener with most connections for each address, and twice that in all. A connection
+// beyond either bound replaces the one that has been idle longest. If none is idle, it is ended if
+// its address has its share already, and otherwise waits.
 type shares struct {
 	net.Listener
-	most int
+	most   int
+	onFull func()
+	began  time.Time
+	freed  chan struct{} // holds a token after a connection has closed
+	closed chan struct{}
+	close  func()
 
-	mu   sync.Mutex
-	open map[string]int // by address without port
+	mu    sync.Mutex
+	open  map[string]int // by address without port; "" for a Unix socket, which has no share
+	conns map[*shareConn]struct{}
 }
 
 func shared(listener net.Listener, most int) *shares {
-	return &shares{Listener: listener, most: most, open: map[string]int{}}
+	closed := make(chan struct{})
+	return &shares{
+		Listener: listener, most: most, onFull: func() {}, began: time.Now(),
+		freed: make(chan struct{}, 1), closed: closed, close: sync.OnceFunc(func() { close(closed) }),
+		open: map[string]int{}, conns: map[*shareConn]struct{}{},
+	}
 }
 
 // Accept implements net.Listener.
@@ -29,44 +50,102 @@ func (s *shares) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		address, ok := conn.RemoteAddr().(*net.TCPAddr)
-		if !ok { // a Unix socket
-			return conn, nil
+		c := &shareConn{Conn: conn, owner: s}
+		if address, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
+			c.host = address.IP.String()
 		}
-		host := address.IP.String()
-		if !s.take(host) {
-			_ = conn.Close() // what it wanted is not known
+		if s.admit(c) {
+			return c, nil
+		}
+		_ = conn.Close() // what it wanted is not known
+	}
+}
+
+// Close implements net.Listener.
+func (s *shares) Close() error {
+	s.close()
+	return s.Listener.Close()
+}
+
+func (s *shares) admit(c *shareConn) bool {
+	for {
+		taken, overShare, idle := s.take(c)
+		if taken {
+			return true
+		}
+		s.onFull()
+		if idle != nil {
+			_ = idle.Close() // its server goroutine sees that
 			continue
 		}
-		return &shareConn{Conn: conn, end: sync.OnceFunc(func() { s.giveBack(host) })}, nil
+		if overShare {
+			return false
+		}
+		select {
+		case <-s.freed:
+		case <-time.After(minIdle):
+		case <-s.closed:
+			return false
+		}
 	}
 }
 
-func (s *shares) take(host string) bool {
+// take counts c in if there is room. Otherwise idle is the connection to close for it, or nil.
+func (s *shares) take(c *shareConn) (taken, overShare bool, idle *shareConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[host] >= s.most {
-		return false
+	overShare = c.host != "" && s.open[c.host] >= s.most
+	if !overShare && len(s.conns) < 2*s.most {
+		s.open[c.host]++
+		s.conns[c] = struct{}{}
+		return true, false, nil
 	}
-	s.open[host]++
-	return true
+	oldest := int64(time.Since(s.began) - minIdle)
+	for other := range s.conns {
+		if since := other.idleSince.Load(); since != 0 && since <= oldest && (!overShare || other.host == c.host) {
+			idle, oldest = other, since
+		}
+	}
+	return false, overShare, idle
 }
 
-func (s *shares) giveBack(host string) {
+func (s *shares) giveBack(c *shareConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[host]--; s.open[host] == 0 {
-		delete(s.open, host)
+	if _, ok := s.conns[c]; !ok {
+		return
+	}
+	delete(s.conns, c)
+	if s.open[c.host]--; s.open[c.host] == 0 {
+		delete(s.open, c.host)
+	}
+	select {
+	case s.freed <- struct{}{}:
+	default:
 	}
 }
 
 type shareConn struct {
 	net.Conn
-	end func()
+	owner     *shares
+	host      string
+	idleSince atomic.Int64 // in nanoseconds after owner.began; 0 unless it waits for a request
 }
 
 // Close implements net.Conn.
 func (c *shareConn) Close() error {
-	defer c.end()
+	defer c.owner.giveBack(c)
 	return c.Conn.Close()
+}
+
+// noteIdle is http.Server.ConnState.
+func noteIdle(conn net.Conn, state http.ConnState) {
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
+	c, since := conn.(*shareConn), time.Duration(0)
+	if state == http.StateIdle {
+		since = max(1, time.Since(c.owner.began))
+	}
+	c.idleSince.Store(int64(since))
 }
