@@ -18,6 +18,9 @@ const structuredOverhead = 64 << 10
 // minBatchBytes is the size that a batch may have however small the flow's payloads are.
 const minBatchBytes = 8 << 20
 
+// memoryLowersLimit is runtimeconfig.MemoryLowersLimit as a sentence.
+const memoryLowersLimit = "If the flow allows more, its producer lacks the memory: " + heap.Remedy + "."
+
 // bodyLimit returns the largest body of a media type, in bytes.
 func (i *Intake) bodyLimit(kind string) int {
 	switch kind {
@@ -34,8 +37,8 @@ func (i *Intake) bodyTooLarge(kind string) problem {
 	switch kind {
 	case typeEvent:
 		return kindTooLarge.because(fmt.Sprintf("An event in JSON format may have %d bytes: spec.payload.maxBytes of the flow (%d) plus room for "+
-			"Base64 and attributes. If the data itself fits, send it in binary mode; otherwise store it elsewhere and submit a reference.",
-			i.bodyLimit(kind), i.options.MaxPayload()))
+			"Base64 and attributes. If the data itself fits, send it in binary mode; otherwise store it elsewhere and submit a reference. %s",
+			i.bodyLimit(kind), i.options.MaxPayload(), memoryLowersLimit))
 	case typeEventBatch:
 		return kindTooLarge.because(fmt.Sprintf("A batch may have %d bytes in all. Split it, or send one event per line as %s.", i.bodyLimit(kind), typeLines))
 	}
@@ -138,6 +141,6 @@ func checkCoding(w http.ResponseWriter, r *http.Request) error {
 
 func tooLarge(limit int64) problem {
 	return kindTooLarge.because(fmt.Sprintf(
-		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference. "+
-			"If the flow allows more, its producer lacks the memory: %s.", limit, heap.Remedy))
+		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference. %s",
+		limit, memoryLowersLimit))
 }
