@@ -40,7 +40,7 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 	case s.QueueCode == runtimeconfig.QueueLocked:
 		return conditions.False(kind, v1alpha1.ReasonQueueLocked, s.QueueMessage+lockHint)
 	case s.State == runtimeconfig.StateLoading && !s.QueueAvailable:
-		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be loaded: "+s.QueueMessage+o.databaseHint())
+		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be loaded: "+s.QueueMessage+o.loadHint(s.QueueMessage))
 	case s.State == runtimeconfig.StateLoading:
 		return conditions.False(kind, v1alpha1.ReasonQueueLoading, "the producer loads the queue")
 	case s.QueueCode == runtimeconfig.QueueFull:
@@ -75,6 +75,14 @@ func formatNote(format int) string {
 
 // lockHint says how a locked queue is opened.
 const lockHint = "; the producer goes on by itself when that process ends: bring the node it runs on back, or shut that down; leave queue.lock alone"
+
+// loadHint says how a queue that cannot be loaded is repaired, unless the cause does.
+func (o *observation) loadHint(cause string) string {
+	if strings.Contains(cause, runtimeconfig.MemoryRemedy) {
+		return ""
+	}
+	return o.databaseHint()
+}
 
 // fullHint says how a full queue gets room.
 func (o *observation) fullHint(cause string) string {

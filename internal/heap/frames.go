@@ -2,8 +2,10 @@ package heap
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -34,12 +36,15 @@ type Frames struct {
 
 	slots    [len(slotFrom)]chan struct{}
 	throttle func()
+	// buffered is the sum of sharing.buffered over all connections, and maxBuffered its bound.
+	buffered    atomic.Int64
+	maxBuffered int64
 }
 
 // Frames returns slots for about that many bytes, and for one message of any size. Waits are counted
 // under name.
 func (b *Budget) Frames(name string, bytes int64) *Frames {
-	f := &Frames{throttle: func() { b.Throttle(name) }}
+	f := &Frames{throttle: func() { b.Throttle(name) }, maxBuffered: max(bytes, largeBytes)}
 	f.slots[0] = make(chan struct{}, max(2, bytes/2/mediumBytes))
 	f.slots[1] = make(chan struct{}, max(1, bytes/2/largeBytes))
 	return f
@@ -60,36 +65,43 @@ func (m meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials
 	if err != nil {
 		return nil, nil, err
 	}
-	return &meteredConn{Conn: conn, wake: make(chan struct{}, 1)}, info, nil
+	lifetime, end := context.WithCancel(context.Background())
+	return &meteredConn{Conn: conn, lifetime: lifetime, end: end, wake: make(chan struct{}, 1)}, info, nil
 }
 
-// Gate returns the stream with its connection bound by frames. The handler calls done when it ends.
-// The stream is unchanged if frames is nil or the server has other Credentials.
-func Gate[In, Out any](frames *Frames, stream grpc.BidiStreamingServer[In, Out]) (gated grpc.BidiStreamingServer[In, Out], done func()) {
-	caller, ok := peer.FromContext(stream.Context())
-	if !ok || frames == nil {
-		return stream, func() {}
+// Serve passes a stream to handle, with its connection bound by frames. handle must return when the
+// stream's context ends. Nothing is bound if frames is nil or the server has other Credentials.
+func Serve[In, Out any](frames *Frames, stream grpc.BidiStreamingServer[In, Out], handle func(grpc.BidiStreamingServer[In, Out]) error) error {
+	conn := connOf(stream.Context())
+	if conn == nil || frames == nil {
+		return handle(stream)
 	}
-	address, ok := caller.LocalAddr.(meteredAddr)
-	if !ok {
-		return stream, func() {}
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	g := &gatedStream[In, Out]{BidiStreamingServer: stream, ctx: ctx, conn: conn, frames: frames}
+	if !conn.attach(frames, &cancel) {
+		return errShared
 	}
-	g := &gatedStream[In, Out]{BidiStreamingServer: stream, conn: address.conn, frames: frames}
-	g.conn.mu.Lock()
-	defer g.conn.mu.Unlock()
-	if g.conn.frames == nil {
-		g.conn.frames = frames
+	defer g.end(&cancel)
+	err := handle(g)
+	if errors.Is(context.Cause(ctx), errShared) {
+		return errShared
 	}
-	return g, g.end
+	return err
 }
 
 type gatedStream[In, Out any] struct {
 	grpc.BidiStreamingServer[In, Out]
+	ctx    context.Context //nolint:containedctx // that of the stream
 	conn   *meteredConn
 	frames *Frames
 	// Guarded by the connection's mutex.
 	handling, ended bool
+	size            int // of the message being handled, if the connection is shared
 }
+
+// Context implements grpc.BidiStreamingServer.
+func (g *gatedStream[In, Out]) Context() context.Context { return g.ctx }
 
 // Recv implements grpc.BidiStreamingServer. The previous message counts as handled from now on.
 func (g *gatedStream[In, Out]) Recv() (*In, error) {
@@ -97,7 +109,7 @@ func (g *gatedStream[In, Out]) Recv() (*In, error) {
 	c.mu.Lock()
 	if g.frames.BeforeNext != nil && c.unhandled > freeBytes {
 		c.mu.Unlock()
-		g.frames.BeforeNext(g.Context())
+		g.frames.BeforeNext(g.ctx)
 		c.mu.Lock()
 	}
 	g.setHandling(false)
@@ -105,15 +117,18 @@ func (g *gatedStream[In, Out]) Recv() (*In, error) {
 	message, err := g.BidiStreamingServer.Recv()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g.setHandling(err == nil && !g.ended)
+	if g.setHandling(err == nil && !g.ended); g.handling {
+		g.size = c.received(message)
+	}
 	return message, err
 }
 
-func (g *gatedStream[In, Out]) end() {
+func (g *gatedStream[In, Out]) end(cancel *context.CancelCauseFunc) {
 	g.conn.mu.Lock()
 	defer g.conn.mu.Unlock()
 	g.ended = true
 	g.setHandling(false)
+	g.conn.detach(cancel)
 }
 
 // setHandling releases the connection's slots once none of its streams holds a message.
@@ -124,6 +139,7 @@ func (g *gatedStream[In, Out]) setHandling(handling bool) {
 		c.handling++
 	case g.handling:
 		c.handling--
+		c.addBuffered(-g.size)
 	}
 	if g.handling = handling; c.handling == 0 {
 		c.release()
@@ -133,23 +149,36 @@ func (g *gatedStream[In, Out]) setHandling(handling bool) {
 // meteredConn counts what was read and not handled yet.
 type meteredConn struct {
 	net.Conn
-	wake chan struct{} // tells a waiting Read to look again
+	lifetime context.Context //nolint:containedctx // ends with Close
+	end      context.CancelFunc
+	wake     chan struct{} // tells a waiting Read to look again
 
 	mu        sync.Mutex
 	frames    *Frames // nil until the first gated stream
 	unhandled int     // bytes
 	held      int     // slots
 	handling  int     // streams that hold a message
-	waiting   bool    // Read waits for a slot
+	waiting   bool    // Read waits for a slot or for the handlers
 	closed    bool
 	slow      *time.Timer
 	checked   int // unhandled at the last check for slowness
+	sharing
 }
 
 // meteredAddr leads from a stream to its connection.
 type meteredAddr struct {
 	net.Addr
 	conn *meteredConn
+}
+
+// connOf returns the connection of a call, or nil if its server has other Credentials.
+func connOf(ctx context.Context) *meteredConn {
+	caller, ok := peer.FromContext(ctx)
+	if !ok {
+		return nil
+	}
+	address, _ := caller.LocalAddr.(meteredAddr)
+	return address.conn
 }
 
 // LocalAddr implements net.Conn.
@@ -165,6 +194,10 @@ func (c *meteredConn) Read(p []byte) (int, error) {
 		c.awaitSlot()
 	}
 	c.unhandled += n
+	c.readInPeriod += n
+	if len(c.streams) > 1 {
+		c.boundShared(n)
+	}
 	return n, err
 }
 
@@ -214,6 +247,7 @@ func (c *meteredConn) checkSlow() {
 		c.checked = c.unhandled
 		c.slow.Reset(slowPeriod)
 	default:
+		c.addBuffered(-c.buffered)
 		c.release()
 	}
 }
@@ -235,7 +269,9 @@ func (c *meteredConn) release() {
 func (c *meteredConn) Close() error {
 	c.mu.Lock()
 	c.closed = true
+	c.addBuffered(-c.buffered)
 	c.release()
 	c.mu.Unlock()
+	c.end()
 	return c.Conn.Close()
 }

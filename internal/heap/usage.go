@@ -53,6 +53,27 @@ func (b *Budget) Admit(bytes, percent int64) bool {
 	return true
 }
 
+// Exceeds reports whether the process uses more than percent of its limit. Unlike Admit it waits for
+// a collection before it says yes, so garbage is never the cause.
+func (b *Budget) Exceeds(percent int64) bool {
+	exceeds := func() bool {
+		b.usage.mu.Lock()
+		defer b.usage.mu.Unlock()
+		b.usage.measure()
+		return b.usage.live > b.limit/100*percent
+	}
+	if !exceeds() {
+		return false
+	}
+	collectGarbage()
+	return exceeds()
+}
+
+func collectGarbage() {
+	runtime.GC()
+	runtime.GC() // buffers in a sync.Pool survive the first
+}
+
 func (u *usage) measure() {
 	samples := []metrics.Sample{
 		{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
@@ -78,8 +99,7 @@ func (u *usage) collect() {
 	go func() {
 		defer close(collected)
 		began := time.Now()
-		runtime.GC()
-		runtime.GC() // buffers in a sync.Pool survive the first
+		collectGarbage()
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		u.measure()

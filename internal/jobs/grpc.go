@@ -79,6 +79,13 @@ func (s *Server) Register(registrar grpc.ServiceRegistrar) {
 }
 
 func (s *Server) intercept(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if s.Bound == nil {
+		return s.answer(ctx, request, call, handle)
+	}
+	return s.Bound(ctx, func() (any, error) { return s.answer(ctx, request, call, handle) })
+}
+
+func (s *Server) answer(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	producer := s.Producer()
 	if producer == nil {
 		return relay(ctx, s.Active(), call.FullMethod, request)

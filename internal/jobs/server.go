@@ -24,6 +24,8 @@ type Server struct {
 	Active func() transport.Peer
 	Access Access
 	Log    logr.Logger
+	// Bound, if set, runs each call that arrives over gRPC, or refuses it with a gRPC status.
+	Bound func(ctx context.Context, call func() (any, error)) (any, error)
 }
 
 // admit returns the Service for a caller that has one of the rights.

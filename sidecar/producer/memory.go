@@ -2,20 +2,17 @@ package producer
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
 // Each buffer of a producer takes one nth of its memory; docs/design/memory.md has the table.
@@ -24,6 +21,8 @@ const (
 	overdraftShare   = 16
 	bodiesShare      = 10
 	submissionsShare = 12
+	responsesShare   = 12
+	connectionsShare = 4
 	resultsShare     = 24
 	readsShare       = 16
 	localQueueShare  = 5
@@ -40,10 +39,18 @@ const (
 	// earlier, because it grows by whole payloads.
 	durablePercent  = 75
 	volatilePercent = 65
+	// A Memory queue keeps no details of failures above failuresPercent.
+	failuresPercent = 75
+	// A load ends above loadPercent, which it checks every loadCheckRows. A backlog that was admitted
+	// under the same limit stays below that.
+	loadPercent   = 90
+	loadCheckRows = 4096
 	// recordBytes is about what a new job adds to the heap besides its payload, streamBytes what an
 	// idle gRPC stream with its connection takes.
 	recordBytes = 256
 	streamBytes = 128 << 10
+	// callBytes is what a unary gRPC call takes besides a large response.
+	callBytes = 32 << 10
 )
 
 // memoryBounds follow from the producer's memory limit. Without a limit they are the zero value,
@@ -51,6 +58,7 @@ const (
 type memoryBounds struct {
 	*heap.Budget
 	workers, submitters callers
+	responses           *heap.Responses
 }
 
 // callers bounds the streams of one kind, and the frames that they send.
@@ -68,6 +76,7 @@ func newMemoryBounds(o Options) memoryBounds {
 		Budget:     b,
 		workers:    callers{b.Pool("workers", b.Share(workersShare)), b.Frames("result-frames", b.Share(resultsShare))},
 		submitters: callers{b.Pool("submitters", b.Share(submittersShare)), b.Frames("submission-frames", b.Share(submissionsShare))},
+		responses:  b.Responses("responses", b.Share(responsesShare)),
 	}
 }
 
@@ -78,12 +87,42 @@ func serveWithin[In, Out any](c callers, stream grpc.BidiStreamingServer[In, Out
 	}
 	release, ok := c.pool.Reserve(streamBytes)
 	if !ok {
-		return status.Error(codes.Unavailable, "the producer has no memory for another stream: "+heap.Remedy+" of the flow")
+		return noMemoryFor("stream")
 	}
 	defer release()
-	gated, done := heap.Gate(c.frames, stream)
-	defer done()
-	return serve(gated)
+	return heap.Serve(c.frames, stream, serve)
+}
+
+// boundCall is jobs.Server.Bound.
+func (m memoryBounds) boundCall(ctx context.Context, call func() (any, error)) (any, error) {
+	if m.Budget == nil {
+		return call()
+	}
+	release, ok := m.submitters.pool.Reserve(callBytes)
+	if !ok {
+		return nil, noMemoryFor("call")
+	}
+	defer release()
+	response, err := call()
+	if err != nil {
+		return nil, err
+	}
+	if response, ok = m.responses.Hold(ctx, response.(proto.Message)); !ok {
+		return nil, noMemoryFor("large response")
+	}
+	return response, nil
+}
+
+func noMemoryFor(what string) error {
+	return status.Errorf(codes.Unavailable, "the producer has no memory for another %s: try again, or %s of the flow", what, heap.Remedy)
+}
+
+// boundConnections limits the connections of an intake's listener.
+func (m memoryBounds) boundConnections(server *intake.Server) *intake.Server {
+	if m.Budget != nil {
+		server.BoundConnections(m.Share(connectionsShare), func() { m.Throttle("connections") })
+	}
+	return server
 }
 
 // bodyBytes is intake.Options.MemoryBytes. It holds the largest batch, and the largest job in Base64.
@@ -143,88 +182,7 @@ func (s *sidecar) throttled() map[string]uint64 {
 	defer cancel()
 	if stats, err := s.member.stats(ctx); err == nil {
 		t := stats.Throttled
-		counts["payloads"], counts["worker-window"], counts["results"] = t.Reads, t.Windows, t.Results
+		counts["payloads"], counts["worker-window"], counts["results"], counts["retries"] = t.Reads, t.Windows, t.Results, t.Retries
 	}
 	return counts
-}
-
-// boundedQueue is a queue that is full while the heap is, and bounds the reads that run at once.
-// Embedding forwards every other capability.
-type boundedQueue struct {
-	*lazyQueue
-	budget   *heap.Budget
-	volatile bool
-	reads    *semaphore.Weighted
-	refused  atomic.Bool // the heap had no room for the latest jobs
-}
-
-// bound returns q within the memory.
-func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer) queue.WorkQueue {
-	if m.Budget == nil {
-		return q
-	}
-	reads := semaphore.NewWeighted(max(2, m.Share(readsShare)/protocol.MaxResultBytes))
-	return &boundedQueue{lazyQueue: q, budget: m.Budget, volatile: document.QueueType == queueMemory, reads: reads}
-}
-
-// Apply implements queue.WorkQueue. Settlements are never refused, because they make room.
-func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	bytes := len(batch.Stores) * recordBytes
-	if q.volatile {
-		for i := range batch.Stores {
-			bytes += len(batch.Stores[i].Job.Payload)
-		}
-		for i := range batch.Checkpoints {
-			bytes += len(batch.Checkpoints[i].Data)
-		}
-	}
-	if bytes > 0 {
-		err := q.admit(bytes)
-		if q.refused.Store(err != nil); err != nil {
-			q.budget.Throttle("queue")
-			return queue.Result{}, err
-		}
-	}
-	return q.lazyQueue.Apply(ctx, epoch, batch)
-}
-
-// HasRoom implements queue.Roomy.
-func (q *boundedQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	if err := q.admit(0); err != nil {
-		return err
-	}
-	err := q.lazyQueue.HasRoom(ctx, epoch)
-	if errors.Is(err, errors.ErrUnsupported) && q.refused.Load() {
-		return nil // the heap was the cause
-	}
-	return err
-}
-
-func (q *boundedQueue) admit(bytes int) error {
-	percent, held := int64(durablePercent), "the index of the backlog"
-	if q.volatile {
-		percent, held = volatilePercent, "jobs, dead letters and the ids of spec.deduplicationWindowSeconds"
-	}
-	if q.budget.Admit(int64(bytes), percent) {
-		return nil
-	}
-	return fmt.Errorf("%w: the producer's memory, which holds %s, is used up; %s", queue.ErrFull, held, heap.Remedy)
-}
-
-// ReadJobs implements queue.WorkQueue.
-func (q *boundedQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
-	if err := q.reads.Acquire(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer q.reads.Release(1)
-	return q.lazyQueue.ReadJobs(ctx, seqs)
-}
-
-// ReadResult implements queue.ResultKeeper.
-func (q *boundedQueue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
-	if err := q.reads.Acquire(ctx, 1); err != nil {
-		return queue.StoredResult{}, false, err
-	}
-	defer q.reads.Release(1)
-	return q.lazyQueue.ReadResult(ctx, messageID)
 }

@@ -249,14 +249,14 @@ func (s *sidecar) openIntake(
 		if err != nil {
 			return err
 		}
-		s.intakeServers = append(s.intakeServers, secure)
+		s.intakeServers = append(s.intakeServers, s.memory.boundConnections(secure))
 	}
 	if s.IntakeSocket != "" {
 		beside, err := intake.ListenUnix(s.IntakeSocket, s.intake.LocalHandler(subject))
 		if err != nil {
 			return err
 		}
-		s.intakeServers = append(s.intakeServers, beside)
+		s.intakeServers = append(s.intakeServers, s.memory.boundConnections(beside))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		}
 		return endpoint.NewProducer(endpoint.ProducerOptions{
 			Config:           s.memory.controllerConfig(document),
-			Queue:            s.memory.bound(s.queue, document),
+			Queue:            s.memory.bound(s.queue, document, s.restart),
 			Owner:            owner,
 			Log:              s.Log.WithName("controller"),
 			OperationTimeout: seconds(document.OperationTimeoutSec),

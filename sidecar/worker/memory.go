@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
@@ -20,12 +19,8 @@ const (
 	resultsShare = 16
 )
 
-const (
-	// handlerBytes is about what a running job takes besides its payload and a large result.
-	handlerBytes = 64 << 10
-	// resultsPoll is how often a handler that waits for memory checks whether results were stored.
-	resultsPoll = 10 * time.Millisecond
-)
+// handlerBytes is about what a running job takes besides its payload and a large result.
+const handlerBytes = 64 << 10
 
 // withinMemory returns a configuration that the memory can hold.
 func (s *sidecar) withinMemory(config delivery.ConsumerConfig) delivery.ConsumerConfig {
@@ -63,16 +58,7 @@ func (s *sidecar) boundResults() {
 
 // awaitStoredResults returns when the results that no producer has stored fit their share.
 func (s *sidecar) awaitStoredResults(ctx context.Context) {
-	for first := true; s.worker.Status().OutputBytes > s.memory.Share(resultsShare); first = false {
-		if first {
-			s.memory.Throttle("results")
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(resultsPoll):
-		}
-	}
+	s.worker.AwaitStoredResults(ctx, s.memory.Share(resultsShare), func() { s.memory.Throttle("results") })
 }
 
 // registerApp registers the app's streams, which are not read while results fill the memory.
@@ -92,7 +78,5 @@ type gatedStreams struct {
 
 // Work implements appv1.WorkerServer.
 func (g gatedStreams) Work(stream appv1.Worker_WorkServer) error {
-	gated, done := heap.Gate(g.frames, stream)
-	defer done()
-	return g.WorkerServer.Work(gated)
+	return heap.Serve(g.frames, stream, g.WorkerServer.Work)
 }

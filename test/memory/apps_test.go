@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -29,27 +30,42 @@ import (
 // remedy is what every refusal for lack of memory must name.
 const remedy = "spec.runtime.resources.limits.memory"
 
-// post submits a body, and returns the status and body of the response, or 0 without one.
-func (r *run) post(flow pod, contentType, key string, body io.Reader) (int, []byte) {
-	request, err := http.NewRequestWithContext(r.ctx, http.MethodPost, "https://"+flow.Intake+"/v1/flows/"+flow.Name+"/jobs", body)
+// do makes a request, and returns the status and body of the response, or 0 without one.
+func (r *run) do(client *http.Client, method, url string, header http.Header, body io.Reader) (int, []byte) {
+	request, err := http.NewRequestWithContext(r.ctx, method, url, body)
 	if err != nil {
 		r.cancel(err)
 		return 0, nil
 	}
-	request.Header = http.Header{"Authorization": {"Bearer " + r.token}, "Content-Type": {contentType}, "Expect": {"100-continue"}}
-	if key != "" {
-		request.Header.Set("Idempotency-Key", key)
-	}
-	answer, err := r.client.Do(request)
+	maps.Copy(request.Header, header)
+	request.Header.Set("Authorization", "Bearer "+r.token)
+	answer, err := client.Do(request)
 	if err != nil {
 		return 0, nil
 	}
 	defer answer.Body.Close()
 	text, _ := io.ReadAll(answer.Body)
-	if answer.StatusCode == http.StatusServiceUnavailable && bytes.Contains(text, []byte("queue-full")) {
+	return answer.StatusCode, text
+}
+
+func (p pod) url(route string) string { return "https://" + p.Intake + "/v1/flows/" + p.Name + route }
+
+func (r *run) status(flow pod) []byte {
+	_, text := r.do(r.client, http.MethodGet, flow.url("/status"), nil, nil)
+	return text
+}
+
+// post submits a body, and returns what do returns.
+func (r *run) post(flow pod, contentType, key string, body io.Reader) (int, []byte) {
+	header := http.Header{"Content-Type": {contentType}, "Expect": {"100-continue"}}
+	if key != "" {
+		header.Set("Idempotency-Key", key)
+	}
+	status, text := r.do(r.client, http.MethodPost, flow.url("/jobs"), header, body)
+	if status == http.StatusServiceUnavailable && bytes.Contains(text, []byte("queue-full")) {
 		r.full.Store(true)
 	}
-	return answer.StatusCode, text
+	return status, text
 }
 
 // postUntilStored repeats a request until the response lists all its jobs as stored.
@@ -116,7 +132,11 @@ func (a *reply) Answered(answer endpoint.Answer) (acknowledged bool) {
 
 // produce submits over one gRPC stream, with all the credit that it gets.
 func produce(r *run, flow pod, first, count int) {
-	client := endpoint.NewClient(endpoint.ClientOptions{Dial: endpoint.DialProducerPeer(r.peer(flow, r.token)), CreditWait: patience})
+	r.produceOver(endpoint.DialProducerPeer(r.peer(flow, r.token)), first, count)
+}
+
+func (r *run) produceOver(dial func(context.Context) (endpoint.ProducerStream, error), first, count int) {
+	client := endpoint.NewClient(endpoint.ClientOptions{Dial: dial, CreditWait: patience})
 	go client.Run(r.ctx) //nolint:errcheck // it ends with the case
 	answers, open := make(chan *reply, 256), 0
 	padding := strings.Repeat("h", r.headers)
@@ -167,12 +187,48 @@ func (r *run) handle(payloadBytes int) {
 func (r *run) serveHTTP() int32 {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		if n, err := io.Copy(io.Discard, request.Body); err == nil {
+			if r.checkpoint {
+				r.saveCheckpoint(request.Header.Get("Workpulling-Job-Url"))
+			}
 			r.handle(int(n))
 			_, _ = w.Write(r.output)
 		}
 	}))
 	r.t.Cleanup(server.Close)
 	return int32(server.Listener.Addr().(*net.TCPAddr).Port)
+}
+
+// saveCheckpoint stores the largest checkpoint for the attempt at url.
+func (r *run) saveCheckpoint(url string) {
+	r.retry(func() bool {
+		status, _ := r.do(r.client, http.MethodPut, url+"/checkpoint", nil, bytes.NewReader(make([]byte, protocol.MaxCheckpointBytes)))
+		return status == http.StatusNoContent || status == http.StatusGone
+	})
+}
+
+// serveCallbacks starts a receiver, and returns its URL.
+func (r *run) serveCallbacks() string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if _, err := io.Copy(io.Discard, request.Body); err != nil || r.handled.Load() < int64(r.jobs) {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+		r.calledBack.Add(1)
+	}))
+	r.t.Cleanup(server.Close)
+	return server.URL
+}
+
+// outcome handles a delivery of a stream.
+func (r *run) outcome(d *appv1.Delivery) *appv1.Outcome {
+	if r.postpone {
+		if _, again := r.postponed.LoadOrStore(d.GetMessageId(), true); !again {
+			text := strings.Repeat("r", protocol.MaxReasonBytes)
+			return &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_DELAY, RetryAfterMilliseconds: 45_000, Reason: text, Output: []byte(text)}
+		}
+	}
+	r.handle(len(d.GetPayload()))
+	return &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED, Output: r.output}
 }
 
 // serveStream is an app that takes jobs from its sidecar's socket until the stream breaks.
@@ -193,8 +249,7 @@ func (r *run) serveStream(socket string) error {
 		frame, err = stream.Recv()
 		var outcomes []*appv1.Outcome
 		for i, d := range frame.GetDeliveries() {
-			r.handle(len(d.GetPayload()))
-			outcomes = append(outcomes, &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED, Output: r.output})
+			outcomes = append(outcomes, r.outcome(d))
 			if r.result > 0 || i == len(frame.GetDeliveries())-1 {
 				err, outcomes = errors.Join(err, stream.Send(&appv1.AppFrame{Outcomes: outcomes})), nil
 			}

@@ -12,12 +12,17 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
@@ -46,6 +51,11 @@ type scenario struct {
 	flows, workers, concurrency, crowd int
 	streamApp                          bool
 	result                             int // bytes
+	// callers runs before the workers start, so it needs backlog.
+	callers func(r *run, flow pod)
+	// The apps postpone each job once, or store a checkpoint for it. The receiver of callbacks fails
+	// until every job is handled.
+	postpone, checkpoint, callback bool
 }
 
 // scenarios returns the cases for a limit, which holds jobs of largest bytes. Each asks
@@ -59,6 +69,12 @@ func scenarios(limit, largest int) []scenario {
 		{name: "flows", queue: "Local", jobs: 6, payload: limit / 64, submit: postBinary, submitters: 1, backlog: true, flows: 16},
 		{name: "credit", queue: "Local", jobs: n, payload: largest, submit: produce, submitters: 1},
 		{name: "streams", queue: "Local", jobs: n, payload: largest, submit: produce, submitters: n},
+		{name: "shared-connection", queue: "Local", jobs: n, payload: largest, submit: produceShared, submitters: n},
+		{name: "slow-readers", queue: "Local", jobs: 1, payload: largest, submit: produce, submitters: 1, backlog: true, callers: readSlowly},
+		{name: "idle-connections", queue: "Local", jobs: 1, payload: 256 << 10, submit: postBinary, submitters: 1, backlog: true, callers: stayIdle},
+		{name: "retries", queue: "Local", jobs: limit / 1024, payload: 1, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 1000, postpone: true},
+		{name: "checkpoints", queue: "Local", jobs: limit / (64 << 10), payload: 1, submit: produce, submitters: 1, backlog: true, workers: 2, concurrency: 1000, checkpoint: true},
+		{name: "callbacks", queue: "Local", jobs: limit / (48 << 10), payload: 1, submit: produce, submitters: 1, concurrency: 16, result: 64 << 10, callback: true},
 		{name: "lines", queue: "Local", jobs: n, payload: largest, submit: postLines, submitters: 4},
 		{name: "batches", queue: "Local", jobs: limit / (8 << 10), payload: 8 << 10, submit: postBatches, submitters: 32, concurrency: 16},
 		{name: "headers", queue: "Local", jobs: limit / (12 << 10), payload: 1, headers: 15 << 10, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 64},
@@ -70,6 +86,7 @@ func scenarios(limit, largest int) []scenario {
 		{name: "memory-backlog", queue: "Memory", jobs: n, payload: largest, submit: postBinary, submitters: 4, backlog: true},
 		{name: "memory-small-jobs", queue: "Memory", jobs: 1 << 30, payload: 256, submit: produce, submitters: 4, backlog: true, untilFull: true, streamApp: true, concurrency: 1000},
 		{name: "memory-results", queue: "Memory", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 8, result: protocol.MaxResultBytes},
+		{name: "memory-retries", queue: "Memory", jobs: limit / 2048, payload: 256, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 1000, postpone: true},
 		{name: "postgres", queue: "PostgreSQL", jobs: n, payload: largest, submit: produce, submitters: 4, backlog: true, workers: 4, concurrency: 4},
 	}
 }
@@ -85,7 +102,8 @@ func TestSidecarsStayWithinTheirLimit(t *testing.T) {
 
 func TestAJobThatCannotFitIsRefusedWithTheRemedy(t *testing.T) {
 	r := newRun(t, ownCgroup(t), 64*mib, scenario{queue: "Local", payload: protocol.MaxPayloadBytes})
-	flow := r.startProducer(0)
+	flow := r.newProducer(0)
+	r.start(flow)
 	var status int
 	var body []byte
 	r.retry(func() bool {
@@ -95,6 +113,38 @@ func TestAJobThatCannotFitIsRefusedWithTheRemedy(t *testing.T) {
 	if status != http.StatusRequestEntityTooLarge || !bytes.Contains(body, []byte(remedy)) {
 		t.Errorf("got %d %s, want 413 with %q", status, body, remedy)
 	}
+	client := endpoint.NewClient(endpoint.ClientOptions{Dial: endpoint.DialProducerPeer(r.peer(flow, r.token))})
+	go client.Run(r.ctx) //nolint:errcheck // it ends with the case
+	answers := make(chan *reply, 1)
+	client.Post(endpoint.Submission{Job: protocol.Job{MessageID: "large", Payload: r.content[:4*mib]}, Reply: &reply{answers: answers}})
+	if err := (<-answers).err; err == nil || !strings.Contains(err.Error(), remedy) {
+		t.Errorf("a stream got %v, want %q", err, remedy)
+	}
+	if log, _ := os.ReadFile(flow.path("log")); !regexp.MustCompile(remedy + ".*spec.payload.maxBytes").Match(log) {
+		t.Errorf("the log does not name the lowered setting and the remedy:\n%s", log)
+	}
+}
+
+func TestABacklogThatNoLongerFitsIsReportedAndKept(t *testing.T) {
+	r := newRun(t, ownCgroup(t), 96*mib, scenario{queue: "Local", payload: 1, keyed: true, untilFull: true})
+	flow := r.newProducer(0)
+	stop := r.start(flow)
+	produce(r, flow, 0, 1<<30)
+	stop()
+
+	r.limit = 40 * mib
+	stop = r.start(flow)
+	r.retry(func() bool { return slices.Contains(throttledBuffers(flow.Metrics), "queue") })
+	r.retry(func() bool { return bytes.Contains(r.status(flow), []byte(remedy)) })
+	stop()
+
+	r.limit = 96 * mib
+	r.start(flow)
+	r.retry(func() bool {
+		return int64(field(scrape(flow.Metrics), "workpulling_flow_backlog_jobs")) >= r.stored.Load()
+	})
+	r.must(context.Cause(r.ctx))
+	t.Logf("%d jobs", r.stored.Load())
 }
 
 // run is one case under way.
@@ -115,8 +165,12 @@ type run struct {
 	// buffer fills.
 	hold func()
 
-	stored, handled atomic.Int64
-	full            atomic.Bool // the queue has refused a job
+	// shared is the connection of produceShared.
+	shared    func() *grpc.ClientConn
+	postponed sync.Map // by message id
+
+	stored, handled, calledBack atomic.Int64
+	full                        atomic.Bool // the queue has refused a job
 }
 
 func newRun(t *testing.T, own cgroup, limit int, s scenario) *run {
@@ -158,8 +212,10 @@ func (r *run) retry(try func() bool) {
 func (r *run) play() {
 	flows := make([]pod, max(1, r.flows))
 	for i := range flows {
-		flows[i] = r.startProducer(i)
+		flows[i] = r.newProducer(i)
+		r.start(flows[i])
 	}
+	r.shared = sync.OnceValue(func() *grpc.ClientConn { return r.connect(flows[0]) })
 	var submitters sync.WaitGroup
 	for _, flow := range flows {
 		for i, each := 0, r.jobs/r.submitters; i < r.submitters; i++ {
@@ -173,6 +229,9 @@ func (r *run) play() {
 		<-time.After(2 * time.Second) // for the producer to send what it will
 	})
 	r.retry(func() bool { return !r.backlog || filled() })
+	if r.callers != nil {
+		r.callers(r, flows[0])
+	}
 	for i := range max(1, r.workers) {
 		r.startWorker(i, flows)
 	}
@@ -185,7 +244,7 @@ func (r *run) play() {
 		for _, flow := range flows {
 			confirmed += int64(field(scrape(flow.Metrics), "workpulling_flow_confirmed_jobs_total"))
 		}
-		return confirmed >= stored
+		return confirmed >= stored && (!r.callback || r.calledBack.Load() >= stored)
 	})
 	r.t.Logf("%d jobs of %d bytes stored, %d handled, %d confirmed", r.stored.Load(), r.payload, r.handled.Load(), confirmed)
 	r.must(context.Cause(r.ctx))
@@ -207,7 +266,7 @@ func newPod[T runtimeconfig.Producer | runtimeconfig.Worker](r *run, name string
 	return p
 }
 
-func (r *run) startProducer(number int) pod {
+func (r *run) newProducer(number int) pod {
 	name := fmt.Sprint("producer", number)
 	document := runtimeconfig.Producer{
 		Namespace: "test", Flow: name, FlowUID: name, QueueType: r.queue, Intake: runtimeconfig.IntakeOpen,
@@ -217,13 +276,15 @@ func (r *run) startProducer(number int) pod {
 	if r.result > 0 {
 		document.ResultRetentionSec, document.ResultsMaxBytes, document.MaxResultBytes = 86_400, 1<<44, protocol.MaxResultBytes
 	}
+	if r.callback {
+		document.CallbackURL = r.serveCallbacks()
+	}
 	p := newPod(r, name, document)
 	p.Transport, p.Intake = transporttest.FreeAddress(r.t), transporttest.FreeAddress(r.t)
 	if r.queue == "PostgreSQL" {
 		server := postgrestest.Shared(r.t)
 		r.must(os.WriteFile(p.path("dsn"), []byte(server.URL(server.Database(r.t))), 0o600))
 	}
-	r.start(p)
 	return p
 }
 

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -83,8 +85,9 @@ func runSidecar(text string) error {
 	})
 }
 
-// start runs the sidecar of a pod under the limit until the test ends, and then prints its peak memory.
-func (r *run) start(p pod) {
+// start runs the sidecar of a pod under the limit until stop is called or the test ends, and then
+// prints its peak memory.
+func (r *run) start(p pod) (stop func()) {
 	t := r.t
 	group, err := r.cgroup.child(t)
 	r.must(err)
@@ -103,16 +106,20 @@ func (r *run) start(p pod) {
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{podVariable + "=" + string(text)}, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	r.must(cmd.Start())
-	exited, peak := make(chan struct{}), make(chan int)
+	exited, peak, limit := make(chan struct{}), make(chan int), r.limit
+	var stopped atomic.Bool
 	go func() {
 		defer close(exited)
-		r.cancel(fmt.Errorf("%s ended: %w", p.Name, cmd.Wait()))
+		if err := cmd.Wait(); !stopped.Load() {
+			r.cancel(fmt.Errorf("%s ended: %w", p.Name, err))
+		}
 	}()
 	go func() { peak <- peakResident(cmd.Process.Pid, exited) }()
-	t.Cleanup(func() {
+	stop = sync.OnceFunc(func() {
 		throttled := throttledBuffers(p.Metrics)
+		stopped.Store(true)
 		_ = cmd.Process.Kill() // fails if it has ended
-		t.Logf("%-10s peak %3d MiB, with page cache %3d of %d MiB; throttled: %v", p.Name, <-peak>>20, group.peak()>>20, r.limit>>20, throttled)
+		t.Logf("%-10s peak %3d MiB, with page cache %3d of %d MiB; throttled: %v", p.Name, <-peak>>20, group.peak()>>20, limit>>20, throttled)
 		if group.oomKills() > 0 {
 			t.Errorf("%s was killed for memory", p.Name)
 		}
@@ -120,6 +127,8 @@ func (r *run) start(p pod) {
 			t.Logf("the log of %s ends with:\n%s", p.Name, text[max(0, len(text)-2000):])
 		}
 	})
+	t.Cleanup(stop)
+	return stop
 }
 
 // peakResident samples the memory of a process that the kernel cannot reclaim, until it has exited.

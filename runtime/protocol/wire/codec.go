@@ -32,10 +32,14 @@ var buffers = mem.NewTieredBufferPool(2<<10, 4<<10, 8<<10, 16<<10, 32<<10, 64<<1
 // Name implements encoding.CodecV2.
 func (Codec) Name() string { return proto.Name }
 
-// Marshal implements encoding.CodecV2. No other goroutine may use the message meanwhile.
+// Marshal implements encoding.CodecV2. No other goroutine may use the message meanwhile. A
+// mem.BufferSlice is a message that is encoded already.
 func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 	m, ok := v.(generated)
 	if !ok || !textChecked(m) {
+		if encoded, ok := v.(mem.BufferSlice); ok {
+			return encoded, nil
+		}
 		return standard.Marshal(v)
 	}
 	if frame, ok := v.(*pb.ControllerFrame); ok && slices.ContainsFunc(frame.GetSequenced().GetDeliveries(), hasLargePayload) {

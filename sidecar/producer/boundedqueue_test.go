@@ -1,0 +1,86 @@
+package producer
+
+import (
+	"context"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/memory"
+)
+
+// Limits of the heap that every test process is above and below.
+const (
+	tooSmall = 100
+	ample    = 1 << 40
+)
+
+// filledQueue returns a queue with the jobs "1" and so on, within a limit, and its epoch.
+func filledQueue(t *testing.T, queueType string, jobs int, limit int64, restart func()) (*boundedQueue, queue.Epoch) {
+	t.Helper()
+	lazy := &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) { return memory.New(memory.Options{}) }}
+	t.Cleanup(func() { lazy.Close() })
+	_, epoch, err := lazy.Load(t.Context(), "test", func(queue.Row) error { return nil })
+	for n := 0; n < jobs && err == nil; n++ {
+		store := queue.StoreRequest{Job: protocol.Job{MessageID: strconv.Itoa(n + 1), Payload: []byte("x")}}
+		_, err = lazy.Apply(t.Context(), epoch, queue.Batch{Cursor: int64(n), Stores: []queue.StoreRequest{store}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	bounds := newMemoryBounds(Options{Log: logr.Discard(), MemoryLimit: limit})
+	return bounds.bound(lazy, runtimeconfig.Producer{QueueType: queueType}, restart).(*boundedQueue), epoch
+}
+
+func TestALoadThatDoesNotFitFailsWithTheRemedy(t *testing.T) {
+	restarts := 0
+	q, _ := filledQueue(t, queueLocal, loadCheckRows, ample, func() { restarts++ })
+	type outcome struct {
+		Refused  bool
+		Restarts int
+	}
+	var got []outcome
+	for _, limit := range []int64{tooSmall, ample, tooSmall} {
+		q.budget = heap.NewBudget(logr.Discard(), limit)
+		runtime.GC() // so that the heap has been measured
+		_, _, err := q.Load(t.Context(), "test", func(queue.Row) error { return nil })
+		if err != nil && (queue.Terminal(err) || !strings.Contains(err.Error(), heap.Remedy)) {
+			t.Fatalf("the error %q is terminal or names no remedy", err)
+		}
+		got = append(got, outcome{err != nil, restarts})
+	}
+	if diff := cmp.Diff([]outcome{{true, 0}, {false, 0}, {true, 1}}, got); diff != "" {
+		t.Errorf("a first load, one that fits, and a reload (-want +got):\n%s", diff)
+	}
+}
+
+func TestAFullMemoryQueueKeepsNoDetailsOfFailures(t *testing.T) {
+	type kept struct {
+		Attempts, History int
+		Reason            string
+	}
+	for limit, want := range map[int64]kept{ample: {1, 1, "broken"}, tooSmall: {1, 0, reasonNotKept}} {
+		q, epoch := filledQueue(t, queueMemory, 1, limit, nil)
+		q.budget.Admit(1<<20, 100)
+		ref := queue.JobRef{MessageID: "1", StoreSeq: 1}
+		if _, err := q.Apply(t.Context(), epoch, queue.Batch{
+			Attempts: []queue.AttemptRecord{{JobRef: ref, Attempts: 1, LastReason: "broken"}},
+			History:  []queue.JobAttempt{{JobRef: ref, Attempt: queue.Attempt{Number: 1, Outcome: protocol.Nacked, Reason: "broken"}}},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		job, _, err := q.Inspect(t.Context(), "1")
+		if diff := cmp.Diff(want, kept{job.Attempts, len(job.History), job.Reason}); err != nil || diff != "" {
+			t.Errorf("limit %d: error %v (-want +got):\n%s", limit, err, diff)
+		}
+	}
+}
