@@ -37,11 +37,13 @@ type shares struct {
 func shared(listener net.Listener, most int) *shares {
 	closed := make(chan struct{})
 	return &shares{
-		Listener: listener, most: most, onFull: func() {}, began: time.Now(),
+		Listener: listener, most: most, onFull: func() {}, began: time.Now(), //nolint:forbidigo // as the deadlines of connections
 		freed: make(chan struct{}, 1), closed: closed, close: sync.OnceFunc(func() { close(closed) }),
 		open: map[string]int{}, conns: map[*shareConn]struct{}{},
 	}
 }
+
+func (s *shares) age() time.Duration { return time.Since(s.began) } //nolint:forbidigo // see began
 
 // Accept implements net.Listener.
 func (s *shares) Accept() (net.Conn, error) {
@@ -100,7 +102,7 @@ func (s *shares) take(c *shareConn) (taken, overShare bool, idle *shareConn) {
 		s.conns[c] = struct{}{}
 		return true, false, nil
 	}
-	oldest := int64(time.Since(s.began) - minIdle)
+	oldest := int64(s.age() - minIdle)
 	for other := range s.conns {
 		if since := other.idleSince.Load(); since != 0 && since <= oldest && (!overShare || other.host == c.host) {
 			idle, oldest = other, since
@@ -145,7 +147,7 @@ func noteIdle(conn net.Conn, state http.ConnState) {
 	}
 	c, since := conn.(*shareConn), time.Duration(0)
 	if state == http.StateIdle {
-		since = max(1, time.Since(c.owner.began))
+		since = max(1, c.owner.age())
 	}
 	c.idleSince.Store(int64(since))
 }
