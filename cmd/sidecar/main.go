@@ -92,7 +92,7 @@ func command() *cobra.Command {
 			Use:   "install-prestop DIR",
 			Short: "Copy the prestop program into a shared volume",
 			Args:  cobra.ExactArgs(1),
-			RunE:  func(_ *cobra.Command, args []string) error { return prestop.Install(args[0]) },
+			RunE:  func(cmd *cobra.Command, args []string) error { return installPrestop(cmd.Context(), args[0]) },
 		},
 		&cobra.Command{
 			Use:   "install-launcher DIR",
@@ -105,6 +105,17 @@ func command() *cobra.Command {
 		claimQueueCommand(place),
 	)
 	return root
+}
+
+// installPrestop is the sidecar's postStart hook, so the app starts when it returns.
+func installPrestop(ctx context.Context, dir string) error {
+	if err := prestop.Install(dir); err != nil {
+		return err
+	}
+	if socket := os.Getenv(runtimeconfig.EnvStartupSocket); socket != "" {
+		return prestop.AwaitSidecar(ctx, socket)
+	}
+	return nil
 }
 
 // installLauncher can be repeated, as the kubelet may run an init container again.

@@ -1,6 +1,7 @@
 package podbuilder
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // build returns a worker and a producer that have the same template and runtime settings.
@@ -66,7 +68,8 @@ func TestOwnVariablesWinOverTheOperators(t *testing.T) {
 	own := v1alpha1.WorkerRuntimeSpec{Env: []corev1.EnvVar{{Name: "A", Value: "$(B)"}}}
 	want := append(environment(), b.Env[1], own.Env[0])
 	for role, spec := range build(t, b, corev1.PodSpec{}, own) {
-		if diff := cmp.Diff(want, spec.InitContainers[len(spec.InitContainers)-1].Env); diff != "" {
+		got := slices.DeleteFunc(spec.InitContainers[len(spec.InitContainers)-1].Env, func(v corev1.EnvVar) bool { return v.Name == runtimeconfig.EnvStartupSocket })
+		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", role, diff)
 		}
 	}

@@ -99,8 +99,11 @@ func asSidecar(c corev1.Container) corev1.Container {
 
 // withPrestopInstall makes the sidecar copy the prestop program into a volume, because an app's image
 // may have no shell and no program of ours. The kubelet starts no later container before the hook
-// ends, and a hook delays the pod less than an init container does.
+// ends, and a hook delays the pod less than an init container does. The hook also waits until the
+// sidecar listens. That replaces the startup probe, which the kubelet runs only once a second.
 func withPrestopInstall(sidecar corev1.Container) corev1.Container {
+	sidecar.StartupProbe = nil
+	sidecar.Env = append(sidecar.Env, corev1.EnvVar{Name: runtimeconfig.EnvStartupSocket, Value: runtimeconfig.DrainSocket})
 	sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: volumeBin, MountPath: runtimeconfig.BinDir})
 	sidecar.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{
 		Exec: &corev1.ExecAction{Command: []string{binSidecar, "install-prestop", runtimeconfig.BinDir}},

@@ -12,6 +12,9 @@ const (
 	EnvProbes = "WORKPULLING_PROBES"
 	// EnvProbeHost gives the pod's IP address to a network probe that runs in an app's container.
 	EnvProbeHost = "WORKPULLING_PROBE_HOST"
+	// EnvStartupSocket names the socket that `sidecar install-prestop` waits for. It is no flag,
+	// because an older runtime image would refuse one.
+	EnvStartupSocket = "WORKPULLING_STARTUP_SOCKET"
 	// ProbeSocket is where probes that run in an app's container report to the sidecar.
 	ProbeSocket = RunDir + "/probe.sock"
 )

@@ -115,6 +115,8 @@ spec:
         fieldRef:
           apiVersion: v1
           fieldPath: spec.nodeName
+    - name: WORKPULLING_STARTUP_SOCKET
+      value: /var/run/workpulling/drain.sock
     image: workpulling/runtime:v0.1.0
     imagePullPolicy: IfNotPresent
     lifecycle:
@@ -169,15 +171,6 @@ spec:
       runAsNonRoot: true
       seccompProfile:
         type: RuntimeDefault
-    startupProbe:
-      failureThreshold: 120
-      httpGet:
-        path: /startupz
-        port: 9440
-        scheme: HTTP
-      periodSeconds: 1
-      successThreshold: 1
-      timeoutSeconds: 2
     volumeMounts:
     - mountPath: /etc/workpulling/config
       name: workpulling-config
