@@ -76,7 +76,7 @@ const (
 	ConditionProgressing = "Progressing"
 	// ConditionScalingActive is True while something decides how many workers there
 	// are: the autoscaler that targets the pool, whose own condition it mirrors, or
-	// where spec.scaleToZero is set the operator, between no worker and one.
+	// the operator, where spec.autoscaling or spec.scaleToZero is set.
 	ConditionScalingActive = "ScalingActive"
 	// ConditionDrained is True when no worker is draining, and False while at least
 	// one finishes its jobs before it is deleted.
@@ -457,16 +457,16 @@ const (
 // Reasons of ScalingActive
 const (
 	// ReasonNoAutoscaler: no HorizontalPodAutoscaler targets the pool, and
-	// spec.scaleToZero is absent.
+	// spec.autoscaling and spec.scaleToZero are absent.
 	ReasonNoAutoscaler = "NoAutoscaler"
 	// ReasonAutoscalerActive: an autoscaler targets the pool and can compute its
-	// size.
+	// size, or the operator follows spec.autoscaling.
 	ReasonAutoscalerActive = "AutoscalerActive"
 	// ReasonAutoscalerFailing: an autoscaler targets the pool and cannot compute its
 	// size. The message is the autoscaler's; the size stays.
 	ReasonAutoscalerFailing = "AutoscalerFailing"
-	// ReasonAutoscalerAmbiguous: more than one autoscaler targets the pool. Delete
-	// all but one.
+	// ReasonAutoscalerAmbiguous: more than one autoscaler targets the pool, or one
+	// does and spec.autoscaling is set. Remove all but one.
 	ReasonAutoscalerAmbiguous = "AutoscalerAmbiguous"
 	// ReasonAsleep: the pool has no workers, and the first job that waits in one of
 	// its flows wakes it. A message tells of flows that are suspended, which wake
@@ -485,7 +485,7 @@ const (
 	// ReasonScaledObjectPaused: jobs wait, but the pool is not woken, because its
 	// ScaledObject is paused. Remove the annotation that the message names.
 	ReasonScaledObjectPaused = "ScaledObjectPaused"
-	// ReasonMetricsUnknown: something that decides between no worker and one is not
+	// ReasonMetricsUnknown: something that the operator scales the pool by is not
 	// known, so replicas stays as it is. The message names it: a producer that does
 	// not report, a worker that does not answer, a question that the API server does
 	// not answer.

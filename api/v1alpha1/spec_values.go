@@ -56,6 +56,9 @@ func (p *WorkerPool) ServiceAccount() string {
 // IsPaused says whether rollouts of the pool are held.
 func (p *WorkerPool) IsPaused() bool { return p.Spec.Paused == SwitchEnabled }
 
+// HasAutoscaling says whether spec.autoscaling is set.
+func (p *WorkerPool) HasAutoscaling() bool { return p.Spec.Autoscaling.MaxReplicas > 0 }
+
 // DesiredReplicas is the number of workers to keep: spec.replicas, or 1 where an
 // object has not been through the API server yet.
 func (p *WorkerPool) DesiredReplicas() int32 {

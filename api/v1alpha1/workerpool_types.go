@@ -69,6 +69,7 @@ type WorkerPoolList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || size(self.template.spec.containers) <= 1 || self.template.spec.containers.exists(c, c.name == 'app')",message="handler.command needs a container named app if the template has several containers: the command runs there"
 // +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || self.template.spec.containers.all(c, (c.name != 'app' && size(self.template.spec.containers) > 1) || (!has(c.command) && !has(c.args)))",message="the container that runs handler.command must not set command or args: move them to handler.command.argv"
 // +kubebuilder:validation:XValidation:rule="!has(self.handler.command) || self.template.spec.containers.all(c, (c.name != 'app' && size(self.template.spec.containers) > 1) || ((!has(c.startupProbe) || has(c.startupProbe.exec)) && (!has(c.readinessProbe) || has(c.readinessProbe.exec)) && (!has(c.livenessProbe) || has(c.livenessProbe.exec))))",message="the container that runs handler.command can have only exec probes: it runs no server"
+// +kubebuilder:validation:XValidation:rule="!has(self.autoscaling) || !has(self.scaleToZero)",message="scaleToZero must be left out if autoscaling is set: autoscaling.minReplicas 0 scales to zero"
 type WorkerPoolSpec struct {
 	// flows are the names of the flows, in the namespace of the pool, that its
 	// workers pull from. Jobs of all flows share the concurrency of a worker in
@@ -85,8 +86,8 @@ type WorkerPoolSpec struct {
 	Flows []string `json:"flows,omitempty"`
 
 	// replicas is the number of workers to keep. It belongs to whoever writes the
-	// scale subresource: a person, an HPA or KEDA, and between 0 and 1 the operator
-	// where scaleToZero is set.
+	// scale subresource: a person, an HPA or KEDA, or the operator where autoscaling
+	// or scaleToZero is set.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -160,6 +161,14 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:default={maxSurge: "25%", maxUnavailable: "25%"}
 	Update UpdateSpec `json:"update,omitzero"`
 
+	// autoscaling lets the operator set replicas to the number of workers that the
+	// running and runnable jobs need. If a HorizontalPodAutoscaler or a ScaledObject
+	// targets the pool too, the operator only wakes it from 0. The condition
+	// ScalingActive reports the state.
+	//
+	// +optional
+	Autoscaling AutoscalingSpec `json:"autoscaling,omitzero"`
+
 	// scaleToZero lets the operator write replicas, between 0 and 1 and nothing
 	// else. A pool at 0 is set to 1 when a job waits in one of its flows, also when a
 	// person or an autoscaler has set it to 0. A pool at 1 is set to 0 when it has
@@ -193,6 +202,35 @@ type WorkerPoolSpec struct {
 	// +optional
 	// +kubebuilder:default={}
 	Runtime WorkerRuntimeSpec `json:"runtime,omitzero"`
+}
+
+// AutoscalingSpec is how the operator sizes a pool.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.minReplicas) || self.minReplicas <= self.maxReplicas",message="minReplicas must not be greater than maxReplicas"
+type AutoscalingSpec struct {
+	// minReplicas is how many workers stay when there are no jobs.
+	//
+	// +optional
+	// +kubebuilder:default=0
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=10000
+	MinReplicas *int32 `json:"minReplicas,omitempty"`
+
+	// maxReplicas is the upper limit of replicas.
+	//
+	// +required
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=10000
+	MaxReplicas int32 `json:"maxReplicas,omitempty"`
+
+	// scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
+	// it. A change of the operator's leader restarts the delay.
+	//
+	// +optional
+	// +kubebuilder:default=300
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=86400
+	ScaleDownDelaySeconds *int32 `json:"scaleDownDelaySeconds,omitempty"`
 }
 
 // ScaleToZeroSpec is when the last worker of a pool goes.

@@ -10,7 +10,8 @@
 //   - A worker that leaves is out of status.selector and status.replicas from the moment it is asked to drain. One that is
 //     deleted instead leaves the selector at the next reconcile, if its pod is still there.
 //   - spec is never written; spec.replicas belongs to whoever writes the scale subresource. The operator is one of those where
-//     spec.scaleToZero is set: it goes from 0 to 1 and from 1 to 0, never another step, and never over somebody else's write.
+//     spec.scaleToZero (between 0 and 1) or spec.autoscaling is set. It never writes over somebody
+//     else's write, and only wakes a pool that another autoscaler targets.
 //   - The last worker goes only where everything is known, and says that there is nothing to do. What is not known holds what there is.
 //   - Ownership is decided by the controller reference, never by a label. No pod is ever deleted without its UID, or by force.
 //   - Deadlines are measured on this process's monotonic clock. A change of leader may lengthen a drain, never shorten it.

@@ -28,9 +28,9 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// SetupWithManager registers the reconciler. reports carries the flows whose published statistics changed, waiting those of which jobs
-// begin to wait.
-func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, options controller.Options, reports, waiting <-chan event.GenericEvent) error {
+// SetupWithManager registers the reconciler. reports carries the flows whose published statistics changed, demand those whose need for
+// workers changed.
+func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, options controller.Options, reports, demand <-chan event.GenericEvent) error {
 	r.memory, r.started = newMemory(), r.Clock.Now()
 	r.movable = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(movableRate, movableBurst, r.Clock)
 	turned := make(chan event.GenericEvent, turnsWaiting)
@@ -52,7 +52,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(poolOfUncontrolled)).
 		Watches(&corev1.ConfigMap{}, children.WatchAnchors(v1alpha1.RoleWorker)).
 		WatchesRawSource(source.Channel(reports, handler.EnqueueRequestsFromMapFunc(r.poolsOfFlow))).
-		WatchesRawSource(source.Channel(waiting, handler.EnqueueRequestsFromMapFunc(r.sleepersOfFlow))).
+		WatchesRawSource(source.Channel(demand, handler.EnqueueRequestsFromMapFunc(r.poolsScaledByFlow))).
 		WatchesRawSource(source.Channel(turned, &handler.EnqueueRequestForObject{})).
 		WithOptions(options).
 		Complete(r)
@@ -115,10 +115,12 @@ func (r *Reconciler) poolsOfFlow(ctx context.Context, flow client.Object) []reco
 	return r.requests(ctx, client.InNamespace(flow.GetNamespace()), client.MatchingFields{IndexFlow: flow.GetName()})
 }
 
-// sleepersOfFlow are the pools that a job of the flow wakes.
-func (r *Reconciler) sleepersOfFlow(ctx context.Context, flow client.Object) []reconcile.Request {
-	return r.requestsFor(ctx, func(p *v1alpha1.WorkerPool) bool { return p.Spec.ScaleToZero != nil && p.DesiredReplicas() == 0 },
-		client.InNamespace(flow.GetNamespace()), client.MatchingFields{IndexFlow: flow.GetName()})
+// poolsScaledByFlow are the pools that the operator may scale when the flow's demand changes.
+func (r *Reconciler) poolsScaledByFlow(ctx context.Context, flow client.Object) []reconcile.Request {
+	scaled := func(p *v1alpha1.WorkerPool) bool {
+		return p.HasAutoscaling() || p.Spec.ScaleToZero != nil && p.DesiredReplicas() == 0
+	}
+	return r.requestsFor(ctx, scaled, client.InNamespace(flow.GetNamespace()), client.MatchingFields{IndexFlow: flow.GetName()})
 }
 
 func (r *Reconciler) poolsOfNamespace(ctx context.Context, obj client.Object) []reconcile.Request {

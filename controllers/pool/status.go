@@ -115,7 +115,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal podh
 			"waiting for %d workers to finish their jobs, each for at most %s", t.live+t.leaving, s.DrainTimeout))
 	case !o.served():
 		return conditions.False(kind, accepted.Reason, accepted.Message)
-	case s.desired() == 0 && t.live == 0 && o.pool.Spec.ScaleToZero != nil && o.zero.Condition.Reason != v1alpha1.ReasonCannotWake:
+	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.zero.Condition.Reason != v1alpha1.ReasonCannotWake:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0 until a job waits")
 	case s.desired() == 0 && t.live == 0:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0")
@@ -262,7 +262,7 @@ func drained(s Snapshot, t tally) conditions.Condition {
 }
 
 // scalingActive mirrors the one HorizontalPodAutoscaler that targets the pool. Without one, and where that has nothing to do while there are
-// no workers, it is what was decided about the step between no worker and one.
+// no workers, it is what the operator decided.
 func (o *observation) scalingActive() conditions.Condition {
 	const kind = v1alpha1.ConditionScalingActive
 	own := o.zero.Condition
@@ -282,6 +282,9 @@ func (o *observation) scalingActive() conditions.Condition {
 		return conditions.False(kind, v1alpha1.ReasonAutoscalerAmbiguous, "several HorizontalPodAutoscalers target the pool: "+strings.Join(names, ", "))
 	}
 	autoscaler := o.autoscalers[0]
+	if o.pool.HasAutoscaling() {
+		return otherAutoscaler("HorizontalPodAutoscaler " + autoscaler.Name).Condition
+	}
 	switch its := stanceOf(&autoscaler); {
 	case !its.inactive:
 	case own.Type != "":

@@ -10,7 +10,7 @@ import (
 	"github.com/workpulling/workpulling/internal/conditions"
 )
 
-// zeroMove is a step between no worker and one. There is no other that the operator takes.
+// zeroMove is a change of replicas that the operator makes.
 type zeroMove string
 
 const (
@@ -20,17 +20,21 @@ const (
 	wake zeroMove = "Wake"
 	// sleep sets replicas from 1 to 0.
 	sleep zeroMove = "Sleep"
+	// resize sets replicas to zeroPlan.To, which is at least 1.
+	resize zeroMove = "Resize"
 )
 
 // zeroRetry is how soon those are asked again who did not say that the last worker may go.
 const zeroRetry = 10 * time.Second
 
-// zeroView is all that the decision between no worker and one depends on.
+// zeroView is all that the operator's choice of replicas depends on.
 type zeroView struct {
-	// Set says that spec.scaleToZero is there.
+	// Set says that spec.scaleToZero or spec.autoscaling is there.
 	Set      bool
 	Replicas int
 	IdleFor  time.Duration
+	// Demand is nil without spec.autoscaling, and while a HorizontalPodAutoscaler targets the pool.
+	Demand *demandView
 	// Autoscalers are the HorizontalPodAutoscalers that target the pool.
 	Autoscalers []string
 	Flows       []zeroFlow
@@ -38,8 +42,8 @@ type zeroView struct {
 	Strict []string
 	// Trap is why a pool without workers might never be woken, and TrapUnknown why that is not known. Empty for neither.
 	Trap, TrapUnknown string
-	// AtOne is for how long this process has seen replicas at 1.
-	AtOne time.Duration
+	// Awake is for how long this process has seen replicas above 0, and within the operator's range.
+	Awake time.Duration
 	// Asked says that the workers and the API server were asked for what follows.
 	Asked   bool
 	Workers []Worker
@@ -68,6 +72,8 @@ type zeroFlow struct {
 // zeroPlan is what to do, and what to say of it.
 type zeroPlan struct {
 	Move zeroMove
+	// To is the value of replicas after the move.
+	To int
 	// Ask says that the rest depends on who has not been asked yet.
 	Ask bool
 	// Condition is ScalingActive; it has no type where it is not for this plan to say.
@@ -78,15 +84,17 @@ type zeroPlan struct {
 	Again time.Duration
 }
 
-// planZero decides between no worker and one. It is pure. Whatever is not known holds what there is.
+// planZero decides on replicas. It is pure. Whatever is not known holds what there is.
 func planZero(v zeroView) zeroPlan {
 	switch {
 	case !v.Set:
 		return zeroPlan{}
-	case v.Replicas == 0:
+	case v.Replicas == 0 && (v.Demand == nil || v.Demand.Min == 0):
 		return v.planWake()
 	case len(v.Autoscalers) > 0:
 		return zeroPlan{}
+	case !v.lastWorkerMayGo() && v.Demand != nil:
+		return v.planResize()
 	case v.Replicas > 1:
 		return hold(v1alpha1.ReasonMoreThanOneWorker, fmt.Sprintf(
 			"replicas is %d and no autoscaler brings it down; spec.scaleToZero does no more than the step between 1 and 0: scale the pool to 1, or add an autoscaler", v.Replicas))
@@ -98,6 +106,11 @@ func planZero(v zeroView) zeroPlan {
 		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.TrapUnknown).again(zeroRetry)
 	}
 	return v.planSleep()
+}
+
+// lastWorkerMayGo reports whether the step from 1 to 0 is the next one, and the operator's.
+func (v zeroView) lastWorkerMayGo() bool {
+	return v.Set && v.Replicas == 1 && len(v.Autoscalers) == 0 && (v.Demand == nil || v.Demand.target(v.Replicas) == 0)
 }
 
 func hold(reason, message string) zeroPlan {
@@ -120,7 +133,7 @@ func (v zeroView) planWake() zeroPlan {
 		case f.Waiting > 0 && v.PausedBy != "":
 			return hold(v1alpha1.ReasonScaledObjectPaused, fmt.Sprintf("jobs of flow %q wait, but %s", f.Name, v.PausedBy)).again(zeroRetry)
 		case f.Waiting > 0:
-			return zeroPlan{Move: wake, Why: fmt.Sprintf("jobs of flow %q wait", f.Name)}
+			return zeroPlan{Move: wake, To: 1, Why: fmt.Sprintf("jobs of flow %q wait", f.Name)}
 		}
 	}
 	if len(v.Strict) > 0 {
@@ -137,8 +150,12 @@ func (v zeroView) planWake() zeroPlan {
 // planSleep lets the last worker go when nothing is there for it, and everybody who has to know says so.
 func (v zeroView) planSleep() zeroPlan {
 	one := zeroPlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonSleepsWhenIdle, v.sleepsWhenIdle())}
-	idle := v.AtOne
-	for _, f := range v.Flows {
+	idle, flows := v.Awake, v.Flows
+	if v.Demand != nil {
+		// The demand has been 0 for IdleFor, so any jobs of the flows are not for this worker.
+		one.Condition, flows = v.Demand.active(), nil
+	}
+	for _, f := range flows {
 		if f.Waiting > 0 || f.InFlight > 0 {
 			return one // the end of that is told
 		}
@@ -166,6 +183,8 @@ func (v zeroView) askWorkers(one zeroPlan) zeroPlan {
 		switch {
 		case w.Terminating || w.Terminal:
 			continue
+		case w.Draining && v.Demand != nil:
+			continue // the demand includes the jobs that it hands back
 		case w.Draining:
 			return one.again(pollEvery) // one leaves after the other
 		case !w.Started:
@@ -179,7 +198,7 @@ func (v zeroView) askWorkers(one zeroPlan) zeroPlan {
 		idle = min(idle, w.Work.Idle)
 	}
 	switch {
-	case answers == 0:
+	case answers == 0 && v.Demand == nil:
 		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: it has not started, so nobody says that it is idle").again(zeroRetry)
 	case idle < v.IdleFor:
 		return one.again(v.IdleFor - idle)

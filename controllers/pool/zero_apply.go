@@ -18,10 +18,14 @@ import (
 // afterConflict is how soon a pool is looked at again that was written since it was read.
 const afterConflict = 100 * time.Millisecond
 
-// decideZero decides between no worker and one, and asks around where the decision depends on it.
+// moveReasons are the reasons of the Events that record the moves.
+var moveReasons = map[zeroMove]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
+
+// decideZero decides on replicas, and asks around where the decision depends on it.
 func (r *Reconciler) decideZero(ctx context.Context, o *observation, known *remembered) zeroPlan {
 	v := r.zeroView(o, known)
-	if v.Set && v.Replicas == 1 && len(v.Autoscalers) == 0 {
+	v.Demand = r.observeDemand(ctx, o, &known.zero, v.IdleFor)
+	if v.lastWorkerMayGo() {
 		v.Trap, v.TrapUnknown = r.trap(ctx, o, known)
 	}
 	plan := planZero(v)
@@ -29,11 +33,12 @@ func (r *Reconciler) decideZero(ctx context.Context, o *observation, known *reme
 		v.PausedBy = r.pausedBy(ctx, o.pool, known)
 		return planZero(v)
 	}
-	if !plan.Ask {
+	if plan.Ask {
+		r.ask(ctx, o, o.snapshot.Workers)
+		v.Workers, v.Asked = o.snapshot.Workers, true
+	} else if plan.Move != resize {
 		return plan
 	}
-	r.ask(ctx, o, o.snapshot.Workers)
-	v.Workers, v.Asked = o.snapshot.Workers, true
 	scaled := r.scaledObject(ctx, o.pool, known)
 	v.ScaledObject, v.ScaledObjectUnknown = scaled.name, scaled.unknown
 	return planZero(v)
@@ -50,10 +55,7 @@ func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered
 	if known.zero.movedFrom == pool.ResourceVersion {
 		return afterConflict, true // the cache has not seen the last step yet
 	}
-	to, reason, text := int32(0), "PutToSleep", "Set replicas to 0: "
-	if plan.Move == wake {
-		to, reason, text = 1, "Woken", "Set replicas to 1: "
-	}
+	to := int32(plan.To)
 	scale := &autoscalingv1.Scale{
 		ObjectMeta: metav1.ObjectMeta{Namespace: pool.Namespace, Name: pool.Name, UID: pool.UID, ResourceVersion: pool.ResourceVersion},
 		Spec:       autoscalingv1.ScaleSpec{Replicas: to},
@@ -69,6 +71,6 @@ func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered
 	}
 	known.zero.movedFrom = pool.ResourceVersion
 	r.Metrics.Step(pool.Namespace, pool.Name, string(plan.Move))
-	r.Recorder.Eventf(pool, nil, corev1.EventTypeNormal, reason, "Scaling", "%s", text+plan.Why)
+	r.Recorder.Eventf(pool, nil, corev1.EventTypeNormal, moveReasons[plan.Move], "Scaling", "Set replicas to %d: %s", to, plan.Why)
 	return 0, true
 }

@@ -61,11 +61,12 @@ func TestMove(t *testing.T) {
 	}{
 		"nothing to do":                          {},
 		"the cache has not seen the step before": {plan: zeroPlan{Move: sleep}, taken: true, again: afterConflict, stale: true},
-		"it wakes":                               {plan: zeroPlan{Move: wake, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
+		"it wakes":                               {plan: zeroPlan{Move: wake, To: 1, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
+		"it resizes":                             {plan: zeroPlan{Move: resize, To: 4}, to: 4, taken: true, event: "Scaled Set replicas to 4"},
 		"it sleeps":                              {plan: zeroPlan{Move: sleep, Why: "it is idle"}, to: 0, taken: true, event: "PutToSleep"},
 		"somebody else was faster":               {plan: zeroPlan{Move: sleep}, err: conflict, taken: true, again: afterConflict},
-		"the pool is gone":                       {plan: zeroPlan{Move: wake}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: afterConflict},
-		"the operator may not":                   {plan: zeroPlan{Move: wake}, err: forbidden, to: 1, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
+		"the pool is gone":                       {plan: zeroPlan{Move: wake, To: 1}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: afterConflict},
+		"the operator may not":                   {plan: zeroPlan{Move: wake, To: 1}, err: forbidden, to: 1, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
 		"the API server is not there":            {plan: zeroPlan{Move: sleep}, err: context.DeadlineExceeded, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
 	}
 	for name, tc := range cases {

@@ -11,10 +11,12 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// zeroBook is what this process remembers of a pool for the step between no worker and one.
+// zeroBook is what this process remembers of a pool that the operator scales.
 type zeroBook struct {
-	// oneSince is since when replicas is 1; zero while it is not.
-	oneSince time.Time
+	// awakeSince is since when replicas is between 1 and the operator's maximum; zero while it is not.
+	awakeSince time.Time
+	// demand is nil while the operator does not follow the pool's demand.
+	demand *demandWindow
 	// movedFrom is the version of the pool that the last step was taken on.
 	movedFrom string
 	// submit is what was said of the right to submit, by flow and ServiceAccount; scaled, of ScaledObjects.
@@ -24,30 +26,36 @@ type zeroBook struct {
 	paused reply
 }
 
-// atOne says for how long replicas has been 1, and starts the count.
-func (b *zeroBook) atOne(replicas int, now time.Time) time.Duration {
+// awake says for how long replicas has been between 1 and limit, and starts the count.
+func (b *zeroBook) awake(replicas, limit int, now time.Time) time.Duration {
 	switch {
-	case replicas != 1:
-		b.oneSince = time.Time{}
+	case replicas < 1 || replicas > limit:
+		b.awakeSince = time.Time{}
 		return 0
-	case b.oneSince.IsZero():
-		b.oneSince = now
+	case b.awakeSince.IsZero():
+		b.awakeSince = now
 	}
-	return now.Sub(b.oneSince)
+	return now.Sub(b.awakeSince)
 }
 
 // zeroView is what is known without asking anybody.
 func (r *Reconciler) zeroView(o *observation, known *remembered) zeroView {
-	now, spec := r.Clock.Now(), o.pool.Spec.ScaleToZero
-	if spec == nil {
+	now, spec := r.Clock.Now(), &o.pool.Spec
+	var limit, idleSeconds int32
+	switch {
+	case o.pool.HasAutoscaling():
+		limit, idleSeconds = spec.Autoscaling.MaxReplicas, ptr.Deref(spec.Autoscaling.ScaleDownDelaySeconds, 0)
+	case spec.ScaleToZero != nil:
+		limit, idleSeconds = 1, spec.ScaleToZero.IdleSeconds
+	default:
 		known.zero = zeroBook{}
 		return zeroView{}
 	}
 	v := zeroView{
-		Set: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(spec.IdleSeconds) * time.Second,
+		Set: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(idleSeconds) * time.Second,
 		Workers: o.snapshot.Workers, Strict: o.strict(),
 	}
-	v.AtOne = known.zero.atOne(v.Replicas, now)
+	v.Awake = known.zero.awake(v.Replicas, int(limit), now)
 	for _, h := range o.autoscalers {
 		v.Autoscalers = append(v.Autoscalers, h.Name)
 	}

@@ -136,7 +136,7 @@ func (w *zeroWorld) view() zeroView {
 	live, _ := w.registry.Live(w.key)
 	return zeroView{
 		Set: w.set, Replicas: w.spec.Desired, IdleFor: idleFor, Autoscalers: w.autoscalers, Trap: w.trap,
-		Flows: []zeroFlow{w.source.zero(live, w.clock.Now())}, AtOne: w.book.atOne(w.spec.Desired, w.clock.Now()), Workers: w.snapshot().Workers,
+		Flows: []zeroFlow{w.source.zero(live, w.clock.Now())}, Awake: w.book.awake(w.spec.Desired, 1, w.clock.Now()), Workers: w.snapshot().Workers,
 	}
 }
 
@@ -164,7 +164,7 @@ func (w *zeroWorld) decide() zeroMove {
 	}
 	w.judge(plan)
 	switch plan.Move {
-	case stay:
+	case stay, resize:
 	case wake:
 		w.spec.Desired = 1
 		w.say("  wake: %s", plan.Why)
@@ -187,6 +187,8 @@ func (w *zeroWorld) judge(plan zeroPlan) {
 	}
 	switch plan.Move {
 	case stay:
+	case resize:
+		w.t.Errorf("resizes to %d without spec.autoscaling", plan.To)
 	case wake:
 		if w.spec.Desired != 0 || w.told.BacklogJobs == 0 || w.source.flow.IsSuspended() {
 			w.t.Errorf("wakes at %d, with %d jobs", w.spec.Desired, w.told.BacklogJobs)

@@ -19,7 +19,7 @@ func idler(flows ...zeroFlow) zeroView {
 		flows = []zeroFlow{quiet("orders")}
 	}
 	return zeroView{
-		Set: true, Replicas: 1, IdleFor: idleFor, AtOne: time.Hour, Flows: flows, Asked: true, Workers: []Worker{make1("a").idle(time.Hour).w},
+		Set: true, Replicas: 1, IdleFor: idleFor, Awake: time.Hour, Flows: flows, Asked: true, Workers: []Worker{make1("a").idle(time.Hour).w},
 	}
 }
 
@@ -98,7 +98,7 @@ func TestPlanZero(t *testing.T) {
 		"not idle for long enough": {
 			view: idler(zeroFlow{Name: "orders", Quiet: time.Minute}), again: 4 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle,
 		},
-		"just scaled to one": {view: idler(), edit: func(v *zeroView) { v.AtOne = 2 * time.Minute }, again: 3 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle},
+		"just scaled to one": {view: idler(), edit: func(v *zeroView) { v.Awake = 2 * time.Minute }, again: 3 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle},
 
 		"a flow is not known":    {view: idler(quiet("returns"), silent), reason: v1alpha1.ReasonMetricsUnknown, text: silent.Unknown},
 		"a right is not known":   {view: idler(), edit: func(v *zeroView) { v.TrapUnknown = "cannot be asked" }, reason: v1alpha1.ReasonMetricsUnknown, text: "cannot be asked", again: zeroRetry},

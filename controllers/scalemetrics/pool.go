@@ -12,7 +12,31 @@ import (
 
 // Snapshot computes all numbers.
 func (w World) Snapshot() Snapshot {
-	out, flows := Snapshot{}, map[Subject]heard{}
+	out, flows := Snapshot{}, w.reports()
+	for subject, h := range flows {
+		out[subject] = h.numbers()
+		if h.unknownDepth != "" {
+			out[subject] = Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
+		}
+	}
+	takers := w.takers(flows)
+	for i := range w.Pools {
+		pool := &w.Pools[i]
+		out[Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}] = poolNumbers(pool, flows, takers)
+	}
+	return out
+}
+
+// PoolNumbers computes the numbers of one pool. The world needs only the pool's flows, and every
+// pool that pulls from them.
+func (w World) PoolNumbers(pool *v1alpha1.WorkerPool) Numbers {
+	flows := w.reports()
+	return poolNumbers(pool, flows, w.takers(flows))
+}
+
+// reports returns what is known of each flow.
+func (w World) reports() map[Subject]heard {
+	flows := map[Subject]heard{}
 	for i := range w.Flows {
 		flow := &w.Flows[i]
 		subject := Subject{Kind: Flow, Namespace: flow.Namespace, Name: flow.Name}
@@ -26,18 +50,7 @@ func (w World) Snapshot() Snapshot {
 			flows[subject] = h.expect(source)
 		}
 	}
-	for subject, h := range flows {
-		out[subject] = h.numbers()
-		if h.unknownDepth != "" {
-			out[subject] = Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
-		}
-	}
-	takers := w.takers(flows)
-	for i := range w.Pools {
-		pool := &w.Pools[i]
-		out[Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}] = poolNumbers(pool, flows, takers)
-	}
-	return out
+	return flows
 }
 
 // takers counts the pools that can take jobs of each flow.

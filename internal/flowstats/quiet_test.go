@@ -88,17 +88,17 @@ func TestFresh(t *testing.T) {
 	}
 }
 
-// Who waits for the first job hears of it at once, also where that is not published yet.
-func TestOnWaiting(t *testing.T) {
+// A change of demand is announced at once, also where that is not published yet.
+func TestOnDemand(t *testing.T) {
 	flow := types.NamespacedName{Namespace: "media", Name: "thumbnails"}
 	clock := clocktesting.NewFakeClock(time.Now())
 	registry := NewRegistry(clock, time.Hour)
 	told := 0
-	registry.OnWaiting(func(types.NamespacedName) { told++ })
+	registry.OnDemand(func(types.NamespacedName) { told++ })
 	for i, step := range []struct {
 		backlog, inFlight int64
 		want              int
-	}{{0, 3, 0}, {1, 3, 1}, {2, 3, 1}, {0, 3, 1}, {1, 0, 2}} {
+	}{{0, 3, 1}, {0, 3, 1}, {1, 3, 2}, {1, 3, 2}, {1, 0, 3}} {
 		registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: step.backlog, InFlight: step.inFlight})
 		if told != step.want {
 			t.Errorf("step %d: told %d times, want %d", i, told, step.want)
@@ -106,13 +106,19 @@ func TestOnWaiting(t *testing.T) {
 	}
 	registry.Disconnect(flow, "p")
 	registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: 1})
-	if told != 3 {
-		t.Errorf("told %d times after the producer came back with a job, want 3", told)
+	if told != 4 {
+		t.Errorf("told %d times after the producer came back with a job, want 4", told)
 	}
 	clock.Step(FreshFor + time.Second) // whoever looked meanwhile could not know of the job
 	registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: 1})
-	if told != 4 {
-		t.Errorf("told %d times after the producer was silent on an open stream, want 4", told)
+	if told != 5 {
+		t.Errorf("told %d times after the producer was silent on an open stream, want 5", told)
+	}
+	for _, draining := range []bool{false, true} {
+		registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", InFlight: 1, Workers: []*protocolv1.BoundWorker{{InFlight: 1, Draining: draining}}})
+	}
+	if told != 7 {
+		t.Errorf("told %d times after a worker took a job and began to drain, want 7", told)
 	}
 }
 
@@ -120,12 +126,12 @@ func TestPoolsAreToldAtOnceWhenAScheduledJobWantsAWorker(t *testing.T) {
 	flow := types.NamespacedName{Namespace: "media", Name: "thumbnails"}
 	registry := NewRegistry(clocktesting.NewFakeClock(time.Now()), time.Hour)
 	var woken, published int
-	registry.OnWaiting(func(types.NamespacedName) { woken++ })
+	registry.OnDemand(func(types.NamespacedName) { woken++ })
 	registry.OnPublish(func(types.NamespacedName) { published++ })
 	for i, step := range []struct {
 		wanted           int64
 		woken, published int
-	}{{0, 0, 1}, {1, 1, 2}, {2, 1, 2}, {0, 1, 3}} {
+	}{{0, 1, 1}, {1, 2, 2}, {2, 3, 2}, {0, 4, 3}} {
 		registry.Accept(flow, &protocolv1.FlowStats{PodUid: "p", BacklogJobs: 5, Jobs: &protocolv1.JobCounts{Scheduled: 5, WantedSlots: step.wanted}})
 		if woken != step.woken || published != step.published {
 			t.Errorf("after report %d: woken %d times and published %d times, want %+v", i, woken, published, step)

@@ -44,10 +44,10 @@ type Registry struct {
 	clock    clock.WithTicker
 	interval time.Duration
 
-	mu      sync.Mutex
-	flows   map[types.NamespacedName]*entry
-	listen  []func(types.NamespacedName)
-	waiting []func(types.NamespacedName)
+	mu     sync.Mutex
+	flows  map[types.NamespacedName]*entry
+	listen []func(types.NamespacedName)
+	demand []func(types.NamespacedName)
 	// heard are told of each change of what is live.
 	heard []func()
 }
@@ -72,11 +72,12 @@ func (r *Registry) OnPublish(f func(types.NamespacedName)) {
 	r.listen = append(r.listen, f)
 }
 
-// OnWaiting calls f, which must not block, with each flow of which jobs begin to wait, whatever is published. Call it before Start.
-func (r *Registry) OnWaiting(f func(types.NamespacedName)) {
+// OnDemand calls f, which must not block, with each flow whose need for workers may have changed,
+// whatever is published. Call it before Start.
+func (r *Registry) OnDemand(f func(types.NamespacedName)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.waiting = append(r.waiting, f)
+	r.demand = append(r.demand, f)
 }
 
 // OnReport calls f, which must not block, after each report that came in, each stream that ended and each flow that was dropped. Call it before
@@ -218,8 +219,9 @@ func (r *Registry) update(flow types.NamespacedName, change func(*entry)) {
 	}
 	now, before := r.clock.Now(), e.live
 	change(e)
-	due, began := r.publish(e, now), waits(e.live) && !(waits(before) && before.Fresh(now))
-	listeners, waiting, heard := r.listen, r.waiting, r.heard
+	// Nobody has acted on a report that was not fresh.
+	due, changed := r.publish(e, now), e.live.Connected && !(before.Fresh(now) && sameDemand(before.Stats, e.live.Stats))
+	listeners, demand, heard := r.listen, r.demand, r.heard
 	r.mu.Unlock()
 	for _, f := range heard {
 		f()
@@ -227,13 +229,10 @@ func (r *Registry) update(flow types.NamespacedName, change func(*entry)) {
 	if due {
 		tell(listeners, flow)
 	}
-	if began {
-		tell(waiting, flow)
+	if changed {
+		tell(demand, flow)
 	}
 }
-
-// waits says whether jobs are known to wait for a worker, if the snapshot is fresh: what an older one said nobody has acted on.
-func waits(s Snapshot) bool { return s.Connected && Startable(s.Stats) > 0 }
 
 // publish takes the live snapshot over where it is time or urgent, and says whether it did.
 func (r *Registry) publish(e *entry, now time.Time) bool {

@@ -256,7 +256,7 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 		MaxRollouts: options.MaxConcurrentRollouts, SafeToEvict: options.SafeToEvict, Pods: pods, StatusDelay: options.StatusInterval / 5,
 		NewName: func(pool string) string { return pool + "-" + rand.String(5) },
 	}
-	if err := pools.SetupWithManager(ctx, manager, control, o.flows(o.Registry.OnPublish), o.flows(o.Registry.OnWaiting)); err != nil {
+	if err := pools.SetupWithManager(ctx, manager, control, o.flows(o.Registry.OnPublish), o.flows(o.Registry.OnDemand)); err != nil {
 		return err
 	}
 	if o.sources {

@@ -127,6 +127,15 @@ var poolCases = []Case{
 		Name: "a pool whose runtime is updated by hand", Base: Pool, Object: []string{`spec: {runtime: {updatePolicy: Manual}}`},
 		Refused: "spec.runtime.updatePolicy",
 	},
+	{Name: "autoscaling without a maximum", Base: Pool, Object: []string{`spec: {autoscaling: {}}`}, Refused: "spec.autoscaling.maxReplicas: Required value"},
+	{
+		Name: "autoscaling with a minimum above its maximum", Base: Pool, Object: []string{`spec: {autoscaling: {minReplicas: 3, maxReplicas: 2}}`},
+		Refused: "minReplicas must not be greater than maxReplicas",
+	},
+	{
+		Name: "autoscaling beside scaleToZero", Base: Pool, Object: []string{withAutoscaling, `spec: {scaleToZero: {}}`},
+		Refused: "scaleToZero must be left out if autoscaling is set: autoscaling.minReplicas 0 scales to zero",
+	},
 	{Name: "a paused pool", Base: Pool, Object: []string{`spec: {paused: Enabled}`}},
 	{Name: "a pool that is paused by a boolean", Base: Pool, Object: []string{`spec: {paused: true}`}, Refused: "spec.paused"},
 }

@@ -16,6 +16,9 @@ type Range struct {
 // withCommand gives the handler command its required field.
 const withCommand = `spec: {handler: {command: {argv: [wc]}}}`
 
+// withAutoscaling gives autoscaling its required field.
+const withAutoscaling = `spec: {autoscaling: {maxReplicas: 10000}}`
+
 // Ranges are all integer fields of both specs.
 var Ranges = []Range{
 	{Base: Flow, Path: "spec.producer.retryIntervalMilliseconds", Min: 50, Max: 60000},
@@ -50,6 +53,9 @@ var Ranges = []Range{
 	{Base: Pool, Path: "spec.flowControlWindow", Min: 1, Max: 10000},
 	{Base: Pool, Path: "spec.resendIntervalMilliseconds", Min: 100, Max: 60000, AtMax: `spec: {dedup: {producerIdleSeconds: 600}}`},
 	{Base: Pool, Path: "spec.dedup.maxProducers", Min: 0, Max: 1000000},
+	{Base: Pool, Path: "spec.autoscaling.minReplicas", Min: 0, Max: 10000, AtMin: withAutoscaling, AtMax: withAutoscaling},
+	{Base: Pool, Path: "spec.autoscaling.maxReplicas", Min: 1, Max: 10000},
+	{Base: Pool, Path: "spec.autoscaling.scaleDownDelaySeconds", Min: 0, Max: 86400, AtMin: withAutoscaling, AtMax: withAutoscaling},
 	{Base: Pool, Path: "spec.scaleToZero.idleSeconds", Min: 1, Max: 86400},
 	{Base: Pool, Path: "spec.dedup.producerIdleSeconds", Min: 0, Max: 31536000},
 	{Base: Pool, Path: "spec.concurrency", Min: 1, Max: 1000, AtMax: `spec: {flowControlWindow: 1000}`},

@@ -302,3 +302,43 @@ var _ = Describe("A pool with scaleToZero", func() {
 		Eventually(func() []corev1.Pod { return workers(ctx, namespace, poolName) }).Should(HaveLen(1))
 	})
 })
+
+var _ = Describe("A pool with spec.autoscaling", func() {
+	It("follows its jobs between the bounds, and yields to a HorizontalPodAutoscaler", func(ctx SpecContext) {
+		namespace, n, p := sleeper(ctx, 0, func(pool *v1alpha1.WorkerPool) {
+			pool.Spec.ScaleToZero = nil
+			pool.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 4, ScaleDownDelaySeconds: ptr.To[int32](1)}
+		})
+		scalingActive := poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)
+		backlog := func(jobs int64) { p.set(func(s *protocolv1.FlowStats) { s.BacklogJobs = jobs }) }
+		pods := func() []corev1.Pod { return workers(ctx, namespace, poolName) }
+		Eventually(scalingActive).Should(Equal("True/Asleep"))
+
+		for _, step := range []struct{ jobs, workers int }{{2, 2}, {30, 4}, {3, 3}} {
+			backlog(int64(step.jobs))
+			Eventually(pods).Should(HaveLen(step.workers))
+			Expect(replicas(ctx, namespace)()).To(BeEquivalentTo(step.workers), "a PodDisruptionBudget counts from spec.replicas")
+			Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionReady)).Should(Equal("True/WorkersReady"))
+		}
+		Eventually(scalingActive).Should(Equal("True/AutoscalerActive"))
+		for _, pod := range pods() {
+			n.worker(pod).rest(time.Hour)
+		}
+		backlog(0)
+		Eventually(pods).Should(BeEmpty())
+		Eventually(scalingActive).Should(Equal("True/Asleep"))
+
+		By("only waking a pool that has another autoscaler")
+		autoscaler := &autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: named(namespace, "other"), Spec: autoscalingv2.HorizontalPodAutoscalerSpec{
+			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.KindWorkerPool, Name: poolName},
+			MaxReplicas:    2,
+		}}
+		Expect(env.Client.Create(ctx, autoscaler)).To(Succeed())
+		Eventually(scalingActive).Should(Equal("False/AutoscalerAmbiguous"))
+		backlog(30)
+		Eventually(pods).Should(HaveLen(1))
+		Consistently(replicas(ctx, namespace)).WithTimeout(2 * second).Should(BeEquivalentTo(1))
+		Expect(env.Client.Delete(ctx, autoscaler)).To(Succeed())
+		Eventually(pods).Should(HaveLen(4))
+	})
+})

@@ -79,6 +79,42 @@ spec:
           spec:
             description: spec is the desired behaviour of the pool.
             properties:
+              autoscaling:
+                description: |-
+                  autoscaling lets the operator set replicas to the number of workers that the
+                  running and runnable jobs need. If a HorizontalPodAutoscaler or a ScaledObject
+                  targets the pool too, the operator only wakes it from 0. The condition
+                  ScalingActive reports the state.
+                properties:
+                  maxReplicas:
+                    description: maxReplicas is the upper limit of replicas.
+                    format: int32
+                    maximum: 10000
+                    minimum: 1
+                    type: integer
+                  minReplicas:
+                    default: 0
+                    description: minReplicas is how many workers stay when there are
+                      no jobs.
+                    format: int32
+                    maximum: 10000
+                    minimum: 0
+                    type: integer
+                  scaleDownDelaySeconds:
+                    default: 300
+                    description: |-
+                      scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
+                      it. A change of the operator's leader restarts the delay.
+                    format: int32
+                    maximum: 86400
+                    minimum: 0
+                    type: integer
+                required:
+                - maxReplicas
+                type: object
+                x-kubernetes-validations:
+                - message: minReplicas must not be greater than maxReplicas
+                  rule: '!has(self.minReplicas) || self.minReplicas <= self.maxReplicas'
               concurrency:
                 default: 1
                 description: |-
@@ -275,8 +311,8 @@ spec:
                 default: 1
                 description: |-
                   replicas is the number of workers to keep. It belongs to whoever writes the
-                  scale subresource: a person, an HPA or KEDA, and between 0 and 1 the operator
-                  where scaleToZero is set.
+                  scale subresource: a person, an HPA or KEDA, or the operator where autoscaling
+                  or scaleToZero is set.
                 format: int32
                 maximum: 10000
                 minimum: 0
@@ -3692,6 +3728,9 @@ spec:
                 (c.name != ''app'' && size(self.template.spec.containers) > 1) ||
                 ((!has(c.startupProbe) || has(c.startupProbe.exec)) && (!has(c.readinessProbe)
                 || has(c.readinessProbe.exec)) && (!has(c.livenessProbe) || has(c.livenessProbe.exec))))'
+            - message: 'scaleToZero must be left out if autoscaling is set: autoscaling.minReplicas
+                0 scales to zero'
+              rule: '!has(self.autoscaling) || !has(self.scaleToZero)'
           status:
             default:
               observedGeneration: -1

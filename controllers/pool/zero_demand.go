@@ -1,0 +1,125 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/scalemetrics"
+	"github.com/workpulling/workpulling/internal/conditions"
+)
+
+// demandView is how many workers the jobs of a pool with spec.autoscaling need.
+type demandView struct {
+	Min, Max int
+	// Current is the demand now. While it is Unknown, it equals replicas.
+	Current int
+	Unknown string
+	// Peak is the highest demand within the scale-down delay. It falls in PeakFor, unless that is 0.
+	Peak    int
+	PeakFor time.Duration
+}
+
+// target returns the replicas that the pool should have. An earlier peak keeps workers, but adds none.
+func (d *demandView) target(replicas int) int {
+	return min(max(d.Current, min(d.Peak, replicas), d.Min), d.Max)
+}
+
+func (d *demandView) active() conditions.Condition {
+	return conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAutoscalerActive,
+		fmt.Sprintf("spec.autoscaling keeps %d to %d workers", d.Min, d.Max))
+}
+
+// planResize follows the demand down to one worker. The step to zero has checks of its own.
+func (v zeroView) planResize() zeroPlan {
+	d := v.Demand
+	switch to := max(d.target(v.Replicas), 1); {
+	case to == v.Replicas && d.Unknown != "":
+		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(zeroRetry)
+	case to == v.Replicas:
+		return zeroPlan{Condition: d.active(), Again: d.PeakFor}
+	case v.ScaledObject != "": // while it is paused, it has no HorizontalPodAutoscaler
+		return otherAutoscaler("ScaledObject " + v.ScaledObject).again(scaledHolds)
+	case v.ScaledObjectUnknown != "" && to < v.Replicas:
+		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(zeroRetry)
+	default:
+		why := fmt.Sprintf("the demand is %d, and spec.autoscaling allows %d to %d", d.Current, d.Min, d.Max)
+		return zeroPlan{Move: resize, To: to, Why: why}
+	}
+}
+
+func otherAutoscaler(name string) zeroPlan {
+	return hold(v1alpha1.ReasonAutoscalerAmbiguous, name+" targets the pool, so spec.autoscaling only wakes it from 0; remove one of them")
+}
+
+// demandWindow finds the highest demand within the scale-down delay. A demand lasts until the next
+// one is recorded.
+type demandWindow struct {
+	current int
+	// higher are the earlier demands above current, oldest and highest first.
+	higher []pastDemand
+}
+
+type pastDemand struct {
+	workers int
+	ended   time.Time
+}
+
+// record notes the demand at now. It returns the peak, and how long that lasts if it is an earlier one.
+func (w *demandWindow) record(demand int, now time.Time, delay time.Duration) (peak int, lasts time.Duration) {
+	w.higher = slices.DeleteFunc(append(w.higher, pastDemand{w.current, now}), func(p pastDemand) bool {
+		return p.workers <= demand || now.Sub(p.ended) >= delay
+	})
+	w.current = demand
+	if len(w.higher) == 0 {
+		return demand, 0
+	}
+	return w.higher[0].workers, delay - now.Sub(w.higher[0].ended)
+}
+
+// observeDemand returns nil for a pool whose demand the operator does not follow.
+func (r *Reconciler) observeDemand(ctx context.Context, o *observation, book *zeroBook, delay time.Duration) *demandView {
+	if !o.pool.HasAutoscaling() || len(o.autoscalers) > 0 {
+		book.demand = nil
+		return nil
+	}
+	spec, replicas := o.pool.Spec.Autoscaling, int(o.pool.DesiredReplicas())
+	if book.demand == nil {
+		book.demand = &demandWindow{current: replicas} // the workers may have been needed until now
+	}
+	d := &demandView{Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas), Current: replicas}
+	numbers := r.scaleMetrics(ctx, o)
+	if d.Unknown = numbers.Unknown; d.Unknown == "" {
+		d.Current = int(numbers.Desired)
+	}
+	d.Peak, d.PeakFor = book.demand.record(min(d.Current, d.Max), r.Clock.Now(), delay)
+	return d
+}
+
+// scaleMetrics computes the numbers that the scaler would serve for the pool.
+func (r *Reconciler) scaleMetrics(ctx context.Context, o *observation) scalemetrics.Numbers {
+	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Pools: []v1alpha1.WorkerPool{*o.pool}}
+	listed := map[string]bool{o.pool.Name: true}
+	for _, s := range o.sources {
+		if s.flow == nil {
+			continue
+		}
+		world.Flows = append(world.Flows, *s.flow)
+		var pools v1alpha1.WorkerPoolList
+		err := r.Client.List(ctx, &pools, client.InNamespace(o.pool.Namespace), client.MatchingFields{IndexFlow: s.name}, asTheyAre, client.UnsafeDisableDeepCopy)
+		if err != nil {
+			return scalemetrics.Numbers{Unknown: fmt.Sprintf("the pools of flow %q cannot be listed: %v", s.name, err)}
+		}
+		for i := range pools.Items {
+			if pool := &pools.Items[i]; !listed[pool.Name] {
+				listed[pool.Name], world.Pools = true, append(world.Pools, *pool)
+			}
+		}
+	}
+	return world.PoolNumbers(o.pool)
+}

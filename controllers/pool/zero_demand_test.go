@@ -1,0 +1,116 @@
+package pool
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/test/builders"
+)
+
+func TestReplicasFollowDemand(t *testing.T) {
+	type result struct {
+		Move   zeroMove
+		To     int
+		Reason string
+		Again  time.Duration
+	}
+	const active, unknown = v1alpha1.ReasonAutoscalerActive, v1alpha1.ReasonMetricsUnknown
+	workers := func(builders ...*workerBuilder) func(*zeroView) {
+		return func(v *zeroView) { v.Workers = workersOf(builders...) }
+	}
+	waiting := func(v *zeroView) { v.Flows[0].Waiting = 4 }
+	kedaUnknown := func(v *zeroView) { v.ScaledObjectUnknown = "cannot be asked" }
+	for name, tc := range map[string]struct {
+		replicas int
+		demand   demandView // Max is 6
+		edit     func(*zeroView)
+		want     result
+	}{
+		"more jobs":                {2, demandView{Current: 5, Peak: 5}, nil, result{Move: resize, To: 5}},
+		"more than the maximum":    {2, demandView{Current: 50, Peak: 6}, nil, result{Move: resize, To: 6}},
+		"as many as needed":        {3, demandView{Current: 3, Peak: 3}, nil, result{Reason: active}},
+		"fewer, within the delay":  {5, demandView{Current: 1, Peak: 5, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
+		"down to the peak":         {5, demandView{Current: 1, Peak: 3}, nil, result{Move: resize, To: 3}},
+		"an earlier peak":          {2, demandView{Current: 1, Peak: 5}, nil, result{Reason: active}},
+		"down to the minimum":      {5, demandView{Min: 2}, nil, result{Move: resize, To: 2}},
+		"at a minimum of one":      {1, demandView{Min: 1}, nil, result{Reason: active}},
+		"from zero to the minimum": {0, demandView{Min: 2}, nil, result{Move: resize, To: 2}},
+		"above the maximum":        {9, demandView{Current: 9, Peak: 6, Unknown: "silent"}, nil, result{Move: resize, To: 6}},
+		"unknown demand":           {4, demandView{Current: 4, Peak: 4, Unknown: "silent"}, nil, result{Reason: unknown, Again: zeroRetry}},
+
+		"asleep":                       {0, demandView{}, nil, result{Reason: v1alpha1.ReasonAsleep}},
+		"the first job":                {0, demandView{Current: 4, Peak: 4}, waiting, result{Move: wake, To: 1}},
+		"no jobs, several workers":     {4, demandView{}, nil, result{Move: resize, To: 1}},
+		"no jobs, one worker":          {1, demandView{}, nil, result{Move: sleep}},
+		"no jobs, within the delay":    {1, demandView{Peak: 1, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
+		"jobs between two reports":     {1, demandView{}, workers(make1("a").idle(time.Minute)), result{Reason: active, Again: idleFor - time.Minute}},
+		"the last worker never starts": {1, demandView{}, workers(make1("a").pending()), result{Move: sleep}},
+		"only a draining worker is busy": {1, demandView{}, func(v *zeroView) {
+			v.Flows[0], v.Workers = zeroFlow{Name: "orders", InFlight: 1}, workersOf(make1("a").idle(time.Hour), make1("b").marked(1).draining(1))
+		}, result{Move: sleep}},
+		"it could never wake": {1, demandView{}, func(v *zeroView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
+
+		"a ScaledObject": {
+			2, demandView{Current: 5, Peak: 5}, func(v *zeroView) { v.ScaledObject = "x" },
+			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledHolds},
+		},
+		"more jobs, KEDA is not known":  {2, demandView{Current: 5, Peak: 5}, kedaUnknown, result{Move: resize, To: 5}},
+		"fewer jobs, KEDA is not known": {5, demandView{Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: zeroRetry}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := idler()
+			v.Replicas, v.Demand, tc.demand.Max = tc.replicas, &tc.demand, 6
+			if tc.edit != nil {
+				tc.edit(&v)
+			}
+			plan := planZero(v)
+			if diff := cmp.Diff(tc.want, result{plan.Move, plan.To, plan.Condition.Reason, plan.Again}); diff != "" {
+				t.Errorf("plan (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestDemandWindowKeepsEachPeakForTheDelay(t *testing.T) {
+	const delay = 10 * time.Second
+	w := demandWindow{current: 2}
+	for _, step := range []struct{ at, demand, peak, lasts int }{
+		{0, 0, 2, 10}, // the replicas that a new leader finds
+		{1, 6, 6, 0},
+		{100, 4, 6, 10}, // the delay counts from the end of a demand
+		{103, 1, 6, 7},
+		{105, 2, 6, 5},
+		{110, 2, 4, 3},
+		{112, 4, 4, 0},
+		{113, 0, 4, 10},
+		{123, 0, 0, 0},
+	} {
+		peak, lasts := w.record(step.demand, time.Unix(int64(step.at), 0), delay)
+		if peak != step.peak || lasts != time.Duration(step.lasts)*time.Second {
+			t.Errorf("after %+v: the peak is %d for %s", step, peak, lasts)
+		}
+	}
+}
+
+func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
+	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Obj()
+	pool.Spec.Concurrency, pool.Spec.Autoscaling = 2, v1alpha1.AutoscalingSpec{MinReplicas: ptr.To[int32](1), MaxReplicas: 6}
+	s := newSite(t, pool, builders.MakePool("others", "shop", "orders").UID("other-uid").Obj())
+	s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"},
+		&protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: 12})
+	o, err := s.r.observe(t.Context(), pool, s.r.memory.of(pool.UID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := s.r.observeDemand(t.Context(), o, &zeroBook{}, time.Minute)
+	if diff := cmp.Diff(&demandView{Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
+		t.Errorf("demand (-want +got):\n%s", diff)
+	}
+}
