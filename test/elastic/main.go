@@ -44,7 +44,7 @@ func command(ctx context.Context) error {
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace")
 	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, for a quick trial; the HPA's period and grace periods stay")
 	flag.DurationVar(&o.window, "window", 30*time.Second, "the HPAs' stabilization window for scaling down")
-	flag.Func("systems", "comma-separated `names` from pool, deployment, tuned and job (default all)", func(names string) (err error) {
+	flag.Func("systems", "comma-separated `names` from autoscaling, pool, deployment, tuned and job (default all)", func(names string) (err error) {
 		o.systems, err = chooseSystems(names)
 		return err
 	})

@@ -68,7 +68,7 @@ func (b *bench) run(ctx context.Context, t trace) (*record, error) {
 func (b *bench) applyAutoscalers(ctx context.Context) error {
 	var documents []string
 	for _, s := range b.systems {
-		if s.Kind == kindJob {
+		if !s.HPA {
 			continue
 		}
 		text, err := render("autoscaler", b.values(s))

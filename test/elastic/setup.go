@@ -47,7 +47,7 @@ type bench struct {
 	cleanups []func()
 }
 
-// setUp leaves each autoscaled system with one ready worker. Call close even if it fails.
+// setUp leaves each system that has an HPA with one ready worker. Call close even if it fails.
 func (b *bench) setUp(ctx context.Context) error {
 	b.submitters = map[string]submitter{}
 	for _, step := range []func(context.Context) error{b.startCluster, b.startBroker, b.startRecorder, b.installSystems, b.startAdapter} {
@@ -120,7 +120,8 @@ func (b *bench) startBroker(ctx context.Context) (err error) {
 }
 
 func (b *bench) startRecorder(ctx context.Context) error {
-	b.recorder.histories = map[string]*history{}
+	// Times since the zero Time would all be never, so a pod that ends during setup would not end.
+	b.recorder.start, b.recorder.histories = time.Now(), map[string]*history{}
 	for _, s := range b.systems {
 		b.recorder.histories[s.Name] = &history{System: s, Pods: map[string]*podLife{}}
 	}
@@ -151,6 +152,12 @@ func (b *bench) installSystems(ctx context.Context) error {
 	if err := b.kubectl.Do(ctx, "cordon", drainedNode); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(b.systems, func(s system) bool { return s.Kind == kindPool }) {
+		if err := b.kubectl.Install(ctx, ".", b.images, "replicas=1",
+			"scaler.enabled=true", "scaler.replicas=1", "scaler.keda.enabled=true", "scaler.externalMetrics=Disabled"); err != nil {
+			return err
+		}
+	}
 	for _, s := range b.systems {
 		say("installing: %s", s.Title)
 		if err := b.kubectl.Do(ctx, "create", "namespace", s.Name); err != nil {
@@ -175,14 +182,10 @@ func (b *bench) installConsumers(ctx context.Context, s system) (err error) {
 }
 
 func (b *bench) installPool(ctx context.Context, s system) (err error) {
-	if err := b.kubectl.Install(ctx, ".", b.images, "replicas=1",
-		"scaler.enabled=true", "scaler.replicas=1", "scaler.keda.enabled=true", "scaler.externalMetrics=Disabled"); err != nil {
-		return err
-	}
 	if err := b.applyWorkload(ctx, s, "wait", "--for=condition=Ready", "workpullingflow/jobs", "workerpool/workers"); err != nil {
 		return err
 	}
-	if b.submitters[s.Name], err = b.intakeSubmitter(ctx, s); err != nil {
+	if b.submitters[s.Name], err = b.intakeSubmitter(ctx, s); err != nil || !s.HPA {
 		return err
 	}
 	if err := b.connectScaler(ctx, s); err != nil {

@@ -25,12 +25,15 @@ type system struct {
 	Mode string
 	// GraceSeconds is the pod's termination grace period. 0 leaves the default.
 	GraceSeconds int
+	// HPA says that a HorizontalPodAutoscaler scales the system. A pool without one has spec.autoscaling.
+	HPA bool
 }
 
 var allSystems = []system{
-	{Name: "pool", Title: "WorkerPool", APIVersion: "workpulling.dev/v1alpha1", Kind: kindPool, Mode: "http"},
-	{Name: "deployment", Title: "Deployment, default grace", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume"},
-	{Name: "tuned", Title: "Deployment, tuned", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", GraceSeconds: 120},
+	{Name: "autoscaling", Title: "WorkerPool, built-in autoscaling", Kind: kindPool, Mode: "http"},
+	{Name: "pool", Title: "WorkerPool, HPA", APIVersion: "workpulling.dev/v1alpha1", Kind: kindPool, Mode: "http", HPA: true},
+	{Name: "deployment", Title: "Deployment, default grace", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", HPA: true},
+	{Name: "tuned", Title: "Deployment, tuned", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", GraceSeconds: 120, HPA: true},
 	{Name: "job", Title: "Job per message", Kind: kindJob, Mode: "once", GraceSeconds: 120},
 }
 
