@@ -103,7 +103,11 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, book *ze
 
 // scaleMetrics computes the numbers that the scaler would serve for the pool.
 func (r *Reconciler) scaleMetrics(ctx context.Context, o *observation) scalemetrics.Numbers {
-	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Pools: []v1alpha1.WorkerPool{*o.pool}}
+	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Pools: []v1alpha1.WorkerPool{*o.pool}, Draining: map[string]bool{}}
+	// The report of a drain comes a second late, when a replacement that no job needs would exist.
+	for _, w := range o.snapshot.Workers {
+		world.Draining[w.UID] = !w.live() && !w.Terminal
+	}
 	listed := map[string]bool{o.pool.Name: true}
 	for _, s := range o.sources {
 		if s.flow == nil {

@@ -114,3 +114,26 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}
 }
+
+func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
+	for name, tc := range map[string]struct {
+		worker *workerBuilder
+		want   int64
+	}{
+		"live":    {make1("a"), 1},
+		"marked":  {make1("a").marked(0), 0},
+		"evicted": {make1("a").terminating(), 0},
+		"dead":    {make1("a").terminal(), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, o := newSite(t), observed(snapshotOf(1, tc.worker))
+			s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"}, &protocolv1.FlowStats{
+				FlowUid: string(o.sources[0].flow.UID), State: runtimeconfig.StateRunning, InFlight: 1,
+				Workers: []*protocolv1.BoundWorker{{PodUid: "a", Pool: o.pool.Name, InFlight: 1, Started: 1}},
+			})
+			if got := s.r.scaleMetrics(t.Context(), o); got.Desired != tc.want || got.Unknown != "" {
+				t.Errorf("got %+v, want a demand of %d", got, tc.want)
+			}
+		})
+	}
+}

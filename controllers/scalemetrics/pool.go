@@ -22,7 +22,7 @@ func (w World) Snapshot() Snapshot {
 	takers := w.takers(flows)
 	for i := range w.Pools {
 		pool := &w.Pools[i]
-		out[Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}] = poolNumbers(pool, flows, takers)
+		out[Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}] = w.poolNumbers(pool, flows, takers)
 	}
 	return out
 }
@@ -31,7 +31,7 @@ func (w World) Snapshot() Snapshot {
 // pool that pulls from them.
 func (w World) PoolNumbers(pool *v1alpha1.WorkerPool) Numbers {
 	flows := w.reports()
-	return poolNumbers(pool, flows, w.takers(flows))
+	return w.poolNumbers(pool, flows, w.takers(flows))
 }
 
 // reports returns what is known of each flow.
@@ -73,7 +73,7 @@ func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
 }
 
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
-func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
+func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
 	sum, slots := Numbers{UID: pool.UID}, int64(0)
 	var why, unknownDepths []string
 	exists, unheard := false, true
@@ -99,7 +99,7 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 			slots += startable
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
 		}
-		held, needed := inFlight(h, pool.Name)
+		held, needed := w.inFlight(h, pool.Name)
 		sum.InFlight += held
 		slots += needed
 	}
@@ -120,7 +120,7 @@ func poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[
 // inFlight counts the jobs of a flow that workers of a pool hold, and the slots that the
 // pool's replicas need for them. A draining worker is no replica: it finishes what it has started,
 // and hands the rest back.
-func inFlight(h heard, pool string) (held, slots int64) {
+func (w World) inFlight(h heard, pool string) (held, slots int64) {
 	var going int64
 	for _, worker := range h.report.GetWorkers() {
 		if worker.Pool != pool {
@@ -128,7 +128,7 @@ func inFlight(h heard, pool string) (held, slots int64) {
 		}
 		n := bounded(int64(worker.InFlight))
 		held += n
-		if worker.Draining {
+		if worker.Draining || w.Draining[worker.PodUid] {
 			going += min(bounded(int64(worker.Started)), n)
 		}
 	}

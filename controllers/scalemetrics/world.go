@@ -21,6 +21,8 @@ type World struct {
 	Sources []v1alpha1.JobSource
 	// Report returns the newest report of a flow.
 	Report func(types.NamespacedName) (flowstats.Snapshot, bool)
+	// Draining are the UIDs of worker pods that count as draining before a report says so.
+	Draining map[string]bool
 }
 
 // Observer looks at the world from the operator's leader.
