@@ -19,7 +19,7 @@ var Replacing = []string{"template", "flows", "handler.command", "producer.templ
 // Pool are the edits of a WorkerPool.
 var Pool = []Edit{
 	{Field: "runtime.updatePolicy", Patch: `{"spec":{"runtime":{"updatePolicy":"Rolling"}}}`, Undo: `{"spec":{"runtime":{"updatePolicy":"OnNextRollout"}}}`},
-	{Field: "autoscaling.maxReplicas", Patch: `{"spec":{"autoscaling":{"maxReplicas":4}}}`},
+	{Field: "autoscaling.maxReplicas", Patch: `{"spec":{"autoscaling":{"maxReplicas":3}}}`},
 	{Field: "autoscaling.minReplicas", Patch: `{"spec":{"autoscaling":{"minReplicas":1}}}`},
 	{Field: "autoscaling.scaleDownDelaySeconds", Patch: `{"spec":{"autoscaling":{"scaleDownDelaySeconds":3600}}}`, Undo: `{"spec":{"autoscaling":null}}`},
 	{Field: "concurrency", Patch: `{"spec":{"concurrency":3}}`},
