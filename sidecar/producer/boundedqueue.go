@@ -115,11 +115,11 @@ func (q *boundedQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 }
 
 func (q *boundedQueue) admit(bytes int) error {
-	percent, held := int64(durablePercent), "the index of the backlog"
+	held := "the index of the backlog"
 	if q.volatile {
-		percent, held = volatilePercent, "jobs, dead letters and the ids of spec.deduplicationWindowSeconds"
+		held = "jobs, dead letters and the ids of spec.deduplicationWindowSeconds"
 	}
-	if q.budget.Admit(int64(bytes), percent) {
+	if q.budget.Admit(int64(bytes), newJobsPercent) {
 		return nil
 	}
 	return fmt.Errorf("%w: the producer's memory, which holds %s, is used up; %s", queue.ErrFull, held, heap.Remedy)
