@@ -122,8 +122,8 @@ func (c cgroup) write(name, value string) error {
 func field(text, word string) int {
 	words := strings.Fields(text)
 	if i := slices.Index(words, word); i >= 0 && i+1 < len(words) {
-		n, _ := strconv.Atoi(words[i+1])
-		return n
+		n, _ := strconv.ParseFloat(words[i+1], 64) // metrics write a million as 1e+06
+		return int(n)
 	}
 	return 0
 }
