@@ -18,9 +18,6 @@ const structuredOverhead = 64 << 10
 // minBatchBytes is the size that a batch may have however small the flow's payloads are.
 const minBatchBytes = 8 << 20
 
-// memoryLowersLimit is runtimeconfig.MemoryLowersLimit as a sentence.
-const memoryLowersLimit = "If the flow allows more, its producer lacks the memory: " + heap.Remedy + "."
-
 // bodyLimit returns the largest body of a media type, in bytes.
 func (i *Intake) bodyLimit(kind string) int {
 	switch kind {
@@ -34,15 +31,16 @@ func (i *Intake) bodyLimit(kind string) int {
 
 // bodyTooLarge names the limit that a body of a media type has exceeded.
 func (i *Intake) bodyTooLarge(kind string) problem {
-	switch kind {
-	case typeEvent:
+	switch limit := i.options.MaxPayload(); {
+	case kind == typeEvent && limit != i.options.MemoryPayloadBytes:
 		return kindTooLarge.because(fmt.Sprintf("An event in JSON format may have %d bytes: spec.payload.maxBytes of the flow (%d) plus room for "+
-			"Base64 and attributes. If the data itself fits, send it in binary mode; otherwise store it elsewhere and submit a reference. %s",
-			i.bodyLimit(kind), i.options.MaxPayload(), memoryLowersLimit))
-	case typeEventBatch:
+			"Base64 and attributes. If the data itself fits, send it in binary mode; otherwise store it elsewhere and submit a reference.",
+			i.bodyLimit(kind), limit))
+	case kind == typeEventBatch:
 		return kindTooLarge.because(fmt.Sprintf("A batch may have %d bytes in all. Split it, or send one event per line as %s.", i.bodyLimit(kind), typeLines))
+	default:
+		return i.payloadTooLarge(limit)
 	}
-	return tooLarge(int64(i.options.MaxPayload()))
 }
 
 func (i *Intake) outOfMemory() problem {
@@ -139,8 +137,12 @@ func checkCoding(w http.ResponseWriter, r *http.Request) error {
 	return kindEncoded.problem()
 }
 
-func tooLarge(limit int64) problem {
+// payloadTooLarge names the setting that limit comes from.
+func (i *Intake) payloadTooLarge(limit int) problem {
+	if limit == i.options.MemoryPayloadBytes {
+		return kindTooLarge.because(fmt.Sprintf("The producer's memory limit allows payloads of only %d bytes. To use all of spec.payload.maxBytes, "+
+			"%s of the flow. The producer is replaced at once if spec.runtime.updatePolicy is Rolling.", limit, heap.Remedy))
+	}
 	return kindTooLarge.because(fmt.Sprintf(
-		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference. %s",
-		limit, memoryLowersLimit))
+		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference.", limit))
 }

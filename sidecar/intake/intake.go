@@ -47,6 +47,8 @@ type Options struct {
 	Neighbours Neighbours
 	// MaxPayload is the flow's limit for one payload in bytes; it may change (1 MiB where nil).
 	MaxPayload func() int
+	// MemoryPayloadBytes is the value to which the memory limit lowers a larger MaxPayload; 0 for none.
+	MemoryPayloadBytes int
 	// Relay passes requests on while another process takes the jobs of the flow; nil where there is no other.
 	Relay *Relay
 	// Backup serves export and import; nil refuses them.

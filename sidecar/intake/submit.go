@@ -160,7 +160,7 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 	for n, one := range jobs {
 		answers[n] = answer{id: one.job.MessageID, err: one.err}
 		if len(one.job.Payload) > limit {
-			answers[n].err = tooLarge(int64(limit))
+			answers[n].err = i.payloadTooLarge(limit)
 		}
 		if answers[n].err == nil {
 			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner})

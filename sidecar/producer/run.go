@@ -234,11 +234,12 @@ func (s *sidecar) openIntake(
 	}
 	s.intake = intake.New(intake.Options{
 		Name: document.Flow, Flow: flow{s.member}, Authorizer: authorizer, Neighbours: s.neighbours(), Relay: s.relay,
-		MaxPayload: func() int { return maxPayload(s.document.Load().Value) },
-		Backup:     queueBackup{s},
-		Halted:     s.member.halted,
-		Volatile:   document.QueueType == queueMemory,
-		Log:        s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
+		MaxPayload:         func() int { return maxPayload(s.document.Load().Value) },
+		MemoryPayloadBytes: int(s.memory.Share(jobShare)),
+		Backup:             queueBackup{s},
+		Halted:             s.member.halted,
+		Volatile:           document.QueueType == queueMemory,
+		Log:                s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
 
 		MemoryBytes: s.memory.bodyBytes(), OnMemoryFull: s.memory.bodiesFull, Reserve: s.memory.reserveRequest(),
 
