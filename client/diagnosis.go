@@ -22,7 +22,8 @@ func (o observation) diagnose() Diagnosis {
 	}
 	return cmp.Or(
 		o.flowNotReady(), o.producerStopped(), o.everyJobFails(), o.noWorkers(), o.stalled(), o.sourceFailing(),
-		o.poolShortOfWorkers(), o.needsAttention(), o.messagesSetAside(), o.flowCaution(), o.producerUnreachable(), o.activity(),
+		o.poolShortOfWorkers(), o.needsAttention(), o.messagesSetAside(), o.flowCaution(), o.producerUnreachable(), o.rivalAutoscalers(),
+		o.activity(),
 	)
 }
 
@@ -102,7 +103,7 @@ func (o observation) fromCondition(subject, resource, name string, c metav1.Cond
 	if slices.Contains(passing, c.Reason) {
 		return finding(HealthWarning, c.Reason, cause, "wait, and if this lasts, "+details)
 	}
-	if i := strings.LastIndex(cause, "; "); i > 0 && slices.Contains(withOwnRemedy, c.Reason) {
+	if i := strings.LastIndex(cause, "; "); i > 0 && (slices.Contains(withOwnRemedy, c.Reason) || cause[i+2:] == runtimeconfig.MemoryRemedy) {
 		return finding(HealthError, c.Reason, cause[:i], cause[i+2:])
 	}
 	return finding(HealthError, c.Reason, cause, cmp.Or(remedies[c.Reason], details))
@@ -225,6 +226,17 @@ func (o observation) poolShortOfWorkers() Diagnosis {
 	}
 	d.Health = HealthWarning
 	return d
+}
+
+// rivalAutoscalers explains a pool that may not scale, because it has more than one autoscaler.
+func (o observation) rivalAutoscalers() Diagnosis {
+	for _, pool := range o.pools {
+		if c := condition(pool.Status.Conditions, v1alpha1.ConditionScalingActive, metav1.ConditionFalse); c.Reason == v1alpha1.ReasonAutoscalerAmbiguous {
+			cause, _, _ := strings.Cut(c.Message, "; ")
+			return finding(HealthWarning, c.Reason, "Pool "+pool.Name+" has more than one autoscaler: "+cause, "remove all but one")
+		}
+	}
+	return Diagnosis{}
 }
 
 // flagged returns the message of a condition that is True, unless the producer knows better.

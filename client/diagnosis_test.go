@@ -83,6 +83,21 @@ var diagnoses = map[string]struct {
 		func(o *observation) { o.breakPool(1, v1alpha1.ReasonQuotaExceeded, "exceeded quota; raise the quota") },
 		"Warning QuotaExceeded: Pool p is short of workers: exceeded quota; raise the quota.",
 	},
+	"a sidecar without memory": {
+		func(o *observation) {
+			o.breakPool(1, v1alpha1.ReasonPodsFailing, "it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory")
+		},
+		"Warning PodsFailing: Pool p is short of workers: it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory.",
+	},
+	"two autoscalers": {
+		func(o *observation) {
+			o.pools[0].Status.Conditions = append(o.pools[0].Status.Conditions, metav1.Condition{
+				Type: v1alpha1.ConditionScalingActive, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonAutoscalerAmbiguous,
+				Message: "HorizontalPodAutoscaler h targets the pool; remove one of them",
+			})
+		},
+		"Warning AutoscalerAmbiguous: Pool p has more than one autoscaler: HorizontalPodAutoscaler h targets the pool; remove all but one.",
+	},
 	"small-backlog.yaml": {
 		func(o *observation) { o.scaleToZero(); o.report.Counts.Runnable, o.report.BacklogFull = 5, true },
 		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`.",

@@ -259,7 +259,7 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *r
 		Name: pod.Name, UID: string(pod.UID), Age: now.Sub(pod.CreationTimestamp.Time),
 		Revision: pod.Labels[v1alpha1.LabelRevision], RuntimeRevision: pod.Annotations[v1alpha1.AnnotationRuntimeRevision],
 		Terminating: pod.DeletionTimestamp != nil, Terminal: podhealth.IsTerminal(pod),
-		Started: podhealth.RuntimeStarted(pod), Ready: podhealth.IsReady(pod), blocked: podhealth.RuntimeBlocked(pod),
+		Started: podhealth.MayHoldJobs(pod), Ready: podhealth.IsReady(pod), blocked: podhealth.RuntimeBlocked(pod),
 		Counted:  pod.Labels[v1alpha1.LabelPoolUID] == string(pool.UID),
 		Draining: draining, AskedFor: askedFor, Evictable: evictableOf(pod), pod: pod,
 	}

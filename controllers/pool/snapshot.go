@@ -50,7 +50,7 @@ type Worker struct {
 	// Terminating pods are being deleted, by anyone; terminal ones have ended and will not run again.
 	Terminating bool
 	Terminal    bool
-	// Started says that the runtime has run in the pod. Where it has not, the pod holds no job.
+	// Started is false if the pod holds no job, because its runtime never ran or keeps crashing before the app.
 	Started bool
 	Ready   bool
 	// Counted says that the pod is in the selector of the pool; Mislabelled, that it lacks a label it should have.

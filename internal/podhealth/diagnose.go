@@ -50,15 +50,17 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) Problem {
 			"pod %s: container %s cannot be started: %s", pod.Name, status.Name, said(waiting))}
 	case "CrashLoopBackOff":
 		exit := "it ends again and again"
+		remedy := fmt.Sprintf("see kubectl logs -n %s %s -c %s --previous", pod.Namespace, pod.Name, status.Name)
 		if last := status.LastTerminationState.Terminated; last != nil {
 			exit = fmt.Sprintf("it ended with exit code %d (%s)", last.ExitCode, last.Reason)
+			if last.Reason == "OOMKilled" && (status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway) {
+				remedy = runtimeconfig.MemoryRemedy
+			}
 		}
 		if status.Name == runtimeconfig.ContainerInstall && runsCommand(pod) {
 			exit += fmt.Sprintf("; if the runtime image %q predates spec.handler.command, upgrade it to the operator's version", status.Image)
 		}
-		return Problem{v1alpha1.ReasonPodsFailing, fmt.Sprintf(
-			"pod %s: container %s keeps failing: %s; see kubectl logs -n %s %s -c %s --previous",
-			pod.Name, status.Name, exit, pod.Namespace, pod.Name, status.Name)}
+		return Problem{v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing: %s; %s", pod.Name, status.Name, exit, remedy)}
 	}
 	return Problem{}
 }
@@ -127,8 +129,17 @@ func TerminalCause(pod *corev1.Pod) string {
 // RuntimeStarted says whether the runtime's container has ever run in this pod. Where it has not, no job has been there.
 func RuntimeStarted(pod *corev1.Pod) bool {
 	status, found := runtimeStatus(pod)
-	return found && (status.State.Running != nil || status.State.Terminated != nil ||
-		status.LastTerminationState.Terminated != nil || status.RestartCount > 0)
+	return found && hasRun(status)
+}
+
+func hasRun(status corev1.ContainerStatus) bool {
+	return status.State.Running != nil || status.State.Terminated != nil || status.LastTerminationState.Terminated != nil || status.RestartCount > 0
+}
+
+// MayHoldJobs is RuntimeStarted, but false for a runtime that keeps crashing before the app has
+// ever run. Such a worker cannot answer a drain, and has nothing to finish.
+func MayHoldJobs(pod *corev1.Pod) bool {
+	return RuntimeStarted(pod) && (!RuntimeBlocked(pod) || slices.ContainsFunc(pod.Status.ContainerStatuses, hasRun))
 }
 
 // RuntimeBlocked reports whether the runtime of a pod cannot start or keeps crashing. Such a pod

@@ -144,3 +144,33 @@ func TestRuntimeStartedAndAppSilent(t *testing.T) {
 		t.Errorf("everything runs and the sidecar is not ready: the app is silent since it started, not %s (%t)", since, silent)
 	}
 }
+
+func TestASidecarWithoutMemoryNamesItsLimitAndHoldsNoJobBeforeTheApp(t *testing.T) {
+	killed := func(name string) []corev1.ContainerStatus {
+		return []corev1.ContainerStatus{{
+			Name: name, State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}},
+			LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 137, Reason: "OOMKilled"}},
+		}}
+	}
+	running := func(name string) []corev1.ContainerStatus {
+		return []corev1.ContainerStatus{{Name: name, State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
+	}
+	const sidecar = runtimeconfig.ContainerSidecar
+	for name, tc := range map[string]struct {
+		sidecar, app          []corev1.ContainerStatus
+		wantRemedy, wantHolds bool
+	}{
+		"before the app": {killed(sidecar), []corev1.ContainerStatus{{Name: "app"}}, true, false},
+		"beside the app": {killed(sidecar), running("app"), true, true},
+		"only the app":   {running(sidecar), killed("app"), false, true},
+		"starting":       {running(sidecar), nil, false, true},
+	} {
+		pod := &corev1.Pod{Status: corev1.PodStatus{InitContainerStatuses: tc.sidecar, ContainerStatuses: tc.app}}
+		if got := Diagnose(pod).Message; strings.HasSuffix(got, runtimeconfig.MemoryRemedy) != tc.wantRemedy {
+			t.Errorf("%s: message %q", name, got)
+		}
+		if got := MayHoldJobs(pod); got != tc.wantHolds {
+			t.Errorf("%s: MayHoldJobs is %t", name, got)
+		}
+	}
+}
