@@ -48,7 +48,8 @@ func (v zeroView) planResize() zeroPlan {
 	case v.ScaledObjectUnknown != "" && to < v.Replicas:
 		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(zeroRetry)
 	default:
-		why := fmt.Sprintf("the demand is %d, and spec.autoscaling allows %d to %d", d.Current, d.Min, d.Max)
+		why := fmt.Sprintf("it was %d; the workers that jobs need are %d now and at most %d within the delay, and spec.autoscaling allows %d to %d",
+			v.Replicas, d.Current, max(d.Peak, d.Current), d.Min, d.Max)
 		return zeroPlan{Move: resize, To: to, Why: why}
 	}
 }
