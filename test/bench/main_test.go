@@ -55,3 +55,10 @@ func TestFlags(t *testing.T) {
 		t.Errorf("parsed as %+v: %v", o, err)
 	}
 }
+
+func TestTheRecordedCommandSurvivesMakeAndItsShell(t *testing.T) {
+	want := `make bench ARGS='-only "^(a|b)$$" -runs 3'`
+	if got := command([]string{"-only", "^(a|b)$", "-runs", "3"}); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

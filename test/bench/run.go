@@ -188,8 +188,15 @@ func publish(o options, arguments []string, machine report.Machine, results []re
 	return o.record("benchmark", document.Markdown())
 }
 
-// command is how to repeat an invocation. Make would swallow a single $.
+// command is how to repeat an invocation. Make would swallow a single $, and its shell would
+// interpret a regular expression without quotes.
 func command(arguments []string) string {
+	arguments = slices.Clone(arguments)
+	for i, argument := range arguments {
+		if strings.ContainsAny(argument, " |()*?[") {
+			arguments[i] = `"` + argument + `"`
+		}
+	}
 	return "make bench ARGS='" + strings.ReplaceAll(strings.Join(arguments, " "), "$", "$$") + "'"
 }
 
