@@ -138,9 +138,10 @@ func (b *Bed) hitProducer(ctx context.Context, f Fault, act *Act) error {
 func (b *Bed) fence(ctx context.Context, f Fault, act *Act) error {
 	shared := b.flows[slices.IndexFunc(b.flows, func(f *flow) bool { return f.shared })]
 	var p pod
-	if !prober.Await(ctx, takeoverLimit, time.Second, func(ctx context.Context) (found bool) {
-		p, found = b.active(ctx, shared)
-		return found
+	var epoch uint64
+	if !prober.Await(ctx, takeoverLimit, time.Second, func(ctx context.Context) bool {
+		p, epoch = b.owner(ctx, shared)
+		return epoch > 0
 	}) {
 		return errors.New("no producer says that it has the queue")
 	}
@@ -154,8 +155,8 @@ func (b *Bed) fence(ctx context.Context, f Fault, act *Act) error {
 		return err
 	}
 	taken := prober.Await(ctx, takeoverLimit, time.Second, func(ctx context.Context) bool {
-		next, found := b.active(ctx, shared)
-		return found && next.UID != p.UID
+		next, newest := b.owner(ctx, shared)
+		return next.UID != p.UID && newest > epoch
 	})
 	if taken {
 		prober.Pause(ctx, f.For)

@@ -183,21 +183,26 @@ func (b *Bed) submitter(f *flow) *http.Client {
 	}}
 }
 
-// metric reads a figure of a pod's runtime, the sum over its labels.
-func (b *Bed) metric(ctx context.Context, p pod, name string) (float64, error) {
+// metrics scrapes a pod's runtime.
+func (b *Bed) metrics(ctx context.Context, p pod) (harness.Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	url := "http://" + net.JoinHostPort(p.Status.PodIP, strconv.Itoa(runtimeconfig.PortMetrics)) + "/metrics"
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	answer, err := metricsClient.Do(request)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer answer.Body.Close()
-	metrics, err := harness.ReadMetrics(answer.Body)
+	return harness.ReadMetrics(answer.Body)
+}
+
+// metric reads a figure of a pod's runtime, the sum over its labels.
+func (b *Bed) metric(ctx context.Context, p pod, name string) (float64, error) {
+	metrics, err := b.metrics(ctx, p)
 	if err != nil {
 		return 0, err
 	}
@@ -210,12 +215,7 @@ func (b *Bed) metric(ctx context.Context, p pod, name string) (float64, error) {
 
 var metricsClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
-// active is the producer of a flow that says that it has the queue.
-func (b *Bed) active(ctx context.Context, f *flow) (pod, bool) {
-	for _, p := range b.view.pods(f.name, v1alpha1.RoleProducer) {
-		if value, err := b.metric(ctx, p, "workpulling_flow_member_active"); err == nil && value == 1 {
-			return p, true
-		}
-	}
-	return pod{}, false
+// owner returns the producer that owns a flow's queue and its epoch, which is 0 if none has loaded it.
+func (b *Bed) owner(ctx context.Context, f *flow) (pod, uint64) {
+	return harness.Owner(b.view.pods(f.name, v1alpha1.RoleProducer), func(p pod) (harness.Metrics, error) { return b.metrics(ctx, p) })
 }

@@ -323,15 +323,20 @@ func (b *Bed) intake(host string) (string, error) {
 	return netip.AddrPortFrom(at, runtimeconfig.PortIntake).String(), nil
 }
 
-// metric reads one figure of a pod's sidecar, the sum over its labels.
-func (b *Bed) metric(p *pod, name string) (float64, error) {
+// metrics scrapes a pod's sidecar.
+func (b *Bed) metrics(p *pod) (harness.Metrics, error) {
 	client := http.Client{Timeout: metricLimit, Transport: &http.Transport{DisableKeepAlives: true}}
 	answer, err := client.Get("http://" + p.port(runtimeconfig.PortMetrics) + "/metrics")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer answer.Body.Close()
-	metrics, err := harness.ReadMetrics(answer.Body)
+	return harness.ReadMetrics(answer.Body)
+}
+
+// metric reads one figure of a pod's sidecar, the sum over its labels.
+func (b *Bed) metric(p *pod, name string) (float64, error) {
+	metrics, err := b.metrics(p)
 	if err != nil {
 		return 0, err
 	}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/prober"
 )
 
@@ -23,22 +23,10 @@ const (
 	fencedLimit   = time.Minute
 )
 
-// active is the pod that says that it has the queue, nil where none does. One that is paused says nothing.
+// active returns the producer that owns the queue, or nil if none reports that it does.
 func (b *Bed) active() *pod {
-	pods := b.Node.podsOf(v1alpha1.RoleProducer)
-	says := make([]bool, len(pods))
-	var asks sync.WaitGroup
-	for i, p := range pods {
-		asks.Go(func() {
-			value, err := b.metric(p, "workpulling_flow_member_active")
-			says[i] = err == nil && value == 1
-		})
-	}
-	asks.Wait()
-	if at := slices.Index(says, true); at >= 0 {
-		return pods[at]
-	}
-	return nil
+	p, _ := harness.Owner(b.Node.podsOf(v1alpha1.RoleProducer), b.metrics)
+	return p
 }
 
 // follow keeps up with which producer has the queue, until ctx ends.
@@ -88,14 +76,19 @@ func (c *Chaos) fence(ctx context.Context, p *pod, longer time.Duration) (bool, 
 	if err != nil {
 		return false, nil // it was killed meanwhile
 	}
+	// The epoch is read after the counter, so the counter cannot include the end of this term.
+	_, epoch := harness.Owner([]*pod{p}, c.Bed.metrics)
+	if epoch == 0 {
+		return false, nil // it has not loaded the queue yet, or has lost it already
+	}
 	over, goOn := context.WithCancel(ctx)
 	defer goOn()
 	takeover := make(chan bool, 1)
 	go func() {
 		defer goOn()
 		taken := prober.Await(ctx, takeoverLimit, pollEvery, func(context.Context) bool {
-			next := c.Bed.active()
-			return next != nil && next != p
+			next, newest := harness.Owner(c.Bed.Node.podsOf(v1alpha1.RoleProducer), c.Bed.metrics)
+			return next != p && newest > epoch
 		})
 		if taken {
 			prober.Pause(ctx, longer)
