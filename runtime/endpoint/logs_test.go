@@ -3,6 +3,7 @@ package endpoint_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,8 +11,10 @@ import (
 
 	"github.com/go-logr/logr/funcr"
 
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -50,4 +53,41 @@ func TestB284_APersistentErrorSaysLittle(t *testing.T) {
 			t.Errorf("%d lines for %d failed submissions and %d refused workers", n, tries.Load(), refusals.Load())
 		}
 	})
+}
+
+func TestOnlyAFailureThatStopsTheFlowLogsTheRemedy(t *testing.T) {
+	for name, tt := range map[string]struct {
+		handOver bool
+		cause    error
+		want     bool
+	}{
+		"a takeover by another replica": {handOver: true, cause: queue.ErrFenced},
+		"the only producer is fenced":   {cause: queue.ErrFenced, want: true},
+		"a conflict in a shared queue":  {handOver: true, cause: queue.ErrConflict, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var logged atomic.Bool
+			failed := make(chan struct{})
+			q := &faultyQueue{WorkQueue: memoryQueue(t)}
+			f := newFlow(t, q)
+			f.options.HandOver = tt.handOver
+			f.options.OnFailed = func(delivery.Failed) { close(failed) }
+			f.options.Log = funcr.New(func(_, args string) {
+				if strings.Contains(args, "spec.recoverNonce") {
+					logged.Store(true)
+				}
+			}, funcr.Options{})
+			f.start(t)
+			submit(t, f, 0, 1)
+			q.set(tt.cause, nil)
+			job := jobNamed("refused")
+			if _, err := f.producer.Submit(t.Context(), job, endpoint.Digest(job)); !errors.Is(err, endpoint.ErrUnavailable) {
+				t.Fatalf("submitting: %v", err)
+			}
+			<-failed
+			if got := logged.Load(); got != tt.want {
+				t.Errorf("the log names spec.recoverNonce: %t, want %t", got, tt.want)
+			}
+		})
+	}
 }

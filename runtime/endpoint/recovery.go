@@ -1,10 +1,12 @@
 package endpoint
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // Recover begins anew after a terminal failure, with a fresh Controller that loads under the next epoch: the explicit respawn (G-163,
@@ -62,7 +64,9 @@ func (p *Producer) halt(f delivery.Failed) {
 func (p *Producer) failed(f delivery.Failed) {
 	p.failure = &f
 	p.failures.add(f.Stage)
-	p.log.Error(f.Cause, "reliable delivery failed; no job is taken or dispatched until spec.recoverNonce changes", "stage", f.Stage)
+	if takenOver := p.options.HandOver && errors.Is(f.Cause, queue.ErrFenced); !takenOver {
+		p.log.Error(f.Cause, "reliable delivery failed; no job is taken or dispatched until spec.recoverNonce changes", "stage", f.Stage)
+	}
 	p.submitter.refuseAll(ErrUnavailable)
 	p.waiters.refuseAll(ErrUnavailable)
 	for conn, out := range p.workers {
