@@ -41,8 +41,8 @@ type remembered struct {
 	evictable evictableBook
 	// heldSince is when the status that waits to be written was first held back.
 	heldSince time.Time
-	// zero is what was seen for the step between no worker and one.
-	zero zeroBook
+	// scale is what was seen for spec.autoscaling or spec.scaleToZero.
+	scale scaleMemory
 }
 
 func newMemory() *memory {

@@ -46,8 +46,8 @@ type observation struct {
 	hold          deletionHold
 	// pausedAt is the pool with the template of snapshot.PausedAt; nil without one.
 	pausedAt *v1alpha1.WorkerPool
-	// zero is what was decided about the step between no worker and one.
-	zero zeroPlan
+	// scale is what was decided about replicas, by spec.autoscaling or spec.scaleToZero.
+	scale scalePlan
 	// unable is why nothing can be done for the pool now, its running workers aside.
 	unable podhealth.Problem
 	// certificateTrouble is what a person has to look at before the certificate ends.

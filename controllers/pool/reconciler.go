@@ -154,7 +154,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		return ctrl.Result{RequeueAfter: pollEvery}, nil // the garbage collector is detaching the workers
 	}
 	if pool.DeletionTimestamp == nil {
-		o.zero = r.decideZero(ctx, o, known)
+		o.scale = r.decideScale(ctx, o, known)
 	}
 	if again, taken := r.move(ctx, o, known); taken {
 		return ctrl.Result{RequeueAfter: again}, nil // the edit brings the next look
@@ -372,8 +372,8 @@ func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duratio
 			next = min(next, wait)
 		}
 	}
-	if o.zero.Again > 0 {
-		next = min(next, o.zero.Again)
+	if o.scale.Again > 0 {
+		next = min(next, o.scale.Again)
 	}
 	if o.away() {
 		next = min(next, awayFor)

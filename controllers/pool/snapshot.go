@@ -50,7 +50,8 @@ type Worker struct {
 	// Terminating pods are being deleted, by anyone; terminal ones have ended and will not run again.
 	Terminating bool
 	Terminal    bool
-	// Started is false if the pod holds no job, because its runtime never ran or keeps crashing before the app.
+	// Started means that the pod may hold jobs, not that a container has started. It is false if
+	// the runtime never ran, or keeps crashing before the app has ever run.
 	Started bool
 	Ready   bool
 	// Counted says that the pod is in the selector of the pool; Mislabelled, that it lacks a label it should have.

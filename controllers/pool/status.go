@@ -115,7 +115,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal podh
 			"waiting for %d workers to finish their jobs, each for at most %s", t.live+t.leaving, s.DrainTimeout))
 	case !o.served():
 		return conditions.False(kind, accepted.Reason, accepted.Message)
-	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.zero.Condition.Reason != v1alpha1.ReasonCannotWake:
+	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.scale.Condition.Reason != v1alpha1.ReasonCannotWake:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0 until a job waits")
 	case s.desired() == 0 && t.live == 0:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0")
@@ -265,7 +265,7 @@ func drained(s Snapshot, t tally) conditions.Condition {
 // no workers, it is what the operator decided.
 func (o *observation) scalingActive() conditions.Condition {
 	const kind = v1alpha1.ConditionScalingActive
-	own := o.zero.Condition
+	own := o.scale.Condition
 	switch len(o.autoscalers) {
 	case 0:
 		if own.Type != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// zeroBook is what this process remembers of a pool that the operator scales.
-type zeroBook struct {
+// scaleMemory is what this process remembers of a pool that the operator scales.
+type scaleMemory struct {
 	// awakeSince is since when replicas is between 1 and the operator's maximum; zero while it is not.
 	awakeSince time.Time
 	// demand is nil while the operator does not follow the pool's demand.
@@ -27,7 +27,7 @@ type zeroBook struct {
 }
 
 // awake says for how long replicas has been between 1 and limit, and starts the count.
-func (b *zeroBook) awake(replicas, limit int, now time.Time) time.Duration {
+func (b *scaleMemory) awake(replicas, limit int, now time.Time) time.Duration {
 	switch {
 	case replicas < 1 || replicas > limit:
 		b.awakeSince = time.Time{}
@@ -38,8 +38,8 @@ func (b *zeroBook) awake(replicas, limit int, now time.Time) time.Duration {
 	return now.Sub(b.awakeSince)
 }
 
-// zeroView is what is known without asking anybody.
-func (r *Reconciler) zeroView(o *observation, known *remembered) zeroView {
+// scaleView is what is known without asking anybody.
+func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 	now, spec := r.Clock.Now(), &o.pool.Spec
 	var limit, idleSeconds int32
 	switch {
@@ -48,14 +48,14 @@ func (r *Reconciler) zeroView(o *observation, known *remembered) zeroView {
 	case spec.ScaleToZero != nil:
 		limit, idleSeconds = 1, spec.ScaleToZero.IdleSeconds
 	default:
-		known.zero = zeroBook{}
-		return zeroView{}
+		known.scale = scaleMemory{}
+		return scaleView{}
 	}
-	v := zeroView{
+	v := scaleView{
 		Set: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(idleSeconds) * time.Second,
 		Workers: o.snapshot.Workers, Strict: o.strict(),
 	}
-	v.Awake = known.zero.awake(v.Replicas, int(limit), now)
+	v.Awake = known.scale.awake(v.Replicas, int(limit), now)
 	for _, h := range o.autoscalers {
 		v.Autoscalers = append(v.Autoscalers, h.Name)
 	}
@@ -63,15 +63,15 @@ func (r *Reconciler) zeroView(o *observation, known *remembered) zeroView {
 		// What a worker may not bind to is no reason to make one.
 		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.model().ServiceAccount()) {
 			live, _ := r.Stats.Live(s.key(o.pool.Namespace))
-			v.Flows = append(v.Flows, s.zero(live, now))
+			v.Flows = append(v.Flows, s.load(live, now))
 		}
 	}
 	return v
 }
 
-// zero is the flow by its newest report.
-func (s pullSource) zero(live flowstats.Snapshot, now time.Time) zeroFlow {
-	f := zeroFlow{Name: s.name, Unknown: s.unknown(live, now)}
+// load is the flow by its newest report.
+func (s pullSource) load(live flowstats.Snapshot, now time.Time) flowLoad {
+	f := flowLoad{Name: s.name, Unknown: s.unknown(live, now)}
 	if f.Unknown != "" {
 		return f
 	}

@@ -111,7 +111,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 	}{
 		"may they submit":           {&answering{}, askTrap, submitHolds},
 		"they may submit":           {&answering{allowed: []string{"orders"}}, askTrap, trapHolds},
-		"may they submit, unknown":  {&answering{err: forbidden}, askTrap, zeroRetry},
+		"may they submit, unknown":  {&answering{err: forbidden}, askTrap, scaleRetry},
 		"is there a ScaledObject":   {&answering{objects: scaledObjectsOf(v1alpha1.KindWorkerPool, "packers")}, askScaled, scaledHolds},
 		"is there one, unknown":     {&answering{err: forbidden}, askScaled, scaledHolds},
 		"there is none: each time":  {&answering{}, askScaled, 0},
@@ -174,18 +174,18 @@ func TestScaledObject(t *testing.T) {
 }
 
 // A report counts only where it is of this very flow, fresh, and of a queue that is loaded.
-func TestZeroFlow(t *testing.T) {
+func TestFlowLoad(t *testing.T) {
 	key := types.NamespacedName{Namespace: "shop", Name: "orders"}
 	cases := map[string]struct {
 		edit    func(*protocolv1.FlowStats)
 		after   func(*flowstats.Registry, *clocktesting.FakeClock)
 		unknown string
-		want    zeroFlow
+		want    flowLoad
 	}{
-		"quiet":                       {after: func(_ *flowstats.Registry, c *clocktesting.FakeClock) { c.Step(10 * time.Second) }, want: zeroFlow{Quiet: 10 * time.Second}},
-		"busy":                        {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.InFlight = 3, 2 }, want: zeroFlow{Waiting: 3, InFlight: 2}},
-		"draining":                    {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateDraining }, want: zeroFlow{Waiting: 3}},
-		"suspended":                   {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateSuspended }, want: zeroFlow{Waiting: 3, Suspended: true}},
+		"quiet":                       {after: func(_ *flowstats.Registry, c *clocktesting.FakeClock) { c.Step(10 * time.Second) }, want: flowLoad{Quiet: 10 * time.Second}},
+		"busy":                        {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.InFlight = 3, 2 }, want: flowLoad{Waiting: 3, InFlight: 2}},
+		"draining":                    {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateDraining }, want: flowLoad{Waiting: 3}},
+		"suspended":                   {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateSuspended }, want: flowLoad{Waiting: 3, Suspended: true}},
 		"loading":                     {edit: func(s *protocolv1.FlowStats) { s.State = runtimeconfig.StateLoading }, unknown: "loads its queue"},
 		"failed":                      {edit: func(s *protocolv1.FlowStats) { s.State = runtimeconfig.StateFailed }, unknown: "has failed"},
 		"in no state":                 {edit: func(s *protocolv1.FlowStats) { s.State = "" }, unknown: `is in state ""`},
@@ -209,7 +209,7 @@ func TestZeroFlow(t *testing.T) {
 				tc.after(registry, clock)
 			}
 			live, _ := registry.Live(key)
-			got := pullSource{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()}.zero(live, clock.Now())
+			got := pullSource{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()}.load(live, clock.Now())
 			if !strings.Contains(got.Unknown, tc.unknown) || (got.Unknown == "") != (tc.unknown == "") {
 				t.Errorf("unknown: %q, want %q", got.Unknown, tc.unknown)
 			}
@@ -226,7 +226,7 @@ func TestPausedScaledObjectHoldsThePoolAtZero(t *testing.T) {
 	for name, tc := range map[string]struct {
 		annotations map[string]string
 		err         error
-		want        zeroMove
+		want        scaleMove
 	}{
 		"not paused":       {want: wake},
 		"paused-replicas":  {annotations: map[string]string{prefix + "paused-replicas": "0"}, want: stay},
@@ -248,7 +248,7 @@ func TestPausedScaledObjectHoldsThePoolAtZero(t *testing.T) {
 			r.Stats.Accept(o.sources[0].key("shop"), &protocolv1.FlowStats{
 				FlowUid: "flow-uid", PodUid: "p", Session: "s", Epoch: 1, State: runtimeconfig.StateRunning, BacklogJobs: 1,
 			})
-			plan := r.decideZero(t.Context(), o, &remembered{})
+			plan := r.decideScale(t.Context(), o, &remembered{})
 			if plan.Move != tc.want || (plan.Condition.Reason == v1alpha1.ReasonScaledObjectPaused) != (tc.want == stay) {
 				t.Errorf("got %+v, want the move %q", plan, tc.want)
 			}

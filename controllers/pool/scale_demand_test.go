@@ -16,21 +16,21 @@ import (
 
 func TestReplicasFollowDemand(t *testing.T) {
 	type result struct {
-		Move   zeroMove
+		Move   scaleMove
 		To     int
 		Reason string
 		Again  time.Duration
 	}
 	const active, unknown = v1alpha1.ReasonAutoscalerActive, v1alpha1.ReasonMetricsUnknown
-	workers := func(builders ...*workerBuilder) func(*zeroView) {
-		return func(v *zeroView) { v.Workers = workersOf(builders...) }
+	workers := func(builders ...*workerBuilder) func(*scaleView) {
+		return func(v *scaleView) { v.Workers = workersOf(builders...) }
 	}
-	waiting := func(v *zeroView) { v.Flows[0].Waiting = 4 }
-	kedaUnknown := func(v *zeroView) { v.ScaledObjectUnknown = "cannot be asked" }
+	waiting := func(v *scaleView) { v.Flows[0].Waiting = 4 }
+	kedaUnknown := func(v *scaleView) { v.ScaledObjectUnknown = "cannot be asked" }
 	for name, tc := range map[string]struct {
 		replicas int
 		demand   demandView // Max is 6
-		edit     func(*zeroView)
+		edit     func(*scaleView)
 		want     result
 	}{
 		"more jobs":                {2, demandView{Current: 5, Peak: 5}, nil, result{Move: resize, To: 5}},
@@ -43,7 +43,7 @@ func TestReplicasFollowDemand(t *testing.T) {
 		"at a minimum of one":      {1, demandView{Min: 1}, nil, result{Reason: active}},
 		"from zero to the minimum": {0, demandView{Min: 2}, nil, result{Move: resize, To: 2}},
 		"above the maximum":        {9, demandView{Current: 9, Peak: 6, Unknown: "silent"}, nil, result{Move: resize, To: 6}},
-		"unknown demand":           {4, demandView{Current: 4, Peak: 4, Unknown: "silent"}, nil, result{Reason: unknown, Again: zeroRetry}},
+		"unknown demand":           {4, demandView{Current: 4, Peak: 4, Unknown: "silent"}, nil, result{Reason: unknown, Again: scaleRetry}},
 
 		"asleep":                       {0, demandView{}, nil, result{Reason: v1alpha1.ReasonAsleep}},
 		"the first job":                {0, demandView{Current: 4, Peak: 4}, waiting, result{Move: wake, To: 1}},
@@ -52,17 +52,17 @@ func TestReplicasFollowDemand(t *testing.T) {
 		"no jobs, within the delay":    {1, demandView{Peak: 1, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
 		"jobs between two reports":     {1, demandView{}, workers(make1("a").idle(time.Minute)), result{Reason: active, Again: idleFor - time.Minute}},
 		"the last worker never starts": {1, demandView{}, workers(make1("a").pending()), result{Move: sleep}},
-		"only a draining worker is busy": {1, demandView{}, func(v *zeroView) {
-			v.Flows[0], v.Workers = zeroFlow{Name: "orders", InFlight: 1}, workersOf(make1("a").idle(time.Hour), make1("b").marked(1).draining(1))
+		"only a draining worker is busy": {1, demandView{}, func(v *scaleView) {
+			v.Flows[0], v.Workers = flowLoad{Name: "orders", InFlight: 1}, workersOf(make1("a").idle(time.Hour), make1("b").marked(1).draining(1))
 		}, result{Move: sleep}},
-		"it could never wake": {1, demandView{}, func(v *zeroView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
+		"it could never wake": {1, demandView{}, func(v *scaleView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
 
 		"a ScaledObject": {
-			2, demandView{Current: 5, Peak: 5}, func(v *zeroView) { v.ScaledObject = "x" },
+			2, demandView{Current: 5, Peak: 5}, func(v *scaleView) { v.ScaledObject = "x" },
 			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledHolds},
 		},
 		"more jobs, KEDA is not known":  {2, demandView{Current: 5, Peak: 5}, kedaUnknown, result{Move: resize, To: 5}},
-		"fewer jobs, KEDA is not known": {5, demandView{Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: zeroRetry}},
+		"fewer jobs, KEDA is not known": {5, demandView{Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: scaleRetry}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := idler()
@@ -70,7 +70,7 @@ func TestReplicasFollowDemand(t *testing.T) {
 			if tc.edit != nil {
 				tc.edit(&v)
 			}
-			plan := planZero(v)
+			plan := planScale(v)
 			if diff := cmp.Diff(tc.want, result{plan.Move, plan.To, plan.Condition.Reason, plan.Again}); diff != "" {
 				t.Errorf("plan (-want +got):\n%s", diff)
 			}
@@ -109,7 +109,7 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := s.r.observeDemand(t.Context(), o, &zeroBook{}, time.Minute)
+	got := s.r.observeDemand(t.Context(), o, &scaleMemory{}, time.Minute)
 	if diff := cmp.Diff(&demandView{Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}

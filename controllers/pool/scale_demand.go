@@ -36,25 +36,25 @@ func (d *demandView) active() conditions.Condition {
 }
 
 // planResize follows the demand down to one worker. The step to zero has checks of its own.
-func (v zeroView) planResize() zeroPlan {
+func (v scaleView) planResize() scalePlan {
 	d := v.Demand
 	switch to := max(d.target(v.Replicas), 1); {
 	case to == v.Replicas && d.Unknown != "":
-		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(zeroRetry)
+		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(scaleRetry)
 	case to == v.Replicas:
-		return zeroPlan{Condition: d.active(), Again: d.PeakFor}
+		return scalePlan{Condition: d.active(), Again: d.PeakFor}
 	case v.ScaledObject != "": // while it is paused, it has no HorizontalPodAutoscaler
 		return otherAutoscaler("ScaledObject " + v.ScaledObject).again(scaledHolds)
 	case v.ScaledObjectUnknown != "" && to < v.Replicas:
-		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(zeroRetry)
+		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(scaleRetry)
 	default:
 		why := fmt.Sprintf("it was %d; the workers that jobs need are %d now and at most %d within the delay, and spec.autoscaling allows %d to %d",
 			v.Replicas, d.Current, max(d.Peak, d.Current), d.Min, d.Max)
-		return zeroPlan{Move: resize, To: to, Why: why}
+		return scalePlan{Move: resize, To: to, Why: why}
 	}
 }
 
-func otherAutoscaler(name string) zeroPlan {
+func otherAutoscaler(name string) scalePlan {
 	return hold(v1alpha1.ReasonAutoscalerAmbiguous, name+" targets the pool, so spec.autoscaling only wakes it from 0; remove one of them")
 }
 
@@ -84,7 +84,7 @@ func (w *demandWindow) record(demand int, now time.Time, delay time.Duration) (p
 }
 
 // observeDemand returns nil for a pool whose demand the operator does not follow.
-func (r *Reconciler) observeDemand(ctx context.Context, o *observation, book *zeroBook, delay time.Duration) *demandView {
+func (r *Reconciler) observeDemand(ctx context.Context, o *observation, book *scaleMemory, delay time.Duration) *demandView {
 	if !o.pool.HasAutoscaling() || len(o.autoscalers) > 0 {
 		book.demand = nil
 		return nil

@@ -10,25 +10,25 @@ import (
 	"github.com/workpulling/workpulling/internal/conditions"
 )
 
-// zeroMove is a change of replicas that the operator makes.
-type zeroMove string
+// scaleMove is a change of replicas that the operator makes.
+type scaleMove string
 
 const (
 	// stay leaves replicas as they are.
-	stay zeroMove = ""
+	stay scaleMove = ""
 	// wake sets replicas from 0 to 1.
-	wake zeroMove = "Wake"
+	wake scaleMove = "Wake"
 	// sleep sets replicas from 1 to 0.
-	sleep zeroMove = "Sleep"
-	// resize sets replicas to zeroPlan.To, which is at least 1.
-	resize zeroMove = "Resize"
+	sleep scaleMove = "Sleep"
+	// resize sets replicas to scalePlan.To, which is at least 1.
+	resize scaleMove = "Resize"
 )
 
-// zeroRetry is how soon those are asked again who did not say that the last worker may go.
-const zeroRetry = 10 * time.Second
+// scaleRetry is how soon those are asked again who did not say that the last worker may go.
+const scaleRetry = 10 * time.Second
 
-// zeroView is all that the operator's choice of replicas depends on.
-type zeroView struct {
+// scaleView is all that the operator's choice of replicas depends on.
+type scaleView struct {
 	// Set says that spec.scaleToZero or spec.autoscaling is there.
 	Set      bool
 	Replicas int
@@ -37,7 +37,7 @@ type zeroView struct {
 	Demand *demandView
 	// Autoscalers are the HorizontalPodAutoscalers that target the pool.
 	Autoscalers []string
-	Flows       []zeroFlow
+	Flows       []flowLoad
 	// Strict names the flows that take a job only while a worker has room for it.
 	Strict []string
 	// Trap is why a pool without workers might never be woken, and TrapUnknown why that is not known. Empty for neither.
@@ -53,8 +53,8 @@ type zeroView struct {
 	PausedBy string
 }
 
-// zeroFlow is one flow of the pool.
-type zeroFlow struct {
+// flowLoad is the work that one flow has for the pool.
+type flowLoad struct {
 	Name string
 	// Unknown is why its numbers are not known; the numbers say nothing then.
 	Unknown string
@@ -69,9 +69,9 @@ type zeroFlow struct {
 	Quiet time.Duration
 }
 
-// zeroPlan is what to do, and what to say of it.
-type zeroPlan struct {
-	Move zeroMove
+// scalePlan is what to do, and what to say of it.
+type scalePlan struct {
+	Move scaleMove
 	// To is the value of replicas after the move.
 	To int
 	// Ask says that the rest depends on who has not been asked yet.
@@ -84,15 +84,15 @@ type zeroPlan struct {
 	Again time.Duration
 }
 
-// planZero decides on replicas. It is pure. Whatever is not known holds what there is.
-func planZero(v zeroView) zeroPlan {
+// planScale decides on replicas. It is pure. Whatever is not known holds what there is.
+func planScale(v scaleView) scalePlan {
 	switch {
 	case !v.Set:
-		return zeroPlan{}
+		return scalePlan{}
 	case v.Replicas == 0 && (v.Demand == nil || v.Demand.Min == 0):
 		return v.planWake()
 	case len(v.Autoscalers) > 0:
-		return zeroPlan{}
+		return scalePlan{}
 	case !v.lastWorkerMayGo() && v.Demand != nil:
 		return v.planResize()
 	case v.Replicas > 1:
@@ -103,27 +103,27 @@ func planZero(v zeroView) zeroPlan {
 	case v.unknownFlows() != "":
 		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.unknownFlows()) // the report that ends it is told
 	case v.TrapUnknown != "":
-		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.TrapUnknown).again(zeroRetry)
+		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.TrapUnknown).again(scaleRetry)
 	}
 	return v.planSleep()
 }
 
 // lastWorkerMayGo reports whether the step from 1 to 0 is the next one, and the operator's.
-func (v zeroView) lastWorkerMayGo() bool {
+func (v scaleView) lastWorkerMayGo() bool {
 	return v.Set && v.Replicas == 1 && len(v.Autoscalers) == 0 && (v.Demand == nil || v.Demand.target(v.Replicas) == 0)
 }
 
-func hold(reason, message string) zeroPlan {
-	return zeroPlan{Condition: conditions.False(v1alpha1.ConditionScalingActive, reason, message)}
+func hold(reason, message string) scalePlan {
+	return scalePlan{Condition: conditions.False(v1alpha1.ConditionScalingActive, reason, message)}
 }
 
-func (p zeroPlan) again(after time.Duration) zeroPlan {
+func (p scalePlan) again(after time.Duration) scalePlan {
 	p.Again = after
 	return p
 }
 
 // planWake wakes the pool for a job that waits. One that is in flight is with somebody else.
-func (v zeroView) planWake() zeroPlan {
+func (v scaleView) planWake() scalePlan {
 	var asleep []string
 	for _, f := range v.Flows {
 		switch {
@@ -131,9 +131,9 @@ func (v zeroView) planWake() zeroPlan {
 		case f.Suspended:
 			asleep = append(asleep, fmt.Sprintf("flow %q is suspended and wakes nothing", f.Name))
 		case f.Waiting > 0 && v.PausedBy != "":
-			return hold(v1alpha1.ReasonScaledObjectPaused, fmt.Sprintf("jobs of flow %q wait, but %s", f.Name, v.PausedBy)).again(zeroRetry)
+			return hold(v1alpha1.ReasonScaledObjectPaused, fmt.Sprintf("jobs of flow %q wait, but %s", f.Name, v.PausedBy)).again(scaleRetry)
 		case f.Waiting > 0:
-			return zeroPlan{Move: wake, To: 1, Why: fmt.Sprintf("jobs of flow %q wait", f.Name)}
+			return scalePlan{Move: wake, To: 1, Why: fmt.Sprintf("jobs of flow %q wait", f.Name)}
 		}
 	}
 	if len(v.Strict) > 0 {
@@ -144,12 +144,12 @@ func (v zeroView) planWake() zeroPlan {
 		return hold(v1alpha1.ReasonMetricsUnknown, "the pool has no workers, and whether jobs wait is not known: "+unknown)
 	}
 	text := append([]string{"the first job that waits wakes the pool"}, asleep...)
-	return zeroPlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAsleep, strings.Join(text, "; "))}
+	return scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAsleep, strings.Join(text, "; "))}
 }
 
 // planSleep lets the last worker go when nothing is there for it, and everybody who has to know says so.
-func (v zeroView) planSleep() zeroPlan {
-	one := zeroPlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonSleepsWhenIdle, v.sleepsWhenIdle())}
+func (v scaleView) planSleep() scalePlan {
+	one := scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonSleepsWhenIdle, v.sleepsWhenIdle())}
 	idle, flows := v.Awake, v.Flows
 	if v.Demand != nil {
 		// The demand has been 0 for IdleFor, so any jobs of the flows are not for this worker.
@@ -171,13 +171,13 @@ func (v zeroView) planSleep() zeroPlan {
 		one.Condition.Reason, one.Condition.Message = v1alpha1.ReasonLeftToScaledObject, fmt.Sprintf("ScaledObject %s takes the last worker away", v.ScaledObject)
 		return one
 	case v.ScaledObjectUnknown != "":
-		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.ScaledObjectUnknown).again(zeroRetry)
+		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.ScaledObjectUnknown).again(scaleRetry)
 	}
 	return v.askWorkers(one)
 }
 
 // askWorkers takes the word of the workers for it that they have been idle.
-func (v zeroView) askWorkers(one zeroPlan) zeroPlan {
+func (v scaleView) askWorkers(one scalePlan) scalePlan {
 	idle, answers := v.IdleFor, 0
 	for _, w := range v.Workers {
 		switch {
@@ -190,23 +190,23 @@ func (v zeroView) askWorkers(one zeroPlan) zeroPlan {
 		case !w.Started:
 			continue
 		case w.Work == nil:
-			return hold(v1alpha1.ReasonMetricsUnknown, fmt.Sprintf("the last worker stays: worker %s does not say whether it is idle", w.Name)).again(zeroRetry)
+			return hold(v1alpha1.ReasonMetricsUnknown, fmt.Sprintf("the last worker stays: worker %s does not say whether it is idle", w.Name)).again(scaleRetry)
 		case w.Work.InFlight > 0:
-			return one.again(zeroRetry)
+			return one.again(scaleRetry)
 		}
 		answers++
 		idle = min(idle, w.Work.Idle)
 	}
 	switch {
 	case answers == 0 && v.Demand == nil:
-		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: it has not started, so nobody says that it is idle").again(zeroRetry)
+		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: it has not started, so nobody says that it is idle").again(scaleRetry)
 	case idle < v.IdleFor:
 		return one.again(v.IdleFor - idle)
 	}
-	return zeroPlan{Move: sleep, Why: fmt.Sprintf("it has been idle for %s", v.IdleFor)}
+	return scalePlan{Move: sleep, Why: fmt.Sprintf("it has been idle for %s", v.IdleFor)}
 }
 
-func (v zeroView) sleepsWhenIdle() string {
+func (v scaleView) sleepsWhenIdle() string {
 	texts := []string{fmt.Sprintf("the last worker goes when no job has waited or run for %s", v.IdleFor)}
 	for _, f := range v.Flows {
 		if f.Suspended && f.Waiting > 0 {
@@ -217,7 +217,7 @@ func (v zeroView) sleepsWhenIdle() string {
 }
 
 // unknownFlows names the flows whose numbers are not known. Empty is none.
-func (v zeroView) unknownFlows() string {
+func (v scaleView) unknownFlows() string {
 	var texts []string
 	for _, f := range v.Flows {
 		if why := cmp.Or(f.Unknown, f.UnknownDepth); why != "" {

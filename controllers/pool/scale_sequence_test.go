@@ -23,7 +23,7 @@ type zeroWorld struct {
 	*world
 	clock    *clocktesting.FakeClock
 	registry *flowstats.Registry
-	book     zeroBook
+	book     scaleMemory
 	key      types.NamespacedName
 	source   pullSource
 	set      bool
@@ -52,7 +52,7 @@ func newZeroWorld(t *testing.T, desired int) *zeroWorld {
 
 // lead is another leader, which knows nothing but what is reported to it.
 func (w *zeroWorld) lead() {
-	w.registry, w.book, w.told = flowstats.NewRegistry(w.clock, time.Second), zeroBook{}, nil
+	w.registry, w.book, w.told = flowstats.NewRegistry(w.clock, time.Second), scaleMemory{}, nil
 	w.report()
 }
 
@@ -132,16 +132,16 @@ func (w *zeroWorld) pass(d time.Duration) {
 	}
 }
 
-func (w *zeroWorld) view() zeroView {
+func (w *zeroWorld) view() scaleView {
 	live, _ := w.registry.Live(w.key)
-	return zeroView{
+	return scaleView{
 		Set: w.set, Replicas: w.spec.Desired, IdleFor: idleFor, Autoscalers: w.autoscalers, Trap: w.trap,
-		Flows: []zeroFlow{w.source.zero(live, w.clock.Now())}, Awake: w.book.awake(w.spec.Desired, 1, w.clock.Now()), Workers: w.snapshot().Workers,
+		Flows: []flowLoad{w.source.load(live, w.clock.Now())}, Awake: w.book.awake(w.spec.Desired, 1, w.clock.Now()), Workers: w.snapshot().Workers,
 	}
 }
 
 // decide plans between no worker and one, and carries it out.
-func (w *zeroWorld) decide() zeroMove {
+func (w *zeroWorld) decide() scaleMove {
 	for _, p := range w.pods {
 		if p.Work != nil {
 			if _, found := w.idleSince[p.Name]; !found {
@@ -151,10 +151,10 @@ func (w *zeroWorld) decide() zeroMove {
 		}
 	}
 	v := w.view()
-	plan := planZero(v)
+	plan := planScale(v)
 	if plan.Ask {
 		v.Asked = true
-		plan = planZero(v)
+		plan = planScale(v)
 	}
 	if said := plan.Condition.Reason + ": " + plan.Condition.Message; plan.Move == stay && said != w.said {
 		w.said = said
@@ -176,7 +176,7 @@ func (w *zeroWorld) decide() zeroMove {
 }
 
 // judge holds a move against all that it must never be.
-func (w *zeroWorld) judge(plan zeroPlan) {
+func (w *zeroWorld) judge(plan scalePlan) {
 	w.t.Helper()
 	if plan.Move == stay {
 		return
@@ -340,7 +340,7 @@ func TestZeroSequences(t *testing.T) {
 // TestZeroInRandomOrder lets everything happen in any order. No move is ever wrong, none is taken twice, and in the end the pool sleeps, and
 // wakes.
 func TestZeroInRandomOrder(t *testing.T) {
-	moves := map[zeroMove]int{}
+	moves := map[scaleMove]int{}
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 11))
 		w := newZeroWorld(t, random.IntN(3))

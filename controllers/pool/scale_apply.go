@@ -19,19 +19,19 @@ import (
 const afterConflict = 100 * time.Millisecond
 
 // moveReasons are the reasons of the Events that record the moves.
-var moveReasons = map[zeroMove]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
+var moveReasons = map[scaleMove]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
 
-// decideZero decides on replicas, and asks around where the decision depends on it.
-func (r *Reconciler) decideZero(ctx context.Context, o *observation, known *remembered) zeroPlan {
-	v := r.zeroView(o, known)
-	v.Demand = r.observeDemand(ctx, o, &known.zero, v.IdleFor)
+// decideScale decides on replicas, and asks around where the decision depends on it.
+func (r *Reconciler) decideScale(ctx context.Context, o *observation, known *remembered) scalePlan {
+	v := r.scaleView(o, known)
+	v.Demand = r.observeDemand(ctx, o, &known.scale, v.IdleFor)
 	if v.lastWorkerMayGo() {
 		v.Trap, v.TrapUnknown = r.trap(ctx, o, known)
 	}
-	plan := planZero(v)
+	plan := planScale(v)
 	if plan.Move == wake {
 		v.PausedBy = r.pausedBy(ctx, o.pool, known)
-		return planZero(v)
+		return planScale(v)
 	}
 	if plan.Ask {
 		r.ask(ctx, o, o.snapshot.Workers)
@@ -41,18 +41,18 @@ func (r *Reconciler) decideZero(ctx context.Context, o *observation, known *reme
 	}
 	scaled := r.scaledObject(ctx, o.pool, known)
 	v.ScaledObject, v.ScaledObjectUnknown = scaled.name, scaled.unknown
-	return planZero(v)
+	return planScale(v)
 }
 
 // move carries the step out, if there is one, by the scale subresource alone. taken says that what was observed is over: by the step, or
 // because the pool is another one than it was read to be, whoever wrote it; then again says how soon to look. A step that is refused becomes
 // the condition, and everything else goes on.
 func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered) (again time.Duration, taken bool) {
-	plan, pool := o.zero, o.pool
+	plan, pool := o.scale, o.pool
 	if plan.Move == stay {
 		return 0, false
 	}
-	if known.zero.movedFrom == pool.ResourceVersion {
+	if known.scale.movedFrom == pool.ResourceVersion {
 		return afterConflict, true // the cache has not seen the last step yet
 	}
 	to := int32(plan.To)
@@ -66,10 +66,10 @@ func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered
 		return afterConflict, true
 	case err != nil:
 		log.FromContext(ctx).Info("Cannot set replicas", "move", plan.Move, "error", err.Error())
-		o.zero = hold(v1alpha1.ReasonScaleFailed, fmt.Sprintf("replicas cannot be set to %d: %s", to, cause(err))).again(pollEvery)
+		o.scale = hold(v1alpha1.ReasonScaleFailed, fmt.Sprintf("replicas cannot be set to %d: %s", to, cause(err))).again(pollEvery)
 		return 0, false
 	}
-	known.zero.movedFrom = pool.ResourceVersion
+	known.scale.movedFrom = pool.ResourceVersion
 	r.Metrics.Step(pool.Namespace, pool.Name, string(plan.Move))
 	r.Recorder.Eventf(pool, nil, corev1.EventTypeNormal, moveReasons[plan.Move], "Scaling", "Set replicas to %d: %s", to, plan.Why)
 	return 0, true

@@ -49,7 +49,7 @@ func (s *scaler) Update(_ context.Context, _ client.Object, options ...client.Su
 func TestMove(t *testing.T) {
 	conflict := apierrors.NewConflict(schema.GroupResource{Resource: "workerpools"}, "packers", errors.New("changed"))
 	cases := map[string]struct {
-		plan  zeroPlan
+		plan  scalePlan
 		err   error
 		to    int32
 		taken bool
@@ -60,31 +60,31 @@ func TestMove(t *testing.T) {
 		stale bool
 	}{
 		"nothing to do":                          {},
-		"the cache has not seen the step before": {plan: zeroPlan{Move: sleep}, taken: true, again: afterConflict, stale: true},
-		"it wakes":                               {plan: zeroPlan{Move: wake, To: 1, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
-		"it resizes":                             {plan: zeroPlan{Move: resize, To: 4}, to: 4, taken: true, event: "Scaled Set replicas to 4"},
-		"it sleeps":                              {plan: zeroPlan{Move: sleep, Why: "it is idle"}, to: 0, taken: true, event: "PutToSleep"},
-		"somebody else was faster":               {plan: zeroPlan{Move: sleep}, err: conflict, taken: true, again: afterConflict},
-		"the pool is gone":                       {plan: zeroPlan{Move: wake, To: 1}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: afterConflict},
-		"the operator may not":                   {plan: zeroPlan{Move: wake, To: 1}, err: forbidden, to: 1, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
-		"the API server is not there":            {plan: zeroPlan{Move: sleep}, err: context.DeadlineExceeded, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
+		"the cache has not seen the step before": {plan: scalePlan{Move: sleep}, taken: true, again: afterConflict, stale: true},
+		"it wakes":                               {plan: scalePlan{Move: wake, To: 1, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
+		"it resizes":                             {plan: scalePlan{Move: resize, To: 4}, to: 4, taken: true, event: "Scaled Set replicas to 4"},
+		"it sleeps":                              {plan: scalePlan{Move: sleep, Why: "it is idle"}, to: 0, taken: true, event: "PutToSleep"},
+		"somebody else was faster":               {plan: scalePlan{Move: sleep}, err: conflict, taken: true, again: afterConflict},
+		"the pool is gone":                       {plan: scalePlan{Move: wake, To: 1}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: afterConflict},
+		"the operator may not":                   {plan: scalePlan{Move: wake, To: 1}, err: forbidden, to: 1, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
+		"the API server is not there":            {plan: scalePlan{Move: sleep}, err: context.DeadlineExceeded, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			api, recorder := &scaling{scaler: scaler{err: tc.err}}, events.NewFakeRecorder(10)
 			r := &Reconciler{Client: api, Recorder: recorder, Metrics: metrics.NewOperator(prometheus.NewRegistry(), nil)}
 			o := observed(snapshotOf(1, make1("a")))
-			o.pool.ResourceVersion, o.zero = "7", tc.plan
+			o.pool.ResourceVersion, o.scale = "7", tc.plan
 			known := &remembered{}
 			if tc.stale {
-				known.zero.movedFrom = "7"
+				known.scale.movedFrom = "7"
 			}
 			again, taken := r.move(t.Context(), o, known)
-			if o.zero.Again > 0 {
-				again = o.zero.Again
+			if o.scale.Again > 0 {
+				again = o.scale.Again
 			}
-			if again != tc.again || taken != tc.taken || o.zero.Condition.Reason != tc.condition {
-				t.Errorf("taken %v, again in %s, says %q; want %v, %s, %q", taken, again, o.zero.Condition.Reason, tc.taken, tc.again, tc.condition)
+			if again != tc.again || taken != tc.taken || o.scale.Condition.Reason != tc.condition {
+				t.Errorf("taken %v, again in %s, says %q; want %v, %s, %q", taken, again, o.scale.Condition.Reason, tc.taken, tc.again, tc.condition)
 			}
 			if none := tc.plan.Move == stay || tc.stale; none && len(api.scaler.wrote) > 0 {
 				t.Errorf("it wrote %+v", api.scaler.wrote)

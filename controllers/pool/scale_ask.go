@@ -46,7 +46,7 @@ func (r reply) holds(now time.Time, long time.Duration) bool {
 func (r reply) submitHolds() time.Duration {
 	switch {
 	case r.unknown != "":
-		return zeroRetry
+		return scaleRetry
 	case r.name != "":
 		return trapHolds
 	}
@@ -81,7 +81,7 @@ func (r *Reconciler) trap(ctx context.Context, o *observation, known *remembered
 // maySubmit asks whether an account may submit to a flow; the reply has the flow's name where it may.
 func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account string, known *remembered) reply {
 	key, now := flow+"/"+account, r.Clock.Now()
-	if last := known.zero.submit[key]; last.holds(now, last.submitHolds()) {
+	if last := known.scale.submit[key]; last.holds(now, last.submitHolds()) {
 		return last
 	}
 	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
@@ -100,17 +100,17 @@ func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account str
 	case review.Status.Allowed:
 		answer.name = flow
 	}
-	if known.zero.submit == nil {
-		known.zero.submit = map[string]reply{}
+	if known.scale.submit == nil {
+		known.scale.submit = map[string]reply{}
 	}
-	known.zero.submit[key] = answer
+	known.scale.submit[key] = answer
 	return answer
 }
 
 // scaledObject asks whether a ScaledObject targets the pool; the reply has its name where one does. Where KEDA is not installed there is none.
 func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) reply {
 	now := r.Clock.Now()
-	if last := known.zero.scaled; last.name+last.unknown != "" && last.holds(now, scaledHolds) {
+	if last := known.scale.scaled; last.name+last.unknown != "" && last.holds(now, scaledHolds) {
 		return last
 	}
 	answer := reply{at: now}
@@ -120,7 +120,7 @@ func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool
 	case found != nil:
 		answer.name = found.GetName()
 	}
-	known.zero.scaled = answer
+	known.scale.scaled = answer
 	return answer
 }
 
@@ -128,16 +128,16 @@ func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool
 // nothing does: waiting jobs matter more than a pause that may not exist.
 func (r *Reconciler) pausedBy(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) string {
 	now := r.Clock.Now()
-	if last := known.zero.paused; last.name != "" && last.holds(now, zeroRetry) {
+	if last := known.scale.paused; last.name != "" && last.holds(now, scaleRetry) {
 		return last.name
 	}
-	known.zero.paused = reply{at: now}
+	known.scale.paused = reply{at: now}
 	if found, _ := r.findScaledObject(ctx, pool); found != nil {
 		if annotation := pauseAnnotation(found.GetAnnotations()); annotation != "" {
-			known.zero.paused.name = fmt.Sprintf("ScaledObject %s has the annotation %s", found.GetName(), annotation)
+			known.scale.paused.name = fmt.Sprintf("ScaledObject %s has the annotation %s", found.GetName(), annotation)
 		}
 	}
-	return known.zero.paused.name
+	return known.scale.paused.name
 }
 
 // pauseAnnotation returns the annotation by which KEDA holds a workload at zero, or "".
