@@ -43,6 +43,8 @@ type remembered struct {
 	heldSince time.Time
 	// scale is what was seen for spec.autoscaling or spec.scaleToZero.
 	scale scaleMemory
+	// demand has its own lock, because reports update it between reconciles.
+	demand demandTracker
 }
 
 func newMemory() *memory {
@@ -58,6 +60,13 @@ func (m *memory) of(pool types.UID) *remembered {
 		m.pools[pool] = r
 	}
 	return r
+}
+
+// find returns nil for a pool that has not been reconciled, or was forgotten.
+func (m *memory) find(pool types.UID) *remembered {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.pools[pool]
 }
 
 func (m *memory) forget(pool types.UID) {

@@ -24,7 +24,7 @@ var moveReasons = map[scaleMove]string{wake: "Woken", sleep: "PutToSleep", resiz
 // decideScale decides on replicas, and asks around where the decision depends on it.
 func (r *Reconciler) decideScale(ctx context.Context, o *observation, known *remembered) scalePlan {
 	v := r.scaleView(o, known)
-	v.Demand = r.observeDemand(ctx, o, &known.scale, v.IdleFor)
+	v.Demand = r.observeDemand(ctx, o, &known.demand)
 	if v.lastWorkerMayGo() {
 		v.Trap, v.TrapUnknown = r.trap(ctx, o, known)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -83,48 +84,95 @@ func (w *demandWindow) record(demand int, now time.Time, delay time.Duration) (p
 	return w.higher[0].workers, delay - now.Sub(w.higher[0].ended)
 }
 
+// demandTracker follows the demand of one pool. Both reconciles and reports update it, so that a
+// report that changes no decision needs no reconcile.
+type demandTracker struct {
+	mu sync.Mutex
+	// window is nil while the operator does not follow the pool's demand.
+	window *demandWindow
+	// flows, draining and planned are what the last reconcile saw.
+	flows    []v1alpha1.WorkPullingFlow
+	draining map[string]bool
+	planned  demandView
+}
+
 // observeDemand returns nil for a pool whose demand the operator does not follow.
-func (r *Reconciler) observeDemand(ctx context.Context, o *observation, book *scaleMemory, delay time.Duration) *demandView {
+func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *demandTracker) *demandView {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.flows, t.draining = nil, nil
 	if !o.pool.HasAutoscaling() || len(o.autoscalers) > 0 {
-		book.demand = nil
+		t.window = nil
 		return nil
 	}
-	spec, replicas := o.pool.Spec.Autoscaling, int(o.pool.DesiredReplicas())
-	if book.demand == nil {
-		book.demand = &demandWindow{current: replicas} // the workers may have been needed until now
+	if t.window == nil {
+		t.window = &demandWindow{current: int(o.pool.DesiredReplicas())} // the workers may have been needed until now
 	}
-	d := &demandView{Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas), Current: replicas}
-	numbers := r.scaleMetrics(ctx, o)
+	for _, s := range o.sources {
+		if s.flow != nil {
+			t.flows = append(t.flows, *s.flow)
+		}
+	}
+	// The report of a drain comes a second late, when a replacement that no job needs would exist.
+	t.draining = map[string]bool{}
+	for _, w := range o.snapshot.Workers {
+		if !w.live() && !w.Terminal {
+			t.draining[w.UID] = true
+		}
+	}
+	d := r.recordDemand(ctx, o.pool, t)
+	t.planned = d
+	return &d
+}
+
+// demandNeedsReconcile records the demand of a pool with spec.autoscaling after a report. It returns
+// false if the plan of the last reconcile still holds.
+func (r *Reconciler) demandNeedsReconcile(ctx context.Context, pool *v1alpha1.WorkerPool) bool {
+	known, replicas := r.memory.find(pool.UID), int(pool.DesiredReplicas())
+	if known == nil || replicas == 0 {
+		return true
+	}
+	t := &known.demand
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.window == nil {
+		return false // not followed; the reconcile that starts to follow it reads the newest report
+	}
+	d := r.recordDemand(ctx, pool, t)
+	// A reconcile that saw a peak has scheduled the next one for its end, and later peaks end later.
+	unscheduledPeak := d.PeakFor > 0 && t.planned.PeakFor == 0
+	return d.target(replicas) != replicas || d.Unknown != t.planned.Unknown || unscheduledPeak
+}
+
+// recordDemand adds the present demand to the window. The caller holds t.mu.
+func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker) demandView {
+	spec := pool.Spec.Autoscaling
+	d := demandView{Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas), Current: int(pool.DesiredReplicas())}
+	numbers := r.scaleMetrics(ctx, pool, t)
 	if d.Unknown = numbers.Unknown; d.Unknown == "" {
 		d.Current = int(numbers.Desired)
 	}
-	d.Peak, d.PeakFor = book.demand.record(min(d.Current, d.Max), r.Clock.Now(), delay)
+	delay := time.Duration(ptr.Deref(spec.ScaleDownDelaySeconds, 0)) * time.Second
+	d.Peak, d.PeakFor = t.window.record(min(d.Current, d.Max), r.Clock.Now(), delay)
 	return d
 }
 
 // scaleMetrics computes the numbers that the scaler would serve for the pool.
-func (r *Reconciler) scaleMetrics(ctx context.Context, o *observation) scalemetrics.Numbers {
-	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Pools: []v1alpha1.WorkerPool{*o.pool}, Draining: map[string]bool{}}
-	// The report of a drain comes a second late, when a replacement that no job needs would exist.
-	for _, w := range o.snapshot.Workers {
-		world.Draining[w.UID] = !w.live() && !w.Terminal
-	}
-	listed := map[string]bool{o.pool.Name: true}
-	for _, s := range o.sources {
-		if s.flow == nil {
-			continue
-		}
-		world.Flows = append(world.Flows, *s.flow)
+func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker) scalemetrics.Numbers {
+	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Flows: t.flows, Pools: []v1alpha1.WorkerPool{*pool}, Draining: t.draining}
+	listed := map[string]bool{pool.Name: true}
+	for i := range t.flows {
+		name := t.flows[i].Name
 		var pools v1alpha1.WorkerPoolList
-		err := r.Client.List(ctx, &pools, client.InNamespace(o.pool.Namespace), client.MatchingFields{IndexFlow: s.name}, asTheyAre, client.UnsafeDisableDeepCopy)
+		err := r.Client.List(ctx, &pools, client.InNamespace(pool.Namespace), client.MatchingFields{IndexFlow: name}, asTheyAre, client.UnsafeDisableDeepCopy)
 		if err != nil {
-			return scalemetrics.Numbers{Unknown: fmt.Sprintf("the pools of flow %q cannot be listed: %v", s.name, err)}
+			return scalemetrics.Numbers{Unknown: fmt.Sprintf("the pools of flow %q cannot be listed: %v", name, err)}
 		}
 		for i := range pools.Items {
-			if pool := &pools.Items[i]; !listed[pool.Name] {
-				listed[pool.Name], world.Pools = true, append(world.Pools, *pool)
+			if other := &pools.Items[i]; !listed[other.Name] {
+				listed[other.Name], world.Pools = true, append(world.Pools, *other)
 			}
 		}
 	}
-	return world.PoolNumbers(o.pool)
+	return world.PoolNumbers(pool)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -109,16 +110,61 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := s.r.observeDemand(t.Context(), o, &scaleMemory{}, time.Minute)
+	got := s.r.observeDemand(t.Context(), o, &demandTracker{})
 	if diff := cmp.Diff(&demandView{Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
 		t.Errorf("demand (-want +got):\n%s", diff)
+	}
+}
+
+func TestOnlyReportsThatChangeThePlanStartAReconcile(t *testing.T) {
+	const delay, unknown = time.Minute, -1
+	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(4).Obj()
+	pool.Spec.Concurrency, pool.Spec.Autoscaling = 2, v1alpha1.AutoscalingSpec{MaxReplicas: 6, ScaleDownDelaySeconds: ptr.To[int32](60)}
+	s, flow := newSite(t, pool), builders.MakeFlow("orders", "shop").Obj()
+	for _, step := range []struct {
+		name  string
+		after time.Duration
+		jobs  int64
+		want  *demandView // as the reconcile sees it; nil for no reconcile
+	}{
+		{"the first report", 0, 8, &demandView{Max: 6, Current: 4, Peak: 4}},
+		{"the same workers for fewer jobs", time.Second, 7, nil},
+		{"a peak ends", time.Second, 4, &demandView{Max: 6, Current: 2, Peak: 4, PeakFor: delay}},
+		{"below the peak", time.Second, 6, nil},
+		{"the peak again", time.Second, 8, nil},
+		{"the second peak ends", 10 * time.Second, 2, nil},
+		{"the first peak has expired", delay - time.Second, 4, nil},
+		{"the second peak has expired", time.Second, 3, &demandView{Max: 6, Current: 2, Peak: 2}},
+		{"more workers are needed", time.Second, 10, &demandView{Max: 6, Current: 5, Peak: 5}},
+		{"back to replicas", time.Second, 8, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay}},
+		{"the queue loads", time.Second, unknown, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay - time.Second, Unknown: "flow orders: its producer loads the queue"}},
+		{"the queue has loaded", time.Second, 8, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay - 2*time.Second}},
+	} {
+		s.clock.Step(step.after)
+		stats := &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: step.jobs}
+		if step.jobs == unknown {
+			stats.State = runtimeconfig.StateLoading
+		}
+		s.r.Stats.Accept(client.ObjectKeyFromObject(flow), stats)
+		var got *demandView
+		if len(s.r.poolsScaledByFlow(t.Context(), flow)) > 0 {
+			known := s.r.memory.of(pool.UID)
+			o, err := s.r.observe(t.Context(), pool, known)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = s.r.observeDemand(t.Context(), o, &known.demand)
+		}
+		if diff := cmp.Diff(step.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", step.name, diff)
+		}
 	}
 }
 
 func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
 	for name, tc := range map[string]struct {
 		worker *workerBuilder
-		want   int64
+		want   int
 	}{
 		"live":    {make1("a"), 1},
 		"marked":  {make1("a").marked(0), 0},
@@ -131,7 +177,8 @@ func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
 				FlowUid: string(o.sources[0].flow.UID), State: runtimeconfig.StateRunning, InFlight: 1,
 				Workers: []*protocolv1.BoundWorker{{PodUid: "a", Pool: o.pool.Name, InFlight: 1, Started: 1}},
 			})
-			if got := s.r.scaleMetrics(t.Context(), o); got.Desired != tc.want || got.Unknown != "" {
+			o.pool.Spec.Autoscaling.MaxReplicas = 6
+			if got := s.r.observeDemand(t.Context(), o, &demandTracker{}); got.Current != tc.want || got.Unknown != "" {
 				t.Errorf("got %+v, want a demand of %d", got, tc.want)
 			}
 		})

@@ -15,8 +15,6 @@ import (
 type scaleMemory struct {
 	// awakeSince is since when replicas is between 1 and the operator's maximum; zero while it is not.
 	awakeSince time.Time
-	// demand is nil while the operator does not follow the pool's demand.
-	demand *demandWindow
 	// movedFrom is the version of the pool that the last step was taken on.
 	movedFrom string
 	// submit is what was said of the right to submit, by flow and ServiceAccount; scaled, of ScaledObjects.

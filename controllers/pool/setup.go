@@ -118,7 +118,10 @@ func (r *Reconciler) poolsOfFlow(ctx context.Context, flow client.Object) []reco
 // poolsScaledByFlow are the pools that the operator may scale when the flow's demand changes.
 func (r *Reconciler) poolsScaledByFlow(ctx context.Context, flow client.Object) []reconcile.Request {
 	scaled := func(p *v1alpha1.WorkerPool) bool {
-		return p.HasAutoscaling() || p.Spec.ScaleToZero != nil && p.DesiredReplicas() == 0
+		if p.HasAutoscaling() {
+			return r.demandNeedsReconcile(ctx, p)
+		}
+		return p.Spec.ScaleToZero != nil && p.DesiredReplicas() == 0
 	}
 	return r.requestsFor(ctx, scaled, client.InNamespace(flow.GetNamespace()), client.MatchingFields{IndexFlow: flow.GetName()})
 }
