@@ -43,8 +43,9 @@ func (o *observation) contradiction() string {
 		}
 	}
 	if short > 0 {
-		return fmt.Sprintf("%d workers have a grace period of %d s or a little more, and spec.drain.timeoutSeconds is %d: an eviction would end them before "+
-			"their jobs; `workpulling rollout restart %s` replaces them, unless something else than the pool sets that period", short, shortest, drain, o.pool.Name)
+		return fmt.Sprintf("%s a grace period of %d s or a little more, and spec.drain.timeoutSeconds is %d: an eviction would end such a worker before "+
+			"its jobs; `workpulling rollout restart %s` replaces the workers, unless something else than the pool sets that period",
+			plural(short, "worker has", "workers have"), shortest, drain, o.pool.Name)
 	}
 	return o.sleeps(drain)
 }

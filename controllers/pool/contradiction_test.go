@@ -29,7 +29,7 @@ func TestContradictionsOfTheDrainAreNamed(t *testing.T) {
 	}{
 		"none":                          {func(*observation) {}, ""},
 		"long enough":                   {grace(150), ""},
-		"from before":                   {grace(90), "1 workers have a grace period of 90 s"},
+		"from before":                   {grace(90), "1 worker has a grace period of 90 s"},
 		"a hook that sleeps a little":   {sleep(10, nil), ""},
 		"a hook that sleeps for long":   {sleep(60, nil), "container app sleeps for 60 s after the drain of up to 120 s, and the pod is killed after 150 s"},
 		"a hook that has time to sleep": {sleep(60, ptr.To[int64](300)), ""},

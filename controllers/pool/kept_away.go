@@ -50,8 +50,9 @@ func (o *observation) flapping() string {
 	}
 	slices.Sort(names)
 	const most = 5
-	return fmt.Sprintf("%d workers are kept away from jobs, because their processes die again and again: %s",
-		len(names), strings.Join(names[:min(most, len(names))], ", "))
+	return fmt.Sprintf("%s processes die again and again: %s",
+		plural(len(names), "worker is kept away from jobs, because its", "workers are kept away from jobs, because their"),
+		strings.Join(names[:min(most, len(names))], ", "))
 }
 
 func (o *observation) isLive(quarantined *protocolv1.QuarantinedWorker) bool {

@@ -177,7 +177,7 @@ func planScaleDown(s Snapshot, p *Plan, live []Worker, excess int) []Worker {
 	if excess <= 0 {
 		return nil
 	}
-	why := fmt.Sprintf("%d workers are wanted", s.desired())
+	why := plural(s.desired(), "worker is wanted", "workers are wanted")
 	if s.Deleting {
 		why = "the pool is being deleted"
 	}

@@ -153,7 +153,7 @@ func (v scaleView) planSleep() scalePlan {
 	idle, flows := v.Awake, v.Flows
 	if v.Demand != nil {
 		// The demand has been 0 for IdleFor, so any jobs of the flows are not for this worker.
-		one.Condition, flows = v.Demand.active(), nil
+		one.Condition, flows = v.Demand.active(v.Replicas), nil
 	}
 	for _, f := range flows {
 		if f.Waiting > 0 || f.InFlight > 0 {

@@ -31,9 +31,19 @@ func (d *demandView) target(replicas int) int {
 	return min(max(d.Current, min(d.Peak, replicas), d.Min), d.Max)
 }
 
-func (d *demandView) active() conditions.Condition {
-	return conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAutoscalerActive,
-		fmt.Sprintf("spec.autoscaling keeps %d to %d workers", d.Min, d.Max))
+// active says why the pool keeps its replicas. The message has no job count, because each change of
+// it would be a status write.
+func (d *demandView) active(replicas int) conditions.Condition {
+	why := "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed"
+	switch {
+	case d.Current > replicas:
+		why = "the jobs need more workers than spec.autoscaling.maxReplicas allows"
+	case d.Current == replicas:
+		why = "spec.autoscaling keeps as many workers as the jobs need"
+	case d.Min == replicas:
+		why = "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"
+	}
+	return conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAutoscalerActive, why)
 }
 
 // planResize follows the demand down to one worker. The step to zero has checks of its own.
@@ -43,14 +53,14 @@ func (v scaleView) planResize() scalePlan {
 	case to == v.Replicas && d.Unknown != "":
 		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(scaleRetry)
 	case to == v.Replicas:
-		return scalePlan{Condition: d.active(), Again: d.PeakFor}
+		return scalePlan{Condition: d.active(v.Replicas), Again: d.PeakFor}
 	case v.ScaledObject != "": // while it is paused, it has no HorizontalPodAutoscaler
 		return otherAutoscaler("ScaledObject " + v.ScaledObject).again(scaledHolds)
 	case v.ScaledObjectUnknown != "" && to < v.Replicas:
 		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(scaleRetry)
 	default:
-		why := fmt.Sprintf("it was %d; the workers that jobs need are %d now and at most %d within the delay, and spec.autoscaling allows %d to %d",
-			v.Replicas, d.Current, max(d.Peak, d.Current), d.Min, d.Max)
+		why := fmt.Sprintf("it was %d; the jobs need %s now and needed at most %d within the delay, and spec.autoscaling allows %d to %d",
+			v.Replicas, plural(d.Current, "worker", "workers"), max(d.Peak, d.Current), d.Min, d.Max)
 		return scalePlan{Move: resize, To: to, Why: why}
 	}
 }

@@ -79,6 +79,34 @@ func TestReplicasFollowDemand(t *testing.T) {
 	}
 }
 
+func TestAutoscalingExplainsThePoolsSize(t *testing.T) {
+	for name, tc := range map[string]struct {
+		replicas int
+		demand   demandView // Max is 6
+		want     string
+	}{
+		"as needed":      {3, demandView{Min: 3, Current: 3, Peak: 3}, "spec.autoscaling keeps as many workers as the jobs need"},
+		"at the maximum": {6, demandView{Current: 7, Peak: 6}, "the jobs need more workers than spec.autoscaling.maxReplicas allows"},
+		"at the minimum": {2, demandView{Min: 2, Current: 1, Peak: 2}, "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"},
+		"after a peak": {
+			4, demandView{Min: 2, Current: 1, Peak: 4}, "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed",
+		},
+		"a step down": {
+			4, demandView{Current: 1, Peak: 2},
+			"it was 4; the jobs need 1 worker now and needed at most 2 within the delay, and spec.autoscaling allows 0 to 6",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := idler()
+			v.Replicas, v.Demand, tc.demand.Max = tc.replicas, &tc.demand, 6
+			plan := planScale(v)
+			if diff := cmp.Diff(tc.want, plan.Condition.Message+plan.Why); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
 func TestDemandWindowKeepsEachPeakForTheDelay(t *testing.T) {
 	const delay = 10 * time.Second
 	w := demandWindow{current: 2}

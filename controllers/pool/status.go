@@ -58,6 +58,18 @@ func (s Snapshot) tally() tally {
 	return t
 }
 
+func (t tally) oldWorkers() string {
+	return plural(t.outdated, "worker is", "workers are") + " of an old revision"
+}
+
+// plural returns n followed by the words that agree with it.
+func plural(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
+}
+
 // makeStatus computes the whole status from what was observed. refusal is why the last creation failed.
 func makeStatus(o *observation, refusal podhealth.Problem) (v1alpha1.WorkerPoolStatus, []conditions.Transition) {
 	s, t := o.snapshot, o.snapshot.tally()
@@ -112,7 +124,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal podh
 		return conditions.False(kind, v1alpha1.ReasonDeleting, o.hold.message())
 	case s.Deleting:
 		return conditions.False(kind, v1alpha1.ReasonDeleting, fmt.Sprintf(
-			"waiting for %d workers to finish their jobs, each for at most %s", t.live+t.leaving, s.DrainTimeout))
+			"waiting for %s for at most %s", plural(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
 	case !o.served():
 		return conditions.False(kind, accepted.Reason, accepted.Message)
 	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.scale.Condition.Reason != v1alpha1.ReasonCannotWake:
@@ -213,9 +225,9 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 	case o.flowless() && t.live < s.desired():
 		return conditions.False(kind, v1alpha1.ReasonFlowNotFound, "no workers are made before the flow exists")
 	case s.Paused && t.outdated > 0, s.PausedAt != "":
-		return conditions.False(kind, v1alpha1.ReasonPaused, fmt.Sprintf("spec.paused holds the rollout; %d workers are of an old revision", t.outdated))
+		return conditions.False(kind, v1alpha1.ReasonPaused, "spec.paused holds the rollout; "+t.oldWorkers())
 	case s.rolling() && s.Queued != "":
-		return conditions.False(kind, v1alpha1.ReasonRolloutQueued, fmt.Sprintf("%d workers are of an old revision; %s", t.outdated, s.Queued))
+		return conditions.False(kind, v1alpha1.ReasonRolloutQueued, t.oldWorkers()+"; "+s.Queued)
 	case s.rolling() && obstacle.Reason != "":
 		return conditions.False(kind, obstacle.Reason, fmt.Sprintf(
 			"%d of %d workers are of the newest revision, and the rollout does not go on: %s", t.live-t.outdated, s.desired(), obstacle.Message))
@@ -226,7 +238,7 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 	case t.live < s.desired():
 		return conditions.True(kind, v1alpha1.ReasonScalingUp, fmt.Sprintf("%d of %d workers exist", t.live, s.desired()))
 	case t.live > s.desired() || t.leaving > 0:
-		return conditions.True(kind, v1alpha1.ReasonScalingDown, fmt.Sprintf("%d workers are wanted", s.desired()))
+		return conditions.True(kind, v1alpha1.ReasonScalingDown, plural(s.desired(), "worker is wanted", "workers are wanted"))
 	}
 	if obstacle.Reason != "" {
 		return conditions.False(kind, obstacle.Reason, obstacle.Message)
@@ -254,9 +266,10 @@ func drained(s Snapshot, t tally) conditions.Condition {
 	switch {
 	case t.late > 0:
 		return conditions.False(kind, v1alpha1.ReasonDrainTimedOut, fmt.Sprintf(
-			"%d workers did not finish within %s and are deleted; raise spec.drain.timeoutSeconds above the longest job", t.late, s.DrainTimeout))
+			"%s deleted after a drain of %s; raise spec.drain.timeoutSeconds above the longest job",
+			plural(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout))
 	case t.leaving > 0:
-		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, fmt.Sprintf("%d workers finish their jobs", t.leaving))
+		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, plural(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
 	}
 	return conditions.True(kind, v1alpha1.ReasonNothingDraining, "")
 }

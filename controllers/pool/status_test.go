@@ -154,7 +154,7 @@ func TestConditions(t *testing.T) {
 		},
 		"deleting": {
 			snapshot: snapshotOf(1, make1("a").marked(1).draining(1)), change: func(o *observation) { o.snapshot.Deleting = true },
-			want: map[string]string{"Ready": "False/Deleting"}, text: "1 workers",
+			want: map[string]string{"Ready": "False/Deleting"}, text: "waiting for 1 worker to finish its jobs, for at most",
 		},
 		"autoscaled": {
 			snapshot: snapshotOf(1, make1("a")), change: func(o *observation) {
@@ -280,7 +280,7 @@ func TestObstacle(t *testing.T) {
 		},
 		"a broken worker that leaves is no obstacle": {
 			snapshot: snapshotOf(1, make1("a"), make1("b").pending().marked(1)), pods: map[string]func(*corev1.Pod){"b": noImage},
-			ready: "True/WorkersReady", progressing: "True/ScalingDown", progressingText: "1 workers are wanted",
+			ready: "True/WorkersReady", progressing: "True/ScalingDown", progressingText: "1 worker is wanted",
 		},
 	}
 	for name, tc := range cases {
