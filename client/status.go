@@ -130,11 +130,22 @@ func (o observation) status() Status {
 		status.Live = &o.report.Live
 	}
 	for _, pool := range o.pools {
-		status.Pools = append(status.Pools, Pool{
-			Name: pool.Name, Desired: pool.DesiredReplicas(), Replicas: ptr.Deref(pool.Status.Replicas, 0),
-			Ready: ptr.Deref(pool.Status.Ready, 0), Draining: ptr.Deref(pool.Status.Draining, 0),
-			Problem: condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse).Message,
-		})
+		status.Pools = append(status.Pools, o.poolStatus(pool))
+	}
+	return status
+}
+
+func (o observation) poolStatus(pool *v1alpha1.WorkerPool) Pool {
+	status := Pool{
+		Name: pool.Name, Desired: pool.DesiredReplicas(), Replicas: ptr.Deref(pool.Status.Replicas, 0),
+		Ready: ptr.Deref(pool.Status.Ready, 0), Draining: ptr.Deref(pool.Status.Draining, 0),
+		Problem: condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse).Message,
+	}
+	if spec := pool.Spec.Autoscaling; o.namespace != "" { // a standalone run ignores the field
+		status.Autoscaling = ReplicaRange{MinReplicas: ptr.Deref(spec.MinReplicas, 0), MaxReplicas: spec.MaxReplicas}
+	}
+	if c := meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive); c != nil && c.Reason != v1alpha1.ReasonNoAutoscaler {
+		status.Scaling = c.Message
 	}
 	return status
 }

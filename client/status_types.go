@@ -75,6 +75,16 @@ type Pool struct {
 	Draining int32 `json:"draining"`
 	// Problem says why the pool is not ready.
 	Problem string `json:"problem,omitempty"`
+	// Autoscaling is zero for a pool without spec.autoscaling, and in a standalone run.
+	Autoscaling ReplicaRange `json:"autoscaling,omitzero"`
+	// Scaling says why a pool with any kind of autoscaler has its size.
+	Scaling string `json:"scaling,omitempty"`
+}
+
+// ReplicaRange is the range in which the operator keeps a pool's replicas.
+type ReplicaRange struct {
+	MinReplicas int32 `json:"minReplicas"`
+	MaxReplicas int32 `json:"maxReplicas"`
 }
 
 // Live is a producer's own account of its flow.

@@ -13,7 +13,10 @@ func TestStatusText(t *testing.T) {
 		Rates: &client.Rates{Stored: 0.5, Confirmed: 12.3, SecondsToEmpty: 200},
 		Status: client.Status{
 			Name: "orders", Namespace: "shop", State: "Running", Queue: "Local", Counts: &client.Counts{Running: 3, Runnable: 2400},
-			Pools: []client.Pool{{Name: "packers", Desired: 2, Ready: 1, Draining: 1}},
+			Pools: []client.Pool{
+				{Name: "packers", Desired: 2, Ready: 1, Draining: 1},
+				{Name: "spares", Autoscaling: client.ReplicaRange{MaxReplicas: 20}, Scaling: "the first job that waits wakes the pool"},
+			},
 			Live: &client.Live{
 				WaitSeconds: 61, Totals: client.Totals{Stored: 2500, Confirmed: 97},
 				Workers: []client.Worker{
@@ -37,8 +40,9 @@ Empty in:       about 3m20s
 Longest wait:   61s
 Since start:    2500 stored, 97 confirmed
 
-POOL      READY   DRAINING
+POOL      READY   DRAINING   MIN   MAX   SCALING
 packers   1/2     1
+spares    0/0                0     20    the first job that waits wakes the pool
 
 WORKER      STATE      BUSY   JOB        FOR   PROGRESS
 packers-a   draining   3/4    ann|1      7s    40% \x1b[2J

@@ -30,11 +30,7 @@ func listFlows(flows []client.Status) table {
 
 // describeFlow returns the text of one flow's status. diagnosis is escaped already.
 func describeFlow(s flowStatus, diagnosis string) string {
-	pools := table{{"POOL", "READY", "DRAINING", "PROBLEM"}}
-	for _, pool := range s.Pools {
-		pools.add(pool.Name, fmt.Sprintf("%d/%d", pool.Ready, pool.Desired), unlessZero("%d", pool.Draining), pool.Problem)
-	}
-	blocks := []string{diagnosis, summarizeFlow(s).String(), pools.compact().String()}
+	blocks := []string{diagnosis, summarizeFlow(s).String(), listPools(s.Pools).String()}
 	if s.Live != nil {
 		blocks = append(blocks, listWorkers(s.Live.Workers).String(), listSources(s.Live.Sources).String())
 	}
@@ -75,6 +71,18 @@ func rateText(rate float64) string {
 		return fmt.Sprintf("%.0f", rate)
 	}
 	return strconv.FormatFloat(math.Round(rate*100)/100, 'f', -1, 64)
+}
+
+func listPools(pools []client.Pool) table {
+	t := table{{"POOL", "READY", "DRAINING", "MIN", "MAX", "SCALING", "PROBLEM"}}
+	for _, pool := range pools {
+		var low, high string
+		if r := pool.Autoscaling; r.MaxReplicas > 0 {
+			low, high = fmt.Sprint(r.MinReplicas), fmt.Sprint(r.MaxReplicas)
+		}
+		t.add(pool.Name, fmt.Sprintf("%d/%d", pool.Ready, pool.Desired), unlessZero("%d", pool.Draining), low, high, pool.Scaling, pool.Problem)
+	}
+	return t.compact()
 }
 
 func listWorkers(workers []client.Worker) table {
