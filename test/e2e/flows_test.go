@@ -108,18 +108,18 @@ var _ = Describe("A pool of two flows", Label("flows"), func() {
 
 	It("costs both flows another run and neither a job when a worker is killed", func(ctx context.Context) {
 		b := newBed(ctx)
-		b.twoFlows(ctx, slowClerks...)
-		documents, receipts := b.submit(ctx, "documents", 300), b.submit(ctx, "receipts", 300)
-		runs := []*run{documents, receipts}
+		// The only worker has a slot for each job, so it runs jobs of both flows when it is killed. The
+		// jobs are long because even a forced deletion leaves a container two seconds to finish.
+		b.twoFlows(ctx, "replicas: 2", "replicas: 1", "timeoutSeconds: 30", "timeoutSeconds: 55",
+			`"--store=http://effects"`, `"--store=http://effects", "--at-least=40s"`)
+		runs := []*run{b.submit(ctx, "documents", 2), b.submit(ctx, "receipts", 2)}
 		for _, r := range runs {
 			r.accepted(ctx)
-		}
-		for _, r := range runs {
-			r.started(ctx, 20)
+			r.started(ctx, 2)
 		}
 		Expect(b.get(ctx, "delete", "pod", b.pods(ctx, "clerks")[0], "--grace-period=0", "--force")).Error().NotTo(HaveOccurred())
 		for _, r := range runs {
-			Expect(r.finished(ctx).Redelivered).To(BeNumerically(">", 0), "the worker ran jobs of both flows")
+			Expect(r.finished(ctx).Redelivered).To(Equal(2), "each job runs once more")
 		}
 		b.settled(ctx, "documents")
 		b.settled(ctx, "receipts")
