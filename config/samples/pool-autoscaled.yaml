@@ -1,4 +1,5 @@
 # The pool for hpa.yaml, hpa-backlog.yaml or keda-scaledobject.yaml. Use it in place of pool.yaml.
+# To scale without those, see pool-builtin-autoscaling.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

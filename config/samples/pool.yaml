@@ -1,4 +1,5 @@
 # Three workers that pull from the flow. The app answers plain HTTP on port 8080; the runtime is added as a sidecar.
+# For a pool that scales with its jobs, see pool-builtin-autoscaling.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -180,3 +180,22 @@ var _ = Describe("A pool with spec.scaleToZero", Label("elastic", "zero"), func(
 		b.settled(ctx, "documents")
 	}, SpecTimeout(6*time.Minute))
 })
+
+var _ = Describe("The sample of spec.autoscaling", Label("elastic", "zero"), func() {
+	It("grows to its maximum for a burst, says why, and returns to zero", func(ctx context.Context) {
+		b := newBed(ctx)
+		b.beside(ctx)
+		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/flow.yaml")).To(Succeed())
+		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/pool-builtin-autoscaling.yaml",
+			"maxReplicas: 10", "maxReplicas: 2", "scaleDownDelaySeconds: 300", "scaleDownDelaySeconds: 5",
+			`"--store=http://effects"`, `"--store=http://effects", "--at-least=5s"`)).To(Succeed())
+		b.wait(ctx, "workpullingflow/documents", "Ready")
+		b.tools(ctx)
+		b.sleeps(ctx)
+		r := b.submit(ctx, "documents", 48)
+		b.shows(ctx, "workerpool/documents", "ScalingActive", "True AutoscalerActive: the jobs need more workers than spec.autoscaling.maxReplicas allows")
+		b.become(ctx, 2)
+		Expect(r.finished(ctx).Redelivered).To(BeZero())
+		b.sleeps(ctx)
+	}, SpecTimeout(6*time.Minute))
+})

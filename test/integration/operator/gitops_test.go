@@ -141,7 +141,7 @@ var _ = Describe("GitOps tools", func() {
 	})
 
 	It("do not reset the replicas of an autoscaled sample", func(ctx SpecContext) {
-		for _, file := range []string{"pool-autoscaled.yaml", "pool-scale-to-zero.yaml"} {
+		for _, file := range []string{"pool-autoscaled.yaml", "pool-builtin-autoscaling.yaml", "pool-scale-to-zero.yaml"} {
 			namespace := newNamespace(ctx)
 			sync := func() *unstructured.Unstructured {
 				objects := configured("samples", file)
