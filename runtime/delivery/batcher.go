@@ -299,10 +299,7 @@ func (w *writeBatcher) takeStores(b *batch, room int) {
 	}
 	for bytes := 0; stores > 0; stores-- {
 		job := &w.stores.Front().job
-		bytes += len(job.Payload)
-		for key, value := range job.Headers {
-			bytes += len(key) + len(value)
-		}
+		bytes += len(job.Payload) + job.HeaderBytes(0)
 		if bytes > maxBatchBytes && len(b.stores) > 0 {
 			break
 		}

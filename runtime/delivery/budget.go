@@ -46,9 +46,7 @@ func (t *jobTable) countHeaders(j *job) {
 	if j.headerBytes = 0; t.cfg.MaxMemoryBytes == 0 || !j.Loaded() {
 		return
 	}
-	for key, value := range j.Body.Headers {
-		j.headerBytes += int32(headerOverhead + len(key) + len(value))
-	}
+	j.headerBytes = int32(j.Body.HeaderBytes(headerOverhead))
 	t.headerBytes += int64(j.headerBytes)
 }
 

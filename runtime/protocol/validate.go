@@ -29,6 +29,15 @@ func (j Job) Validate(maxPayload int) error {
 	return checkHeaders(j.Headers)
 }
 
+// HeaderBytes returns the size of the job's header keys and values, plus overhead for each header.
+func (j Job) HeaderBytes(overhead int) int {
+	size := overhead * len(j.Headers)
+	for key, value := range j.Headers {
+		size += len(key) + len(value)
+	}
+	return size
+}
+
 func checkHeaders(headers map[string]string) error {
 	if len(headers) > MaxHeaders {
 		return fmt.Errorf("%w: %d headers, the limit is %d", ErrInvalid, len(headers), MaxHeaders)

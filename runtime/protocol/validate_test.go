@@ -192,3 +192,13 @@ func TestHeaderKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestHeaderBytesCountsKeysValuesAndOverhead(t *testing.T) {
+	job := Job{MessageID: "id", Payload: []byte("payload"), Headers: map[string]string{"a": "bc", "def": ""}}
+	for overhead, want := range map[int]int{0: 6, 8: 22} {
+		var got int
+		if allocations := testing.AllocsPerRun(10, func() { got = job.HeaderBytes(overhead) }); got != want || allocations != 0 {
+			t.Errorf("overhead %d: got %d bytes with %v allocations, want %d with none", overhead, got, allocations, want)
+		}
+	}
+}

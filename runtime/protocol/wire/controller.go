@@ -116,11 +116,7 @@ func encodeToWorker(message protocol.ToWorker) []*pb.ControllerFrame {
 }
 
 func jobBytes(job protocol.Job) int {
-	size := len(job.MessageID) + len(job.Payload)
-	for key, value := range job.Headers {
-		size += len(key) + len(value) + 8
-	}
-	return size
+	return len(job.MessageID) + len(job.Payload) + job.HeaderBytes(8)
 }
 
 // DecodeToWorker validates one frame of a controller.

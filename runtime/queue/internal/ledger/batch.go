@@ -172,10 +172,7 @@ func checkJob(job *protocol.Job) error {
 		return fmt.Errorf("%w: the payload of message %q has %d bytes, the limit is %d",
 			protocol.ErrInvalid, job.MessageID, len(job.Payload), protocol.MaxPayloadBytes)
 	}
-	bytes := 0
-	for key, value := range job.Headers {
-		bytes += len(key) + len(value)
-	}
+	bytes := job.HeaderBytes(0)
 	if len(job.Headers) > protocol.MaxHeaders || bytes > protocol.MaxHeaderBytes {
 		return fmt.Errorf("%w: message %q has %d headers of %d bytes, the limits are %d and %d", protocol.ErrInvalid,
 			job.MessageID, len(job.Headers), bytes, protocol.MaxHeaders, protocol.MaxHeaderBytes)
