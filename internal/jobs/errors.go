@@ -3,7 +3,6 @@ package jobs
 import (
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -60,8 +59,7 @@ func omission(result *queue.StoredResult) error {
 		return nil
 	case queue.OmittedTooLarge:
 		return &Error{
-			ResultTooLarge, fmt.Sprintf("the job succeeded, but its result of %d bytes exceeds the flow's maxResultBytes; %s",
-				result.Size, runtimeconfig.MemoryLowersLimit), result.JobRef,
+			ResultTooLarge, fmt.Sprintf("the job succeeded, but its result of %d bytes exceeds the maxResultBytes in effect", result.Size), result.JobRef,
 		}
 	case queue.OmittedDamaged:
 		return &Error{ResultOmitted, "the job succeeded, but its stored result is damaged", result.JobRef}

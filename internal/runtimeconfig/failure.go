@@ -41,6 +41,3 @@ const (
 
 // MemoryRemedy is part of every message about a sidecar that lacks memory.
 const MemoryRemedy = "raise spec.runtime.resources.limits.memory"
-
-// MemoryLowersLimit ends every message about a payload or result that is above a flow's limit.
-const MemoryLowersLimit = "if the flow allows more, its producer lacks the memory: " + MemoryRemedy

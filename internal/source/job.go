@@ -13,7 +13,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -35,8 +34,7 @@ const (
 func jobOf(source string, m Message, maxPayload int) (protocol.Job, error) {
 	job := protocol.NewEventJob(idOf(source, m), headersOf(m), m.Body)
 	if m.OmittedBytes > 0 || len(m.Body) > maxPayload {
-		return job, fmt.Errorf("it has %d bytes, and the flow's spec.payload.maxBytes is %d; %s",
-			max(m.OmittedBytes, int64(len(m.Body))), maxPayload, runtimeconfig.MemoryLowersLimit)
+		return job, fmt.Errorf("it has %d bytes, and the spec.payload.maxBytes in effect is %d", max(m.OmittedBytes, int64(len(m.Body))), maxPayload)
 	}
 	return job, job.Validate(maxPayload)
 }

@@ -106,3 +106,10 @@ func FuzzAnyMessageBecomesAValidJob(f *testing.F) {
 		}
 	})
 }
+
+func TestAMessageAboveTheLimitGetsItsSizeAndTheLimit(t *testing.T) {
+	const want = "it has 3 bytes, and the spec.payload.maxBytes in effect is 2"
+	if _, err := jobOf("s", Message{Body: []byte("abc")}, 2); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}

@@ -1,10 +1,6 @@
 package delivery
 
-import (
-	"slices"
-
-	"github.com/workpulling/workpulling/runtime/protocol"
-)
+import "slices"
 
 // This file keeps the Controller within ControllerConfig.MaxMemoryBytes, and each worker within its
 // protocol.Slots.WindowBytes. Every bound admits one job of any size, so none stops the flow.
@@ -190,13 +186,4 @@ func (t *jobTable) packRetry(j *job) {
 		t.unload(j)
 		t.forget(j)
 	}
-}
-
-// payloadLimitHint explains the refusal of a payload, because a host that bounds the memory may have
-// lowered MaxPayloadBytes.
-func (e *env) payloadLimitHint(j protocol.Job) string {
-	if e.cfg.MaxMemoryBytes == 0 || len(j.Payload) <= e.cfg.MaxPayloadBytes {
-		return ""
-	}
-	return "; if spec.payload.maxBytes allows more, the producer lacks the memory: raise spec.runtime.resources.limits.memory"
 }

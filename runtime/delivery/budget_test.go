@@ -133,12 +133,3 @@ func TestJobsInBackoffStayWithinTheMemory(t *testing.T) {
 	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(jobs))
 	w.same("jobs counted as in back-off", w.ctl.jobs.backedOff, 0)
 }
-
-func TestARefusedPayloadNamesTheMemoryLimit(t *testing.T) {
-	w := newWorld(t, func(c *ControllerConfig) { c.MaxPayloadBytes, c.MaxMemoryBytes = 1, largeBytes })
-	p := w.producer(1)
-	p.submit(newJob("a"))
-	if len(p.refused) != 1 || !strings.Contains(p.refused[0].Reason, "spec.runtime.resources.limits.memory") {
-		t.Errorf("the refusals %+v name no remedy", p.refused)
-	}
-}

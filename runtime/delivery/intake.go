@@ -187,7 +187,7 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 		return protocol.RefusedSuspended, "the flow takes no new jobs", maxBackoff
 	}
 	if err := m.Job.Validate(in.cfg.MaxPayloadBytes); err != nil {
-		return protocol.RefusedInvalid, err.Error() + in.payloadLimitHint(m.Job), 0
+		return protocol.RefusedInvalid, err.Error(), 0
 	}
 	if m.Schedule != nil && !in.capabilities.Has(protocol.CanSchedule) {
 		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0

@@ -32,7 +32,7 @@ func (i *Intake) bodyLimit(kind string) int {
 // bodyTooLarge names the limit that a body of a media type has exceeded.
 func (i *Intake) bodyTooLarge(kind string) problem {
 	switch limit := i.options.MaxPayload(); {
-	case kind == typeEvent && limit != i.options.MemoryPayloadBytes:
+	case kind == typeEvent && i.options.PayloadLowered() == "":
 		return kindTooLarge.because(fmt.Sprintf("An event in JSON format may have %d bytes: spec.payload.maxBytes of the flow (%d) plus room for "+
 			"Base64 and attributes. If the data itself fits, send it in binary mode; otherwise store it elsewhere and submit a reference.",
 			i.bodyLimit(kind), limit))
@@ -139,9 +139,8 @@ func checkCoding(w http.ResponseWriter, r *http.Request) error {
 
 // payloadTooLarge names the setting that limit comes from.
 func (i *Intake) payloadTooLarge(limit int) problem {
-	if limit == i.options.MemoryPayloadBytes {
-		return kindTooLarge.because(fmt.Sprintf("The producer's memory limit allows payloads of only %d bytes. To use all of spec.payload.maxBytes, "+
-			"%s of the flow. The producer is replaced at once if spec.runtime.updatePolicy is Rolling.", limit, heap.Remedy))
+	if why := i.options.PayloadLowered(); why != "" {
+		return kindTooLarge.because("The payload is too large, because " + why + ".")
 	}
 	return kindTooLarge.because(fmt.Sprintf(
 		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference.", limit))

@@ -47,8 +47,8 @@ type Options struct {
 	Neighbours Neighbours
 	// MaxPayload is the flow's limit for one payload in bytes; it may change (1 MiB where nil).
 	MaxPayload func() int
-	// MemoryPayloadBytes is the value to which the memory limit lowers a larger MaxPayload; 0 for none.
-	MemoryPayloadBytes int
+	// PayloadLowered says why MaxPayload is below the flow's spec, or returns "". It may be nil.
+	PayloadLowered func() string
 	// Relay passes requests on while another process takes the jobs of the flow; nil where there is no other.
 	Relay *Relay
 	// Backup serves export and import; nil refuses them.
@@ -91,6 +91,9 @@ type Intake struct {
 
 // New fills in the defaults of options that are left out.
 func New(options Options) *Intake {
+	if options.PayloadLowered == nil {
+		options.PayloadLowered = func() string { return "" }
+	}
 	if options.MaxPayload == nil {
 		options.MaxPayload = func() int { return 1 << 20 }
 	}

@@ -237,12 +237,12 @@ func TestBodyIsBoundedWhileItIsRead(t *testing.T) {
 
 func TestRefusalBlamesMemoryOnlyIfItLowersThePayloadLimit(t *testing.T) {
 	event := `{"specversion":"1.0","id":"1","source":"/s","type":"t","data":"` + strings.Repeat("x", 100_000) + `"}`
-	for memoryBytes, wantBlame := range map[int]bool{0: false, 1000: true, 2000: false} {
-		w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) { o.MemoryPayloadBytes = memoryBytes })
+	for why, want := range map[string]string{"": "spec.payload.maxBytes of the flow", "memory is short": "too large, because memory is short."} {
+		w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) { o.PayloadLowered = func() string { return why } })
 		for _, kind := range []string{"text/plain", "application/cloudevents+json"} {
 			got := w.send("POST", jobs, event, "Content-Type", kind, "Idempotency-Key", "k")
-			if got.status != 413 || strings.Contains(got.body, "limits.memory") != wantBlame {
-				t.Errorf("%s with memory for %d bytes: got %d %s", kind, memoryBytes, got.status, got.body)
+			if got.status != 413 || !strings.Contains(got.body, want) {
+				t.Errorf("%s: got %d %s, want 413 with %q", kind, got.status, got.body, want)
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package producer
 
 import (
 	"context"
+	"fmt"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -148,17 +149,26 @@ func (m memoryBounds) reserveRequest() func(bytes int64) (release func(), ok boo
 	return m.submitters.pool.Reserve
 }
 
+// loweredSizes explains each size limit that is below the flow's spec. The others are "".
+type loweredSizes struct{ payload, result string }
+
 // fit lowers the sizes in a document that the memory cannot hold, and logs each.
 func (s *sidecar) fit(document *runtimeconfig.Producer) {
-	lower := func(field string, value *int64, configured, share int64) {
-		if most := s.memory.Share(share); most > 0 && configured > most {
-			*value = most
-			s.Log.Info("The memory limit lowers a setting; to use all of it, "+heap.Remedy,
-				"field", field, "configured", configured, "effective", most)
+	lower := func(field string, value *int64, configured, share int64) (why string) {
+		most := s.memory.Share(share)
+		if most == 0 || configured <= most {
+			return ""
 		}
+		*value = most
+		s.Log.Info("The memory limit lowers a setting; to use all of it, "+heap.Remedy,
+			"field", field, "configured", configured, "effective", most)
+		return fmt.Sprintf("the producer's memory limit lowers %s to %d bytes; %s, with spec.runtime.updatePolicy Rolling to apply it at once",
+			field, most, heap.Remedy)
 	}
-	lower("spec.payload.maxBytes", &document.PayloadMaxBytes, int64(maxPayload(*document)), jobShare)
-	lower("spec.results.maxResultBytes", &document.MaxResultBytes, int64(maxResult(*document)), jobShare)
+	s.lowered.Store(&loweredSizes{
+		payload: lower("spec.payload.maxBytes", &document.PayloadMaxBytes, int64(maxPayload(*document)), jobShare),
+		result:  lower("spec.results.maxResultBytes", &document.MaxResultBytes, int64(maxResult(*document)), jobShare),
+	})
 	if document.QueueType == queueMemory {
 		lower("spec.results.maxBytes", &document.ResultsMaxBytes, resultBounds(*document).MaxBytes, keptResultsShare)
 	}

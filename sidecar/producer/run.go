@@ -114,6 +114,7 @@ type sidecar struct {
 	// first is the configuration that the sidecar began with, wanted the newest, document the one in force.
 	first            config.Document[runtimeconfig.Producer]
 	wanted, document atomic.Pointer[config.Document[runtimeconfig.Producer]]
+	lowered          atomic.Pointer[loweredSizes]
 	configuring      sync.Mutex
 	queue            *lazyQueue
 	member           *member
@@ -234,12 +235,12 @@ func (s *sidecar) openIntake(
 	}
 	s.intake = intake.New(intake.Options{
 		Name: document.Flow, Flow: flow{s.member}, Authorizer: authorizer, Neighbours: s.neighbours(), Relay: s.relay,
-		MaxPayload:         func() int { return maxPayload(s.document.Load().Value) },
-		MemoryPayloadBytes: int(s.memory.Share(jobShare)),
-		Backup:             queueBackup{s},
-		Halted:             s.member.halted,
-		Volatile:           document.QueueType == queueMemory,
-		Log:                s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
+		MaxPayload:     func() int { return maxPayload(s.document.Load().Value) },
+		PayloadLowered: func() string { return s.lowered.Load().payload },
+		Backup:         queueBackup{s},
+		Halted:         s.member.halted,
+		Volatile:       document.QueueType == queueMemory,
+		Log:            s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
 
 		MemoryBytes: s.memory.bodyBytes(), OnMemoryFull: s.memory.bodiesFull, Reserve: s.memory.reserveRequest(),
 
