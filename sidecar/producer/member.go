@@ -46,6 +46,8 @@ type member struct {
 	halt func(delivery.Failed) (record haltRecord, ok bool)
 	// nonce is spec.recoverNonce as far as it is known here.
 	nonce func() int64
+	// lowered tells which size limits the memory lowers.
+	lowered func() *loweredSizes
 	// configure puts the newest configuration in force.
 	configure func(*endpoint.Producer)
 	// verification tells how tokens are verified; nil where the API server has no part in it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -168,7 +169,9 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		}
 	}
 	if out.QueueAvailable {
-		out.QueueMessage = m.queue.caution()
+		lowered := m.lowered()
+		notes := []string{m.queue.caution(), lowered.payload, lowered.result}
+		out.QueueMessage = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 	}
 	if !out.QueueAvailable && m.queue.locked() {
 		out.QueueCode = runtimeconfig.QueueLocked

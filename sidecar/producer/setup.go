@@ -21,6 +21,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		watermark: openWatermarkFile(s.Options),
 		times:     s.times,
 		configure: s.configure,
+		lowered:   s.lowered.Load,
 		self:      fencing.Member{Pod: s.PodName, PodUID: s.Incarnation.PodUID, BootNonce: s.Incarnation.BootNonce},
 	}
 	m.sources.document = func() runtimeconfig.Producer { return s.document.Load().Value }

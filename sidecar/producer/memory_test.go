@@ -1,0 +1,33 @@
+package producer_test
+
+import (
+	"testing"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+func TestTheReportNamesTheSizesThatMemoryLowers(t *testing.T) {
+	const (
+		allowed = 4 << 20
+		lowers  = "the producer's memory limit lowers "
+		remedy  = " to 4194304 bytes; raise spec.runtime.resources.limits.memory, with spec.runtime.updatePolicy Rolling to apply it at once"
+	)
+	p := newPod(t)
+	p.options.MemoryLimit = 12<<20 + 12*allowed
+	p.document.ResultRetentionSec, p.document.ResultsMaxBytes = 60, 1<<30
+	p.start()
+	for _, step := range []struct {
+		payload, result int64
+		want            string
+	}{
+		{allowed + 1, allowed, lowers + "spec.payload.maxBytes" + remedy},
+		{allowed, allowed + 1, lowers + "spec.results.maxResultBytes" + remedy},
+		{allowed, allowed, ""},
+	} {
+		p.configure(func(d *runtimeconfig.Producer) { d.PayloadMaxBytes, d.MaxResultBytes = step.payload, step.result })
+		p.until("the report says: "+step.want, func() bool {
+			s := p.operator.stats()
+			return s.GetQueueAvailable() && s.GetQueueMessage() == step.want
+		})
+	}
+}
