@@ -73,6 +73,7 @@ var passing = []string{
 // withOwnRemedy are the reasons whose message ends with a clause that says what to do.
 var withOwnRemedy = []string{
 	v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending,
+	v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonPodsFailing,
 	runtimeconfig.SourceCredentialsRefused, runtimeconfig.SourceSecretMissing, runtimeconfig.SourceQueueNotFound,
 	runtimeconfig.SourceBrokerUnreachable, runtimeconfig.SourceTLSFailed, runtimeconfig.SourceNeedsStrictKeys,
 }
@@ -103,7 +104,7 @@ func (o observation) fromCondition(subject, resource, name string, c metav1.Cond
 	if slices.Contains(passing, c.Reason) {
 		return finding(HealthWarning, c.Reason, cause, "wait, and if this lasts, "+details)
 	}
-	if i := strings.LastIndex(cause, "; "); i > 0 && (slices.Contains(withOwnRemedy, c.Reason) || cause[i+2:] == runtimeconfig.MemoryRemedy) {
+	if i := strings.LastIndex(cause, "; "); i > 0 && slices.Contains(withOwnRemedy, c.Reason) {
 		return finding(HealthError, c.Reason, cause[:i], cause[i+2:])
 	}
 	return finding(HealthError, c.Reason, cause, cmp.Or(remedies[c.Reason], details))
@@ -136,6 +137,8 @@ func (o observation) producerStopped() Diagnosis {
 	case r.State == runtimeconfig.StateFailed:
 		return finding(HealthError, v1alpha1.ConditionDeliveryFailed, "The flow is halted: "+r.Failure,
 			"remove the cause, then change spec.recoverNonce"+o.either("", " and restart the run"))
+	case r.QueueLacksMemory:
+		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonInsufficientMemory, Message: r.QueueProblem})
 	case r.QueueProblem != "":
 		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonStoreUnavailable, Message: r.QueueProblem})
 	case r.State == runtimeconfig.StateLoading:

@@ -89,6 +89,16 @@ var diagnoses = map[string]struct {
 		},
 		"Warning PodsFailing: Pool p is short of workers: it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory.",
 	},
+	"a queue without memory": {
+		func(o *observation) { o.report.QueueProblem, o.report.QueueLacksMemory = "used up; get more", true },
+		"Error InsufficientMemory: The queue does not work: used up; get more.",
+	},
+	"a queue without memory, in the conditions": {
+		func(o *observation) {
+			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonInsufficientMemory, "used up; get more")
+		},
+		"Error InsufficientMemory: The flow is not ready: used up; get more.",
+	},
 	"two autoscalers": {
 		func(o *observation) {
 			o.pools[0].Status.Conditions = append(o.pools[0].Status.Conditions, metav1.Condition{

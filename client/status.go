@@ -27,12 +27,13 @@ const (
 // report is the answer of a producer's status route.
 type report struct {
 	Live
-	State           string `json:"state"`
-	Counts          Counts `json:"counts"`
-	Failure         string `json:"failure"`
-	QueueProblem    string `json:"queueProblem"`
-	Stall           string `json:"stall"`
-	CallbackFailure string `json:"callbackFailure"`
+	State            string `json:"state"`
+	Counts           Counts `json:"counts"`
+	Failure          string `json:"failure"`
+	QueueProblem     string `json:"queueProblem"`
+	QueueLacksMemory bool   `json:"queueLacksMemory"`
+	Stall            string `json:"stall"`
+	CallbackFailure  string `json:"callbackFailure"`
 }
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a

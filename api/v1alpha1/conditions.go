@@ -221,12 +221,17 @@ const (
 	// grow. Set queue.local.size back or use a class that allows expansion in a
 	// new flow.
 	ReasonVolumeResizeRefused = "VolumeResizeRefused"
-	// ReasonQueueFull: the queue has no room for new jobs, because its volume, its
-	// database or the producer's memory is full or read-only. They are refused with
-	// 503 and Retry-After, while stored ones are worked off, which makes room. Raise
-	// queue.local.size where the class can grow or the memory limit, add workers, or
-	// look after the database; the flow goes on by itself.
+	// ReasonQueueFull: the queue has no room for new jobs, because its volume or
+	// its database is full or read-only. They are refused with 503 and
+	// Retry-After, while stored ones are worked off, which makes room. Raise
+	// queue.local.size where the class can grow, add workers, or look after the
+	// database; the flow goes on by itself.
 	ReasonQueueFull = "QueueFull"
+	// ReasonInsufficientMemory: the queue needs more memory than the producer's limit
+	// allows. Either new jobs are refused with 503 while stored ones go on, or the
+	// queue cannot be loaded and no job runs. No job is lost. Raise
+	// runtime.resources.limits.memory.
+	ReasonInsufficientMemory = "InsufficientMemory"
 	// ReasonQueueLocked: another process holds the lock of the volume, and the
 	// producer waits until that process ends; it goes on by itself then. The message
 	// names the process where it is known: as a rule the producer before it, on a

@@ -90,6 +90,8 @@ func (o *observation) remedy(s *protocolv1.FlowStats) string {
 	switch {
 	case s.FailureCode == runtimeconfig.FailureFormat:
 		return ""
+	case s.QueueCode == runtimeconfig.QueueNoMemory && s.State != runtimeconfig.StateFailed:
+		return ""
 	case s.QueueCode == runtimeconfig.QueueLocked:
 		return lockHint
 	case s.QueueCode == runtimeconfig.QueueForeign:

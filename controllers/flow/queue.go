@@ -2,7 +2,6 @@ package flow
 
 import (
 	"fmt"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,12 +38,14 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 		return o.foreignQueue(s.QueueMessage)
 	case s.QueueCode == runtimeconfig.QueueLocked:
 		return conditions.False(kind, v1alpha1.ReasonQueueLocked, s.QueueMessage+lockHint)
+	case s.QueueCode == runtimeconfig.QueueNoMemory:
+		return conditions.False(kind, v1alpha1.ReasonInsufficientMemory, s.QueueMessage)
 	case s.State == runtimeconfig.StateLoading && !s.QueueAvailable:
-		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be loaded: "+s.QueueMessage+o.loadHint(s.QueueMessage))
+		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be loaded: "+s.QueueMessage+o.databaseHint())
 	case s.State == runtimeconfig.StateLoading:
 		return conditions.False(kind, v1alpha1.ReasonQueueLoading, "the producer loads the queue")
 	case s.QueueCode == runtimeconfig.QueueFull:
-		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint(s.QueueMessage))
+		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint())
 	case !s.QueueAvailable:
 		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "operations of the queue fail: "+s.QueueMessage+o.databaseHint())
 	case s.BacklogFull && s.BacklogJobs > 0 && flowstats.Startable(s) == 0:
@@ -76,20 +77,9 @@ func formatNote(format int) string {
 // lockHint says how a locked queue is opened.
 const lockHint = "; the producer goes on by itself when that process ends: bring the node it runs on back, or shut that down; leave queue.lock alone"
 
-// loadHint says how a queue that cannot be loaded is repaired, unless the cause does.
-func (o *observation) loadHint(cause string) string {
-	if strings.Contains(cause, runtimeconfig.MemoryRemedy) {
-		return ""
-	}
-	return o.databaseHint()
-}
-
 // fullHint says how a full queue gets room.
-func (o *observation) fullHint(cause string) string {
+func (o *observation) fullHint() string {
 	const begin = "; new jobs are refused, and stored ones go on: "
-	if strings.Contains(cause, runtimeconfig.MemoryRemedy) {
-		return begin + "more workers also make room"
-	}
 	if o.flow.Spec.Queue.IsShared() {
 		return begin + "make room in the database, or end its read-only state"
 	}

@@ -97,6 +97,19 @@ func TestConditions(t *testing.T) {
 			})},
 			want: map[string]string{"Ready": "False/QueueFull", "QueueAvailable": "False/QueueFull"}, text: "raise spec.queue.local.size",
 		},
+		"full memory": {
+			edits: []edit{stats(func(s *protocolv1.FlowStats) {
+				s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueNoMemory, "used up; get more"
+			})},
+			want: map[string]string{"Ready": "False/InsufficientMemory", "QueueAvailable": "False/InsufficientMemory"}, text: "used up; get more",
+		},
+		"load that lacks memory for long": {
+			edits: []edit{stats(func(s *protocolv1.FlowStats) {
+				s.State, s.QueueAvailable, s.QueueCode, s.QueueMessage = "Loading", false, runtimeconfig.QueueNoMemory, "used up; get more"
+				s.FailureStage, s.FailureReason = "Load", s.QueueMessage
+			})},
+			want: map[string]string{"Ready": "False/InsufficientMemory", "DeliveryFailed": "True/LoadFailed"}, text: "used up; get more",
+		},
 		"locked volume": {
 			edits: []edit{stats(func(s *protocolv1.FlowStats) {
 				s.State, s.QueueAvailable, s.QueueCode, s.QueueMessage = "Loading", false, runtimeconfig.QueueLocked, "in use by another process: pod orders-producer-0 of UID a"

@@ -391,6 +391,7 @@ paths:
                   pendingCallbacks: {type: integer, minimum: 0}
                   failure: {type: string, description: 'Why the flow is halted.'}
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
+                  queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
                   sources:

@@ -16,6 +16,10 @@ const QueueConnectionMissing = "connection-missing"
 // QueueFull is the FlowStats.queue_code of a queue that has no room for new jobs, while those that it holds are worked off.
 const QueueFull = "full"
 
+// QueueNoMemory is the FlowStats.queue_code of a queue that cannot be loaded, or takes no new jobs,
+// because of the producer's memory limit. The message ends with the remedy.
+const QueueNoMemory = "no-memory"
+
 // QueueLocked is the FlowStats.queue_code of a Local queue whose volume another process holds, which ends by itself with that process.
 const QueueLocked = "locked"
 

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/backlog"
@@ -76,6 +77,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		LoadFailing:           c.loader.failing,
 		CreditWithheld:        c.writes.withholdsCredit(),
 		QueueError:            c.queueError(),
+		QueueLacksMemory:      errors.Is(c.queueCause(), queue.ErrNoMemory),
 		QueueFull:             c.writes.full != nil,
 		IsolatedConfirms:      c.writes.settlement.isolated,
 		Accepted:              c.accepted,
@@ -138,8 +140,10 @@ func (c *Controller) wantedSlots() int {
 // Fullness returns when the queue last refused a new job, and why. The error is nil while it has room.
 func (c *Controller) Fullness() (Now, error) { return c.writes.fullAt, c.writes.full }
 
+func (c *Controller) queueCause() error { return cmp.Or(c.loader.err, c.writes.err(), c.fetcher.err) }
+
 func (c *Controller) queueError() string {
-	if err := cmp.Or(c.loader.err, c.writes.err(), c.fetcher.err); err != nil {
+	if err := c.queueCause(); err != nil {
 		return err.Error()
 	}
 	return ""

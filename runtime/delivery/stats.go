@@ -70,6 +70,8 @@ type Stats struct {
 	CreditWithheld bool
 	// QueueError is the last error of the queue while it is failing, else empty.
 	QueueError string
+	// QueueLacksMemory: QueueError is a queue.ErrNoMemory.
+	QueueLacksMemory bool
 	// QueueFull: the queue had no room for the latest new job. Stored jobs go on.
 	QueueFull        bool
 	IsolatedConfirms int

@@ -19,6 +19,8 @@ var (
 	// ErrFull: the store takes no new jobs for now, because its volume has no room left, or it is read-only. Unlike after other retriable
 	// errors nothing of the batch was written, nor ever will be. What stores nothing new may pass all the same.
 	ErrFull = errors.New("queue: full")
+	// ErrNoMemory: a load or a write needs more memory than the producer may use. It is retriable.
+	ErrNoMemory = errors.New("the producer's memory is used up")
 	// ErrNotFound: no such dead letter.
 	ErrNotFound = errors.New("queue: not found")
 )

@@ -36,10 +36,11 @@ type statusView struct {
 	Workers          []workerView `json:"workers"`
 	Sources          []sourceView `json:"sources,omitempty"`
 
-	Failure         string `json:"failure,omitempty"`
-	QueueProblem    string `json:"queueProblem,omitempty"`
-	Stall           string `json:"stall,omitempty"`
-	CallbackFailure string `json:"callbackFailure,omitempty"`
+	Failure          string `json:"failure,omitempty"`
+	QueueProblem     string `json:"queueProblem,omitempty"`
+	QueueLacksMemory bool   `json:"queueLacksMemory,omitempty"`
+	Stall            string `json:"stall,omitempty"`
+	CallbackFailure  string `json:"callbackFailure,omitempty"`
 }
 
 type countsView struct {
@@ -96,7 +97,8 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		return err
 	}
 	view := statusView{
-		State: jobs.FlowState(stats), Session: stats.Session, Stall: stats.Stall, QueueProblem: stats.QueueMessage,
+		State: jobs.FlowState(stats), Session: stats.Session, Stall: stats.Stall,
+		QueueProblem: stats.QueueMessage, QueueLacksMemory: stats.QueueLacksMemory,
 		Counts:      countsView{stats.Jobs.Scheduled, stats.Jobs.Blocked, stats.Jobs.Runnable, stats.Jobs.Running, stats.DeadLetters},
 		Totals:      totalsView{stats.Accepted, stats.Confirmed, stats.Nacked, stats.DeadLettered, stats.Cancelled},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,

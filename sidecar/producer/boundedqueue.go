@@ -48,7 +48,7 @@ func (q *boundedQueue) Load(ctx context.Context, owner string, visit func(queue.
 		if q.loaded.Load() {
 			q.restart() // frees the index of the earlier load
 		}
-		return fmt.Errorf("the index of the backlog does not fit into the producer's memory; no job is lost, but none runs until you %s", heap.Remedy)
+		return fmt.Errorf("%w by the index of the backlog, so no job runs, but none is lost; %s", queue.ErrNoMemory, heap.Remedy)
 	})
 	if err == nil {
 		q.loaded.Store(true)
@@ -122,7 +122,7 @@ func (q *boundedQueue) admit(bytes int) error {
 	if q.budget.Admit(int64(bytes), newJobsPercent) {
 		return nil
 	}
-	return fmt.Errorf("%w: the producer's memory, which holds %s, is used up; %s", queue.ErrFull, held, heap.Remedy)
+	return fmt.Errorf("%w: %w by %s, so only stored jobs go on; add workers, or %s", queue.ErrFull, queue.ErrNoMemory, held, heap.Remedy)
 }
 
 // ReadJobs implements queue.WorkQueue.

@@ -2,6 +2,7 @@ package producer
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"strconv"
 	"strings"
@@ -53,8 +54,8 @@ func TestALoadThatDoesNotFitFailsWithTheRemedy(t *testing.T) {
 		q.budget = heap.NewBudget(logr.Discard(), limit)
 		runtime.GC() // so that the heap has been measured
 		_, _, err := q.Load(t.Context(), "test", func(queue.Row) error { return nil })
-		if err != nil && (queue.Terminal(err) || !strings.Contains(err.Error(), heap.Remedy)) {
-			t.Fatalf("the error %q is terminal or names no remedy", err)
+		if err != nil && (queue.Terminal(err) || !errors.Is(err, queue.ErrNoMemory) || !strings.HasSuffix(err.Error(), "; "+heap.Remedy)) {
+			t.Fatalf("the error %q is terminal, has another cause or names no remedy", err)
 		}
 		got = append(got, outcome{err != nil, restarts})
 	}

@@ -1,6 +1,8 @@
 package producer_test
 
 import (
+	"net/http"
+	"strconv"
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -30,4 +32,17 @@ func TestTheReportNamesTheSizesThatMemoryLowers(t *testing.T) {
 			return s.GetQueueAvailable() && s.GetQueueMessage() == step.want
 		})
 	}
+}
+
+func TestTheReportNamesMemoryAsTheCauseOfAFullQueue(t *testing.T) {
+	p := newPod(t)
+	p.options.MemoryLimit = 100 // which every process is above
+	p.start()
+	submitted := 0
+	p.until("a job is refused", func() bool {
+		submitted++
+		status, _ := p.submit(strconv.Itoa(submitted), "")
+		return status == http.StatusServiceUnavailable
+	})
+	p.until("the report has the code", func() bool { return p.operator.stats().GetQueueCode() == runtimeconfig.QueueNoMemory })
 }

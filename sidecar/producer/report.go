@@ -227,7 +227,10 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
 		},
 	}
-	if s.QueueFull && s.Phase == delivery.PhaseRunning {
+	switch {
+	case s.QueueLacksMemory:
+		out.QueueCode = runtimeconfig.QueueNoMemory
+	case s.QueueFull && s.Phase == delivery.PhaseRunning:
 		out.QueueCode = runtimeconfig.QueueFull
 	}
 	out.FailureStage, out.FailureCode, out.FailureReason = failureOf(s)

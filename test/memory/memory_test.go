@@ -135,7 +135,7 @@ func TestABacklogThatNoLongerFitsIsReportedAndKept(t *testing.T) {
 	r.limit = 40 * mib
 	stop = r.start(flow)
 	r.retry(func() bool { return slices.Contains(throttledBuffers(flow.Metrics), "queue") })
-	r.retry(func() bool { return bytes.Contains(r.status(flow), []byte(remedy)) })
+	r.retry(func() bool { return bytes.Contains(r.status(flow), []byte(remedy+`","queueLacksMemory":true`)) })
 	stop()
 
 	r.limit = 96 * mib
