@@ -152,6 +152,7 @@ type meteredConn struct {
 	lifetime context.Context //nolint:containedctx // ends with Close
 	end      context.CancelFunc
 	wake     chan struct{} // tells a waiting Read to look again
+	limited  *limitedConn  // nil without Listener.ForGRPC
 
 	mu        sync.Mutex
 	frames    *Frames // nil until the first gated stream

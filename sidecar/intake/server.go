@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/complaints"
+	"github.com/workpulling/workpulling/internal/heap"
 )
 
 // Bounds of one listener.
 const (
 	maxConnections = 2048
-	// connectionBytes is about what an idle connection takes. HTTP/2 keeps a buffer for the largest
-	// frame that a connection has sent, so maxFrameBytes is the protocol's minimum.
-	connectionBytes = 64 << 10
+	// HTTP/2 keeps a buffer for the largest frame that a connection has sent, so maxFrameBytes is the
+	// protocol's minimum.
 	maxFrameBytes   = 16 << 10
 	maxStreams      = 256
 	maxHeaderBytes  = 64 << 10
@@ -35,7 +35,7 @@ const (
 
 // Server serves an intake on one listener.
 type Server struct {
-	listener *shares
+	listener *heap.Listener
 	http     *http.Server
 	tls      bool
 	hurry    context.CancelFunc // ends the context of every request
@@ -89,22 +89,18 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 
 // BoundConnections lowers the number of connections to what takes about that many bytes. onFull is
 // told each time that the lower number keeps a connection out or ends one. Call it before Run.
-func (s *Server) BoundConnections(bytes int64, onFull func()) {
-	if share := bytes / connectionBytes / 2; share < maxShare {
-		s.listener.most, s.listener.onFull = int(max(1, share)), onFull
-	}
-}
+func (s *Server) BoundConnections(bytes int64, onFull func()) { s.listener.Bound(bytes, onFull) }
 
 func newServer(listener net.Listener, handler http.Handler) *Server {
 	base, hurry := context.WithCancel(context.Background())
 	return &Server{
-		listener: shared(listener, maxShare),
+		listener: heap.NewListener(listener, maxConnections/2),
 		hurry:    hurry,
 		http: &http.Server{
 			Handler: handler, MaxHeaderBytes: maxHeaderBytes, ErrorLog: log.New(complaints.Writer(func(line string) { log.Print(line) }), "", 0),
 			ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 			HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrameBytes},
-			ConnState:   noteIdle,
+			ConnState:   heap.NoteIdle,
 			BaseContext: func(net.Listener) context.Context { return base },
 		},
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
@@ -23,7 +24,7 @@ func TestOneAddressHasItsShareOfConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener := shared(inner, 2)
+	listener := heap.NewListener(inner, 2)
 	accepted := make(chan net.Conn, 10)
 	go func() {
 		defer close(accepted)
@@ -88,7 +89,7 @@ func TestIdleConnectionsMakeRoomForNewOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var full atomic.Bool
-	server.BoundConnections(2*connectionBytes, func() { full.Store(true) })
+	server.BoundConnections(128<<10, func() { full.Store(true) }) // two connections
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Run(t.Context()) })
 	t.Cleanup(running.Wait)

@@ -3,9 +3,12 @@ package producer
 import (
 	"context"
 	"fmt"
+	"math"
+	"net"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -13,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -24,6 +28,7 @@ const (
 	submissionsShare = 12
 	responsesShare   = 12
 	connectionsShare = 4
+	idleGRPCShare    = 8
 	resultsShare     = 24
 	readsShare       = 16
 	localQueueShare  = 5
@@ -123,6 +128,16 @@ func (m memoryBounds) boundConnections(server *intake.Server) *intake.Server {
 		server.BoundConnections(m.Share(connectionsShare), func() { m.Throttle("connections") })
 	}
 	return server
+}
+
+// boundGRPC returns the listener and the options of a server whose connections stay within the memory.
+func (m memoryBounds) boundGRPC(inner net.Listener, secure credentials.TransportCredentials) (net.Listener, []grpc.ServerOption) {
+	if m.Budget == nil {
+		return inner, []grpc.ServerOption{heap.Credentials(secure)}
+	}
+	listener := heap.NewListener(inner, math.MaxInt)
+	listener.Bound(m.Share(idleGRPCShare), func() { m.Throttle("grpc-connections") })
+	return listener.ForGRPC(secure, transport.DefaultDialTimeout) // by which a worker has its stream or gives up
 }
 
 // bodyBytes is intake.Options.MemoryBytes. It holds the largest batch, and the largest job in Base64.

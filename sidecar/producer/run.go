@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/workpulling/workpulling/internal/health"
-	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -393,7 +392,8 @@ func listenStreams(address string, certificate *transport.Certificate, services 
 		return nil, fmt.Errorf("listening for workers: %w", err)
 	}
 	secure := transport.ServerTLS(certificate)
-	server := transport.NewServer(secure, heap.Credentials(credentials.NewTLS(secure)))
+	listener, options := services.memory.boundGRPC(listener, credentials.NewTLS(secure))
+	server := transport.NewServer(secure, options...)
 	services.register(server)
 	return &streams{listener: listener, server: server}, nil
 }

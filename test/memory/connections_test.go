@@ -16,11 +16,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling/runtime/transport"
 )
 
 // connect returns a gRPC connection that ends with the case.
-func (r *run) connect(flow pod) *grpc.ClientConn {
-	conn, err := r.peer(flow, r.token)().Connect()
+func (r *run) connect(peer transport.Peer) *grpc.ClientConn {
+	conn, err := peer.Connect()
 	if err != nil {
 		panic(err) // the address is invalid
 	}
@@ -64,7 +65,7 @@ func (s sharedStream) Recv() ([]protocol.ToProducer, error) {
 // readSlowly asks for more payloads than fit, and reads none. Once it has left, another caller must
 // get one.
 func readSlowly(r *run, flow pod) {
-	conn, request := r.connect(flow), &pb.GetPayloadRequest{MessageId: "0"}
+	conn, request := r.connect(r.peer(flow, r.token)()), &pb.GetPayloadRequest{MessageId: "0"}
 	var readers sync.WaitGroup
 	for range 2 * r.limit / r.payload {
 		readers.Go(func() {
@@ -76,7 +77,7 @@ func readSlowly(r *run, flow pod) {
 	}
 	readers.Wait()
 	conn.Close()
-	other := pb.NewJobsClient(r.connect(flow))
+	other := pb.NewJobsClient(r.connect(r.peer(flow, r.token)()))
 	r.retry(func() bool {
 		response, _ := other.GetPayload(r.ctx, request)
 		return len(response.GetPayload()) == r.payload
@@ -100,6 +101,28 @@ func stayIdle(r *run, flow pod) {
 				r.retry(func() bool {
 					status, _ := r.do(client, http.MethodPost, flow.url("/jobs"), header, bytes.NewReader(r.content))
 					return status/100 == 2
+				})
+			}
+		})
+	}
+	callers.Wait()
+}
+
+// stayIdleOverGRPC makes one call on each of many connections, from several loopback addresses, and
+// leaves them open.
+func stayIdleOverGRPC(r *run, flow pod) {
+	const addresses, each = 4, 1000
+	var callers sync.WaitGroup
+	for address := range addresses {
+		callers.Go(func() {
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+address))}}
+			peer := r.peer(flow, r.token)()
+			peer.DialContext = func(ctx context.Context, to string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", to) }
+			for range each {
+				client := pb.NewJobsClient(r.connect(peer))
+				r.retry(func() bool {
+					_, err := client.GetPayload(r.ctx, &pb.GetPayloadRequest{MessageId: "0"})
+					return err == nil
 				})
 			}
 		})

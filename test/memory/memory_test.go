@@ -72,6 +72,7 @@ func scenarios(limit, largest int) []scenario {
 		{name: "shared-connection", queue: "Local", jobs: n, payload: largest, submit: produceShared, submitters: n},
 		{name: "slow-readers", queue: "Local", jobs: 1, payload: largest, submit: produce, submitters: 1, backlog: true, callers: readSlowly},
 		{name: "idle-connections", queue: "Local", jobs: 1, payload: 256 << 10, submit: postBinary, submitters: 1, backlog: true, callers: stayIdle},
+		{name: "idle-grpc-connections", queue: "Local", jobs: 1, payload: 1, submit: produce, submitters: 1, backlog: true, callers: stayIdleOverGRPC},
 		{name: "retries", queue: "Local", jobs: limit / 1024, payload: 1, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 1000, postpone: true},
 		{name: "checkpoints", queue: "Local", jobs: limit / (64 << 10), payload: 1, submit: produce, submitters: 1, backlog: true, workers: 2, concurrency: 1000, checkpoint: true},
 		{name: "callbacks", queue: "Local", jobs: limit / (48 << 10), payload: 1, submit: produce, submitters: 1, concurrency: 16, result: 64 << 10, callback: true},
@@ -215,7 +216,7 @@ func (r *run) play() {
 		flows[i] = r.newProducer(i)
 		r.start(flows[i])
 	}
-	r.shared = sync.OnceValue(func() *grpc.ClientConn { return r.connect(flows[0]) })
+	r.shared = sync.OnceValue(func() *grpc.ClientConn { return r.connect(r.peer(flows[0], r.token)()) })
 	var submitters sync.WaitGroup
 	for _, flow := range flows {
 		for i, each := 0, r.jobs/r.submitters; i < r.submitters; i++ {
