@@ -145,6 +145,8 @@ func (o *observation) standbyQueue() (conditions.Condition, bool) {
 		return conditions.False(kind, v1alpha1.ReasonConnectionSecretMissing, o.connectionHint()), true
 	case standbys[0].QueueCode == runtimeconfig.QueueForeign:
 		return o.foreignQueue(standbys[0].QueueMessage), true
+	case standbys[0].QueueCode == runtimeconfig.QueueNoMemory:
+		return conditions.False(kind, v1alpha1.ReasonInsufficientMemory, standbys[0].QueueMessage), true
 	default:
 		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be opened: "+standbys[0].QueueMessage+o.databaseHint()), true
 	}

@@ -99,6 +99,14 @@ func TestCrew(t *testing.T) {
 			}, queue,
 			want{map[string]string{ready: "False/ConnectionSecretMissing", queue: "False/ConnectionSecretMissing"}, "kubectl create secret generic -n shop orders-db --from-literal=dsn=", v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
 		},
+		"no replica has the memory to load the queue": {
+			replicated().withoutOwner(true), func(o *observation) {
+				for _, s := range o.stats.Standbys {
+					s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueNoMemory, "raise the limit"
+				}
+			}, queue,
+			want{map[string]string{ready: "False/InsufficientMemory", queue: "False/InsufficientMemory"}, "raise the limit", v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
+		},
 		"nobody gets into the database": {
 			replicated().withoutOwner(true), func(o *observation) {
 				for _, s := range o.stats.Standbys {

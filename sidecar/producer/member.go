@@ -111,6 +111,16 @@ type view struct {
 	trouble       string
 	cause         error
 	troubledSince time.Time
+	// failedLoad is the latest load that this member gave up, or nil.
+	failedLoad *failedLoad
+}
+
+// failedLoad says why a readable queue could not be loaded. It holds until any member loads the
+// queue, which raises the epoch.
+type failedLoad struct {
+	epoch       queue.Epoch
+	cause       string
+	lacksMemory bool
 }
 
 // ErrTakenOver ends a sidecar with Options.Exclusive whose queue another process has loaded.

@@ -193,6 +193,12 @@ func standbyReport(document runtimeconfig.Producer, hash, podUID string, v view)
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.trouble == "", QueueMessage: v.trouble, ConfigHash: hash,
 		Capabilities: protocol.AllCapabilities.Names(), // the runtime's: only a load tells the queue's
 	}
+	if load := v.failedLoad; load != nil && load.epoch == v.epoch && !v.alive && out.QueueAvailable {
+		out.QueueAvailable, out.QueueMessage = false, load.cause
+		if load.lacksMemory {
+			out.QueueCode = runtimeconfig.QueueNoMemory
+		}
+	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing
 	}

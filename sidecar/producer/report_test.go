@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -83,5 +84,39 @@ func TestAStandbyIsSilentBeforeItHasAskedTheQueue(t *testing.T) {
 	told, err := m.report(t.Context(), runtimeconfig.Producer{}, "")
 	if err != nil || told.GetQueueAvailable() || !strings.Contains(told.GetQueueMessage(), "password authentication failed") {
 		t.Errorf("it told %v, error %v", told, err)
+	}
+}
+
+func TestAStandbyReportsTheLoadThatItGaveUp(t *testing.T) {
+	type queueState struct {
+		Available     bool
+		Code, Message string
+	}
+	for name, tc := range map[string]struct {
+		lacksMemory bool
+		later       func(*view)
+		want        queueState
+	}{
+		"for lack of memory":        {true, func(*view) {}, queueState{Code: runtimeconfig.QueueNoMemory, Message: "load failed"}},
+		"for another cause":         {false, func(*view) {}, queueState{Message: "load failed"}},
+		"another member has loaded": {true, func(v *view) { v.epoch++ }, queueState{Available: true}},
+		"the owner answers again":   {true, func(v *view) { v.alive = true }, queueState{Available: true}},
+		"the database is down":      {true, func(v *view) { v.trouble = "no route" }, queueState{Message: "no route"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := &member{log: logr.Discard()}
+			m.init(fencing.CandidateConfig{})
+			m.candidate.OwnerRead(m.now(), queue.Owner{Epoch: 3}, nil)
+			m.view.Store(&view{epoch: 3})
+			stats := endpoint.ProducerStats{QueueMessage: "load failed", Stats: delivery.Stats{QueueLacksMemory: tc.lacksMemory}}
+			if !m.review(&leaderTerm{}, stats, 0, 0) {
+				t.Fatal("the member keeps its term")
+			}
+			tc.later(m.view.Load())
+			s := standbyReport(runtimeconfig.Producer{}, "", "pod", *m.view.Load())
+			if diff := cmp.Diff(tc.want, queueState{s.QueueAvailable, s.QueueCode, s.QueueMessage}); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
 	}
 }

@@ -105,6 +105,9 @@ func (m *member) review(term *leaderTerm, stats endpoint.ProducerStats, began, s
 	switch {
 	case stats.Epoch == 0 && m.troubled(term) >= silence:
 		m.log.Info("The queue cannot be loaded; another member may try", "cause", stats.QueueMessage)
+		next := *m.view.Load()
+		next.failedLoad = &failedLoad{epoch: epoch, cause: stats.QueueMessage, lacksMemory: stats.QueueLacksMemory}
+		m.view.Store(&next)
 		return true
 	case stats.Epoch == 0:
 		return false
