@@ -168,6 +168,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 			out.PendingCallbacks += int64(stats.DirtyConfirms)
 		}
 	}
+	m.view.Load().addFailedLoad(out)
 	if out.QueueAvailable {
 		lowered := m.lowered()
 		notes := []string{m.queue.caution(), lowered.payload, lowered.result}
@@ -186,18 +187,25 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	return out, nil
 }
 
+// addFailedLoad keeps the cause of a failed load in the report between attempts and during the next.
+func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
+	load := v.failedLoad
+	unloaded := out.State == runtimeconfig.StateStandby || out.Epoch == 0
+	if load == nil || load.epoch != v.epoch || v.alive || !unloaded || !out.QueueAvailable {
+		return
+	}
+	out.QueueAvailable, out.QueueMessage = false, load.cause
+	if load.lacksMemory {
+		out.QueueCode = runtimeconfig.QueueNoMemory
+	}
+}
+
 // standbyReport is that of a standby: it knows who leads, and whether it could take over.
 func standbyReport(document runtimeconfig.Producer, hash, podUID string, v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Namespace: document.Namespace, Flow: document.Flow, FlowUid: document.FlowUID, PodUid: podUID,
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.trouble == "", QueueMessage: v.trouble, ConfigHash: hash,
 		Capabilities: protocol.AllCapabilities.Names(), // the runtime's: only a load tells the queue's
-	}
-	if load := v.failedLoad; load != nil && load.epoch == v.epoch && !v.alive && out.QueueAvailable {
-		out.QueueAvailable, out.QueueMessage = false, load.cause
-		if load.lacksMemory {
-			out.QueueCode = runtimeconfig.QueueNoMemory
-		}
 	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -87,33 +88,46 @@ func TestAStandbyIsSilentBeforeItHasAskedTheQueue(t *testing.T) {
 	}
 }
 
-func TestAStandbyReportsTheLoadThatItGaveUp(t *testing.T) {
+func TestAReportKeepsTheCauseOfAFailedLoad(t *testing.T) {
 	type queueState struct {
 		Available     bool
 		Code, Message string
 	}
+	available, noMemory := queueState{Available: true}, queueState{Code: runtimeconfig.QueueNoMemory, Message: "load failed"}
 	for name, tc := range map[string]struct {
-		lacksMemory bool
-		later       func(*view)
-		want        queueState
+		otherCause bool
+		later      func(*view, *protocolv1.FlowStats)
+		want       queueState
 	}{
-		"for lack of memory":        {true, func(*view) {}, queueState{Code: runtimeconfig.QueueNoMemory, Message: "load failed"}},
-		"for another cause":         {false, func(*view) {}, queueState{Message: "load failed"}},
-		"another member has loaded": {true, func(v *view) { v.epoch++ }, queueState{Available: true}},
-		"the owner answers again":   {true, func(v *view) { v.alive = true }, queueState{Available: true}},
-		"the database is down":      {true, func(v *view) { v.trouble = "no route" }, queueState{Message: "no route"}},
+		"while standing by": {want: noMemory},
+		"of any cause":      {otherCause: true, want: queueState{Message: "load failed"}},
+		"during the next attempt": {want: noMemory, later: func(_ *view, s *protocolv1.FlowStats) {
+			s.State, s.Epoch = runtimeconfig.StateLoading, 0
+		}},
+		"until this member loads": {want: available, later: func(_ *view, s *protocolv1.FlowStats) {
+			s.State, s.Epoch = runtimeconfig.StateRunning, 4
+		}},
+		"until another member loads": {want: available, later: func(v *view, _ *protocolv1.FlowStats) { v.epoch++ }},
+		"until the owner answers":    {want: available, later: func(v *view, _ *protocolv1.FlowStats) { v.alive = true }},
+		"unless the queue fails": {want: queueState{Message: "no route"}, later: func(_ *view, s *protocolv1.FlowStats) {
+			s.QueueAvailable, s.QueueMessage = false, "no route"
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := &member{log: logr.Discard()}
 			m.init(fencing.CandidateConfig{})
 			m.candidate.OwnerRead(m.now(), queue.Owner{Epoch: 3}, nil)
 			m.view.Store(&view{epoch: 3})
-			stats := endpoint.ProducerStats{QueueMessage: "load failed", Stats: delivery.Stats{QueueLacksMemory: tc.lacksMemory}}
+			stats := endpoint.ProducerStats{QueueMessage: "load failed", Stats: delivery.Stats{QueueLacksMemory: !tc.otherCause}}
 			if !m.review(&leaderTerm{}, stats, 0, 0) {
 				t.Fatal("the member keeps its term")
 			}
-			tc.later(m.view.Load())
-			s := standbyReport(runtimeconfig.Producer{}, "", "pod", *m.view.Load())
+			v := m.view.Load()
+			s := standbyReport(runtimeconfig.Producer{}, "", "pod", *v)
+			if tc.later != nil {
+				tc.later(v, s)
+			}
+			v.addFailedLoad(s)
 			if diff := cmp.Diff(tc.want, queueState{s.QueueAvailable, s.QueueCode, s.QueueMessage}); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
