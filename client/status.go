@@ -173,7 +173,7 @@ func (o observation) state() string {
 		return runtimeconfig.StateSuspended
 	case ready.Reason == v1alpha1.ReasonDeleting:
 		return runtimeconfig.StateDraining
-	case ready.Reason == v1alpha1.ReasonQueueLoading:
+	case ready.Reason == v1alpha1.ReasonQueueLoading, ready.Reason == v1alpha1.ReasonInsufficientMemory && o.flow.Status.Backlog == nil:
 		return runtimeconfig.StateLoading
 	case ready.Status == metav1.ConditionFalse && meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionDeliveryFailed):
 		return runtimeconfig.StateFailed
@@ -185,6 +185,8 @@ func (o observation) state() string {
 
 func (o observation) counts() *Counts {
 	switch {
+	case o.report != nil && o.report.State == runtimeconfig.StateLoading && o.report.Counts == Counts{}:
+		return nil // the producer has not counted yet
 	case o.report != nil:
 		return &o.report.Counts
 	case o.flow == nil || o.flow.Status.Backlog == nil:

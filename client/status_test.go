@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 func TestStatusShowsHowAPoolScales(t *testing.T) {
@@ -31,6 +32,29 @@ func TestStatusShowsHowAPoolScales(t *testing.T) {
 			tc.want.Name, tc.want.Desired, tc.want.Ready = "p", 1, 1
 			if diff := cmp.Diff([]Pool{tc.want}, o.status().Pools); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestStatusHasNoCountsBeforeTheQueueIsLoaded(t *testing.T) {
+	for name, tc := range map[string]struct {
+		report *report
+		want   *Counts
+	}{
+		"the operator's report": {},
+		"the first load":        {report: &report{State: runtimeconfig.StateLoading}},
+		"a reload":              {&report{State: runtimeconfig.StateLoading, Counts: Counts{Runnable: 7}}, &Counts{Runnable: 7}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := healthy()
+			o.report, o.flow.Status = tc.report, v1alpha1.WorkPullingFlowStatus{Conditions: []metav1.Condition{
+				{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonInsufficientMemory},
+				{Type: v1alpha1.ConditionProducerAvailable, Status: metav1.ConditionTrue},
+			}}
+			got := o.status()
+			if diff := cmp.Diff(tc.want, got.Counts); diff != "" || got.State != runtimeconfig.StateLoading {
+				t.Errorf("state %s, counts (-want +got):\n%s", got.State, diff)
 			}
 		})
 	}

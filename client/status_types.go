@@ -14,7 +14,7 @@ type Status struct {
 	Queue     string    `json:"queue,omitempty"`
 	Diagnosis Diagnosis `json:"diagnosis"`
 	// Counts come from the producer, or without Live from the operator's last report. They are nil if
-	// neither is known.
+	// neither is known, as before the queue is loaded.
 	Counts *Counts `json:"counts,omitempty"`
 	Pools  []Pool  `json:"pools"`
 	// Live is what only the producer knows. If it was asked and did not answer, LiveError says why.

@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // announced are the conditions whose transitions are Events; of inverted ones False is the good state.
@@ -72,10 +73,11 @@ func join(messages ...string) string {
 }
 
 // counts takes the numbers over. While a producer that was here a moment ago connects again they stay; after that they are absent.
+// They are also absent until the producer has loaded the queue, because its zeros would look like a loss.
 func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	s := o.stats.Stats
-	if !o.stats.Connected {
-		if o.silent {
+	if !o.stats.Connected || s.State == runtimeconfig.StateLoading && s.Epoch == 0 {
+		if o.silent || o.stats.Connected {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
 			status.Jobs = nil
 		}

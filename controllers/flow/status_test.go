@@ -614,6 +614,19 @@ func TestCountsAreAbsentWithoutAReport(t *testing.T) {
 	}
 }
 
+func TestCountsAreAbsentUntilTheQueueIsLoaded(t *testing.T) {
+	o := serving()
+	o.stats.Stats.BacklogJobs, o.stats.Stats.State = 5, runtimeconfig.StateLoading
+	o.flow.Status, _ = makeStatus(o, plan{}, applied{})
+	if diff := cmp.Diff(ptr.To[int64](5), o.flow.Status.Backlog); diff != "" {
+		t.Errorf("backlog during a reload (-want +got):\n%s", diff)
+	}
+	o.stats.Stats.BacklogJobs, o.stats.Stats.Epoch = 0, 0
+	if status, _ := makeStatus(o, plan{}, applied{}); status.Backlog != nil || status.DeadLetters != nil {
+		t.Errorf("a producer that has not loaded the queue has counts: %+v", status)
+	}
+}
+
 func TestFailureReason(t *testing.T) {
 	cases := map[failure]string{
 		{"Load", ""}: v1alpha1.ReasonLoadFailed, {"Load", "conflict"}: v1alpha1.ReasonLoadFailed, {"Load", "format"}: v1alpha1.ReasonQueueFormatUnsupported,
