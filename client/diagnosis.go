@@ -138,7 +138,7 @@ func (o observation) producerStopped() Diagnosis {
 		return finding(HealthError, v1alpha1.ConditionDeliveryFailed, "The flow is halted: "+r.Failure,
 			"remove the cause, then change spec.recoverNonce"+o.either("", " and restart the run"))
 	case r.QueueLacksMemory:
-		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonInsufficientMemory, Message: r.QueueProblem})
+		return o.fromFlowCondition("The flow takes no new jobs", metav1.Condition{Reason: v1alpha1.ReasonInsufficientMemory, Message: r.QueueProblem})
 	case r.QueueProblem != "":
 		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonStoreUnavailable, Message: r.QueueProblem})
 	case r.State == runtimeconfig.StateLoading:

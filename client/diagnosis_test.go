@@ -91,7 +91,7 @@ var diagnoses = map[string]struct {
 	},
 	"a queue without memory": {
 		func(o *observation) { o.report.QueueProblem, o.report.QueueLacksMemory = "used up; get more", true },
-		"Error InsufficientMemory: The queue does not work: used up; get more.",
+		"Error InsufficientMemory: The flow takes no new jobs: used up; get more.",
 	},
 	"a queue without memory, in the conditions": {
 		func(o *observation) {

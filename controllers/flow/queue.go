@@ -71,7 +71,7 @@ func formatNote(format int) string {
 	if format <= baseQueueFormat {
 		return ""
 	}
-	return fmt.Sprintf("an opt-in feature, such as a payload above 8 MiB or a scheduled job, has raised the queue's format to %d; a release that reads only format %d cannot open it", format, baseQueueFormat)
+	return fmt.Sprintf("an opt-in feature, such as a payload above 8 MiB or a job with a key or a start time, has raised the queue's format to %d; a release that reads only format %d cannot open it", format, baseQueueFormat)
 }
 
 // lockHint says how a locked queue is opened.

@@ -140,7 +140,7 @@ func checkCoding(w http.ResponseWriter, r *http.Request) error {
 // payloadTooLarge names the setting that limit comes from.
 func (i *Intake) payloadTooLarge(limit int) problem {
 	if why := i.options.PayloadLowered(); why != "" {
-		return kindTooLarge.because("The payload is too large, because " + why + ".")
+		return kindTooLarge.because("The flow allows less than its spec says: " + why + ".")
 	}
 	return kindTooLarge.because(fmt.Sprintf(
 		"The limit is %d bytes (spec.payload.maxBytes of the flow). Store large data elsewhere and submit a reference.", limit))
