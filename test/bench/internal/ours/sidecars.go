@@ -61,9 +61,6 @@ func (s *Sidecars) Settings() string {
 		return fmt.Sprintf("like %s, but one request per job in, from %d callers, over HTTP/1.1 and TLS 1.3, with a ServiceAccount token (RS256) "+
 			"that is checked as in a cluster; a stub answers for the API server", (&Sidecars{Backend: s.Backend}).Name(), remoteCallers)
 	}
-	if s.Backend != Memory {
-		return "like " + (&Sidecars{Backend: Memory, Streams: s.Streams}).Name() + "; " + s.Backend.settings()
-	}
 	ends := fmt.Sprintf("batched CloudEvents over HTTP in, one POST per job out on loopback, %d at a time per worker", httpConcurrency)
 	if s.Streams {
 		ends = fmt.Sprintf("%d gRPC streams in with %s credits each, one per worker out, on Unix sockets; the apps use wire.Codec",
