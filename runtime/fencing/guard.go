@@ -150,8 +150,9 @@ func (g *Guard) Neighbours() *Neighbours { return g.neighbours }
 // tick is how often is looked whether something is due.
 const tick = time.Second
 
-// Run keeps the caches and the records until ctx ends.
+// Run keeps the caches and the records until ctx ends. Nothing is written to StateDir after it returns.
 func (g *Guard) Run(ctx context.Context) error {
+	defer g.keys.closeRecord()
 	if err := g.podCache.SetTransform(onlyIdentity); err != nil {
 		return err
 	}

@@ -55,10 +55,13 @@ type keysRecord struct {
 type keyring struct {
 	source KeySource
 	own    func() (string, error) // our token for the API server
-	record record
 	clock  clock.PassiveClock
 	random func() float64
 	log    logr.Logger
+
+	// recordMu is held from before a new set becomes visible until it is in the record.
+	recordMu sync.Mutex
+	record   record
 
 	flights singleflight.Group
 	mu      sync.Mutex
@@ -239,6 +242,8 @@ func (k *keyring) noteUnpublished(token string) {
 
 // took takes in an answer. ownKey is the id of the key that signed our own token.
 func (k *keyring) took(asked time.Time, answer keysRecord, set *keySet, ownKey string) {
+	k.recordMu.Lock()
+	defer k.recordMu.Unlock()
 	k.mu.Lock()
 	now := k.clock.Now()
 	before := k.state
@@ -263,6 +268,14 @@ func (k *keyring) took(asked time.Time, answer keysRecord, set *keySet, ownKey s
 	if err := k.record.write(answer); err != nil && !errors.Is(err, errNoRecord) {
 		k.log.Error(err, "The key set cannot be kept for a restart of this process while the API server is away")
 	}
+}
+
+// closeRecord waits for a write of the record and prevents further ones. A request for the set
+// outlives its callers, so its answer can arrive after the Guard has stopped.
+func (k *keyring) closeRecord() {
+	k.recordMu.Lock()
+	defer k.recordMu.Unlock()
+	k.record = record{}
 }
 
 // failed notes a question without an answer. The set that is known stays.

@@ -268,8 +268,8 @@ type process struct {
 	stop  func()
 }
 
-// start begins a process with the state of the ones before it.
-func (s *server) start(dir string, clock *clocktesting.FakePassiveClock) *process {
+// clients returns clients of the server with a producer's token.
+func (s *server) clients(clock *clocktesting.FakePassiveClock) fencing.Clients {
 	s.t.Helper()
 	config := &rest.Config{
 		Host: s.URL, ContentConfig: rest.ContentConfig{ContentType: runtime.ContentTypeJSON}, Transport: s.transport(),
@@ -279,6 +279,16 @@ func (s *server) start(dir string, clock *clocktesting.FakePassiveClock) *proces
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	return clients
+}
+
+// start begins a process with the state of the ones before it.
+func (s *server) start(dir string, clock *clocktesting.FakePassiveClock) *process {
+	s.t.Helper()
+	return s.startWith(s.clients(clock), dir, clock)
+}
+
+func (s *server) startWith(clients fencing.Clients, dir string, clock *clocktesting.FakePassiveClock) *process {
 	p := &process{server: s, clock: clock, gone: make(chan string, 10), over: make(chan string, 10)}
 	p.guard = fencing.New(fencing.Options{
 		Namespace: "shop", Flow: "orders", FlowUID: "flow-uid", StatefulSet: "orders-producer", Audience: audience, Clock: clock, StateDir: dir,
@@ -835,4 +845,35 @@ func TestSubmitterIsRevoked(t *testing.T) {
 			t.Errorf("without reviews, another token: %q", got)
 		}
 	}
+}
+
+// lateKeys is a KeySource that answers when release is closed.
+type lateKeys struct {
+	jwks    []byte
+	release chan struct{}
+}
+
+func (l lateKeys) FetchKeys(context.Context) ([]byte, time.Time, error) {
+	<-l.release
+	return l.jwks, time.Time{}, nil
+}
+
+func TestKeysThatArriveAfterRunAreNotWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dir, clock := newServer(t), t.TempDir(), clocktesting.NewFakePassiveClock(time.Now())
+		keys := lateKeys{jwks: tokentest.JWKS(t, s.key()), release: make(chan struct{})}
+		clients := s.clients(clock)
+		clients.Keys = keys
+		p := s.startWith(clients, dir, clock)
+		synctest.Wait()
+		p.stop()
+		close(keys.release)
+		synctest.Wait()
+		if !p.guard.Verification().KeysRead {
+			t.Fatal("the keys did not arrive")
+		}
+		if _, err := os.Stat(filepath.Join(dir, "identity-keys.json")); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the key set was written after Run had returned: %v", err)
+		}
+	})
 }
