@@ -71,7 +71,7 @@ func progress(pool *v1alpha1.WorkerPool) (text string, unfinished bool) {
 	live, ready, updated, draining := ptr.Deref(status.Replicas, 0), ptr.Deref(status.Ready, 0), ptr.Deref(status.Updated, 0), ptr.Deref(status.Draining, 0)
 	leaving := ""
 	if draining > 0 {
-		leaving = fmt.Sprintf(", %d leaving workers finish their jobs", draining)
+		leaving = fmt.Sprintf(", %d draining", draining)
 	}
 	waiting := fmt.Sprintf("Waiting for the rollout of WorkerPool %q: ", pool.Name)
 	rolling := status.CurrentRevision != status.UpdateRevision
@@ -79,7 +79,7 @@ func progress(pool *v1alpha1.WorkerPool) (text string, unfinished bool) {
 	case updated < desired:
 		return fmt.Sprintf("%s%d of %d workers are of the newest revision, %d ready in all%s...", waiting, updated, desired, ready, leaving), true
 	case live > updated:
-		return fmt.Sprintf("%s%d workers of older revisions have to leave%s...", waiting, live-updated, leaving), true
+		return fmt.Sprintf("%s%s of an older revision must still leave%s...", waiting, workers(live-updated), leaving), true
 	case ready < min(updated, desired):
 		return fmt.Sprintf("%s%d of %d workers of the newest revision are ready%s...", waiting, ready, desired, leaving), true
 	case rolling && pool.IsPaused():
@@ -87,7 +87,14 @@ func progress(pool *v1alpha1.WorkerPool) (text string, unfinished bool) {
 	case rolling || replacing(pool):
 		return fmt.Sprintf("%sworkers with an older runtime have to leave%s...", waiting, leaving), true
 	}
-	return fmt.Sprintf("WorkerPool %q is rolled out: %d workers of revision %s%s", pool.Name, live, status.UpdateRevision, leaving), false
+	return fmt.Sprintf("WorkerPool %q is rolled out: %s of revision %s%s", pool.Name, workers(live), status.UpdateRevision, leaving), false
+}
+
+func workers(n int32) string {
+	if n == 1 {
+		return "1 worker"
+	}
+	return fmt.Sprintf("%d workers", n)
 }
 
 // replacing says whether workers of the right template are replaced all the same, for their runtime.

@@ -50,7 +50,7 @@ func TestJudge(t *testing.T) {
 			state(func(p *v1alpha1.WorkerPool) {
 				p.Status.Draining = ptr.To[int32](2)
 				says(p, isTrue, v1alpha1.ReasonScalingDown, "3 workers are wanted")
-			}), Done, "3 workers of revision new, 2 leaving workers finish their jobs",
+			}), Done, "3 workers of revision new, 2 draining",
 		},
 		"done at zero": {
 			state(func(p *v1alpha1.WorkerPool) {
@@ -73,7 +73,7 @@ func TestJudge(t *testing.T) {
 			state(func(p *v1alpha1.WorkerPool) {
 				rolling(isTrue, v1alpha1.ReasonRollingOut, "x")(p)
 				p.Status.Draining = ptr.To[int32](1)
-			}), Waiting, "1 of 3 workers are of the newest revision, 3 ready in all, 1 leaving workers finish their jobs...",
+			}), Waiting, "1 of 3 workers are of the newest revision, 3 ready in all, 1 draining...",
 		},
 		"queued": {
 			state(rolling(isFalse, v1alpha1.ReasonRolloutQueued, "2 rollouts go before it")), Waiting, "RolloutQueued: 2 rollouts go before it",
@@ -84,7 +84,7 @@ func TestJudge(t *testing.T) {
 		"paused":     {state(rolling(isFalse, v1alpha1.ReasonPaused, "spec.paused holds the rollout")), Halted, "spec.paused holds"},
 		"refused":    {state(rolling(isFalse, v1alpha1.ReasonTemplateInvalid, "no such port")), Halted, "no such port"},
 		"collision":  {state(rolling(isFalse, v1alpha1.ReasonRevisionCollision, "same hash")), Halted, "same hash"},
-		"old ones":   {state(func(p *v1alpha1.WorkerPool) { p.Status.Replicas = ptr.To[int32](5) }), Waiting, "2 workers of older revisions have to leave"},
+		"old ones":   {state(func(p *v1alpha1.WorkerPool) { p.Status.Replicas = ptr.To[int32](4) }), Waiting, "1 worker of an older revision must still leave"},
 		"not ready":  {state(func(p *v1alpha1.WorkerPool) { p.Status.Ready = ptr.To[int32](2) }), Waiting, "2 of 3 workers of the newest revision are ready"},
 		"never made": {state(func(p *v1alpha1.WorkerPool) { p.Status.Replicas, p.Status.Updated, p.Status.Ready = nil, nil, nil }), Waiting, "0 of 3"},
 		"all there, no image": {
