@@ -103,6 +103,7 @@ test: test-unit ## Run the unit tests and a short run of the simulator (needs Go
 	@$(PROGRESS) "tests of the elastic benchmark" go test -C test/elastic ./...
 	@$(MAKE) bench-smoke
 	@$(MAKE) sim SEEDS=500
+	@echo "✓ all tests passed"
 
 .PHONY: test-sources
 test-sources: ## Test each job source against its broker, and kill all parts under load (FOCUS=regexp)

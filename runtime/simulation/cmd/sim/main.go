@@ -105,6 +105,7 @@ func run(a arguments) int {
 			return 1
 		}
 	}
+	fmt.Printf("\nNo invariant was violated in %d seeds.\n", total.Runs)
 	return 0
 }
 
