@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -187,17 +186,7 @@ func (b *Bed) submitter(f *flow) *http.Client {
 func (b *Bed) metrics(ctx context.Context, p pod) (harness.Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	url := "http://" + net.JoinHostPort(p.Status.PodIP, strconv.Itoa(runtimeconfig.PortMetrics)) + "/metrics"
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := metricsClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer answer.Body.Close()
-	return harness.ReadMetrics(answer.Body)
+	return harness.MetricsAt(ctx, p.Status.PodIP)
 }
 
 // metric reads a figure of a pod's runtime, the sum over its labels.
@@ -212,8 +201,6 @@ func (b *Bed) metric(ctx context.Context, p pod, name string) (float64, error) {
 	}
 	return sum, nil
 }
-
-var metricsClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 // owner returns the producer that owns a flow's queue and its epoch, which is 0 if none has loaded it.
 func (b *Bed) owner(ctx context.Context, f *flow) (pod, uint64) {

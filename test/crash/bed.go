@@ -325,13 +325,9 @@ func (b *Bed) intake(host string) (string, error) {
 
 // metrics scrapes a pod's sidecar.
 func (b *Bed) metrics(p *pod) (harness.Metrics, error) {
-	client := http.Client{Timeout: metricLimit, Transport: &http.Transport{DisableKeepAlives: true}}
-	answer, err := client.Get("http://" + p.port(runtimeconfig.PortMetrics) + "/metrics")
-	if err != nil {
-		return nil, err
-	}
-	defer answer.Body.Close()
-	return harness.ReadMetrics(answer.Body)
+	ctx, cancel := context.WithTimeout(context.Background(), metricLimit)
+	defer cancel()
+	return harness.MetricsAt(ctx, p.address.String())
 }
 
 // metric reads one figure of a pod's sidecar, the sum over its labels.
