@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 func (o *observation) queueAvailable(producer conditions.Condition, a applied) conditions.Condition {
@@ -34,20 +35,10 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 		return conditions.Unknown(kind, producer.Reason, "")
 	case !o.stats.Connected:
 		return conditions.Unknown(kind, producer.Reason, "not known before the producer reports")
-	case s.QueueCode == runtimeconfig.QueueForeign:
-		return o.foreignQueue(s.QueueMessage)
-	case s.QueueCode == runtimeconfig.QueueLocked:
-		return conditions.False(kind, v1alpha1.ReasonQueueLocked, s.QueueMessage+lockHint)
-	case s.QueueCode == runtimeconfig.QueueNoMemory:
-		return conditions.False(kind, v1alpha1.ReasonInsufficientMemory, s.QueueMessage)
-	case s.State == runtimeconfig.StateLoading && !s.QueueAvailable:
-		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be loaded: "+s.QueueMessage+o.databaseHint())
+	case !s.QueueAvailable || s.QueueCode != "":
+		return o.queueUnavailable(s)
 	case s.State == runtimeconfig.StateLoading:
 		return conditions.False(kind, v1alpha1.ReasonQueueLoading, "the producer loads the queue")
-	case s.QueueCode == runtimeconfig.QueueFull:
-		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint())
-	case !s.QueueAvailable:
-		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "operations of the queue fail: "+s.QueueMessage+o.databaseHint())
 	case s.BacklogFull && s.BacklogJobs > 0 && flowstats.Startable(s) == 0:
 		return conditions.True(kind, v1alpha1.ReasonBacklogFull,
 			"the backlog is full of scheduled or blocked jobs and submitters are asked to come back; raise spec.backlog")
@@ -62,6 +53,31 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 			"the store did not hold queue "+o.queueID()+", so it was created empty; if you expected jobs, check the id and restore the volume or database")
 	}
 	return conditions.True(kind, v1alpha1.ReasonQueueReady, join(s.QueueMessage, formatNote(int(s.QueueFormat))))
+}
+
+// queueUnavailable is QueueAvailable for the report of a leader or a standby whose queue does not work.
+func (o *observation) queueUnavailable(s *protocolv1.FlowStats) conditions.Condition {
+	const kind = v1alpha1.ConditionQueueAvailable
+	switch s.QueueCode {
+	case runtimeconfig.QueueConnectionMissing:
+		return conditions.False(kind, v1alpha1.ReasonConnectionSecretMissing, o.connectionHint())
+	case runtimeconfig.QueueForeign:
+		return o.foreignQueue(s.QueueMessage)
+	case runtimeconfig.QueueLocked:
+		return conditions.False(kind, v1alpha1.ReasonQueueLocked, s.QueueMessage+lockHint)
+	case runtimeconfig.QueueNoMemory:
+		return conditions.False(kind, v1alpha1.ReasonInsufficientMemory, s.QueueMessage)
+	case runtimeconfig.QueueFull:
+		return conditions.False(kind, v1alpha1.ReasonQueueFull, s.QueueMessage+o.fullHint())
+	}
+	what := "operations of the queue fail: "
+	switch s.State {
+	case runtimeconfig.StateStandby:
+		what = "the queue cannot be opened: "
+	case runtimeconfig.StateLoading:
+		what = "the queue cannot be loaded: "
+	}
+	return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, what+s.QueueMessage+o.databaseHint())
 }
 
 // baseQueueFormat is the newest queue format that every release reads.

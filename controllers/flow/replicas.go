@@ -3,6 +3,7 @@ package flow
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -14,7 +15,6 @@ import (
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/podhealth"
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -128,28 +128,11 @@ func (o *observation) leaderless() (conditions.Condition, bool) {
 
 // standbyQueue is what the members that stand by say of a queue that nobody has.
 func (o *observation) standbyQueue() (conditions.Condition, bool) {
-	const kind = v1alpha1.ConditionQueueAvailable
-	if o.stats.Connected {
-		return conditions.Condition{}, false
-	}
 	standbys := o.stats.Standbys
-	for _, s := range standbys {
-		if s.QueueAvailable {
-			return conditions.Condition{}, false
-		}
-	}
-	switch {
-	case len(standbys) == 0:
+	if o.stats.Connected || len(standbys) == 0 || slices.ContainsFunc(standbys, (*protocolv1.FlowStats).GetQueueAvailable) {
 		return conditions.Condition{}, false
-	case standbys[0].QueueCode == runtimeconfig.QueueConnectionMissing:
-		return conditions.False(kind, v1alpha1.ReasonConnectionSecretMissing, o.connectionHint()), true
-	case standbys[0].QueueCode == runtimeconfig.QueueForeign:
-		return o.foreignQueue(standbys[0].QueueMessage), true
-	case standbys[0].QueueCode == runtimeconfig.QueueNoMemory:
-		return conditions.False(kind, v1alpha1.ReasonInsufficientMemory, standbys[0].QueueMessage), true
-	default:
-		return conditions.False(kind, v1alpha1.ReasonStoreUnavailable, "the queue cannot be opened: "+standbys[0].QueueMessage+o.databaseHint()), true
 	}
+	return o.queueUnavailable(standbys[0]), true
 }
 
 // databaseHint says where a person may look while the queue of a database fails. Empty for other queues.
