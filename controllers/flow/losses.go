@@ -46,7 +46,7 @@ func takeLosses(status *v1alpha1.WorkPullingFlowStatus, report *protocolv1.FlowS
 		counted := ptr.Deref(before.LostJobs, 0)
 		total += max(lost-counted, 0)
 		lost = max(lost, counted)
-		if report.State == runtimeconfig.StateLoading {
+		if !runtimeconfig.HasCounts(report.State, report.Epoch) {
 			// Its process has just started, and has not said yet what that has cost.
 			held = max(held, ptr.Deref(before.HeldJobs, 0))
 		}

@@ -24,7 +24,8 @@ func TestLostJobs(t *testing.T) {
 		return &protocolv1.FlowStats{PodUid: pod, State: "Running", QueueAvailable: true, BacklogJobs: backlog, InFlight: inFlight, DeadLetters: dead}
 	}
 	lost := func(s *protocolv1.FlowStats, n uint64) *protocolv1.FlowStats { s.LostVolatileTotal = n; return s }
-	loading := func(s *protocolv1.FlowStats) *protocolv1.FlowStats { s.State = "Loading"; return s }
+	loading := func(s *protocolv1.FlowStats) *protocolv1.FlowStats { s.State, s.Epoch = "Loading", 0; return s }
+	halted := func(s *protocolv1.FlowStats) *protocolv1.FlowStats { s.State, s.Epoch = "Failed", 0; return s }
 	cases := map[string][]look{
 		"nothing was lost":              {{pod: "a", stats: holds("a", 5, 2, 1), want: 0}, {pod: "a", stats: holds("a", 0, 0, 0), want: 0}, {pod: "b", stats: holds("b", 0, 0, 0), want: 0}},
 		"the pod was replaced":          {{pod: "a", stats: holds("a", 5, 2, 1), want: 0}, {pod: "b", stats: holds("b", 0, 0, 0), want: 8}, {pod: "b", stats: holds("b", 3, 0, 0), want: 8}},
@@ -33,6 +34,9 @@ func TestLostJobs(t *testing.T) {
 		"first the one, then the other": {{pod: "a", stats: holds("a", 5, 0, 0), want: 0}, {pod: "a", stats: lost(holds("a", 2, 0, 0), 5), want: 5}, {pod: "b", stats: holds("b", 0, 0, 0), want: 7}, {pod: "b", stats: lost(holds("b", 0, 0, 0), 4), want: 11}},
 		"it restarted and was replaced before it said so": {
 			{pod: "a", stats: holds("a", 5, 0, 0), want: 0}, {pod: "a", stats: loading(holds("a", 0, 0, 0)), want: 0}, {pod: "b", stats: holds("b", 0, 0, 0), want: 5},
+		},
+		"it restarted halted and was replaced": {
+			{pod: "a", stats: holds("a", 5, 0, 0), want: 0}, {pod: "a", stats: halted(holds("a", 0, 0, 0)), want: 0}, {pod: "b", stats: holds("b", 0, 0, 0), want: 5},
 		},
 		"a count that falls back":           {{pod: "a", stats: lost(holds("a", 0, 0, 0), 9), want: 9}, {pod: "a", stats: holds("a", 0, 0, 0), want: 9}, {pod: "a", stats: lost(holds("a", 0, 0, 0), 9), want: 9}},
 		"the newest numbers were not shown": {{pod: "a", stats: holds("a", 5, 0, 0), want: 0}, {pod: "b", stats: holds("b", 0, 0, 0), former: holds("a", 7, 0, 0), want: 7}},

@@ -76,7 +76,7 @@ func join(messages ...string) string {
 // They are also absent until the producer has loaded the queue, because its zeros would look like a loss.
 func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	s := o.stats.Stats
-	if !o.stats.Connected || s.State == runtimeconfig.StateLoading && s.Epoch == 0 {
+	if !o.stats.Connected || !runtimeconfig.HasCounts(s.State, s.Epoch) {
 		if o.silent || o.stats.Connected {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
 			status.Jobs = nil

@@ -615,15 +615,19 @@ func TestCountsAreAbsentWithoutAReport(t *testing.T) {
 }
 
 func TestCountsAreAbsentUntilTheQueueIsLoaded(t *testing.T) {
-	o := serving()
-	o.stats.Stats.BacklogJobs, o.stats.Stats.State = 5, runtimeconfig.StateLoading
-	o.flow.Status, _ = makeStatus(o, plan{}, applied{})
-	if diff := cmp.Diff(ptr.To[int64](5), o.flow.Status.Backlog); diff != "" {
-		t.Errorf("backlog during a reload (-want +got):\n%s", diff)
-	}
-	o.stats.Stats.BacklogJobs, o.stats.Stats.Epoch = 0, 0
-	if status, _ := makeStatus(o, plan{}, applied{}); status.Backlog != nil || status.DeadLetters != nil {
-		t.Errorf("a producer that has not loaded the queue has counts: %+v", status)
+	for _, state := range []string{runtimeconfig.StateLoading, runtimeconfig.StateFailed} {
+		t.Run(state, func(t *testing.T) {
+			o := serving()
+			o.stats.Stats.BacklogJobs, o.stats.Stats.State = 5, state
+			o.flow.Status, _ = makeStatus(o, plan{}, applied{})
+			if diff := cmp.Diff(ptr.To[int64](5), o.flow.Status.Backlog); diff != "" {
+				t.Errorf("backlog after a load (-want +got):\n%s", diff)
+			}
+			o.stats.Stats.BacklogJobs, o.stats.Stats.Epoch = 0, 0
+			if status, _ := makeStatus(o, plan{}, applied{}); status.Backlog != nil || status.DeadLetters != nil {
+				t.Errorf("a producer that has not loaded the queue has counts: %+v", status)
+			}
+		})
 	}
 }
 

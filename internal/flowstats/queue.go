@@ -15,8 +15,8 @@ import (
 // QueueID is the id of the queue that a report is about. Older producers use the flow's UID.
 func QueueID(s *protocolv1.FlowStats) string { return cmp.Or(s.GetQueueId(), s.GetFlowUid()) }
 
-// Loaded reports whether the counts in s are those of the queue. A producer that is loading or
-// has failed may report zero jobs for a full queue.
+// Loaded reports whether s is current enough to act on, as a deletion does. Counts from before a
+// reload or a failure are not, although they may be shown; see runtimeconfig.HasCounts.
 func Loaded(s *protocolv1.FlowStats) bool {
 	state := s.GetState()
 	return state == runtimeconfig.StateRunning || state == runtimeconfig.StateSuspended || state == runtimeconfig.StateDraining

@@ -36,6 +36,13 @@ const (
 	StateStandby   = "Standby"   // does not own the shared queue of its flow, and so has no numbers
 )
 
+// HasCounts reports whether a producer in that state has counted the jobs of its queue. Before its
+// first load, which sets the epoch, its zeros would look like a loss. It keeps its last counts during
+// a reload and after a failure.
+func HasCounts(state string, epoch uint64) bool {
+	return epoch > 0 || state != StateLoading && state != StateFailed
+}
+
 // Values of FlowStats.verification: how a producer verifies tokens.
 const (
 	VerifiedOffline  = "Offline"     // with the public keys of the cluster
