@@ -143,6 +143,7 @@ type Producer struct {
 	producers     map[delivery.ConnID]*transport.Outbox[protocol.ToProducer]
 	waiters       waiters
 	ages          ages
+	recentlyFull  recentFullness
 	wall          wallClock
 	queueChanged  signal // raised by each write and load
 	submitterConn delivery.ConnID
@@ -367,6 +368,8 @@ func (p *Producer) act() {
 	p.stepping = true
 	for done := 0; ; done++ { // the actions append to the events
 		p.executeAll(p.controller.Act(p.loop.last))
+		_, full := p.controller.Fullness()
+		p.recentlyFull.observe(p.loop.last, full)
 		if done == len(p.events) {
 			break
 		}

@@ -12,6 +12,34 @@ import (
 // roomForgotten is when a queue that cannot be asked counts as having room again: nobody was turned away for so long.
 const roomForgotten = time.Minute
 
+// fullHold is how long a queue must keep its room before ProducerStats.RecentlyFull is cleared. A
+// queue at its limit has room again after each settled job or garbage collection.
+const fullHold = time.Minute
+
+// recentFullness remembers why the queue was last full, and since when it has had room.
+type recentFullness struct {
+	cause  error
+	full   bool
+	roomAt delivery.Now
+}
+
+// observe notes why the queue is full now; cause is nil while it has room.
+func (f *recentFullness) observe(now delivery.Now, cause error) {
+	if cause != nil {
+		f.cause, f.full = cause, true
+	} else if f.full {
+		f.full, f.roomAt = false, now
+	}
+}
+
+// at returns ProducerStats.RecentlyFull.
+func (f *recentFullness) at(now delivery.Now) error {
+	if f.full || now-f.roomAt < fullHold {
+		return f.cause
+	}
+	return nil
+}
+
 // watchRoom looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
 // figures tell the truth also when nobody submits.
 func (p *Producer) watchRoom(ctx context.Context) {

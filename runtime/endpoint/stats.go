@@ -24,6 +24,9 @@ type ProducerStats struct {
 	// QueueAvailable is false while queue operations fail; QueueMessage says how.
 	QueueAvailable bool
 	QueueMessage   string
+	// RecentlyFull is why the queue refuses new jobs, or did within the last minute; otherwise nil.
+	// It keeps conditions and alerts steady. Admission goes by QueueFull.
+	RecentlyFull error
 	// BacklogFull: no more jobs are taken until workers have demand or the backlog shrinks.
 	BacklogFull bool
 	// LostVolatile counts the jobs that a volatile queue forgot at earlier restarts.
@@ -59,7 +62,7 @@ func (p *Producer) snapshot() ProducerStats {
 	now := p.options.Clock.Now()
 	stats := ProducerStats{
 		Stats: p.controller.Stats(), Intake: p.intake, Failure: p.failure, Failures: maps.Clone(p.failures), SessionAge: now.Sub(p.began),
-		LostVolatile: p.lost, QueueFormat: p.format,
+		LostVolatile: p.lost, QueueFormat: p.format, RecentlyFull: p.recentlyFull.at(p.loop.now()),
 	}
 	if p.failure != nil {
 		stats.Phase = delivery.PhaseFailed

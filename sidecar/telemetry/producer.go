@@ -58,7 +58,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		workers:      desc("bound_workers", "Workers with a binding."),
 		awaited:      desc("awaited_workers", "Workers that may still run jobs of before the last load, and are waited for before those go out again."),
 		queueUp:      desc("queue_available", "1 while the queue works."),
-		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume, its database or the producer's memory is full, or its store is read-only."),
+		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume, its database or the producer's memory is full, or its store is read-only. It stays 1 until there has been room for a minute."),
 		withheld:     desc("credit_withheld", "1 while no credit is granted because settlements cannot be written."),
 		tracked:      desc("tracked_workers", "Worker pods that are remembered, those without a binding included."),
 		streams:      desc("tracked_streams", "Streams of workers that are open."),
@@ -150,7 +150,7 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	gauge(p.workers, float64(len(s.Bindings)))
 	gauge(p.awaited, float64(s.AwaitedWorkers))
 	gauge(p.queueUp, flag(s.QueueAvailable))
-	gauge(p.queueFull, flag(s.QueueFull))
+	gauge(p.queueFull, flag(s.RecentlyFull != nil))
 	gauge(p.withheld, flag(s.CreditWithheld))
 	if s.Phase != delivery.PhaseLoading { // a 0 before the load would make old losses look new
 		gauge(p.lost, float64(s.LostVolatile))

@@ -88,6 +88,7 @@ func TestProducerReportsWhatAlertsRead(t *testing.T) {
 		"suspended":             {endpoint.ProducerStats{}, "suspended", []float64{1}},
 		"draining":              {endpoint.ProducerStats{Intake: dispatching}, "suspended", []float64{0}},
 		"stalled":               {endpoint.ProducerStats{Stats: delivery.Stats{Stall: "why"}}, "stalled", []float64{1}},
+		"recently full":         {endpoint.ProducerStats{RecentlyFull: queue.ErrFull}, "queue_full", []float64{1}},
 		"regressed":             {endpoint.ProducerStats{Failure: regression}, "regressed_jobs", []float64{5}},
 		"another failure":       {endpoint.ProducerStats{Failure: &delivery.Failed{Cause: queue.ErrFenced}}, "regressed_jobs", []float64{0}},
 		"losses before a load":  {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "lost_volatile_jobs", nil},
