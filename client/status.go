@@ -27,13 +27,13 @@ const (
 // report is the answer of a producer's status route.
 type report struct {
 	Live
-	State            string `json:"state"`
-	Counts           Counts `json:"counts"`
-	Failure          string `json:"failure"`
-	QueueProblem     string `json:"queueProblem"`
-	QueueLacksMemory bool   `json:"queueLacksMemory"`
-	Stall            string `json:"stall"`
-	CallbackFailure  string `json:"callbackFailure"`
+	State            string  `json:"state"`
+	Counts           *Counts `json:"counts"`
+	Failure          string  `json:"failure"`
+	QueueProblem     string  `json:"queueProblem"`
+	QueueLacksMemory bool    `json:"queueLacksMemory"`
+	Stall            string  `json:"stall"`
+	CallbackFailure  string  `json:"callbackFailure"`
 }
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a
@@ -185,10 +185,8 @@ func (o observation) state() string {
 
 func (o observation) counts() *Counts {
 	switch {
-	case o.report != nil && o.report.State == runtimeconfig.StateLoading && o.report.Counts == Counts{}:
-		return nil // the producer has not counted yet
 	case o.report != nil:
-		return &o.report.Counts
+		return o.report.Counts
 	case o.flow == nil || o.flow.Status.Backlog == nil:
 		return nil
 	}

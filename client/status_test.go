@@ -44,7 +44,7 @@ func TestStatusHasNoCountsBeforeTheQueueIsLoaded(t *testing.T) {
 	}{
 		"the operator's report": {},
 		"the first load":        {report: &report{State: runtimeconfig.StateLoading}},
-		"a reload":              {&report{State: runtimeconfig.StateLoading, Counts: Counts{Runnable: 7}}, &Counts{Runnable: 7}},
+		"a reload":              {&report{State: runtimeconfig.StateLoading, Counts: &Counts{Runnable: 7}}, &Counts{Runnable: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := healthy()

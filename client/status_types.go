@@ -103,6 +103,8 @@ type Live struct {
 	KeepsResults     bool     `json:"keepsResults"`
 	Workers          []Worker `json:"workers"`
 	Sources          []Source `json:"sources,omitempty"`
+	// LoweredLimits explain each size limit of the spec that the producer's memory limit lowers.
+	LoweredLimits []string `json:"loweredLimits,omitempty"`
 }
 
 // Totals count events since the start of a session. A rejection is no failed attempt.

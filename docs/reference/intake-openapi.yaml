@@ -371,13 +371,14 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [state, session, counts, totals, waitSeconds, backlogFull, blockedKeys, keepsResults, pendingCallbacks, workers]
+                required: [state, session, totals, waitSeconds, backlogFull, blockedKeys, keepsResults, pendingCallbacks, workers]
                 additionalProperties: false
                 properties:
                   state: {type: string, enum: [Loading, Running, Draining, Suspended, Failed]}
                   session: {type: string, description: 'Changes whenever the totals start again from zero.'}
                   counts:
                     type: object
+                    description: Absent until the producer has loaded the queue.
                     required: [scheduled, blocked, runnable, running, deadLetters]
                     additionalProperties: {type: integer, minimum: 0}
                   totals:
@@ -392,6 +393,7 @@ paths:
                   failure: {type: string, description: 'Why the flow is halted.'}
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
                   queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}
+                  loweredLimits: {type: array, items: {type: string}, description: 'Explains each size limit that the memory limit of the producer lowers.'}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
                   sources:

@@ -49,6 +49,8 @@ type Options struct {
 	MaxPayload func() int
 	// PayloadLowered says why MaxPayload is below the flow's spec, or returns "". It may be nil.
 	PayloadLowered func() string
+	// LoweredLimits explains each size limit that is below the flow's spec, for the status. It may be nil.
+	LoweredLimits func() []string
 	// Relay passes requests on while another process takes the jobs of the flow; nil where there is no other.
 	Relay *Relay
 	// Backup serves export and import; nil refuses them.

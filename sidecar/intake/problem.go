@@ -8,9 +8,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -103,6 +105,8 @@ func problemOf(err error) problem {
 		return kindSuspended.problem().after(suspendedPause)
 	case errors.Is(err, endpoint.ErrHalted):
 		return kindUnavailable.because(haltedDetail + " This request stored nothing.").after(suspendedPause)
+	case errors.Is(err, queue.ErrNoMemory):
+		return kindUnavailable.because(noMemoryDetail + " " + repeatWithSameID).after(unavailablePause)
 	case errors.Is(err, endpoint.ErrNotFound):
 		return kindNotFound.problem()
 	}
@@ -111,6 +115,11 @@ func problemOf(err error) problem {
 
 // haltedDetail leaves the cause out, because it may describe the database.
 const haltedDetail = "The flow is halted after a failure of its queue, until spec.recoverNonce changes; its status says why."
+
+const (
+	noMemoryDetail   = "The producer has too little memory to load its queue; " + heap.Remedy + " of the flow."
+	repeatWithSameID = "The job may or may not be stored: repeat the request with the same id, which is safe."
+)
 
 // When to try again what is not a matter of room.
 const (

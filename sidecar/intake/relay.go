@@ -25,6 +25,8 @@ type Route struct {
 	Address string
 	// QueueUnreadable explains an empty Address: this process cannot read the queue.
 	QueueUnreadable bool
+	// LacksMemory explains an empty Address: the queue does not fit into the memory of this process.
+	LacksMemory bool
 }
 
 // headerHop marks a request that a standby has passed on, which no other standby passes on again.
@@ -85,12 +87,33 @@ func (r *Relay) settle(ctx context.Context) Route {
 // relayPause is when to try again what could not be passed on.
 const relayPause = time.Second
 
-func noActive(detail string) problem { return kindNoActive.because(detail).after(relayPause) }
+// advise adds to a cause what became of the job, unless the request only reads.
+func advise(r *http.Request, cause, advice string) string {
+	if r.Method == http.MethodGet {
+		return cause
+	}
+	return cause + " " + advice
+}
+
+func noActive(r *http.Request, cause string) problem {
+	return kindNoActive.because(advise(r, cause, "Nothing was stored: repeat the request after the time in Retry-After.")).after(relayPause)
+}
+
+// cause says why no producer is active. The caller is not authenticated yet, so errors of the
+// database are left out.
+func (r Route) cause() string {
+	switch {
+	case r.QueueUnreadable:
+		return "The producer cannot open or reach its queue; the flow's status says why."
+	case r.LacksMemory:
+		return noMemoryDetail
+	}
+	return "One of them is about to take over."
+}
 
 // lost is the answer where the active producer gave none.
-func lost() problem {
-	return kindUnavailable.because(
-		"The active producer did not answer. The job may or may not be stored: repeat the request with the same id, which is safe.").after(relayPause)
+func lost(r *http.Request) problem {
+	return kindUnavailable.because(advise(r, "The active producer did not answer.", repeatWithSameID)).after(relayPause)
 }
 
 // elsewhere passes the request on if this process stands by, and says whether it has answered. credential, which may be nil, replaces
@@ -105,7 +128,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		return false
 	}
 	if r.Header.Get(headerHop) != "" {
-		noActive("The request was passed on to a producer that stands by as well. Nothing was stored: repeat it after the time in Retry-After.").write(w)
+		noActive(r, "The request was passed on to a producer that stands by as well.").write(w)
 		return true
 	}
 	if to.Address == "" {
@@ -114,11 +137,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		}
 	}
 	if to.Address == "" {
-		detail := kindNoActive.Help
-		if to.QueueUnreadable { // the caller is not authenticated yet, so the cause is left out
-			detail = "The producer cannot open or reach its queue; the flow's status says why. Nothing was stored."
-		}
-		noActive(detail).write(w)
+		noActive(r, to.cause()).write(w)
 		return true
 	}
 	if wait, err := waitOf(r.URL.Query()); err == nil {
@@ -132,7 +151,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 	if credential != nil {
 		said.Set(headerHop, jobs.TokenlessHop)
 		if err := credential(said); err != nil {
-			i.unpassed(err).write(w)
+			i.unpassed(r, err).write(w)
 			return true
 		}
 	}
@@ -151,7 +170,7 @@ func (r *Relay) pass(w http.ResponseWriter, from *http.Request, address string, 
 			maps.Copy(p.Out.Header, said)
 		},
 		ErrorLog:     log.New(io.Discard, "", 0), // an active producer that went away is no news, and is answered
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { lost().write(w) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { lost(from).write(w) },
 	}
 	proxy.ServeHTTP(w, from)
 }

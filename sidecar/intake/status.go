@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -26,7 +27,7 @@ const statusJobs = 1000
 type statusView struct {
 	State            string       `json:"state"`
 	Session          string       `json:"session"`
-	Counts           countsView   `json:"counts"`
+	Counts           *countsView  `json:"counts,omitempty"`
 	Totals           totalsView   `json:"totals"`
 	WaitSeconds      float64      `json:"waitSeconds"`
 	BacklogFull      bool         `json:"backlogFull"`
@@ -35,6 +36,7 @@ type statusView struct {
 	PendingCallbacks int64        `json:"pendingCallbacks"`
 	Workers          []workerView `json:"workers"`
 	Sources          []sourceView `json:"sources,omitempty"`
+	LoweredLimits    []string     `json:"loweredLimits,omitempty"`
 
 	Failure          string `json:"failure,omitempty"`
 	QueueProblem     string `json:"queueProblem,omitempty"`
@@ -99,10 +101,15 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	view := statusView{
 		State: jobs.FlowState(stats), Session: stats.Session, Stall: stats.Stall,
 		QueueProblem: stats.QueueMessage, QueueLacksMemory: stats.QueueLacksMemory,
-		Counts:      countsView{stats.Jobs.Scheduled, stats.Jobs.Blocked, stats.Jobs.Runnable, stats.Jobs.Running, stats.DeadLetters},
 		Totals:      totalsView{stats.Accepted, stats.Confirmed, stats.Nacked, stats.DeadLettered, stats.Cancelled},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,
 		KeepsResults: s.Producer.KeepsResults(), Workers: make([]workerView, len(workers)),
+	}
+	if runtimeconfig.HasCounts(view.State, uint64(stats.Epoch)) {
+		view.Counts = &countsView{stats.Jobs.Scheduled, stats.Jobs.Blocked, stats.Jobs.Runnable, stats.Jobs.Running, stats.DeadLetters}
+	}
+	if i.options.LoweredLimits != nil {
+		view.LoweredLimits = i.options.LoweredLimits()
 	}
 	if f := stats.Failure; f != nil {
 		view.Failure = fmt.Sprintf("stage %s: %v", f.Stage, f.Cause)

@@ -38,8 +38,8 @@ func (s *sidecar) checks() health.Checks {
 				return fmt.Errorf("the controller does not answer: %w", err)
 			case stats.Failure != nil:
 				return fmt.Errorf("reliable delivery failed at stage %s", stats.Failure.Stage)
-			case stats.Phase != delivery.PhaseRunning && s.member.shared && stats.Epoch == 0 && stats.QueueAvailable:
-				return s.member.canTakeOver() // as ready as the moment before, when it stood by
+			case stats.Phase != delivery.PhaseRunning && s.member.shared && stats.Epoch == 0:
+				return s.member.canTakeOver() // as when it stood by, which it does again if the load fails
 			case stats.Phase != delivery.PhaseRunning:
 				return fmt.Errorf("the queue is being loaded: %s", orElse(stats.QueueMessage, "no error so far"))
 			}

@@ -123,6 +123,20 @@ type failedLoad struct {
 	lacksMemory bool
 }
 
+// currentFailedLoad returns the failed load, or nil if a member has got the queue since.
+func (v *view) currentFailedLoad() *failedLoad {
+	if v.failedLoad == nil || v.failedLoad.epoch != v.epoch || v.alive {
+		return nil
+	}
+	return v.failedLoad
+}
+
+// loadLackedMemory reports whether the current failed load failed for lack of memory.
+func (v *view) loadLackedMemory() bool {
+	load := v.currentFailedLoad()
+	return load != nil && load.lacksMemory
+}
+
 // ErrTakenOver ends a sidecar with Options.Exclusive whose queue another process has loaded.
 var ErrTakenOver = errors.New("another process has taken the queue over")
 
@@ -383,7 +397,16 @@ func (m *member) route() intake.Route {
 	if v.alive {
 		return intake.Route{Address: v.owner.Intake}
 	}
-	return intake.Route{QueueUnreadable: v.cause != nil}
+	return intake.Route{QueueUnreadable: v.cause != nil, LacksMemory: v.loadLackedMemory()}
+}
+
+// loadLacksMemory reports whether the queue is not loaded because the last attempt lacked memory.
+func (m *member) loadLacksMemory(ctx context.Context) bool {
+	stats, err := m.stats(ctx)
+	if err != nil || stats.Epoch == 0 && stats.QueueAvailable { // no attempt of a current term has failed
+		return m.view.Load().loadLackedMemory()
+	}
+	return stats.Phase == delivery.PhaseLoading && stats.QueueLacksMemory
 }
 
 // halted reports whether the current term has failed permanently.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -166,6 +167,10 @@ func (m memoryBounds) reserveRequest() func(bytes int64) (release func(), ok boo
 
 // loweredSizes explains each size limit that is below the flow's spec. The others are "".
 type loweredSizes struct{ payload, result string }
+
+func (l *loweredSizes) list() []string {
+	return slices.DeleteFunc([]string{l.payload, l.result}, func(why string) bool { return why == "" })
+}
 
 // fit lowers the sizes in a document that the memory cannot hold, and logs each.
 func (s *sidecar) fit(document *runtimeconfig.Producer) {

@@ -1,8 +1,10 @@
 package producer_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -31,6 +33,13 @@ func TestTheReportNamesTheSizesThatMemoryLowers(t *testing.T) {
 			s := p.operator.stats()
 			return s.GetQueueAvailable() && s.GetQueueMessage() == step.want
 		})
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+p.options.IntakeAddress+"/v1/flows/orders/status", http.NoBody)
+		request.Header.Set("Authorization", "Bearer user:alice")
+		code, body := p.answer(request)
+		var live struct{ LoweredLimits []string }
+		if err := json.Unmarshal([]byte(body), &live); err != nil || code != http.StatusOK || strings.Join(live.LoweredLimits, "; ") != step.want {
+			t.Errorf("the status is %d %s, want the lowered limit %q", code, body, step.want)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -170,8 +171,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	}
 	m.view.Load().addFailedLoad(out)
 	if out.QueueAvailable {
-		lowered := m.lowered()
-		notes := []string{m.queue.caution(), lowered.payload, lowered.result}
+		notes := append([]string{m.queue.caution()}, m.lowered().list()...)
 		out.QueueMessage = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 	}
 	if !out.QueueAvailable && m.queue.locked() {
@@ -189,9 +189,9 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 
 // addFailedLoad keeps the cause of a failed load in the report between attempts and during the next.
 func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
-	load := v.failedLoad
+	load := v.currentFailedLoad()
 	unloaded := out.State == runtimeconfig.StateStandby || out.Epoch == 0
-	if load == nil || load.epoch != v.epoch || v.alive || !unloaded || !out.QueueAvailable {
+	if load == nil || !unloaded || !out.QueueAvailable {
 		return
 	}
 	out.QueueAvailable, out.QueueMessage = false, load.cause
@@ -244,8 +244,11 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 	switch {
 	case s.QueueLacksMemory:
 		out.QueueCode = runtimeconfig.QueueNoMemory
-	case s.QueueFull && s.Phase == delivery.PhaseRunning:
-		out.QueueCode = runtimeconfig.QueueFull
+	case s.RecentlyFull != nil && s.Phase == delivery.PhaseRunning && (s.QueueFull || s.QueueAvailable): // no other fault is hidden
+		out.QueueAvailable, out.QueueCode, out.QueueMessage = false, runtimeconfig.QueueFull, cmp.Or(s.QueueMessage, s.RecentlyFull.Error())
+		if errors.Is(s.RecentlyFull, queue.ErrNoMemory) {
+			out.QueueCode = runtimeconfig.QueueNoMemory
+		}
 	}
 	out.FailureStage, out.FailureCode, out.FailureReason = failureOf(s)
 	for _, b := range s.Bindings {

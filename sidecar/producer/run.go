@@ -236,6 +236,7 @@ func (s *sidecar) openIntake(
 		Name: document.Flow, Flow: flow{s.member}, Authorizer: authorizer, Neighbours: s.neighbours(), Relay: s.relay,
 		MaxPayload:     func() int { return maxPayload(s.document.Load().Value) },
 		PayloadLowered: func() string { return s.lowered.Load().payload },
+		LoweredLimits:  func() []string { return s.lowered.Load().list() },
 		Backup:         queueBackup{s},
 		Halted:         s.member.halted,
 		Volatile:       document.QueueType == queueMemory,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -150,12 +151,19 @@ func (f flow) Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgr
 
 // SubmitBatch implements intake.Flow.
 func (f flow) SubmitBatch(ctx context.Context, entries []endpoint.Submission) []endpoint.Answer {
+	var answers []endpoint.Answer
 	if p := f.member.producer(); p != nil {
-		return p.SubmitBatch(ctx, entries)
+		answers = p.SubmitBatch(ctx, entries)
+	} else {
+		answers = slices.Repeat([]endpoint.Answer{{Err: endpoint.ErrUnavailable}}, len(entries))
 	}
-	answers := make([]endpoint.Answer, len(entries))
-	for i := range answers {
-		answers[i].Err = endpoint.ErrUnavailable
+	unavailable := func(a endpoint.Answer) bool { return errors.Is(a.Err, endpoint.ErrUnavailable) }
+	if slices.ContainsFunc(answers, unavailable) && f.member.loadLacksMemory(ctx) {
+		for i, a := range answers {
+			if unavailable(a) {
+				answers[i].Err = errors.Join(a.Err, queue.ErrNoMemory)
+			}
+		}
 	}
 	return answers
 }

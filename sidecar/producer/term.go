@@ -104,7 +104,7 @@ func (m *member) review(term *leaderTerm, stats endpoint.ProducerStats, began, s
 	owner, epoch, _, _ := m.candidate.Owner()
 	switch {
 	case stats.Epoch == 0 && m.troubled(term) >= silence:
-		m.log.Info("The queue cannot be loaded; another member may try", "cause", stats.QueueMessage)
+		m.log.Info("The queue cannot be loaded; standing by until the next attempt", "cause", stats.QueueMessage)
 		next := *m.view.Load()
 		next.failedLoad = &failedLoad{epoch: epoch, cause: stats.QueueMessage, lacksMemory: stats.QueueLacksMemory}
 		m.view.Store(&next)

@@ -57,6 +57,21 @@ sqs      Reading   unknown         2           too large
 	}
 }
 
+func TestStatusBeforeTheLoadShowsLoweredLimitsAndNoFigures(t *testing.T) {
+	got := summarizeFlow(flowStatus{
+		Rates:  &client.Rates{},
+		Status: client.Status{Name: "orders", State: "Loading", Live: &client.Live{LoweredLimits: []string{"of payloads", "of results"}}},
+	})
+	want := `Flow:    orders
+State:   Loading
+Limit:   of payloads
+Limit:   of results
+`
+	if diff := cmp.Diff(want, got.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 func TestWatchFitsTheScreen(t *testing.T) {
 	if got, want := fitScreen("1234\n12345\n1\n2\n3\n", 4, 6), "1234\n12345\n1\n…\n"; got != want {
 		t.Errorf("%q, want %q", got, want)

@@ -44,21 +44,26 @@ func summarizeFlow(s flowStatus) (t table) {
 		t.addField("Jobs", fmt.Sprintf("%d running, %d runnable, %d blocked, %d scheduled", c.Running, c.Runnable, c.Blocked, c.Scheduled))
 		t.addField("Dead letters", fmt.Sprint(c.DeadLetters))
 	}
-	if r := s.Rates; r != nil {
+	if r := s.Rates; r != nil && s.Counts != nil {
 		t.addField("Per second", fmt.Sprintf("%s stored, %s confirmed, %s failed", rateText(r.Stored), rateText(r.Confirmed), rateText(r.FailedAttempts)))
 		if r.SecondsToEmpty > 0 {
 			t.addField("Empty in", "about "+span(r.SecondsToEmpty))
-		} else if s.Counts != nil && s.Counts.Runnable > 0 {
+		} else if s.Counts.Runnable > 0 {
 			t.addField("Empty in", "unknown: the backlog is not shrinking")
 		}
 	}
-	if live := s.Live; live != nil {
+	if live := s.Live; live != nil && s.Counts != nil { // before the load, totals of zero would look like a loss
 		if live.WaitSeconds > 0 {
 			t.addField("Longest wait", span(live.WaitSeconds))
 		}
 		t.addField("Callbacks", unlessZero("%d pending", live.PendingCallbacks))
 		t.addField("Since start", fmt.Sprintf("%d stored, %d confirmed", live.Totals.Stored, live.Totals.Confirmed)+
 			unlessZero(", %d cancelled", live.Totals.Cancelled)+unlessZero(", %d dead-lettered", live.Totals.DeadLettered))
+	}
+	if s.Live != nil {
+		for _, why := range s.Live.LoweredLimits {
+			t.addField("Limit", why)
+		}
 	}
 	if s.LiveError != nil {
 		t.addField("No live data", s.LiveError.Message)
