@@ -30,6 +30,7 @@ func localQueue(t *testing.T, dir string) queue.WorkQueue {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = q.Close() }) // ends the queue's background writes
 	return q
 }
 
