@@ -90,8 +90,8 @@ func (w *writeBatcher) busy() bool { return w.op != 0 }
 // repeating reports whether a handshake batch has failed and not been written since.
 func (w *writeBatcher) repeating() bool { return w.again != nil }
 
-// err returns the latest error of the writes that are failing, or nil.
-func (w *writeBatcher) err() error { return cmp.Or(w.handshakeErr, w.full, w.settlement.err) }
+// err returns the latest error of the writes that are failing, or nil. A full queue is not one.
+func (w *writeBatcher) err() error { return cmp.Or(w.handshakeErr, w.settlement.err) }
 
 // defersAccepts reports whether the next batch would hold only a few accepts and should wait. Nobody
 // waits for an accept, but its commit would hold up the next store.

@@ -69,6 +69,33 @@ func TestB239_FullQueueTurnsJobsAwayAndGoesOn(t *testing.T) {
 	w.equal("loads", w.loads, 1)
 }
 
+func TestFullQueueHidesNoOtherError(t *testing.T) {
+	for name, fail := range map[string]func(*world){
+		"reads":       func(w *world) { w.readErr = func() error { return errFlaky } },
+		"settlements": func(w *world) { w.applyErr = func(queue.Batch) error { return errFlaky } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			w.submit(w.producer(8), "kept-", 2)
+			w.boot(nil)
+			w.applyErr = func(b queue.Batch) error {
+				if len(b.Stores) > 0 {
+					return errors.Join(queue.ErrFull, queue.ErrNoMemory)
+				}
+				return nil
+			}
+			w.producer(8).submit(newJob("refused"))
+			w.equal("lacks memory", w.ctl.Stats().QueueLacksMemory, true)
+
+			fail(w)
+			w.worker("a", nil).serve(confirmAll)
+			w.advance(10 * time.Second)
+			st := w.ctl.Stats()
+			w.equal("full, lacks memory, error", []any{st.QueueFull, st.QueueLacksMemory, st.QueueError}, []any{true, false, errFlaky.Error()})
+		})
+	}
+}
+
 // A late repeat of a job that was turned away is not taken for a new one: its token is used up.
 func TestTurnedAwayTokenIsUsedUp(t *testing.T) {
 	w := newWorld(t, nil)

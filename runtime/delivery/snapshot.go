@@ -140,7 +140,10 @@ func (c *Controller) wantedSlots() int {
 // Fullness returns when the queue last refused a new job, and why. The error is nil while it has room.
 func (c *Controller) Fullness() (Now, error) { return c.writes.fullAt, c.writes.full }
 
-func (c *Controller) queueCause() error { return cmp.Or(c.loader.err, c.writes.err(), c.fetcher.err) }
+// queueCause puts a lack of room last, because the other errors also stop stored jobs.
+func (c *Controller) queueCause() error {
+	return cmp.Or(c.loader.err, c.writes.err(), c.fetcher.err, c.writes.full)
+}
 
 func (c *Controller) queueError() string {
 	if err := c.queueCause(); err != nil {

@@ -170,6 +170,33 @@ func TestAQueueAtItsLimitIsReportedAsFullUntilItKeepsRoom(t *testing.T) {
 	}
 }
 
+// A standby has the same memory limit, but it may reach a database that takes writes.
+func TestFullMemoryInvitesNoTakeover(t *testing.T) {
+	for name, tc := range map[string]struct {
+		full     error
+		troubled bool
+	}{
+		"memory":   {fmt.Errorf("%w: %w", queue.ErrFull, queue.ErrNoMemory), false},
+		"database": {queue.ErrFull, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := &refusingQueue{}
+				p := startInBubble(t, q, true)
+				<-time.After(5 * time.Second) // until the load
+				q.storeErr.Store(&tc.full)
+				if status, body := p.request(http.MethodPost, "jobs"); status != http.StatusServiceUnavailable {
+					t.Fatalf("a job gets %d %s", status, body)
+				}
+				<-time.After(30 * time.Second)
+				if since := p.member.troubled(p.member.term.Load()); (since > 0) != tc.troubled {
+					t.Errorf("standbys are told of trouble for %s, want trouble: %t", since, tc.troubled)
+				}
+			})
+		})
+	}
+}
+
 func TestAFailingLoadLooksTheSameDuringAndBetweenAttempts(t *testing.T) {
 	type observed struct {
 		Ready, NamesMemory, StatusHasCounts, StatusAdvisesSubmitters bool

@@ -241,12 +241,13 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
 		},
 	}
+	lackedMemory := errors.Is(s.RecentlyFull, queue.ErrNoMemory)
 	switch {
 	case s.QueueLacksMemory:
 		out.QueueCode = runtimeconfig.QueueNoMemory
-	case s.RecentlyFull != nil && s.Phase == delivery.PhaseRunning && (s.QueueFull || s.QueueAvailable): // no other fault is hidden
+	case s.RecentlyFull != nil && s.Phase == delivery.PhaseRunning && (s.QueueAvailable || s.QueueFull && !lackedMemory): // no other fault is hidden
 		out.QueueAvailable, out.QueueCode, out.QueueMessage = false, runtimeconfig.QueueFull, cmp.Or(s.QueueMessage, s.RecentlyFull.Error())
-		if errors.Is(s.RecentlyFull, queue.ErrNoMemory) {
+		if lackedMemory {
 			out.QueueCode = runtimeconfig.QueueNoMemory
 		}
 	}

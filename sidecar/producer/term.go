@@ -209,10 +209,12 @@ func (m *member) letGo(ctx context.Context, term *leaderTerm) {
 	}
 }
 
-// noteTrouble remembers since when the queue does not work.
+// noteTrouble remembers since when the queue does not work, so that a standby can take over. A
+// backlog that fills the memory does not count: stored jobs run, and a standby has the same limit.
 func (m *member) noteTrouble(term *leaderTerm, stats endpoint.ProducerStats) {
+	memoryFull := stats.Phase == delivery.PhaseRunning && stats.QueueFull && stats.QueueLacksMemory
 	switch {
-	case stats.QueueAvailable || stats.Failure != nil:
+	case stats.QueueAvailable || stats.Failure != nil || memoryFull:
 		term.troubledSince.Store(0)
 	case term.troubledSince.Load() == 0:
 		term.troubledSince.Store(int64(m.now()))
