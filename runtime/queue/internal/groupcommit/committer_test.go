@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -94,27 +95,29 @@ func TestGroups(t *testing.T) {
 
 // A caller leaves at its context's end, whoever holds the committer, and its operation may still happen.
 func TestACallerLeaves(t *testing.T) {
-	l := newLine()
-	_ = l.Hold(t.Context())
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if err := l.Do(&operation{Ctx: ctx, Body: "late"}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v", err)
-	}
-	if err := l.Hold(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v", err)
-	}
-	if err := l.Do(&operation{Ctx: ctx, Body: "never"}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v", err)
-	}
-	l.Release()
-	if err := l.Do(&operation{Ctx: t.Context(), Body: "next"}); err != nil {
-		t.Error(err)
-	}
-	l.Close()
-	if diff := cmp.Diff([]string{"late", "next"}, slices.Concat(l.groups...)); diff != "" {
-		t.Error(diff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := newLine()
+		_ = l.Hold(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := l.Do(&operation{Ctx: ctx, Body: "late"}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v", err)
+		}
+		if err := l.Hold(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v", err)
+		}
+		if err := l.Do(&operation{Ctx: ctx, Body: "never"}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v", err)
+		}
+		l.Release()
+		if err := l.Do(&operation{Ctx: t.Context(), Body: "next"}); err != nil {
+			t.Error(err)
+		}
+		l.Close()
+		if diff := cmp.Diff([]string{"late", "next"}, slices.Concat(l.groups...)); diff != "" {
+			t.Error(diff)
+		}
+	})
 }
 
 // Close waits for who holds the committer; what waits then ends, and so does what comes later.
