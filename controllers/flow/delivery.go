@@ -188,7 +188,7 @@ func failureCode(stage, reason string) string {
 func (o *observation) hasDeadLetters() conditions.Condition {
 	const kind = v1alpha1.ConditionHasDeadLetters
 	switch n := o.stats.Stats.GetDeadLetters(); {
-	case o.stats.Stats == nil:
+	case !o.counted():
 		return o.unreported(kind)
 	case n > 0:
 		return conditions.True(kind, v1alpha1.ReasonJobsDeadLettered, fmt.Sprintf("%d jobs exhausted their attempts, were rejected, expired or are damaged; re-drive or drop each", n))

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -73,8 +74,9 @@ func (o *observation) replicaStatus() *v1alpha1.ProducerStatus {
 		return nil
 	}
 	status := &v1alpha1.ProducerStatus{ReadyStandbys: ptr.To(int32(o.readyStandbys())), FencedEpochs: o.fencedEpochs()}
+	loading := o.stats.Stats.GetState() == runtimeconfig.StateLoading && !o.counted() // its load may fail
 	switch {
-	case o.stats.Connected && o.pod != nil:
+	case o.stats.Connected && o.pod != nil && !loading:
 		status.ActivePod = o.pod.Name
 	case !o.silent && o.flow.Status.Producer != nil:
 		status.ActivePod = o.flow.Status.Producer.ActivePod

@@ -201,6 +201,12 @@ func TestATakeoverIsQuiet(t *testing.T) {
 	if after.Producer.ActivePod != "p-1" {
 		t.Errorf("%+v", after.Producer)
 	}
+	o.reporting(&protocolv1.FlowStats{PodUid: "p-2-uid", State: "Loading", QueueAvailable: true, Shared: true})
+	o.choosePod()
+	after, _ = makeStatus(o, plan{}, applied{})
+	if note := takeoverNote(before, &after); note != "" {
+		t.Errorf("before the load has ended: %q", note)
+	}
 	o.reporting(&protocolv1.FlowStats{PodUid: "p-2-uid", State: "Running", QueueAvailable: true, Epoch: 5, Shared: true})
 	o.choosePod()
 	after, _ = makeStatus(o, plan{}, applied{})

@@ -42,6 +42,9 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 		producer.Message = join(o.replicaLag(), o.runtimeLag(p), a.certificateTrouble)
 	}
 	queue := o.queueAvailable(producer, a)
+	if queue.Reason == v1alpha1.ReasonInsufficientMemory && o.pod != nil {
+		queue.Message = join(queue.Message, o.runtimeLag(p)) // a raised limit reaches only a new pod
+	}
 	workers, tokens := o.workersBound(producer), o.tokensVerified(producer)
 	failed := o.deliveryFailed()
 	ready := o.ready(p, producer, queue, tokens, failed)
@@ -72,11 +75,17 @@ func join(messages ...string) string {
 	return strings.Join(slices.DeleteFunc(messages, func(text string) bool { return text == "" }), "; ")
 }
 
+// counted reports whether there is a report with the numbers of the queue.
+func (o *observation) counted() bool {
+	s := o.stats.Stats
+	return s != nil && runtimeconfig.HasCounts(s.State, s.Epoch)
+}
+
 // counts takes the numbers over. While a producer that was here a moment ago connects again they stay; after that they are absent.
 // They are also absent until the producer has loaded the queue, because its zeros would look like a loss.
 func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	s := o.stats.Stats
-	if !o.stats.Connected || !runtimeconfig.HasCounts(s.State, s.Epoch) {
+	if !o.stats.Connected || !o.counted() {
 		if o.silent || o.stats.Connected {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
 			status.Jobs = nil

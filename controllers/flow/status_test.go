@@ -618,16 +618,30 @@ func TestCountsAreAbsentUntilTheQueueIsLoaded(t *testing.T) {
 	for _, state := range []string{runtimeconfig.StateLoading, runtimeconfig.StateFailed} {
 		t.Run(state, func(t *testing.T) {
 			o := serving()
-			o.stats.Stats.BacklogJobs, o.stats.Stats.State = 5, state
+			o.stats.Stats.BacklogJobs, o.stats.Stats.DeadLetters, o.stats.Stats.State = 5, 1, state
 			o.flow.Status, _ = makeStatus(o, plan{}, applied{})
 			if diff := cmp.Diff(ptr.To[int64](5), o.flow.Status.Backlog); diff != "" {
 				t.Errorf("backlog after a load (-want +got):\n%s", diff)
 			}
-			o.stats.Stats.BacklogJobs, o.stats.Stats.Epoch = 0, 0
-			if status, _ := makeStatus(o, plan{}, applied{}); status.Backlog != nil || status.DeadLetters != nil {
+			o.stats.Stats.BacklogJobs, o.stats.Stats.DeadLetters, o.stats.Stats.Epoch = 0, 0, 0
+			status, _ := makeStatus(o, plan{}, applied{})
+			if status.Backlog != nil || status.DeadLetters != nil {
 				t.Errorf("a producer that has not loaded the queue has counts: %+v", status)
 			}
+			if !meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionHasDeadLetters) {
+				t.Error("the dead letter seems to be gone")
+			}
 		})
+	}
+}
+
+func TestLackOfMemorySaysHowARaisedLimitTakesEffect(t *testing.T) {
+	o := serving()
+	o.stats.Stats.QueueAvailable, o.stats.Stats.QueueCode = false, runtimeconfig.QueueNoMemory
+	raised := plan{set: statefulSet(map[string]string{v1alpha1.AnnotationRuntimeRevision: "raised"})}
+	status, _ := makeStatus(o, raised, applied{})
+	if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady); !strings.Contains(ready.Message, "set spec.runtime.updatePolicy to Rolling") {
+		t.Errorf("Ready is %+v", ready)
 	}
 }
 
