@@ -144,3 +144,15 @@ func TestUnreadableQueueLeavesTheOutcomeOpen(t *testing.T) {
 		t.Errorf("%d %s", recorder.Code, recorder.Body)
 	}
 }
+
+func TestUnreadableQueueGivesAReaderNoAdviceAboutStoring(t *testing.T) {
+	w := newFullWorld(t)
+	w.options.Flow = blind{w.producer}
+	request := httptest.NewRequestWithContext(t.Context(), "GET", jobs+"/1", nil)
+	request.Header.Set("Authorization", "Bearer user:alice")
+	recorder := httptest.NewRecorder()
+	intake.New(w.options).Handler().ServeHTTP(recorder, request)
+	if body := recorder.Body.String(); recorder.Code != 503 || strings.Contains(body, "stored") {
+		t.Errorf("%d %s", recorder.Code, body)
+	}
+}

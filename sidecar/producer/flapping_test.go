@@ -199,9 +199,9 @@ func TestFullMemoryInvitesNoTakeover(t *testing.T) {
 
 func TestAFailingLoadLooksTheSameDuringAndBetweenAttempts(t *testing.T) {
 	type observed struct {
-		Ready, NamesMemory, StatusHasCounts, ReadAdvisesSubmitters bool
-		Submission                                                 int
-		Queue                                                      string
+		Ready, NamesMemory, StatusHasCounts, StatusAdvisesSubmitters bool
+		Submission                                                   int
+		Queue                                                        string
 	}
 	for name, tc := range map[string]struct {
 		shared bool
@@ -228,9 +228,7 @@ func TestAFailingLoadLooksTheSameDuringAndBetweenAttempts(t *testing.T) {
 					got.Submission, body = p.request(http.MethodPost, "jobs")
 					got.NamesMemory = strings.Contains(body, heap.Remedy)
 					_, body = p.request(http.MethodGet, "status")
-					got.StatusHasCounts = strings.Contains(body, `"counts"`)
-					_, list := p.request(http.MethodGet, "jobs")
-					got.ReadAdvisesSubmitters = strings.Contains(body+list, "was stored") || strings.Contains(list, "be stored")
+					got.StatusHasCounts, got.StatusAdvisesSubmitters = strings.Contains(body, `"counts"`), strings.Contains(body, "was stored")
 					if !slices.Contains(seen, got) {
 						seen = append(seen, got)
 					}
