@@ -64,6 +64,7 @@ func startFlow(t *testing.T, authority *transporttest.Authority) *flow {
 		Log:           testr.New(t),
 		Intake:        delivery.SetIntake{Open: true, Dispatch: true},
 		Authenticator: everyone{},
+		CreditWait:    transporttest.Patience,
 	})
 	certificate, err := transport.NewCertificate(authority.Issue(t, "flow.example"))
 	if err != nil {

@@ -60,6 +60,7 @@ func Start(t *testing.T) *Flow {
 	producer := endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: config, Queue: q, Owner: "tutorial", Log: logr.Discard(), Authenticator: tokens,
 		Intake: delivery.SetIntake{Open: true, Dispatch: true}, StopGrace: 10 * time.Millisecond,
+		CreditWait: transporttest.Patience, // the first job may arrive while the queue loads
 	})
 	f := &Flow{producer: producer, t: t, authority: transporttest.NewAuthority(t)}
 	certificate, err := transport.NewCertificate(f.authority.Issue(t, serverName))
