@@ -80,7 +80,7 @@ func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
 			first.start()
 			first.store("1", "2")
 			replica := primary.Standby(t)
-			must(t, replica.Exec(t.Context(), database, "SELECT pg_promote()"))
+			replica.Promote(t)
 			must(t, replica.Kill())
 			first.store("3", "4", "5")
 			first.awaitBacklog(5)

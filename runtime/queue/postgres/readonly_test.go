@@ -121,9 +121,7 @@ func TestStandby(t *testing.T) {
 	}
 	lead(standby.Address())
 	retriable(t, "a store", c.store(t))
-	if err := standby.Exec(t.Context(), "postgres", "SELECT pg_promote()"); err != nil {
-		t.Fatal(err)
-	}
+	standby.Promote(t)
 	eventually(t, func() error { return c.store(t) })
 	c.storeAll(t, 3)
 	c.verify(t, 1)
