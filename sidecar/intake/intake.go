@@ -215,9 +215,5 @@ func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPoli
 	if errors.Is(err, endpoint.ErrUnavailable) && i.options.Halted != nil && i.options.Halted(r.Context()) {
 		err = kindUnavailable.because(haltedDetail).after(suspendedPause)
 	}
-	p := problemOf(err)
-	if r.Method == http.MethodGet && p.Detail == kindUnavailable.Help { // which advises a submitter
-		p.Detail = "The queue is not loaded or did not answer in time; the flow's status says why."
-	}
-	p.write(w)
+	problemOf(err).answer(w, r)
 }

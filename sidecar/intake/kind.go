@@ -70,9 +70,9 @@ var (
 		"Its volume, database or memory is full, or read-only. Nothing was stored, and what was stored before is worked off: "+
 			"repeat the request after the time in Retry-After. Whoever runs the flow has to make room: the flow's condition says how.")
 	kindUnavailable = kind(http.StatusServiceUnavailable, "unavailable", "The outcome is not known",
-		"The queue did not answer in time. The job may or may not be stored: repeat the request with the same id, which is safe.")
+		noAnswerDetail+" "+repeatWithSameID)
 	kindNoActive = kind(http.StatusServiceUnavailable, "no-active-producer", "No producer owns the queue at the moment",
-		"One of them is about to take over. Nothing was stored: repeat the request after the time in Retry-After.")
+		"One of them is about to take over. "+repeatLater)
 	kindDeadLettered = kind(http.StatusConflict, "dead-lettered", "The job failed for good",
 		"It is kept as a dead letter until a person re-drives or drops it. A repeat of the request cannot help.")
 	kindNotConfirmed = kind(http.StatusGatewayTimeout, "not-confirmed-yet", "The job is stored, but not confirmed yet",

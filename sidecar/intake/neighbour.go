@@ -104,10 +104,10 @@ func (i *Intake) passOn(w http.ResponseWriter, r *http.Request, verb string) boo
 }
 
 // unpassed is the answer to a request that could not be given a credential to be passed on with.
-func (i *Intake) unpassed(r *http.Request, err error) problem {
+func (i *Intake) unpassed(err error) problem {
 	refusal, ok := errors.AsType[*transport.Refusal](err)
 	if !ok {
-		return lost(r)
+		return lost()
 	}
 	i.options.OnRefusal(refusal)
 	return problemOf(refusal)

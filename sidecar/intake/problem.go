@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/heap"
@@ -29,6 +30,8 @@ type problem struct {
 	Sequence int64  `json:"sequence,omitempty"`
 	// RetryAfter is the header of that name, for answers about one job of many.
 	RetryAfter int `json:"retryAfterSeconds,omitempty"`
+
+	advice string // the end of Detail that tells a submitter what became of the job
 }
 
 func (p problem) Error() string { return p.Title + ": " + p.Detail }
@@ -42,6 +45,21 @@ func (p problem) after(d time.Duration) problem {
 func (p problem) about(id string, seq int64) problem {
 	p.ID, p.Sequence = id, seq
 	return p
+}
+
+// advising appends to the detail what became of the job.
+func (p problem) advising(advice string) problem {
+	p.advice = " " + advice
+	p.Detail += p.advice
+	return p
+}
+
+// answer writes the problem, without the advice to submitters if r only reads.
+func (p problem) answer(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		p.Detail = strings.TrimSuffix(p.Detail, p.advice)
+	}
+	p.write(w)
 }
 
 func (p problem) write(w http.ResponseWriter) {
@@ -104,13 +122,13 @@ func problemOf(err error) problem {
 	case errors.Is(err, endpoint.ErrSuspended):
 		return kindSuspended.problem().after(suspendedPause)
 	case errors.Is(err, endpoint.ErrHalted):
-		return kindUnavailable.because(haltedDetail + " This request stored nothing.").after(suspendedPause)
+		return kindUnavailable.because(haltedDetail).advising("This request stored nothing.").after(suspendedPause)
 	case errors.Is(err, queue.ErrNoMemory):
-		return kindUnavailable.because(noMemoryDetail + " " + repeatWithSameID).after(unavailablePause)
+		return kindUnavailable.because(noMemoryDetail).advising(repeatWithSameID).after(unavailablePause)
 	case errors.Is(err, endpoint.ErrNotFound):
 		return kindNotFound.problem()
 	}
-	return kindUnavailable.problem().after(unavailablePause)
+	return kindUnavailable.because(noAnswerDetail).advising(repeatWithSameID).after(unavailablePause)
 }
 
 // haltedDetail leaves the cause out, because it may describe the database.
@@ -118,7 +136,9 @@ const haltedDetail = "The flow is halted after a failure of its queue, until spe
 
 const (
 	noMemoryDetail   = "The producer has too little memory to load its queue; " + heap.Remedy + " of the flow."
+	noAnswerDetail   = "The queue is not loaded or did not answer in time; the flow's status says why."
 	repeatWithSameID = "The job may or may not be stored: repeat the request with the same id, which is safe."
+	repeatLater      = "Nothing was stored: repeat the request after the time in Retry-After."
 )
 
 // When to try again what is not a matter of room.

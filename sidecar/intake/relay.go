@@ -87,16 +87,8 @@ func (r *Relay) settle(ctx context.Context) Route {
 // relayPause is when to try again what could not be passed on.
 const relayPause = time.Second
 
-// advise adds to a cause what became of the job, unless the request only reads.
-func advise(r *http.Request, cause, advice string) string {
-	if r.Method == http.MethodGet {
-		return cause
-	}
-	return cause + " " + advice
-}
-
-func noActive(r *http.Request, cause string) problem {
-	return kindNoActive.because(advise(r, cause, "Nothing was stored: repeat the request after the time in Retry-After.")).after(relayPause)
+func noActive(cause string) problem {
+	return kindNoActive.because(cause).advising(repeatLater).after(relayPause)
 }
 
 // cause says why no producer is active. The caller is not authenticated yet, so errors of the
@@ -112,8 +104,8 @@ func (r Route) cause() string {
 }
 
 // lost is the answer where the active producer gave none.
-func lost(r *http.Request) problem {
-	return kindUnavailable.because(advise(r, "The active producer did not answer.", repeatWithSameID)).after(relayPause)
+func lost() problem {
+	return kindUnavailable.because("The active producer did not answer.").advising(repeatWithSameID).after(relayPause)
 }
 
 // elsewhere passes the request on if this process stands by, and says whether it has answered. credential, which may be nil, replaces
@@ -128,7 +120,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		return false
 	}
 	if r.Header.Get(headerHop) != "" {
-		noActive(r, "The request was passed on to a producer that stands by as well.").write(w)
+		noActive("The request was passed on to a producer that stands by as well.").answer(w, r)
 		return true
 	}
 	if to.Address == "" {
@@ -137,7 +129,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		}
 	}
 	if to.Address == "" {
-		noActive(r, to.cause()).write(w)
+		noActive(to.cause()).answer(w, r)
 		return true
 	}
 	if wait, err := waitOf(r.URL.Query()); err == nil {
@@ -151,7 +143,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 	if credential != nil {
 		said.Set(headerHop, jobs.TokenlessHop)
 		if err := credential(said); err != nil {
-			i.unpassed(r, err).write(w)
+			i.unpassed(err).answer(w, r)
 			return true
 		}
 	}
@@ -170,7 +162,7 @@ func (r *Relay) pass(w http.ResponseWriter, from *http.Request, address string, 
 			maps.Copy(p.Out.Header, said)
 		},
 		ErrorLog:     log.New(io.Discard, "", 0), // an active producer that went away is no news, and is answered
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { lost(from).write(w) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { lost().answer(w, from) },
 	}
 	proxy.ServeHTTP(w, from)
 }

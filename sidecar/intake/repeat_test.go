@@ -125,16 +125,19 @@ func TestRepeatWithoutReceiptLeavesTheIDUnacknowledged(t *testing.T) {
 }
 
 // blind is a flow whose queue cannot be read.
-type blind struct{ *endpoint.Producer }
+type blind struct {
+	*endpoint.Producer
+	cause error
+}
 
-func (blind) Lookup(context.Context, string) (queue.JobState, error) {
-	return queue.JobState{}, fmt.Errorf("%w: %w", endpoint.ErrUnavailable, io.ErrUnexpectedEOF)
+func (b blind) Lookup(context.Context, string) (queue.JobState, error) {
+	return queue.JobState{}, fmt.Errorf("%w: %w", endpoint.ErrUnavailable, b.cause)
 }
 
 // Where nobody can look, nobody says that nothing is stored.
 func TestUnreadableQueueLeavesTheOutcomeOpen(t *testing.T) {
 	w := newFullWorld(t)
-	w.options.Flow = blind{w.producer}
+	w.options.Flow = blind{w.producer, io.ErrUnexpectedEOF}
 	request := httptest.NewRequestWithContext(t.Context(), "POST", jobs, strings.NewReader("x"))
 	request.Header.Set("Authorization", "Bearer user:alice")
 	request.Header.Set("Idempotency-Key", "1")
@@ -147,12 +150,14 @@ func TestUnreadableQueueLeavesTheOutcomeOpen(t *testing.T) {
 
 func TestUnreadableQueueGivesAReaderNoAdviceAboutStoring(t *testing.T) {
 	w := newFullWorld(t)
-	w.options.Flow = blind{w.producer}
-	request := httptest.NewRequestWithContext(t.Context(), "GET", jobs+"/1", nil)
-	request.Header.Set("Authorization", "Bearer user:alice")
-	recorder := httptest.NewRecorder()
-	intake.New(w.options).Handler().ServeHTTP(recorder, request)
-	if body := recorder.Body.String(); recorder.Code != 503 || strings.Contains(body, "stored") {
-		t.Errorf("%d %s", recorder.Code, body)
+	for want, cause := range map[string]error{"did not answer": io.ErrUnexpectedEOF, "halted": endpoint.ErrHalted, "memory": queue.ErrNoMemory} {
+		w.options.Flow = blind{w.producer, cause}
+		request := httptest.NewRequestWithContext(t.Context(), "GET", jobs+"/1", nil)
+		request.Header.Set("Authorization", "Bearer user:alice")
+		recorder := httptest.NewRecorder()
+		intake.New(w.options).Handler().ServeHTTP(recorder, request)
+		if body := recorder.Body.String(); recorder.Code != 503 || !strings.Contains(body, want) || strings.Contains(body, "stored") {
+			t.Errorf("%v: %d %s; want 503 that says %q and nothing about storing", cause, recorder.Code, body, want)
+		}
 	}
 }
