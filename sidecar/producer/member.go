@@ -131,8 +131,8 @@ func (v *view) currentFailedLoad() *failedLoad {
 	return v.failedLoad
 }
 
-// loadLackedMemory reports whether the current failed load failed for lack of memory.
-func (v *view) loadLackedMemory() bool {
+// failedForMemory reports whether the current failed load failed for lack of memory.
+func (v *view) failedForMemory() bool {
 	load := v.currentFailedLoad()
 	return load != nil && load.lacksMemory
 }
@@ -397,14 +397,14 @@ func (m *member) route() intake.Route {
 	if v.alive {
 		return intake.Route{Address: v.owner.Intake}
 	}
-	return intake.Route{QueueUnreadable: v.cause != nil, LacksMemory: v.loadLackedMemory()}
+	return intake.Route{QueueUnreadable: v.cause != nil, LacksMemory: v.failedForMemory()}
 }
 
 // loadLacksMemory reports whether the queue is not loaded because the last attempt lacked memory.
 func (m *member) loadLacksMemory(ctx context.Context) bool {
 	stats, err := m.stats(ctx)
 	if err != nil || stats.Epoch == 0 && stats.QueueAvailable { // no attempt of a current term has failed
-		return m.view.Load().loadLackedMemory()
+		return m.view.Load().failedForMemory()
 	}
 	return stats.Phase == delivery.PhaseLoading && stats.QueueLacksMemory
 }
