@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -54,6 +55,13 @@ func reviewer(t *testing.T) *rest.Config {
 	return &rest.Config{Host: server.URL, ContentConfig: rest.ContentConfig{ContentType: "application/json"}}
 }
 
+// loggedLines counts the lines of controller-runtime's logger, which a process can set only once.
+var loggedLines = sync.OnceValue(func() *atomic.Int64 {
+	var lines atomic.Int64
+	ctrl.SetLogger(funcr.New(func(string, string) { lines.Add(1) }, funcr.Options{}))
+	return &lines
+})
+
 // The operator's metrics are for callers that the API server knows and lets get /metrics, over TLS alone. A client certificate is nothing there,
 // and no other path or verb is served without the same.
 func TestMetricsAreForWhoMayScrape(t *testing.T) {
@@ -67,8 +75,7 @@ func TestMetricsAreForWhoMayScrape(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var complaints atomic.Int64
-	ctrl.SetLogger(funcr.New(func(string, string) { complaints.Add(1) }, funcr.Options{}))
+	complaints := loggedLines()
 	server, err := metricsserver.NewServer(metricsOptions(Options{Namespace: "system", MetricsAddress: address, MetricsHost: "release-metrics.system.svc"}, authority), config, web)
 	if err != nil {
 		t.Fatal(err)
