@@ -146,7 +146,7 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 		return io.NopCloser(r.stdin), r.nextBatch(r.batchID), nil
 	}
 	if !r.flags.lines && !r.flags.csv && in.size > protocol.MaxPayloadBytes {
-		return nil, r.nextBatch(r.batchID), rows.ErrTooLarge
+		return nil, r.nextBatch(r.batchID), errFileTooLarge
 	}
 	file, err := os.Open(in.path)
 	if err != nil {
@@ -204,6 +204,8 @@ func (r *inputReader) split(in *input, content io.Reader) iter.Seq[rows.Row] {
 	return slices.Values([]rows.Row{wholeFile(content)})
 }
 
+var errFileTooLarge = fmt.Errorf("%w; use --lines or --csv for one job per row, or store it elsewhere and submit a reference", rows.ErrTooLarge)
+
 // wholeFile returns the content unchanged as one row. Its type depends on nothing but the content,
 // because a repeated job must be the same on every machine.
 func wholeFile(content io.Reader) rows.Row {
@@ -215,7 +217,7 @@ func wholeFile(content io.Reader) rows.Row {
 	case len(payload) == 0:
 		return rows.Row{Err: errors.New("it is empty")}
 	case len(payload) > protocol.MaxPayloadBytes:
-		return rows.Row{Err: rows.ErrTooLarge}
+		return rows.Row{Err: errFileTooLarge}
 	case json.Valid(trimmed) && (trimmed[0] == '{' || trimmed[0] == '['):
 		return rows.Row{Position: 1, Payload: payload, ContentType: "application/json"}
 	}

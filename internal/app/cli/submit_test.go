@@ -39,6 +39,7 @@ func TestSubmit(t *testing.T) {
 		s.prints("submit jobs --wait "+files, 0, `b has the same content`, `same\nsame\n2 new`)
 		s.prints("submit jobs "+files, 0, `0 new, 2 known`)
 		s.prints("submit jobs "+s.file("empty", ""), exitFailed, `empty: it is empty`, `0 new, 0 known, 1 refused`)
+		s.prints("submit jobs "+s.file("huge", strings.Repeat("x", 16<<20+1)), exitFailed, `huge: it is larger than 16 MiB.*; use --lines or --csv`)
 	})
 	step("a file, its lines and its rows are different batches", func() {
 		file := s.file("forgot.csv", "a,b\n1,2\n3,4\n")
