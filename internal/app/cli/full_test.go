@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -59,7 +60,8 @@ func TestAFullVolume(t *testing.T) {
 	if stored < 10 {
 		t.Fatalf("%d jobs filled the volume", stored)
 	}
-	transporttest.Eventually(t, "the run says so", func() bool { return strings.Contains(b.said(), "new jobs are refused until there is room") })
+	refusals := regexp.MustCompile(`the volume has no room.*; new jobs (are|were) refused`) // smaller jobs may still fit
+	transporttest.Eventually(t, "the run says so", func() bool { return refusals.MatchString(b.said()) })
 	if err := os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

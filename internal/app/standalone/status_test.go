@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,24 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		}
 		if got := line(status); !strings.Contains(got, c.line) {
 			t.Errorf("%s: the line is %q, without %q", name, got, c.line)
+		}
+	}
+}
+
+func TestTheStatusReportsRefusalsOfAFullQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		full        bool
+		fault, want string
+	}{
+		"full":          {full: true, fault: "no room", want: "no room; new jobs are refused until there is room, stored ones go on"},
+		"room again":    {want: "no room; new jobs were refused within the last minute"},
+		"another fault": {fault: "timeout", want: "timeout"},
+	} {
+		status := statusOf("f", time.Time{}, endpoint.ProducerStats{
+			Stats: delivery.Stats{Phase: delivery.PhaseRunning, QueueFull: c.full}, QueueMessage: c.fault, RecentlyFull: errors.New("no room"),
+		})
+		if status.Message != c.want {
+			t.Errorf("%s: the message is %q, want %q", name, status.Message, c.want)
 		}
 	}
 }
