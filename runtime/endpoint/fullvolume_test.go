@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // fullVolumeVariable tells a child process of the test that it is the one with the small volume.
@@ -75,8 +76,9 @@ func TestFullVolumeTurnsAwayAndHeals(t *testing.T) {
 		t.Fatalf("job %d was turned away: the limit was not met as planned", turnedAway)
 	}
 	before := f.stats(t)
-	if !before.QueueFull || before.QueueAvailable || before.QueueMessage == "" {
-		t.Errorf("the figures do not tell of the queue: full %v, available %v, %q", before.QueueFull, before.QueueAvailable, before.QueueMessage)
+	// A probe for room may have cleared QueueFull already, because smaller jobs may still fit.
+	if !errors.Is(before.RecentlyFull, queue.ErrFull) || before.QueueFull && (before.QueueAvailable || before.QueueMessage == "") {
+		t.Errorf("recently full: %v; full %v, available %v, %q", before.RecentlyFull, before.QueueFull, before.QueueAvailable, before.QueueMessage)
 	}
 
 	c := newCrew()
