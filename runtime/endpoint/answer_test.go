@@ -65,7 +65,13 @@ func TestEverySubmissionIsAnsweredInTime(t *testing.T) {
 				eventually(t, "an answer", func() bool { return one.stored.Load()+one.failed.Load() == 1 })
 				return one.stored.Load() == 1
 			}
+			allAcknowledged := func() bool {
+				orphans, err := q.WorkQueue.(queue.OrphanKeeper).ListOrphans(t.Context(), time.Now().Add(time.Hour), 0, 100)
+				return err == nil && len(orphans) == 0
+			}
 			eventually(t, "both ways are open", func() bool { return takes(f.producer, 0) && takes(client, 1) })
+			// The fault causes a reload, which would drop an acknowledgement that is still on its way (B-007).
+			eventually(t, "the first jobs are acknowledged", allAcknowledged)
 
 			heal := fail(q)
 			var answers replies
@@ -82,10 +88,7 @@ func TestEverySubmissionIsAnsweredInTime(t *testing.T) {
 
 			heal()
 			eventually(t, "the flow takes jobs again", func() bool { return takes(f.producer, 100) && takes(client, 101) })
-			eventually(t, "nothing waits to be acknowledged", func() bool {
-				orphans, err := q.WorkQueue.(queue.OrphanKeeper).ListOrphans(t.Context(), time.Now().Add(time.Hour), 0, 100)
-				return err == nil && len(orphans) == 0
-			})
+			eventually(t, "nothing waits to be acknowledged", allAcknowledged)
 		})
 	}
 }
