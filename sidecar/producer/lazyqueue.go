@@ -370,6 +370,15 @@ func (q *lazyQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 	return back.HasRoom(ctx, epoch)
 }
 
+// serverStart returns when the back-end's database server started, or the zero time if it cannot tell.
+func (q *lazyQueue) serverStart() time.Time {
+	back, err := backAs[interface{ ServerStart() time.Time }](q)
+	if err != nil {
+		return time.Time{}
+	}
+	return back.ServerStart()
+}
+
 // CurrentFormat implements queue.Versioned. It returns 0 if the back-end cannot tell.
 func (q *lazyQueue) CurrentFormat() uint64 {
 	back, err := backAs[queue.Versioned](q)

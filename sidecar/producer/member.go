@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -111,6 +112,8 @@ type view struct {
 	trouble       string
 	cause         error
 	troubledSince time.Time
+	// serverStart is the start time of the database server that answered last.
+	serverStart time.Time
 	// failedLoad is the latest load that this member gave up, or nil.
 	failedLoad *failedLoad
 }
@@ -303,12 +306,13 @@ func (m *member) readOwner(ctx context.Context) {
 	}
 	m.candidate.OwnerRead(m.now(), owner, err)
 	last := *m.view.Load()
-	if term != nil && err == nil && (last.cause != nil || term.loadMissingFrom(owner)) {
-		term.producer.QueueAnswers()
-	}
 	last.unasked = false
 	if err == nil {
-		last.trouble, last.cause, last.troubledSince = "", nil, time.Time{}
+		started := cmp.Or(m.queue.serverStart(), last.serverStart)
+		if term != nil && (last.cause != nil || !started.Equal(last.serverStart) || term.loadMissingFrom(owner)) {
+			term.producer.QueueAnswers()
+		}
+		last.trouble, last.cause, last.troubledSince, last.serverStart = "", nil, time.Time{}, started
 	} else {
 		if last.troubledSince.IsZero() {
 			last.troubledSince = time.Now() //nolint:forbidigo // for a report

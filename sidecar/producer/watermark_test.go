@@ -1,14 +1,19 @@
 package producer_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func must(t testing.TB, err error) {
@@ -74,27 +79,54 @@ func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
 			primary := postgrestest.Start(t)
 			database := primary.Database(t)
 			c := newReplicas(t, 2)
-			c.connectAll(primary.URL(database))
+			proxy := transporttest.NewProxy(t, primary.Address())
+			c.connectAll(postgrestest.URLAt(proxy.Address(), database))
 			first := c.members[0]
 			first.document.Replicas, c.members[1].document.Replicas = 1, 1 // neither lingers at its end
+			// This heartbeat leaves a second between queries, after which the pool replaces a dead connection silently.
+			first.document.HeartbeatSec, first.document.DeadlineSec = 8, 32
 			first.start()
 			first.store("1", "2")
 			replica := primary.Standby(t)
 			replica.Promote(t)
-			must(t, replica.Kill())
 			first.store("3", "4", "5")
 			first.awaitBacklog(5)
 
-			p := run(first, c.members[1], func() {
+			p := run(first, c.members[1], func() { // so quick that the producer may see no error
+				proxy.Retarget(replica.Address())
 				must(t, primary.Kill())
-				replica.Port = primary.Port
-				must(t, replica.Run())
 			})
 			p.awaitRegression("sequences 3 to 5")
 			p.configure(func(d *runtimeconfig.Producer) { d.RecoverNonce++ })
 			p.store("3")
 			p.awaitBacklog(3)
 		})
+	}
+}
+
+// restartingServer is a connection whose server can restart without an error. It counts the writes.
+type restartingServer struct {
+	*connection
+	started, writes atomic.Int64
+}
+
+func (s *restartingServer) ServerStart() time.Time { return time.Unix(s.started.Load(), 0) }
+
+func (s *restartingServer) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	s.writes.Add(1)
+	return s.connection.Apply(ctx, epoch, batch)
+}
+
+func TestIdleFlowWritesAfterASilentRestartOfItsDatabase(t *testing.T) {
+	c := newReplicas(t, 1)
+	p, server := c.members[0], &restartingServer{connection: c.connections[0]}
+	p.options.OpenQueue = func(context.Context, time.Duration) (queue.WorkQueue, error) { return server, nil }
+	p.start()
+	c.active()
+	for range 2 { // a write of the start cannot satisfy both rounds
+		before := server.writes.Load()
+		server.started.Add(1)
+		p.until("the flow checks its queue with a write", func() bool { return server.writes.Load() > before })
 	}
 }
 

@@ -86,6 +86,8 @@ type Queue struct {
 	window atomic.Int64
 	format atomic.Uint64
 
+	serverStart atomic.Pointer[time.Time] // see ServerStart
+
 	featured atomic.Pointer[statements] // nil until the schema is known to have the additions
 	missing  atomic.Pointer[string]     // why they could not be added
 

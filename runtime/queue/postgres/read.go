@@ -72,7 +72,11 @@ func (q *Queue) Owner(ctx context.Context) (queue.Owner, error) {
 	owners, err := collect(ctx, q, func(row pgx.CollectableRow) (queue.Owner, error) {
 		var epoch int64
 		var address []byte
-		err := row.Scan(&epoch, &address)
+		var started time.Time
+		err := row.Scan(&epoch, &address, &started)
+		if err == nil {
+			q.serverStart.Store(&started)
+		}
 		return queue.Owner{Epoch: queue.Epoch(epoch), Address: string(address)}, err
 	}, q.sql.owner, q.flow)
 	if err == nil && len(owners) != 1 {
@@ -82,6 +86,15 @@ func (q *Queue) Owner(ctx context.Context) (queue.Owner, error) {
 		return queue.Owner{}, err
 	}
 	return owners[0], nil
+}
+
+// ServerStart returns the start time of the server that answered the latest call of Owner, or the
+// zero time. It shows a restart or failover that the pool hid by reconnecting.
+func (q *Queue) ServerStart() time.Time {
+	if started := q.serverStart.Load(); started != nil {
+		return *started
+	}
+	return time.Time{}
 }
 
 // ListDeadLetters implements queue.WorkQueue.

@@ -88,7 +88,7 @@ func statementsOf(schema string, features bool) statements {
 
 		addFlow:  in(`INSERT INTO $S.flows (uid, secret) VALUES ($1, $2) ON CONFLICT (uid) DO NOTHING`),
 		findFlow: in(`SELECT flow, epoch, stored, dead FROM $S.flows WHERE uid = $1`),
-		owner:    in(`SELECT epoch, owner FROM $S.flows WHERE flow = $1`),
+		owner:    in(`SELECT epoch, owner, pg_postmaster_start_time() FROM $S.flows WHERE flow = $1`),
 
 		createNames: in(`CREATE TABLE $S.flow_names (flow integer PRIMARY KEY, namespace text NOT NULL, name text NOT NULL)`),
 		addName:     in(`INSERT INTO $S.flow_names (flow, namespace, name) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`),
