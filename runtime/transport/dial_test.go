@@ -3,13 +3,17 @@ package transport
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // An address that does not answer holds nobody up for longer than the stagger, and nothing is left open.
-func TestRace(t *testing.T) {
+func TestRace(t *testing.T) { synctest.Test(t, testRace) }
+
+func testRace(t *testing.T) {
 	open := make(chan net.Conn, 8)
 	dial := func(ctx context.Context, host string) (net.Conn, error) {
 		switch host {
@@ -39,7 +43,7 @@ func TestRace(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if took := time.Since(began); took > 10*dialStagger {
+		if took := time.Since(began); took > time.Duration(len(hosts)-1)*dialStagger {
 			t.Errorf("%s: it took %s", name, took)
 		}
 		conn.Close()
@@ -58,7 +62,7 @@ func TestRace(t *testing.T) {
 	for range 8 { // each of those that were opened, two of them late, was closed at this side
 		other := <-open
 		_ = other.SetReadDeadline(time.Now().Add(5 * time.Second))
-		if _, err := other.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
+		if _, err := other.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("a connection was left open: %v", err)
 		}
 	}

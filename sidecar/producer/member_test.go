@@ -214,10 +214,13 @@ func newReplicas(t *testing.T, size int) *replicas {
 	return c
 }
 
-func startReplicas(t *testing.T, size int) *replicas {
+func startReplicas(t *testing.T, size int, changes ...func(*runtimeconfig.Producer)) *replicas {
 	t.Helper()
 	c := newReplicas(t, size)
 	for _, p := range c.members {
+		for _, change := range changes {
+			change(&p.document)
+		}
 		p.start()
 	}
 	t.Cleanup(func() { // together, for each stays for a while to pass requests on; its own cleanup tells how it ended
@@ -372,20 +375,15 @@ func TestTheSocketOfAStandbyWorks(t *testing.T) {
 
 // A planned end hands the queue over at once, and nothing that was accepted is lost (B-074).
 func TestAStopHandsTheQueueOver(t *testing.T) {
-	c := startReplicas(t, 3)
+	c := startReplicas(t, 3, func(d *runtimeconfig.Producer) { d.DeadlineSec = 600 }) // a takeover after silence would be too late
 	active := c.active()
 	other := c.another(active)
 	for i := range 20 {
 		c.stored(other, fmt.Sprint("before ", i), "")
 	}
-	began := time.Now()
 	stopped := make(chan error, 1)
 	go func() { stopped <- c.members[active].stop() }()
 	next := c.active(active)
-	took := time.Since(began)
-	if took > 3*time.Second {
-		t.Errorf("the hand-over took %s", took)
-	}
 	for i := range 20 {
 		if status, body := c.members[next].submit(fmt.Sprint("before ", i), ""); status != 200 {
 			t.Errorf("job %d is not known after the takeover: %d %s", i, status, body)

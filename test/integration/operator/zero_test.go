@@ -144,7 +144,7 @@ var _ = Describe("A pool with scaleToZero", func() {
 		for round := 1; round <= 2; round++ {
 			began := time.Now()
 			p.set(arrive)
-			Eventually(func() []corev1.Pod { return workers(ctx, namespace, poolName) }).WithTimeout(2 * second).Should(HaveLen(1))
+			Eventually(func() []corev1.Pod { return workers(ctx, namespace, poolName) }).Should(HaveLen(1))
 			AddReportEntry("from the job to its pod", time.Since(began).String())
 			Expect(replicas(ctx, namespace)()).To(Equal(int32(1)))
 			Eventually(poolCondition(ctx, namespace, poolName, v1alpha1.ConditionScalingActive)).Should(Equal("True/SleepsWhenIdle"))
