@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -47,16 +48,23 @@ func historianChild() {
 func TestLinearizableOverKills(t *testing.T) {
 	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 0))
-	for round := range 4 {
+	for round, undecided := 0, 0; round < 4; {
 		dir, history := t.TempDir(), []queuetest.Event(nil)
 		kills := 3 + random.IntN(3)
 		for range kills {
 			more := historyUntilKilled(t, dir, round%2*3, random.Uint64(), 10+random.IntN(50), time.Duration(random.IntN(500))*time.Microsecond)
 			history = queuetest.Renumber(history, more)
 		}
-		if err := queuetest.CheckHistory(history); err != nil {
+		err := queuetest.CheckHistory(history)
+		if errors.Is(err, queuetest.ErrUndecided) && undecided < 2 { // the kills can leave too many orders to try
+			undecided++
+			t.Logf("%v; recording another history", err)
+			continue
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
+		round++
 		t.Logf("%d kills, %d events, %d operations without an answer", kills, len(history), queuetest.Unknown(history))
 	}
 }
