@@ -139,6 +139,8 @@ func (o observation) producerStopped() Diagnosis {
 			"remove the cause, then change spec.recoverNonce"+o.either("", " and restart the run"))
 	case r.QueueLacksMemory:
 		return o.fromFlowCondition("The flow takes no new jobs", metav1.Condition{Reason: v1alpha1.ReasonInsufficientMemory, Message: r.QueueProblem})
+	case r.QueueFull:
+		return o.fromFlowCondition("The queue is full, or was within the last minute", metav1.Condition{Reason: v1alpha1.ReasonQueueFull, Message: r.QueueProblem})
 	case r.QueueProblem != "":
 		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonStoreUnavailable, Message: r.QueueProblem})
 	case r.State == runtimeconfig.StateLoading:

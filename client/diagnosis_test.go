@@ -89,6 +89,10 @@ var diagnoses = map[string]struct {
 		},
 		"Warning PodsFailing: Pool p is short of workers: it ended with exit code 137 (OOMKilled); raise spec.runtime.resources.limits.memory.",
 	},
+	"a full queue": {
+		func(o *observation) { o.report.QueueProblem, o.report.QueueFull = "no space", true },
+		"Error QueueFull: The queue is full, or was within the last minute: no space; make room on the queue's volume or in its database.",
+	},
 	"a queue without memory": {
 		func(o *observation) { o.report.QueueProblem, o.report.QueueLacksMemory = "used up; get more", true },
 		"Error InsufficientMemory: The flow takes no new jobs: used up; get more.",

@@ -32,6 +32,7 @@ type report struct {
 	Failure          string  `json:"failure"`
 	QueueProblem     string  `json:"queueProblem"`
 	QueueLacksMemory bool    `json:"queueLacksMemory"`
+	QueueFull        bool    `json:"queueFull"`
 	Stall            string  `json:"stall"`
 	CallbackFailure  string  `json:"callbackFailure"`
 }

@@ -393,6 +393,7 @@ paths:
                   failure: {type: string, description: 'Why the flow is halted.'}
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
                   queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}
+                  queueFull: {type: boolean, description: 'The queue has no room for new jobs, or had none within the last minute. queueProblem says why.'}
                   loweredLimits: {type: array, items: {type: string}, description: 'Explains each size limit that the memory limit of the producer lowers.'}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}

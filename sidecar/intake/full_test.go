@@ -98,6 +98,9 @@ func TestFullQueueIsAnsweredOnEveryWay(t *testing.T) {
 	if s := w.stats(); s.QueueFull || !s.QueueAvailable {
 		t.Errorf("with room again: full %v, %q", s.QueueFull, s.QueueMessage)
 	}
+	if r := w.send(http.MethodGet, "/v1/flows/orders/status", ""); !strings.Contains(r.body, `no space left on device","queueFull":true`) {
+		t.Errorf("the status omits the recent refusals: %d %s", r.status, r.body)
+	}
 }
 
 // A queue that does not answer is told with 503 after StoreTimeout at the latest, on every way.

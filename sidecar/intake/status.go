@@ -2,6 +2,7 @@ package intake
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // StatusReporter is an optional capability of a Flow. With it the status tells of callbacks and sources.
@@ -41,6 +43,7 @@ type statusView struct {
 	Failure          string `json:"failure,omitempty"`
 	QueueProblem     string `json:"queueProblem,omitempty"`
 	QueueLacksMemory bool   `json:"queueLacksMemory,omitempty"`
+	QueueFull        bool   `json:"queueFull,omitempty"`
 	Stall            string `json:"stall,omitempty"`
 	CallbackFailure  string `json:"callbackFailure,omitempty"`
 }
@@ -104,6 +107,10 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		Totals:      totalsView{stats.Accepted, stats.Confirmed, stats.Nacked, stats.DeadLettered, stats.Cancelled},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,
 		KeepsResults: s.Producer.KeepsResults(), Workers: make([]workerView, len(workers)),
+	}
+	if full := jobs.FullCause(stats); full != nil {
+		view.QueueFull, view.QueueProblem = true, cmp.Or(view.QueueProblem, full.Error())
+		view.QueueLacksMemory = view.QueueLacksMemory || errors.Is(full, queue.ErrNoMemory)
 	}
 	if runtimeconfig.HasCounts(view.State, uint64(stats.Epoch)) {
 		view.Counts = &countsView{stats.Jobs.Scheduled, stats.Jobs.Blocked, stats.Jobs.Runnable, stats.Jobs.Running, stats.DeadLetters}

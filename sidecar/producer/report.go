@@ -241,13 +241,12 @@ func report(document runtimeconfig.Producer, hash, podUID string, s endpoint.Pro
 			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
 		},
 	}
-	lackedMemory := errors.Is(s.RecentlyFull, queue.ErrNoMemory)
-	switch {
+	switch full := jobs.FullCause(s); {
 	case s.QueueLacksMemory:
 		out.QueueCode = runtimeconfig.QueueNoMemory
-	case s.RecentlyFull != nil && s.Phase == delivery.PhaseRunning && (s.QueueAvailable || s.QueueFull && !lackedMemory): // no other fault is hidden
-		out.QueueAvailable, out.QueueCode, out.QueueMessage = false, runtimeconfig.QueueFull, cmp.Or(s.QueueMessage, s.RecentlyFull.Error())
-		if lackedMemory {
+	case full != nil:
+		out.QueueAvailable, out.QueueCode, out.QueueMessage = false, runtimeconfig.QueueFull, cmp.Or(s.QueueMessage, full.Error())
+		if errors.Is(full, queue.ErrNoMemory) {
 			out.QueueCode = runtimeconfig.QueueNoMemory
 		}
 	}
