@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -74,12 +75,12 @@ func statusOf(flow string, now time.Time, stats endpoint.ProducerStats) Status {
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
 		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots,
 	}
-	switch {
+	switch full := jobs.FullCause(stats); {
 	case s.State != stateRunning:
 	case stats.QueueFull:
 		s.Message += "; new jobs are refused until there is room, stored ones go on"
-	case stats.RecentlyFull != nil && s.Message == "": // a queue with room for small jobs only is rarely full when asked
-		s.Message = stats.RecentlyFull.Error() + "; new jobs were refused within the last minute"
+	case full != nil: // a queue with room for small jobs only is rarely full when asked
+		s.Message = full.Error() + "; new jobs were refused within the last minute"
 	}
 	switch {
 	case stats.Failure != nil:

@@ -57,7 +57,8 @@ func TestTheStatusReportsRefusalsOfAFullQueue(t *testing.T) {
 		"another fault": {fault: "timeout", want: "timeout"},
 	} {
 		status := statusOf("f", time.Time{}, endpoint.ProducerStats{
-			Stats: delivery.Stats{Phase: delivery.PhaseRunning, QueueFull: c.full}, QueueMessage: c.fault, RecentlyFull: errors.New("no room"),
+			Stats: delivery.Stats{Phase: delivery.PhaseRunning, QueueFull: c.full}, RecentlyFull: errors.New("no room"),
+			QueueAvailable: c.fault == "", QueueMessage: c.fault,
 		})
 		if status.Message != c.want {
 			t.Errorf("%s: the message is %q, want %q", name, status.Message, c.want)
