@@ -8,9 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -25,15 +28,9 @@ const fullVolumeVariable = "WORKPULLING_TEST_FULL_VOLUME"
 // makes room, and with space again every submission that was turned away is stored once under its id. A limit on the size of files
 // stands for the full volume; it holds for a whole process, so a child has it.
 func TestFullVolumeTurnsAwayAndHeals(t *testing.T) {
-	if os.Getenv(fullVolumeVariable) == "" {
-		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFullVolumeTurnsAwayAndHeals$", "-test.v")
-		child.Env = append(os.Environ(), fullVolumeVariable+"=1")
-		if output, err := child.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, output)
-		}
+	if !inOwnProcess(t) {
 		return
 	}
-	signal.Ignore(syscall.SIGXFSZ)
 	f := newFlow(t, localQueue(t, t.TempDir()))
 	f.options.CompactEvery = 50 * time.Millisecond
 	f.options.OnFailed = func(failed delivery.Failed) { t.Errorf("failed for good: %+v", failed) }
@@ -104,6 +101,59 @@ func TestFullVolumeTurnsAwayAndHeals(t *testing.T) {
 	if s := f.stats(t); s.Failure != nil || !s.QueueAvailable {
 		t.Errorf("failure %v, available %v: %s", s.Failure, s.QueueAvailable, s.QueueMessage)
 	}
+}
+
+// inOwnProcess reports whether this process may limit its files. If not, it runs the test in a child.
+func inOwnProcess(t *testing.T) bool {
+	t.Helper()
+	if os.Getenv(fullVolumeVariable) == "" {
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+		child.Env = append(os.Environ(), fullVolumeVariable+"=1")
+		if output, err := child.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, output)
+		}
+		return false
+	}
+	signal.Ignore(syscall.SIGXFSZ)
+	return true
+}
+
+// skippingClock is the real clock, which a test can put forward.
+type skippingClock struct {
+	clock.RealClock
+	ahead atomic.Int64
+}
+
+func (c *skippingClock) Now() time.Time                  { return time.Now().Add(time.Duration(c.ahead.Load())) }
+func (c *skippingClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
+
+func TestAVolumeIsFullUntilTheRefusedJobWouldFit(t *testing.T) {
+	if !inOwnProcess(t) {
+		return
+	}
+	f, skipping := newFlow(t, localQueue(t, t.TempDir())), &skippingClock{}
+	f.options.CompactEvery, f.options.Clock = 20*time.Millisecond, skipping
+	f.start(t)
+	limitFiles(t, 88<<20)
+	ids := 0
+	submit := func(size int) error {
+		ids++
+		job := protocol.Job{MessageID: fmt.Sprint(ids), Payload: make([]byte, size)}
+		receipt, err := f.producer.Submit(t.Context(), job, endpoint.Digest(job))
+		if err == nil {
+			receipt.Acknowledge()
+		}
+		return err
+	}
+	eventually(t, "a large job is refused", func() bool { return errors.As(submit(1<<20), new(*endpoint.QueueFullError)) })
+	eventually(t, "a small job is stored", func() bool { return submit(10) == nil })
+
+	skipping.ahead.Add(int64(5 * time.Minute))
+	if s := f.stats(t); s.QueueFull || !errors.Is(s.RecentlyFull, queue.ErrFull) {
+		t.Errorf("full: %v, recently full: %v; want open admission and a report of the refusal", s.QueueFull, s.RecentlyFull)
+	}
+	limitFiles(t, 1<<30)
+	eventually(t, "the report ends without a submission", func() bool { return f.stats(t).RecentlyFull == nil })
 }
 
 func limitFiles(t *testing.T, bytes uint64) {

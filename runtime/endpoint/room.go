@@ -21,12 +21,17 @@ type recentFullness struct {
 	cause  error
 	full   bool
 	roomAt delivery.Now
+	// sized is the latest refusal until its job would fit, which can be long after smaller ones do.
+	sized sizedRefusal
 }
 
 // observe notes why the queue is full now; cause is nil while it has room.
 func (f *recentFullness) observe(now delivery.Now, cause error) {
 	if cause != nil {
 		f.cause, f.full = cause, true
+		if refusal, ok := errors.AsType[sizedRefusal](cause); ok {
+			f.sized = refusal
+		}
 	} else if f.full {
 		f.full, f.roomAt = false, now
 	}
@@ -37,13 +42,14 @@ func (f *recentFullness) at(now delivery.Now) error {
 	if f.full || now-f.roomAt < fullHold {
 		return f.cause
 	}
-	return nil
+	return f.sized
 }
 
 // watchRoom looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
 // figures tell the truth also when nobody submits.
 func (p *Producer) watchRoom(ctx context.Context) {
 	told := false
+	var checked queue.Epoch
 	for {
 		select {
 		case <-ctx.Done():
@@ -63,6 +69,40 @@ func (p *Producer) watchRoom(ctx context.Context) {
 		if reason != nil && p.hasRoom(ctx, since) {
 			p.loop.post(func() { p.step(delivery.QueueHasRoom{}) })
 		}
+		epoch := queue.Epoch(p.epoch.Load())
+		p.recheckRefusal(ctx, epoch, epoch != checked)
+		checked = epoch
+	}
+}
+
+// sizedRefusal is a queue.ErrFull from a queue that remembers the largest job that it refused.
+type sizedRefusal interface {
+	error
+	// Recheck returns another sizedRefusal while that job would still not fit.
+	Recheck(ctx context.Context, epoch queue.Epoch) error
+}
+
+// recheckRefusal keeps ProducerStats.RecentlyFull set while a refused job would be refused again. It
+// does not touch admission, because smaller jobs may fit. A queue that has just been loaded has refused
+// nothing yet, so it is asked for room.
+func (p *Producer) recheckRefusal(ctx context.Context, epoch queue.Epoch, justLoaded bool) {
+	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
+	defer cancel()
+	var refusal sizedRefusal
+	if p.loop.call(ctx, func() { refusal = p.recentlyFull.sized }) != nil {
+		return
+	}
+	var err error
+	switch roomy, can := p.options.Queue.(queue.Roomy); {
+	case refusal != nil:
+		err = refusal.Recheck(ctx, epoch)
+	case can && justLoaded:
+		err = roomy.HasRoom(ctx, epoch)
+	default:
+		return
+	}
+	if next, full := errors.AsType[sizedRefusal](err); full || refusal != nil && ctx.Err() == nil {
+		p.loop.post(func() { p.recentlyFull.sized = next })
 	}
 }
 

@@ -25,6 +25,7 @@ type ProducerStats struct {
 	QueueAvailable bool
 	QueueMessage   string
 	// RecentlyFull is why the queue refuses new jobs, or did within the last minute; otherwise nil.
+	// On a Local queue it lasts until the largest refused job would fit.
 	// It keeps conditions and alerts steady. Admission goes by QueueFull.
 	RecentlyFull error
 	// BacklogFull: no more jobs are taken until workers have demand or the backlog shrinks.

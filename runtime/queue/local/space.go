@@ -49,6 +49,8 @@ type space struct {
 	page    int64
 	sparse  bool       // the file system can punch holes and fill them again
 	growing sync.Mutex // one takes space at a time, and nobody else waits for that
+	// refusedCost is that of the largest job that still has no room. The committer guards it.
+	refusedCost int64
 
 	mu   sync.Mutex // guards what follows
 	end  int64      // up to here at least the file needs nothing from the volume

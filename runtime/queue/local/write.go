@@ -26,7 +26,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			return err
 		}
 		if err := d.take(plan.Changes, jobs); err != nil {
-			return err
+			return q.refuse(err, largestCost(plan.Changes, jobs))
 		}
 		if err := d.applyAttachments(&plan); err != nil {
 			return err
@@ -51,14 +51,6 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		return queue.Result{}, err
 	}
 	return result, nil
-}
-
-// probeCost is the cost of the job for which HasRoom asks.
-const probeCost = 1 << 10
-
-// HasRoom implements queue.Roomy.
-func (q *Queue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return d.makeRoom(probeCost, 1) })
 }
 
 // Redrive implements queue.WorkQueue.
