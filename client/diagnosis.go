@@ -6,46 +6,178 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// diagnose returns the first finding. Whatever stops jobs comes before whatever only needs attention.
-func (o observation) diagnose() Diagnosis {
+// diagnose returns the most urgent finding, and the others that need a person. The producer and the
+// operator have decided the problems of each object. This only ranks them, and adds what takes both
+// a flow and its pools to see.
+func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 	if o.flow == nil {
-		return o.missingFlow()
+		return o.missingFlow(), nil
 	}
-	return cmp.Or(
-		o.flowNotReady(), o.producerStopped(), o.everyJobFails(), o.noWorkers(), o.stalled(), o.sourceFailing(),
-		o.poolShortOfWorkers(), o.needsAttention(), o.messagesSetAside(), o.flowCaution(), o.producerUnreachable(), o.rivalAutoscalers(),
-		o.activity(),
-	)
+	var deletion, stopping, stalls, warnings []Diagnosis
+	for _, p := range o.flowProblems() {
+		switch d := o.ofFlow(p); {
+		case isDeletion(p):
+			deletion = append(deletion, d)
+		case p.Reason == v1alpha1.ReasonJobsStalled: // a pool may know why
+			stalls = append(stalls, d)
+		case p.Severity == v1alpha1.SeverityWarning, p.Reason == runtimeconfig.SourceNotReporting:
+			warnings = append(warnings, d)
+		default:
+			stopping = append(stopping, d)
+		}
+	}
+	if len(deletion) == 0 || !slices.Contains(o.flow.Finalizers, v1alpha1.FinalizerFlow) {
+		deletion = []Diagnosis{o.finalizers("the flow", o.flow, v1alpha1.FinalizerFlow)}
+	}
+	paused, pools := o.poolProblems()
+	var found []Diagnosis
+	for _, d := range slices.Concat(deletion, stopping, []Diagnosis{o.noStatus(), o.suspended()}, paused,
+		[]Diagnosis{o.noWorkers()}, stalls, pools, warnings, []Diagnosis{o.producerUnreachable()}) {
+		follows := len(found) > 0 && slices.Contains(consequences, d.Reason)
+		repeats := slices.ContainsFunc(found, func(other Diagnosis) bool { return other.Reason == d.Reason && other.Remedy == d.Remedy })
+		if d.Reason != "" && !follows && !repeats {
+			found = append(found, d)
+		}
+	}
+	if len(found) == 0 {
+		return o.activity(), nil
+	}
+	return found[0], found[1:]
+}
+
+const reasonUnreachable = "ProducerUnreachable"
+
+// consequences are the reasons that add nothing to a more urgent finding.
+var consequences = []string{
+	reasonUnreachable, v1alpha1.ReasonNoPool, v1alpha1.ReasonWorkersUnready, v1alpha1.ReasonAsleep, v1alpha1.ReasonPodStarting,
+	v1alpha1.ReasonFlowDeleting,
+}
+
+func isDeletion(p flowstate.Problem) bool {
+	return p.Reason == v1alpha1.ReasonDeleting || p.Reason == v1alpha1.ReasonDeletionRefused
+}
+
+// flowProblems merges what the producer has just said with what the operator last wrote.
+func (o observation) flowProblems() []flowstate.Problem {
+	var problems []flowstate.Problem
+	answered := o.report != nil
+	works := answered && o.report.State != runtimeconfig.StateFailed && o.report.State != runtimeconfig.StateLoading
+	ready := meta.IsStatusConditionTrue(o.flow.Status.Conditions, v1alpha1.ConditionReady)
+	switch {
+	case !answered:
+	case o.report.Problems != nil:
+		problems = slices.Clone(o.report.Problems)
+	case works || ready || len(o.flow.Status.Conditions) == 0:
+		problems = o.report.releasedProblems(flowstate.FlowOf(o.namespace, o.flow), o.flow.Spec.RecoverNonce)
+	default:
+		answered = false // a released producer tells the operator more about a failure
+	}
+	for _, p := range flowstate.OfStatus(o.flow.Status.Conditions, o.flow.Status.Problems) {
+		same := slices.IndexFunc(problems, func(other flowstate.Problem) bool { return other.Reason == p.Reason })
+		switch {
+		case same >= 0 && o.flow.Status.Problems != nil && p.Severity == v1alpha1.SeverityError:
+			problems[same] = p // the operator adds what it knows of pods and volumes
+		case answered && flowstate.InReport(p.Reason):
+		case ready && p.Severity == v1alpha1.SeverityTransient:
+		case answered && (p.Reason == v1alpha1.ReasonPodStarting || p.Reason == v1alpha1.ReasonSuspended):
+		case isDeletion(p):
+			problems = append(problems, p.Causing("the flow's deletion is held up"))
+		case flowstate.InReport(p.Reason):
+			problems = append(problems, p)
+		case works, p.Severity == v1alpha1.SeverityWarning:
+			problems = append(problems, p.Causing("the flow needs attention").AsWarning())
+		default:
+			problems = append(problems, p.Causing("the flow is not ready"))
+		}
+	}
+	return problems
+}
+
+// poolProblems returns the pools whose every job fails, and what else is wrong with the pools.
+func (o observation) poolProblems() (paused, others []Diagnosis) {
+	for _, pool := range o.pools {
+		name := "pool " + pool.Name
+		if pool.DeletionTimestamp != nil && !slices.Contains(pool.Finalizers, v1alpha1.FinalizerPool) {
+			others = append(others, o.finalizers(name, pool, v1alpha1.FinalizerPool))
+			continue
+		}
+		for _, p := range flowstate.OfStatus(pool.Status.Conditions, pool.Status.Problems) {
+			switch {
+			case isDeletion(p):
+				others = append(others, o.ofPool(pool, p.Causing(name+" is being deleted")))
+			case p.Severity == v1alpha1.SeverityTransient: // such as a scale-up
+			case p.Severity == v1alpha1.SeverityError && p.Reason == v1alpha1.ReasonRevisionPaused:
+				paused = append(paused, o.ofPool(pool, p.Causing(name+" is paused")))
+			case p.Severity == v1alpha1.SeverityError && ptr.Deref(pool.Status.Ready, 0) < pool.DesiredReplicas():
+				others = append(others, o.ofPool(pool, p.Causing(name+" is short of workers").AsWarning()))
+			default:
+				others = append(others, o.ofPool(pool, p.Causing(name+" needs attention").AsWarning()))
+			}
+		}
+	}
+	return paused, others
+}
+
+// worstPool describes the first pool that needs a person, or else the first that is not ready.
+func (o observation) worstPool() (worst Diagnosis) {
+	for _, pool := range o.pools {
+		for _, p := range flowstate.OfStatus(pool.Status.Conditions, pool.Status.Problems) {
+			d := o.ofPool(pool, p.Causing("pool "+pool.Name+" has no ready worker"))
+			if p.Severity == v1alpha1.SeverityError {
+				return d
+			}
+			if p.Severity == v1alpha1.SeverityTransient {
+				worst = cmp.Or(worst, d)
+			}
+		}
+	}
+	return worst
+}
+
+func (o observation) ofFlow(p flowstate.Problem) Diagnosis { return o.of("workpullingflow "+o.name, p) }
+
+func (o observation) ofPool(pool *v1alpha1.WorkerPool, p flowstate.Problem) Diagnosis {
+	return o.of("workerpool "+pool.Name, p)
+}
+
+// of copies the problem of an object. If it has no remedy, the diagnosis says where to learn more.
+func (o observation) of(object string, p flowstate.Problem) Diagnosis {
+	health, details := HealthWarning, "see "+o.either(o.command("kubectl describe "+object), "the output of the run")
+	switch p.Severity {
+	case v1alpha1.SeverityError:
+		health = HealthError
+	case v1alpha1.SeverityTransient:
+		details = "wait, and if this lasts, " + details
+	case v1alpha1.SeverityWarning:
+	}
+	return finding(health, p.Reason, p.Cause, cmp.Or(p.Remedy, details))
 }
 
 func finding(health Health, reason, cause, remedy string) Diagnosis {
-	return Diagnosis{Health: health, Reason: reason, Cause: strings.TrimRight(strings.Join(strings.Fields(cause), " "), ".:"), Remedy: remedy}
-}
-
-// command returns a command line for this flow's namespace.
-func (o observation) command(format string, args ...any) string {
-	line := fmt.Sprintf(format, args...)
-	if o.namespace != "" {
-		line += " -n " + o.namespace
+	sentence := []rune(strings.TrimRight(strings.Join(strings.Fields(cause), " "), ".:"))
+	if len(sentence) > 0 {
+		sentence[0] = unicode.ToUpper(sentence[0])
 	}
-	return "`" + line + "`"
+	return Diagnosis{Health: health, Reason: reason, Cause: string(sentence), Remedy: remedy}
 }
 
-// either returns the remedy for a cluster or that for a standalone run.
+func (o observation) command(line string) string {
+	return flowstate.Flow{Namespace: o.namespace}.Command(line)
+}
+
 func (o observation) either(cluster, standalone string) string {
-	if o.namespace == "" {
-		return standalone
-	}
-	return cluster
+	return flowstate.Flow{Namespace: o.namespace}.Either(cluster, standalone)
 }
 
 func (o observation) missingFlow() Diagnosis {
@@ -61,105 +193,34 @@ func (o observation) missingFlow() Diagnosis {
 	return finding(HealthError, v1alpha1.ReasonFlowNotFound, cause, remedy)
 }
 
-const reasonUnreachable = "ProducerUnreachable"
+const checkOperator = "check that the operator runs and watches this namespace"
 
-// passing are the reasons that end without a person.
-var passing = []string{
-	v1alpha1.ReasonPodStarting, v1alpha1.ReasonCertificatePending, v1alpha1.ReasonQueueLoading, v1alpha1.ReasonSuspended,
-	v1alpha1.ReasonDeleting, v1alpha1.ReasonWorkersUnready, v1alpha1.ReasonNoActiveProducer, v1alpha1.ReasonProducerSilent,
-	runtimeconfig.SourceNotReporting, reasonUnreachable,
-}
-
-// withOwnRemedy are the reasons whose message ends with a clause that says what to do.
-var withOwnRemedy = []string{
-	v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending,
-	v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonPodsFailing,
-	runtimeconfig.SourceCredentialsRefused, runtimeconfig.SourceSecretMissing, runtimeconfig.SourceQueueNotFound,
-	runtimeconfig.SourceBrokerUnreachable, runtimeconfig.SourceTLSFailed, runtimeconfig.SourceNeedsStrictKeys,
-}
-
-// remedies are those for the reasons of a flow's or a pool's conditions.
-var remedies = map[string]string{
-	v1alpha1.ReasonImagePullFailed:          "correct the image's name or tag, or add a pull secret",
-	v1alpha1.ReasonQuotaExceeded:            "raise the namespace's ResourceQuota, or ask for less",
-	v1alpha1.ReasonUnschedulable:            "add a node, or lower the pod's requests and constraints",
-	v1alpha1.ReasonTemplateInvalid:          "correct the pod template",
-	v1alpha1.ReasonServiceAccountNotFound:   "create the ServiceAccount, or correct its name in the pod template",
-	v1alpha1.ReasonServiceAccountNotAllowed: "add the pool's ServiceAccount to the flow's spec.allowedServiceAccounts",
-	v1alpha1.ReasonPodConfigInvalid:         "create what the pod template refers to, or correct it",
-	v1alpha1.ReasonPodsFailing:              "read the app's log and fix the cause",
-	v1alpha1.ReasonWorkersFlapping:          "read the workers' logs and fix the cause",
-	v1alpha1.ReasonHandlerNotListening:      "make the app serve the handler and pass its probes, or correct spec.handler",
-	v1alpha1.ReasonVolumePending:            "check the StorageClass of spec.queue.local and its provisioner",
-	v1alpha1.ReasonConnectionSecretMissing:  "create the Secret that spec.queue.postgreSQL names",
-	v1alpha1.ReasonQueueFull:                "make room on the queue's volume or in its database",
-	v1alpha1.ReasonStoreUnavailable:         "check the queue's volume or database",
-	v1alpha1.ReasonLoadFailed:               "check the queue's volume or database",
-}
-
-// fromCondition describes a condition of a flow or a pool.
-func (o observation) fromCondition(subject, resource, name string, c metav1.Condition) Diagnosis {
-	details := o.either("see "+o.command("kubectl describe %s %s", resource, name), "see the output of the run")
-	cause := subject + ": " + cmp.Or(c.Message, c.Reason)
-	if slices.Contains(passing, c.Reason) {
-		return finding(HealthWarning, c.Reason, cause, "wait, and if this lasts, "+details)
+// finalizers explains a deletion that the object's conditions do not. own is the operator's finalizer.
+func (o observation) finalizers(name string, object metav1.Object, own string) Diagnosis {
+	switch waitsFor := "the deletion of " + name + " waits for "; {
+	case object.GetDeletionTimestamp() == nil:
+		return Diagnosis{}
+	case slices.Contains(object.GetFinalizers(), own):
+		return finding(HealthWarning, v1alpha1.ReasonDeleting, waitsFor+"the operator", "if this lasts, "+checkOperator)
+	default:
+		return finding(HealthWarning, v1alpha1.ReasonDeleting, waitsFor+"these finalizers: "+strings.Join(object.GetFinalizers(), ", "),
+			"if this lasts, check the controllers that set them")
 	}
-	if i := strings.LastIndex(cause, "; "); i > 0 && slices.Contains(withOwnRemedy, c.Reason) {
-		return finding(HealthError, c.Reason, cause[:i], cause[i+2:])
+}
+
+func (o observation) noStatus() Diagnosis {
+	if o.report != nil || meta.FindStatusCondition(o.flow.Status.Conditions, v1alpha1.ConditionReady) != nil {
+		return Diagnosis{}
 	}
-	return finding(HealthError, c.Reason, cause, cmp.Or(remedies[c.Reason], details))
+	return finding(HealthWarning, "NoStatus", "The flow has no status yet", "wait, and if this lasts, "+o.either(checkOperator, "see the output of the run"))
 }
 
-func (o observation) fromFlowCondition(subject string, c metav1.Condition) Diagnosis {
-	return o.fromCondition(subject, "workpullingflow", o.name, c)
-}
-
-func (o observation) ready() metav1.Condition {
-	return ptr.Deref(meta.FindStatusCondition(o.flow.Status.Conditions, v1alpha1.ConditionReady), metav1.Condition{})
-}
-
-// flowNotReady goes by the conditions, unless a producer has just said that it works.
-func (o observation) flowNotReady() Diagnosis {
-	switch ready := o.ready(); {
-	case o.report != nil && o.report.State != runtimeconfig.StateFailed && o.report.State != runtimeconfig.StateLoading:
-	case ready.Status == metav1.ConditionFalse, ready.Status == metav1.ConditionUnknown:
-		return o.fromFlowCondition("The flow is not ready", ready)
-	case ready.Status == "" && o.report == nil:
-		return finding(HealthWarning, "NoStatus", "The flow has no status yet",
-			"wait, and if this lasts, "+o.either("check that the operator runs and watches this namespace", "see the output of the run"))
-	}
-	return Diagnosis{}
-}
-
-func (o observation) producerStopped() Diagnosis {
-	r := ptr.Deref(o.report, report{})
+func (o observation) suspended() Diagnosis {
 	switch {
-	case r.State == runtimeconfig.StateFailed:
-		return finding(HealthError, v1alpha1.ConditionDeliveryFailed, "The flow is halted: "+r.Failure,
-			"remove the cause, then change spec.recoverNonce"+o.either("", " and restart the run"))
-	case r.QueueLacksMemory:
-		return o.fromFlowCondition("The flow takes no new jobs", metav1.Condition{Reason: v1alpha1.ReasonInsufficientMemory, Message: r.QueueProblem})
-	case r.QueueFull:
-		return o.fromFlowCondition("The queue is full, or was within the last minute", metav1.Condition{Reason: v1alpha1.ReasonQueueFull, Message: r.QueueProblem})
-	case r.QueueProblem != "":
-		return o.fromFlowCondition("The queue does not work", metav1.Condition{Reason: v1alpha1.ReasonStoreUnavailable, Message: r.QueueProblem})
-	case r.State == runtimeconfig.StateLoading:
-		return finding(HealthWarning, v1alpha1.ReasonQueueLoading, "The producer is loading the queue", "wait for it")
 	case o.flow.IsSuspended():
-		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended", "resume it with "+o.command("workpulling resume %s", o.name))
-	case r.State == runtimeconfig.StateSuspended:
+		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended", "resume it with "+o.command("workpulling resume "+o.name))
+	case o.report != nil && o.report.State == runtimeconfig.StateSuspended:
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The producer is still suspended", "wait until it receives the change")
-	}
-	return Diagnosis{}
-}
-
-// everyJobFails explains a pool that its circuit breaker has paused.
-func (o observation) everyJobFails() Diagnosis {
-	for _, pool := range o.pools {
-		if c := condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse); c.Reason == v1alpha1.ReasonRevisionPaused {
-			return finding(HealthError, c.Reason, "Pool "+pool.Name+" is paused: "+c.Message,
-				"fix the handler, or go back with "+o.command("workpulling rollout undo %s", pool.Name))
-		}
 	}
 	return Diagnosis{}
 }
@@ -176,30 +237,28 @@ func (o observation) noWorkers() Diagnosis {
 	if bound && (ready || len(o.pools) == 0 || counts.Running > 0) {
 		return Diagnosis{}
 	}
-	if d := o.worstPool("has no ready worker"); d != (Diagnosis{}) {
+	if d := o.worstPool(); d != (Diagnosis{}) {
 		return d
 	}
 	health, waiting := HealthWarning, ""
 	if counts.Runnable > 0 {
-		health, waiting = HealthError, count(counts.Runnable, "job waits", "jobs wait")
+		health, waiting = HealthError, flowstate.Count(counts.Runnable, "job waits", "jobs wait")
 		if o.backlogFull() {
 			waiting += " in a full backlog"
 		}
 		waiting += ", but "
 	}
-	sentence := func(cause string) string { return upperFirst(waiting + cause) }
 	switch {
 	case len(o.pools) == 0:
-		return finding(health, v1alpha1.ReasonNoPool, sentence("no pool pulls from the flow"), "create a WorkerPool with "+o.name+" in spec.flows")
+		return finding(health, v1alpha1.ReasonNoPool, waiting+"no pool pulls from the flow", "create a WorkerPool with "+o.name+" in spec.flows")
 	case slices.ContainsFunc(o.pools, func(p *v1alpha1.WorkerPool) bool { return p.DesiredReplicas() > 0 }):
-		return o.fromFlowCondition(sentence("no worker takes jobs yet"),
-			metav1.Condition{Reason: v1alpha1.ReasonWorkersUnready, Message: "the workers are starting or connecting"})
+		return o.ofFlow(flowstate.New(v1alpha1.ReasonWorkersUnready, waiting+"no worker takes jobs yet: the workers are starting or connecting", ""))
 	case !slices.ContainsFunc(o.pools, wakes):
 		pool := o.pools[0].Name
-		return finding(health, v1alpha1.ReasonPoolsAtZero, sentence("pool "+pool+" has 0 replicas"),
-			"add workers with "+o.either(o.command("kubectl scale workerpool %s --replicas=1", pool), "`--replicas "+pool+"=1`"))
+		return finding(health, v1alpha1.ReasonPoolsAtZero, waiting+"pool "+pool+" has 0 replicas",
+			"add workers with "+o.either(o.command("kubectl scale workerpool "+pool+" --replicas=1"), "`--replicas "+pool+"=1`"))
 	case counts.Runnable > 0:
-		return finding(HealthWarning, v1alpha1.ReasonAsleep, sentence("the pools are scaled to zero"), "wait for a worker to start")
+		return finding(HealthWarning, v1alpha1.ReasonAsleep, waiting+"the pools are scaled to zero", "wait for a worker to start")
 	}
 	return Diagnosis{}
 }
@@ -209,98 +268,14 @@ func wakes(pool *v1alpha1.WorkerPool) bool {
 	return meta.IsStatusConditionTrue(pool.Status.Conditions, v1alpha1.ConditionScalingActive)
 }
 
-// worstPool describes the first pool that needs a person, or else the first that is not ready.
-func (o observation) worstPool(predicate string) Diagnosis {
-	var worst Diagnosis
-	for _, pool := range o.pools {
-		if c := condition(pool.Status.Conditions, v1alpha1.ConditionReady, metav1.ConditionFalse); c.Reason != "" {
-			d := o.fromCondition("Pool "+pool.Name+" "+predicate, "workerpool", pool.Name, c)
-			if d.Health == HealthError {
-				return d
-			}
-			worst = cmp.Or(worst, d)
-		}
-	}
-	return worst
-}
-
-func (o observation) poolShortOfWorkers() Diagnosis {
-	d := o.worstPool("is short of workers")
-	if d.Health != HealthError { // a scale-up is no finding
-		return Diagnosis{}
-	}
-	d.Health = HealthWarning
-	return d
-}
-
-// rivalAutoscalers explains a pool that may not scale, because it has more than one autoscaler.
-func (o observation) rivalAutoscalers() Diagnosis {
-	for _, pool := range o.pools {
-		if c := condition(pool.Status.Conditions, v1alpha1.ConditionScalingActive, metav1.ConditionFalse); c.Reason == v1alpha1.ReasonAutoscalerAmbiguous {
-			cause, _, _ := strings.Cut(c.Message, "; ")
-			return finding(HealthWarning, c.Reason, "Pool "+pool.Name+" has more than one autoscaler: "+cause, "remove all but one")
-		}
-	}
-	return Diagnosis{}
-}
-
-// flagged returns the message of a condition that is True, unless the producer knows better.
-func (o observation) flagged(kind string, live func(*report) string) string {
-	if o.report != nil {
-		return live(o.report)
-	}
-	return condition(o.flow.Status.Conditions, kind, metav1.ConditionTrue).Message
-}
-
-func (o observation) stalled() Diagnosis {
-	stall := o.flagged(v1alpha1.ConditionDeliveryStalled, func(r *report) string { return r.Stall })
-	if stall == "" {
-		return Diagnosis{}
-	}
-	remedy := "look at the waiting jobs with " + o.command("workpulling jobs list %s", o.name)
-	if o.hasBlockedKeys() {
-		remedy = "see " + o.listDeadLetters()
-	}
-	return finding(HealthError, v1alpha1.ReasonJobsStalled, "Jobs do not move: "+stall, remedy)
-}
-
-func (o observation) sourceFailing() Diagnosis {
-	for _, source := range ptr.Deref(o.report, report{}).Sources {
-		if !slices.Contains([]string{runtimeconfig.SourceReading, runtimeconfig.SourceConnecting, runtimeconfig.SourcePaused}, source.State) {
-			return o.fromCondition("Source "+source.Name+" does not read", "jobsource", source.Name, metav1.Condition{Reason: source.State, Message: source.Message})
-		}
-	}
-	return Diagnosis{}
-}
-
-func (o observation) messagesSetAside() Diagnosis {
-	for _, source := range ptr.Deref(o.report, report{}).Sources {
-		if source.SetAside > 0 {
-			cause := fmt.Sprintf("Source %s has set %s aside: %s", source.Name, count(source.SetAside, "message", "messages"), source.SetAsideMessage)
-			return finding(HealthWarning, v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
-		}
-	}
-	return Diagnosis{}
-}
-
 // producerUnreachable keeps conditions that may be stale from passing for a healthy flow.
 func (o observation) producerUnreachable() Diagnosis {
 	if o.liveError == nil || !errors.Is(o.liveError, ErrUnavailable) {
 		return Diagnosis{}
 	}
-	cause, _, _ := strings.Cut(o.liveError.Message, "; ")
-	return o.fromFlowCondition("The operator last saw the flow ready, but it does not answer", metav1.Condition{Reason: reasonUnreachable, Message: cause})
-}
-
-func (o observation) listDeadLetters() string {
-	return o.command("workpulling dead-letters list %s", o.name)
-}
-
-func (o observation) hasBlockedKeys() bool {
-	if o.report != nil {
-		return o.report.BlockedKeys > 0
-	}
-	return meta.IsStatusConditionTrue(o.flow.Status.Conditions, v1alpha1.ConditionHasBlockedKeys)
+	return o.ofFlow(flowstate.Problem{
+		Reason: reasonUnreachable, Severity: v1alpha1.SeverityTransient, Cause: cmp.Or(o.liveError.cause, o.liveError.Message),
+	}.Causing("the operator last saw the flow ready, but it does not answer"))
 }
 
 func (o observation) backlogFull() bool {
@@ -308,40 +283,6 @@ func (o observation) backlogFull() bool {
 		return o.report.BacklogFull
 	}
 	return condition(o.flow.Status.Conditions, v1alpha1.ConditionQueueAvailable, metav1.ConditionTrue).Reason == v1alpha1.ReasonBacklogFull
-}
-
-func (o observation) needsAttention() Diagnosis {
-	counts := ptr.Deref(o.counts(), Counts{})
-	callback := o.flagged(v1alpha1.ConditionCallbackFailing, func(r *report) string { return r.CallbackFailure })
-	switch {
-	case o.hasBlockedKeys():
-		return finding(HealthWarning, v1alpha1.ReasonKeysBlocked, "Jobs wait behind dead letters of their keys",
-			"find those with "+o.listDeadLetters()+", then redrive or drop them")
-	case o.backlogFull() && counts.Waiting() > 0:
-		return finding(HealthWarning, v1alpha1.ReasonBacklogFull, "The backlog is full, so submitters have to wait", "add workers, or raise spec.backlog")
-	case callback != "":
-		return finding(HealthWarning, v1alpha1.ReasonCallbackFailed, "The callback fails: "+callback, "check the server at spec.callback.url")
-	case counts.DeadLetters > 0:
-		return finding(HealthWarning, v1alpha1.ReasonJobsDeadLettered, count(counts.DeadLetters, "job is a dead letter", "jobs are dead letters"),
-			"read why with "+o.listDeadLetters()+", then redrive or drop")
-	}
-	return Diagnosis{}
-}
-
-// flowCaution reports what only the operator knows about a flow whose producer works.
-func (o observation) flowCaution() Diagnosis {
-	ready := o.ready()
-	// These may lag behind the producer's own report, which has been considered.
-	considered := []string{
-		"", v1alpha1.ReasonServing, v1alpha1.ReasonSuspended, v1alpha1.ReasonJobsStalled, v1alpha1.ReasonBacklogFull,
-		v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonCallbackFailed, v1alpha1.ReasonPodStarting, v1alpha1.ReasonQueueLoading,
-	}
-	if slices.Contains(considered, ready.Reason) {
-		return Diagnosis{}
-	}
-	d := o.fromFlowCondition("The flow needs attention", ready)
-	d.Health = HealthWarning
-	return d
 }
 
 // activity describes a flow with nothing wrong.
@@ -353,18 +294,9 @@ func (o observation) activity() Diagnosis {
 	case counts.Running+counts.Runnable > 0:
 		return finding(HealthOK, "Working", fmt.Sprintf("Jobs are moving, with %d running and %d waiting", counts.Running, counts.Waiting()), "")
 	case counts.Blocked > 0:
-		return finding(HealthOK, "Limited", count(counts.Blocked, "job waits", "jobs wait")+" for a turn under spec.keys or spec.limits", "")
+		return finding(HealthOK, "Limited", flowstate.Count(counts.Blocked, "job waits", "jobs wait")+" for a turn under spec.keys or spec.limits", "")
 	case counts.Scheduled > 0:
-		return finding(HealthOK, "Scheduled", count(counts.Scheduled, "job waits", "jobs wait")+" for a start time or a retry", "")
+		return finding(HealthOK, "Scheduled", flowstate.Count(counts.Scheduled, "job waits", "jobs wait")+" for a start time or a retry", "")
 	}
 	return finding(HealthOK, "Idle", "No job is waiting", "")
 }
-
-func count(n int64, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
-}
-
-func upperFirst(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

@@ -3,20 +3,24 @@ package client
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // healthy returns a ready flow with one ready worker, as the API server and the producer show it.
 func healthy() observation {
 	flow, pool := &v1alpha1.WorkPullingFlow{}, &v1alpha1.WorkerPool{}
 	flow.Status.Conditions, flow.Status.Workers = readiness(metav1.ConditionTrue, v1alpha1.ReasonServing, ""), ptr.To[int32](1)
+	flow.Name = "f"
 	pool.Name, pool.Spec.Replicas, pool.Status.Ready = "p", ptr.To[int32](1), ptr.To[int32](1)
 	return observation{
 		namespace: "shop", name: "f", flow: flow, pools: []*v1alpha1.WorkerPool{pool},
@@ -29,7 +33,25 @@ func readiness(status metav1.ConditionStatus, reason, message string) []metav1.C
 }
 
 func (o *observation) breakPool(ready int32, reason, message string) {
+	o.pools[0].Spec.Replicas = ptr.To(ready + 1)
 	o.pools[0].Status.Ready, o.pools[0].Status.Conditions = &ready, readiness(metav1.ConditionFalse, reason, message)
+}
+
+// failPool is breakPool by an operator that writes status.problems.
+func (o *observation) failPool(ready int32, reason, cause, remedy string) {
+	p := flowstate.New(reason, cause, remedy)
+	o.breakPool(ready, reason, p.Message())
+	o.pools[0].Status.Problems = []v1alpha1.Problem{p.ToAPI()}
+}
+
+// record gives the flow a condition and its entry in status.problems.
+func (o *observation) record(kind string, status metav1.ConditionStatus, p flowstate.Problem) {
+	meta.SetStatusCondition(&o.flow.Status.Conditions, metav1.Condition{Type: kind, Status: status, Reason: p.Reason, Message: p.Message()})
+	o.flow.Status.Problems = append(o.flow.Status.Problems, p.ToAPI())
+}
+
+func (o *observation) deleteFlow(finalizer string) {
+	o.flow.DeletionTimestamp, o.flow.Finalizers, o.pools, o.report.Workers = &metav1.Time{}, []string{finalizer}, nil, nil
 }
 
 func (o *observation) scaleToZero() {
@@ -55,19 +77,23 @@ var diagnoses = map[string]struct {
 		"Error FlowNotFound: There is no flow f in namespace shop, although pool p pulls from it; create it, or correct the pool's spec.flows (flows here: g).",
 	},
 	"image.yaml": {
-		func(o *observation) { o.breakPool(0, v1alpha1.ReasonImagePullFailed, "no such\n image.") },
-		"Error ImagePullFailed: Pool p has no ready worker: no such image; correct the image's name or tag, or add a pull secret.",
+		func(o *observation) {
+			o.failPool(0, v1alpha1.ReasonImagePullFailed, "no such\n image.", "check the name")
+		},
+		"Error ImagePullFailed: Pool p has no ready worker: no such image; check the name.",
 	},
 	"not-listening.yaml": {
-		func(o *observation) { o.breakPool(0, v1alpha1.ReasonHandlerNotListening, "no answer") },
-		"Error HandlerNotListening: Pool p has no ready worker: no answer; make the app serve the handler and pass its probes, or correct spec.handler.",
+		func(o *observation) {
+			o.failPool(0, v1alpha1.ReasonHandlerNotListening, "no answer", "correct spec.handler")
+		},
+		"Error HandlerNotListening: Pool p has no ready worker: no answer; correct spec.handler.",
 	},
 	"failing-handler.yaml": {
 		func(o *observation) {
-			o.breakPool(1, v1alpha1.ReasonRevisionPaused, "every job fails")
+			o.failPool(1, v1alpha1.ReasonRevisionPaused, "every job fails", "fix the handler")
 			o.report.Counts.DeadLetters = 5
 		},
-		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler, or go back with `workpulling rollout undo p -n shop`.",
+		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler. Also JobsDeadLettered.",
 	},
 	"a dead letter": {
 		func(o *observation) { o.report.Counts.DeadLetters = 1 },
@@ -75,9 +101,9 @@ var diagnoses = map[string]struct {
 	},
 	"storage-class.yaml": {
 		func(o *observation) {
-			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonVolumePending, "no such class")
+			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonVolumePending, "no such class; create it")
 		},
-		"Error VolumePending: The flow is not ready: no such class; check the StorageClass of spec.queue.local and its provisioner.",
+		"Error VolumePending: The flow is not ready: no such class; create it.",
 	},
 	"quota.yaml": {
 		func(o *observation) { o.breakPool(1, v1alpha1.ReasonQuotaExceeded, "exceeded quota; raise the quota") },
@@ -91,17 +117,17 @@ var diagnoses = map[string]struct {
 	},
 	"a full queue": {
 		func(o *observation) { o.report.QueueProblem, o.report.QueueFull = "no space", true },
-		"Error QueueFull: The queue is full, or was within the last minute: no space; make room on the queue's volume or in its database.",
+		"Error QueueFull: New jobs are refused, or were within the last minute: no space; add workers, or raise spec.queue.local.size where the StorageClass lets volumes grow.",
 	},
 	"a queue without memory": {
 		func(o *observation) { o.report.QueueProblem, o.report.QueueLacksMemory = "used up; get more", true },
-		"Error InsufficientMemory: The flow takes no new jobs: used up; get more.",
+		"Error InsufficientMemory: New jobs are refused, or were within the last minute: the producer's memory is used up by the index of the backlog; add workers, or raise spec.runtime.resources.limits.memory.",
 	},
 	"a queue without memory, in the conditions": {
 		func(o *observation) {
 			o.report, o.flow.Status.Conditions = nil, readiness(metav1.ConditionFalse, v1alpha1.ReasonInsufficientMemory, "used up; get more")
 		},
-		"Error InsufficientMemory: The flow is not ready: used up; get more.",
+		"Error InsufficientMemory: Used up; get more.",
 	},
 	"two autoscalers": {
 		func(o *observation) {
@@ -110,11 +136,11 @@ var diagnoses = map[string]struct {
 				Message: "HorizontalPodAutoscaler h targets the pool; remove one of them",
 			})
 		},
-		"Warning AutoscalerAmbiguous: Pool p has more than one autoscaler: HorizontalPodAutoscaler h targets the pool; remove all but one.",
+		"Warning AutoscalerAmbiguous: Pool p needs attention: HorizontalPodAutoscaler h targets the pool; remove one of them.",
 	},
 	"small-backlog.yaml": {
 		func(o *observation) { o.scaleToZero(); o.report.Counts.Runnable, o.report.BacklogFull = 5, true },
-		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`.",
+		"Error PoolsAtZero: 5 jobs wait in a full backlog, but pool p has 0 replicas; add workers with `kubectl scale workerpool p --replicas=1 -n shop`. Also BacklogFull.",
 	},
 	"idle":      {func(*observation) {}, "OK Idle: No job is waiting."},
 	"asleep":    {(*observation).sleep, "OK Idle: No job is waiting."},
@@ -174,14 +200,54 @@ var diagnoses = map[string]struct {
 		"Warning MessagesSetAside: Source s has set 2 messages aside: 7 is too large; remove the cause, or delete the message at the broker.",
 	},
 	"halted": {
-		func(o *observation) { o.namespace, o.report.State, o.report.Failure = "", "Failed", "damaged" },
-		"Error DeliveryFailed: The flow is halted: damaged; remove the cause, then change spec.recoverNonce and restart the run.",
+		func(o *observation) {
+			o.namespace, o.report.State, o.report.Failure = "", "Failed", "stage Load: damaged"
+		},
+		"Error DeliveryFailed: The flow is halted: stage Load: damaged; remove the cause, then change spec.recoverNonce in the manifest and restart.",
 	},
 	"stalled": {
 		func(o *observation) {
 			o.report.Stall, o.report.BlockedKeys, o.report.Counts.DeadLetters = "blocked by dead letters", 1, 1
 		},
-		"Error JobsStalled: Jobs do not move: blocked by dead letters; see `workpulling dead-letters list f -n shop`.",
+		"Error JobsStalled: Jobs do not move: blocked by dead letters; see `workpulling dead-letters list f -n shop`. Also KeysBlocked. Also JobsDeadLettered.",
+	},
+	"a producer's own problems, also with a reason of a later release": {
+		func(o *observation) { o.report.Problems = []flowstate.Problem{flowstate.New("Later", "a; b", "c")} },
+		"Error Later: A; b; c.",
+	},
+	"a problem that has ended since the operator's report": {
+		func(o *observation) {
+			o.report.Problems = []flowstate.Problem{}
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse, flowstate.New(v1alpha1.ReasonQueueFull, "full", "make room"))
+		},
+		"OK Idle: No job is waiting.",
+	},
+	"a refused resize beside a dead letter": {
+		func(o *observation) {
+			o.report.Problems = []flowstate.Problem{flowstate.Warning(v1alpha1.ReasonJobsDeadLettered, "1 job", "drop it")}
+			o.record(v1alpha1.ConditionQueueAvailable, metav1.ConditionTrue, flowstate.Warning(v1alpha1.ReasonVolumeResizeRefused, "no", "undo"))
+		},
+		"Warning JobsDeadLettered: 1 job; drop it. Also VolumeResizeRefused.",
+	},
+	"a deletion that a dead letter holds up": {
+		func(o *observation) {
+			o.deleteFlow(v1alpha1.FinalizerFlow)
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse,
+				flowstate.Problem{Reason: v1alpha1.ReasonDeleting, Severity: v1alpha1.SeverityError, Cause: "1 dead letter waits", Remedy: "drop it"})
+		},
+		"Error Deleting: The flow's deletion is held up: 1 dead letter waits; drop it.",
+	},
+	"a deletion without an operator": {
+		func(o *observation) { o.deleteFlow(v1alpha1.FinalizerFlow) },
+		"Warning Deleting: The deletion of the flow waits for the operator; if this lasts, check that the operator runs and watches this namespace.",
+	},
+	"a deletion that another controller holds up": {
+		func(o *observation) { o.deleteFlow("example.com/backup") },
+		"Warning Deleting: The deletion of the flow waits for these finalizers: example.com/backup; if this lasts, check the controllers that set them.",
+	},
+	"the deletion of a pool": {
+		func(o *observation) { o.failPool(1, v1alpha1.ReasonDeleting, "waiting for 1 worker", "") },
+		"Warning Deleting: Pool p is being deleted: waiting for 1 worker; wait, and if this lasts, see `kubectl describe workerpool p -n shop`.",
 	},
 }
 
@@ -189,8 +255,13 @@ func TestDiagnosis(t *testing.T) {
 	for name, test := range diagnoses {
 		o := healthy()
 		test.change(&o)
-		d := o.status().Diagnosis
-		if diff := cmp.Diff(test.want, string(d.Health)+" "+d.Reason+": "+d.String()); diff != "" {
+		status := o.status()
+		d := status.Diagnosis
+		got := []string{string(d.Health) + " " + d.Reason + ": " + d.String()}
+		for _, other := range status.OtherProblems {
+			got = append(got, "Also "+other.Reason+".")
+		}
+		if diff := cmp.Diff(test.want, strings.Join(got, " ")); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -31,6 +31,8 @@ type Error struct {
 	Problem string `json:"problem,omitempty"`
 	Message string `json:"message"`
 
+	// cause is Message without its advice, if it has any.
+	cause      string
 	retryAfter time.Duration
 	// reconnect is set if a new connection or token may help.
 	reconnect bool
@@ -48,4 +50,11 @@ func (e *Error) isBackPressure() bool { return e.Problem == "no-credit" || e.Pro
 
 func errorf(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
+}
+
+// advising appends advice to the message.
+func (e *Error) advising(format string, args ...any) *Error {
+	e.cause = e.Message
+	e.Message += "; " + fmt.Sprintf(format, args...)
+	return e
 }

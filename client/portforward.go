@@ -104,7 +104,7 @@ func (c *cluster) dial(ctx context.Context, flow string, turn int) (net.Conn, er
 		}
 		conn.Close()
 	}
-	e := errorf(ErrUnavailable, "the producer pod %s cannot be reached (%v); see workpulling status %s -n %s", pod, err, flow, c.namespace)
+	e := errorf(ErrUnavailable, "the producer pod %s cannot be reached (%v)", pod, err).advising("see workpulling status %s -n %s", flow, c.namespace)
 	e.reconnect = true
 	return nil, e
 }
@@ -138,7 +138,7 @@ func (c *cluster) producerPods(ctx context.Context, name string) ([]string, erro
 		pods = append(pods, list.Items[i].Name)
 	}
 	if len(pods) == 0 {
-		return nil, errorf(ErrUnavailable, "no producer of flow %s runs in namespace %s; check the name and the flow's conditions", name, c.namespace)
+		return nil, errorf(ErrUnavailable, "no producer of flow %s runs in namespace %s", name, c.namespace).advising("check the name and the flow's conditions")
 	}
 	return pods, nil
 }

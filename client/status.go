@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -27,14 +28,17 @@ const (
 // report is the answer of a producer's status route.
 type report struct {
 	Live
-	State            string  `json:"state"`
-	Counts           *Counts `json:"counts"`
-	Failure          string  `json:"failure"`
-	QueueProblem     string  `json:"queueProblem"`
-	QueueLacksMemory bool    `json:"queueLacksMemory"`
-	QueueFull        bool    `json:"queueFull"`
-	Stall            string  `json:"stall"`
-	CallbackFailure  string  `json:"callbackFailure"`
+	State  string  `json:"state"`
+	Counts *Counts `json:"counts"`
+	// Problems is nil from the release f4f183ce, which has only the fields below.
+	Problems []flowstate.Problem `json:"problems"`
+
+	Failure          string `json:"failure"`
+	QueueProblem     string `json:"queueProblem"`
+	QueueLacksMemory bool   `json:"queueLacksMemory"`
+	QueueFull        bool   `json:"queueFull"`
+	Stall            string `json:"stall"`
+	CallbackFailure  string `json:"callbackFailure"`
 }
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a
@@ -122,9 +126,10 @@ func (all objects) observe(namespace, name string) observation {
 
 func (o observation) status() Status {
 	status := Status{
-		Name: o.name, Namespace: o.namespace, State: o.state(), Diagnosis: o.diagnose(), Counts: o.counts(),
+		Name: o.name, Namespace: o.namespace, State: o.state(), Counts: o.counts(),
 		Pools: []Pool{}, LiveError: o.liveError,
 	}
+	status.Diagnosis, status.OtherProblems = o.diagnose()
 	if o.flow != nil {
 		status.Queue = string(o.flow.Spec.Queue.Type)
 	}

@@ -13,6 +13,8 @@ type Status struct {
 	// Queue is Local, PostgreSQL or Memory.
 	Queue     string    `json:"queue,omitempty"`
 	Diagnosis Diagnosis `json:"diagnosis"`
+	// OtherProblems also need a person, but are less urgent than Diagnosis.
+	OtherProblems []Diagnosis `json:"otherProblems,omitempty"`
 	// Counts come from the producer, or without Live from the operator's last report. They are nil if
 	// neither is known, as before the queue is loaded.
 	Counts *Counts `json:"counts,omitempty"`

@@ -470,6 +470,13 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type"`
 
+	// problems are what the conditions report as wrong, the most urgent first.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=16
+	Problems []Problem `json:"problems,omitempty"`
+
 	// observedGeneration is the generation of the spec this status is about, or -1
 	// until the operator has written a status.
 	//

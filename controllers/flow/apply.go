@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/patch"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -25,9 +26,9 @@ type applied struct {
 	// certificateTrouble is what a person has to look at before the certificate ends.
 	certificateTrouble string
 	// obstacle is what keeps the producer from being made; its error is returned besides.
-	obstacle podhealth.Problem
+	obstacle flowstate.Problem
 	// resizeRefused is why the volume's claim could not be enlarged.
-	resizeRefused podhealth.Problem
+	resizeRefused flowstate.Problem
 }
 
 // apply brings the plan about. Everything that the producer mounts is there before the producer.
@@ -46,7 +47,7 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		a.obstacle = children.Obstacle(v1alpha1.ReasonCertificatePending, err)
 		return a, err
 	case issued.Missing != "":
-		a.obstacle = podhealth.Problem{Reason: v1alpha1.ReasonCertificatePending, Message: issued.Missing}
+		a.obstacle = flowstate.Problem{Reason: v1alpha1.ReasonCertificatePending, Cause: issued.Missing}
 		if o.set == nil {
 			return a, nil
 		}

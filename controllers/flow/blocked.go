@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -41,9 +42,9 @@ func (o *observation) missingPod() string {
 
 // observeRefusal asks the API server whether it would admit a missing pod and its claim. The
 // StatefulSet's controller reports a refusal in Events only.
-func (r *Reconciler) observeRefusal(ctx context.Context, o *observation) podhealth.Problem {
+func (r *Reconciler) observeRefusal(ctx context.Context, o *observation) flowstate.Problem {
 	if o.missingPod() == "" || r.Clock.Since(o.set.CreationTimestamp.Time) <= podGrace {
-		return podhealth.Problem{}
+		return flowstate.Problem{}
 	}
 	if o.claim == nil && len(o.set.Spec.VolumeClaimTemplates) > 0 {
 		claim := o.set.Spec.VolumeClaimTemplates[0].DeepCopy()
@@ -60,7 +61,7 @@ func (r *Reconciler) observeRefusal(ctx context.Context, o *observation) podheal
 }
 
 // tryPod creates a pod of set in a dry run.
-func (r *Reconciler) tryPod(ctx context.Context, set *appsv1.StatefulSet, name string) podhealth.Problem {
+func (r *Reconciler) tryPod(ctx context.Context, set *appsv1.StatefulSet, name string) flowstate.Problem {
 	template := set.Spec.Template.DeepCopy()
 	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	pod.Namespace, pod.Name = set.Namespace, name
@@ -72,7 +73,7 @@ func (r *Reconciler) tryPod(ctx context.Context, set *appsv1.StatefulSet, name s
 	if err := client.IgnoreAlreadyExists(r.Direct.Create(ctx, pod, client.DryRunAll)); err != nil {
 		return podhealth.Refusal(err, pod)
 	}
-	return podhealth.Problem{}
+	return flowstate.Problem{}
 }
 
 func (o *observation) blocked() bool {

@@ -215,7 +215,7 @@ func TestAFlowWaitsForTheIssuer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if a.obstacle.Reason != v1alpha1.ReasonCertificatePending || !strings.Contains(a.obstacle.Message, "cert-manager is not installed") || a.renewIn == 0 {
+	if a.obstacle.Reason != v1alpha1.ReasonCertificatePending || !strings.Contains(a.obstacle.Message(), "cert-manager is not installed") || a.renewIn == 0 {
 		t.Errorf("applied %+v", a)
 	}
 	if n := len(r.Recorder.(*events.FakeRecorder).Events); n != 1 {

@@ -3,6 +3,7 @@ package flow
 import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -21,5 +22,5 @@ func halted(flow *v1alpha1.WorkPullingFlow) *runtimeconfig.Halt {
 	if last == nil || last.RecoverNonce == nil || *last.RecoverNonce != flow.Spec.RecoverNonce {
 		return nil
 	}
-	return &runtimeconfig.Halt{Stage: last.Stage, Code: failureCode(last.Stage, last.Reason), Reason: last.Message}
+	return &runtimeconfig.Halt{Stage: last.Stage, Code: flowstate.FailureCode(last.Reason), Reason: last.Message}
 }

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -19,7 +20,19 @@ type ending struct {
 	release bool
 	why     string
 	// wait says, for a person, what is waited for and what can be done.
-	wait string
+	wait flowstate.Problem
+}
+
+// waiting describes a deletion that ends by itself.
+func waiting(cause, remedy string) flowstate.Problem {
+	return flowstate.New(v1alpha1.ReasonDeleting, cause, remedy)
+}
+
+// stuck describes a deletion that needs a person.
+func stuck(cause, remedy string) flowstate.Problem {
+	problem := waiting(cause, remedy)
+	problem.Severity = v1alpha1.SeverityError
+	return problem
 }
 
 // intakeOf is what the producer should do with new jobs.
@@ -55,29 +68,27 @@ func endingOf(o *observation, configHash string) ending {
 	case o.neverStored():
 		return ending{release: true, why: "it has never stored a job"}
 	}
-	discard := fmt.Sprintf("kubectl patch -n %s wpf %s --type merge -p '{\"spec\":{\"deletionPolicy\":\"Discard\"}}'",
-		o.flow.Namespace, o.flow.Name)
-	if o.queueIsForeign() {
-		return ending{wait: "the flow names a queue that is not its own; to delete the flow and leave that queue untouched, run: " + discard}
-	}
-	orDiscard := "or drop what the queue holds with: " + discard
-	if !o.stats.Connected {
-		return ending{wait: fmt.Sprintf("the producer does not report, so what the queue holds is not known%s; repair it, %s", o.hint(), orDiscard)}
-	}
-	if !flowstats.Loaded(o.stats.Stats) {
-		return ending{wait: "the queue is not loaded, so what it holds is not known; see the conditions QueueAvailable and DeliveryFailed, " + orDiscard}
-	}
-	if id := o.loadedQueueID(); id != "" && id != o.queueID() && o.flow.Spec.Queue.Type != v1alpha1.QueueMemory {
-		return ending{wait: "the producer has not switched to queue " + o.queueID() + " yet; wait, " + orDiscard}
-	}
+	discard := o.state().PatchCommand("deletionPolicy", `"Discard"`)
 	closed := o.stats.Stats.GetConfigHash() == configHash && o.stats.Stats.GetState() != runtimeconfig.StateRunning
-	switch {
-	case o.held() == 0 && closed:
+	var wait flowstate.Problem
+	switch id := o.loadedQueueID(); {
+	case o.queueIsForeign():
+		return ending{wait: stuck("the flow names a queue that is not its own", "to delete the flow and leave that queue untouched, run "+discard)}
+	case !o.stats.Connected:
+		wait = waiting("the producer does not report, so what the queue holds is not known"+o.hint(), "repair it")
+	case !flowstats.Loaded(o.stats.Stats):
+		wait = waiting("the queue is not loaded, so what it holds is not known", "see the conditions QueueAvailable and DeliveryFailed")
+	case id != "" && id != o.queueID() && o.flow.Spec.Queue.Type != v1alpha1.QueueMemory:
+		wait = waiting("the producer has not switched to queue "+o.queueID()+" yet", "wait")
+	case o.held() > 0:
+		wait = o.whatIsHeld()
+	case closed:
 		return ending{release: true, why: "its queue is empty"}
-	case o.held() == 0:
-		return ending{wait: "the queue is empty; waiting for the producer to close its intake"}
+	default:
+		return ending{wait: waiting("the queue is empty, but the producer has yet to close its intake", "")}
 	}
-	return ending{wait: o.whatIsHeld() + ", " + orDiscard}
+	wait.Remedy += ", or drop what the queue holds with " + discard
+	return ending{wait: wait}
 }
 
 // keepsVolume reports whether the volume outlives the released flow.
@@ -85,44 +96,44 @@ func (o *observation) keepsVolume() bool {
 	return o.flow.Spec.DeletionPolicy == v1alpha1.DeletionRetain || o.orphaning || o.volumeIsForeign()
 }
 
-// whatIsHeld tells what the queue holds, and then what a person can do; an alternative may follow.
-func (o *observation) whatIsHeld() string {
+// whatIsHeld tells what the queue holds, and what a person can do.
+func (o *observation) whatIsHeld() flowstate.Problem {
 	s := o.stats.Stats
 	unconfirmed := s.GetBacklogJobs() + s.GetInFlight()
 	var parts []string
 	if unconfirmed > 0 {
-		parts = append(parts, fmt.Sprintf("%d jobs are not confirmed", unconfirmed)+deferredNote(s.GetJobs()))
+		parts = append(parts, flowstate.Count(unconfirmed, "job is", "jobs are")+" not confirmed"+deferredNote(s.GetJobs()))
 	}
 	if n := s.GetDeadLetters(); n > 0 {
-		parts = append(parts, fmt.Sprintf("%d dead letters wait", n))
+		parts = append(parts, flowstate.Count(n, "dead letter waits", "dead letters wait"))
 	}
 	if n := s.GetPendingCallbacks(); n > 0 {
-		parts = append(parts, fmt.Sprintf("%d callbacks are not delivered", n))
+		parts = append(parts, flowstate.Count(n, "callback is", "callbacks are")+" not delivered")
 	}
-	text := strings.Join(parts, " and ") + "; "
+	text := strings.Join(parts, " and ")
 	switch {
 	case unconfirmed == 0 && s.GetCallbackMessage() != "":
-		return text + s.GetCallbackMessage() + "; repair the receiver, or remove spec.callback"
+		return stuck(text+"; "+s.GetCallbackMessage(), "repair the receiver, or remove spec.callback")
 	case unconfirmed == 0 && s.GetDeadLetters() == 0:
-		return text + "wait until the receiver has accepted them"
+		return waiting(text, "wait until the receiver has accepted them")
 	case unconfirmed == 0:
-		return text + "re-drive or drop each"
+		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and redrive or drop each")
 	case o.flow.IsSuspended():
-		return text + "the flow is suspended, set spec.suspend to Disabled so that they are worked off"
-	case flowstats.Startable(s) > 0 && len(s.GetWorkers()) == 0:
-		return text + "no worker is bound, add one"
+		return stuck(text+", and the flow is suspended", "set spec.suspend to Disabled so that they are worked off")
+	case flowstate.Startable(s) > 0 && len(s.GetWorkers()) == 0:
+		return stuck(text+", and no worker is bound", "add one")
 	case s.GetJobs().GetBlockedKeys() > 0:
-		return text + "re-drive or drop the dead letters that block their keys"
+		return stuck(text, "re-drive or drop the dead letters that block their keys")
 	case s.GetJobs().GetScheduled() == unconfirmed:
-		return text + "wait until they are due, run them now or cancel them"
+		return waiting(text, "wait until they are due, run them now or cancel them")
 	case s.GetJobs().GetBlocked() > 0 && s.GetJobs().GetRunnable() == 0:
-		return text + "wait, relax spec.keys or spec.limits, or cancel them"
+		return waiting(text, "wait, relax spec.keys or spec.limits, or cancel them")
 	case s.GetStallMessage() != "":
-		return text + s.GetStallMessage() + "; repair the workers"
+		return stuck(text+"; "+s.GetStallMessage(), "repair the workers")
 	case s.GetDeadLetters() > 0:
-		return text + "wait until the workers have done the jobs, and re-drive or drop each dead letter"
+		return waiting(text, "wait until the workers have done the jobs, and re-drive or drop each dead letter")
 	}
-	return text + "wait until the workers have done them"
+	return waiting(text, "wait until the workers have done them")
 }
 
 // deferredNote counts the jobs that more workers would not start. It is empty if there are none.
@@ -152,12 +163,12 @@ func (o *observation) neverStored() bool {
 }
 
 func (o *observation) hint() string {
-	if o.refusal.Message != "" {
-		return " (" + o.refusal.Message + ")"
+	if o.refusal.Found() {
+		return " (" + o.refusal.Message() + ")"
 	}
 	if o.pod != nil {
-		if problem := podhealth.Diagnose(o.pod); problem.Message != "" {
-			return " (" + problem.Message + ")"
+		if problem := podhealth.Diagnose(o.pod); problem.Found() {
+			return " (" + problem.Message() + ")"
 		}
 	}
 	return ""

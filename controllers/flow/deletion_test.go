@@ -61,21 +61,21 @@ func TestEnding(t *testing.T) {
 		"empty, while it loads":        {o: deleted(nil).reporting(&protocolv1.FlowStats{State: "Loading", ConfigHash: closed}), wantText: "not loaded"},
 		"jobs left": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, BacklogJobs: 2, InFlight: 1}),
-			wantText: "3 jobs are not confirmed; no worker is bound",
+			wantText: "3 jobs are not confirmed, and no worker is bound",
 		},
 		"dead letters left": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, DeadLetters: 4}),
-			wantText: "4 dead letters wait; re-drive or drop each, or drop what the queue holds with: kubectl patch",
+			wantText: "4 dead letters wait; list dead letters with `workpulling dead-letters list orders -n shop` and redrive or drop each, or drop what the queue holds with `kubectl patch",
 		},
 		"jobs in good hands": {
 			o: deleted(nil).reporting(&protocolv1.FlowStats{
 				State: "Draining", ConfigHash: closed, BacklogJobs: 45, InFlight: 1, Workers: []*protocolv1.BoundWorker{{PodUid: "w"}},
 			}),
-			wantText: "46 jobs are not confirmed; wait until the workers have done them, or drop what the queue holds with: kubectl patch",
+			wantText: "46 jobs are not confirmed; wait until the workers have done them, or drop what the queue holds with `kubectl patch",
 		},
 		"jobs and dead letters": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, InFlight: 1, DeadLetters: 2}),
-			wantText: "1 jobs are not confirmed and 2 dead letters wait; wait until the workers have done the jobs, and re-drive or drop each dead letter, or drop",
+			wantText: "1 job is not confirmed and 2 dead letters wait; wait until the workers have done the jobs, and re-drive or drop each dead letter, or drop",
 		},
 		"scheduled jobs and a pool that sleeps": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3}}),
@@ -115,16 +115,16 @@ func TestEnding(t *testing.T) {
 		"a producer has run":      {o: started, wantText: "does not report"},
 		"a volume was bound":      {o: bound, wantText: "does not report"},
 		"refuse, empty":           {o: deleted(policy(v1alpha1.DeletionRefuse)).reporting(empty()), wantRelease: true},
-		"refuse, with a job left": {o: deleted(policy(v1alpha1.DeletionRefuse)).reporting(&protocolv1.FlowStats{State: "Running", InFlight: 1}), wantText: "1 jobs"},
+		"refuse, with a job left": {o: deleted(policy(v1alpha1.DeletionRefuse)).reporting(&protocolv1.FlowStats{State: "Running", InFlight: 1}), wantText: "1 job"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			got := endingOf(tc.o, closed)
-			if got.release != tc.wantRelease || !strings.Contains(got.wait, tc.wantText) {
+			if got.release != tc.wantRelease || !strings.Contains(got.wait.Message(), tc.wantText) {
 				t.Errorf("got %+v, want release %v and a text with %q", got, tc.wantRelease, tc.wantText)
 			}
-			if !got.release && !strings.Contains(got.wait, "Discard") && !strings.Contains(got.wait, "intake") {
-				t.Errorf("the text %q does not tell what a person can do", got.wait)
+			if !got.release && !strings.Contains(got.wait.Message(), "Discard") && !strings.Contains(got.wait.Message(), "intake") {
+				t.Errorf("the text %q does not tell what a person can do", got.wait.Message())
 			}
 		})
 	}
@@ -186,7 +186,7 @@ func TestVolume(t *testing.T) {
 				flow.Annotations = map[string]string{AnnotationVolume: tc.recorded}
 			}
 			got := volumeOf(flow, tc.claim)
-			if got.record != tc.wantRecord || got.hold != tc.wantHold || (tc.wantMissing == "") != (got.missing == "") || !strings.Contains(got.missing, tc.wantMissing) {
+			if got.record != tc.wantRecord || got.hold != tc.wantHold || (tc.wantMissing == "") != (!got.missing.Found()) || !strings.Contains(got.missing.Message(), tc.wantMissing) {
 				t.Errorf("got %+v", got)
 			}
 		})

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -82,33 +83,10 @@ func (o *observation) deliveryFailed() conditions.Condition {
 	if s.GetFailureStage() == "" {
 		return conditions.False(kind, v1alpha1.ReasonDelivering, "")
 	}
-	return conditions.True(kind, failureReason(s.FailureStage, s.FailureCode), fmt.Sprintf("stage %s: %s%s", s.FailureStage, s.FailureReason, o.remedy(s)))
+	failure := o.state().Failure(s)
+	failure.Remedy = cmp.Or(failure.Remedy, o.queueProblem(s).Remedy)
+	return conditions.TrueWith(kind, failure)
 }
-
-// remedy says how a failure ends.
-func (o *observation) remedy(s *protocolv1.FlowStats) string {
-	switch {
-	case s.FailureCode == runtimeconfig.FailureFormat:
-		return ""
-	case s.QueueCode == runtimeconfig.QueueNoMemory && s.State != runtimeconfig.StateFailed:
-		return ""
-	case s.QueueCode == runtimeconfig.QueueLocked:
-		return lockHint
-	case s.QueueCode == runtimeconfig.QueueForeign:
-		return o.foreignHint()
-	case s.State != runtimeconfig.StateFailed:
-		return o.databaseHint()
-	}
-	first := "nothing is loaded before a person says so: remove the cause"
-	if s.FailureCode == runtimeconfig.FailureRegressed {
-		first = "the flow stays stopped until you have recovered the data or accepted the loss"
-	}
-	return fmt.Sprintf("; %s, then kubectl patch wpf -n %s %s --type merge -p '{\"spec\": {\"recoverNonce\": %d}}'",
-		first, o.flow.Namespace, o.flow.Name, s.RecoverNonce%maxNonce+1)
-}
-
-// maxNonce is the largest spec.recoverNonce.
-const maxNonce = 1<<31 - 1
 
 // rememberFailure keeps the latest failure, also after a recovery. Only one that ends the flow for good carries the nonce that a person has
 // to change, until that is done: the failure does not count again where the nonce is changed back. Data of a newer format are not touched and
@@ -141,57 +119,13 @@ func (o *observation) rememberFailure(status *v1alpha1.WorkPullingFlowStatus, ch
 	}
 }
 
-// failure is where and why delivery failed, as the producer names it.
-type failure struct{ stage, code string }
-
-var failureReasons = map[failure]string{
-	{"Store", runtimeconfig.FailureFenced}:     v1alpha1.ReasonStoreFenced,
-	{"Store", runtimeconfig.FailureConflict}:   v1alpha1.ReasonStoreConflict,
-	{"Accept", runtimeconfig.FailureFenced}:    v1alpha1.ReasonAcceptFenced,
-	{"Accept", runtimeconfig.FailureConflict}:  v1alpha1.ReasonAcceptConflict,
-	{"Confirm", runtimeconfig.FailureFenced}:   v1alpha1.ReasonConfirmFenced,
-	{"Confirm", runtimeconfig.FailureConflict}: v1alpha1.ReasonConfirmConflict,
-	{"Confirm", ""}: v1alpha1.ReasonConfirmFailed,
-}
-
-func failureReason(stage, code string) string {
-	switch {
-	case code == runtimeconfig.FailureFormat:
-		return v1alpha1.ReasonQueueFormatUnsupported
-	case code == runtimeconfig.FailureRegressed:
-		return v1alpha1.ReasonQueueRegressed
-	case stage == "Load":
-		return v1alpha1.ReasonLoadFailed
-	}
-	if reason, found := failureReasons[failure{stage, code}]; found {
-		return reason
-	}
-	return v1alpha1.ReasonProtocolViolation
-}
-
-// failureCode is the way back from a reason to the code it was made from.
-func failureCode(stage, reason string) string {
-	for f, known := range failureReasons {
-		if f.stage == stage && known == reason {
-			return f.code
-		}
-	}
-	switch reason {
-	case v1alpha1.ReasonProtocolViolation:
-		return runtimeconfig.FailureProtocol
-	case v1alpha1.ReasonQueueRegressed:
-		return runtimeconfig.FailureRegressed
-	}
-	return ""
-}
-
 func (o *observation) hasDeadLetters() conditions.Condition {
 	const kind = v1alpha1.ConditionHasDeadLetters
-	switch n := o.stats.Stats.GetDeadLetters(); {
+	switch letters := o.state().DeadLetters(o.stats.Stats); {
 	case !o.counted():
 		return o.unreported(kind)
-	case n > 0:
-		return conditions.True(kind, v1alpha1.ReasonJobsDeadLettered, fmt.Sprintf("%d jobs exhausted their attempts, were rejected, expired or are damaged; re-drive or drop each", n))
+	case letters.Found():
+		return conditions.TrueWith(kind, letters)
 	}
 	return conditions.False(kind, v1alpha1.ReasonNoDeadLetters, "")
 }
@@ -202,8 +136,8 @@ func (o *observation) deliveryStalled() conditions.Condition {
 	case s == nil:
 		return o.unreported(kind)
 	case s.StallMessage != "":
-		return conditions.True(kind, v1alpha1.ReasonJobsStalled, s.StallMessage)
-	case flowstats.Startable(s) > 0 && o.allPaused(): // older producers send no message
+		return conditions.TrueWith(kind, o.state().Stall(s))
+	case flowstate.Startable(s) > 0 && o.allPaused(): // older producers send no message
 		return conditions.True(kind, v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions))
 	}
 	return conditions.False(kind, v1alpha1.ReasonNotStalled, "")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -61,17 +62,17 @@ func (o *observation) featuresSupported() conditions.Condition {
 	ofProducer := func(f feature) protocol.Capabilities { return f.producer }
 	switch fields := ignored(used, s.Capabilities, ofProducer); {
 	case fields != "" && s.Jobs != nil: // the runtime is not that of the first release
-		return conditions.False(kind, v1alpha1.ReasonQueueOutdated, fmt.Sprintf(
-			"the queue does not support %s, because its tables could not be extended; the producer's log gives the cause; "+
-				"remove it, then run: kubectl delete pod -n %s %s", fields, o.flow.Namespace, s.PodName))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonQueueOutdated,
+			"the queue does not support "+fields+", because its tables could not be extended",
+			fmt.Sprintf("remove the cause that the producer's log gives, then run `kubectl delete pod -n %s %s`", o.flow.Namespace, s.PodName)))
 	case fields != "":
-		return conditions.False(kind, v1alpha1.ReasonProducerOutdated,
-			"the producer runs an older runtime that ignores "+fields+"; "+o.producerUpdate())
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
+			"the producer runs an older runtime that ignores "+fields, o.producerUpdate()))
 	}
 	for _, standby := range o.stats.Standbys {
 		if fields := ignored(used, standby.Capabilities, ofProducer); fields != "" {
-			return conditions.False(kind, v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
-				"standby %s runs an older runtime that would ignore %s after a takeover; %s", standby.PodName, fields, o.producerUpdate()))
+			return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
+				"standby %s runs an older runtime that would ignore %s after a takeover", standby.PodName, fields), o.producerUpdate()))
 		}
 	}
 	var pools []string
@@ -82,9 +83,8 @@ func (o *observation) featuresSupported() conditions.Condition {
 		}
 	}
 	if len(pools) > 0 {
-		return conditions.False(kind, v1alpha1.ReasonWorkersOutdated, fmt.Sprintf(
-			"workers run an older runtime that ignores %s; to replace them, run: %s",
-			fields, conditions.UpdateCommand(o.flow.Namespace, "wpool", slices.Compact(slices.Sorted(slices.Values(pools)))...)))
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonWorkersOutdated, "workers run an older runtime that ignores "+fields,
+			"to replace them, run: "+conditions.UpdateCommand(o.flow.Namespace, "wpool", slices.Compact(slices.Sorted(slices.Values(pools)))...)))
 	}
 	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
 }
@@ -114,13 +114,11 @@ func (o *observation) producerUpdate() string {
 
 func (o *observation) hasBlockedKeys() conditions.Condition {
 	const kind = v1alpha1.ConditionHasBlockedKeys
-	switch n := o.stats.Stats.GetJobs().GetBlockedKeys(); {
+	switch blocked := o.state().BlockedKeys(o.stats.Stats); {
 	case !flowstats.Loaded(o.stats.Stats):
 		return o.unreported(kind)
-	case n > 0:
-		return conditions.True(kind, v1alpha1.ReasonKeysBlocked, fmt.Sprintf(
-			"the jobs of %d keys wait behind a dead letter; GET /v1/flows/%s/keys names them; "+
-				"re-drive or drop those dead letters, or set spec.keys.deadLetterPolicy to Skip", n, o.flow.Name))
+	case blocked.Found():
+		return conditions.TrueWith(kind, blocked)
 	}
 	return conditions.False(kind, v1alpha1.ReasonNoBlockedKeys, "")
 }
@@ -131,8 +129,7 @@ func (o *observation) callbackFailing() conditions.Condition {
 	case !flowstats.Loaded(s):
 		return o.unreported(kind)
 	case s.CallbackMessage != "":
-		return conditions.True(kind, v1alpha1.ReasonCallbackFailed, s.CallbackMessage+
-			"; outcomes are kept and sent again; repair the receiver or correct spec.callback.url")
+		return conditions.TrueWith(kind, flowstate.Callback(s))
 	}
 	return conditions.False(kind, v1alpha1.ReasonNoCallbackFailure, "")
 }

@@ -80,7 +80,7 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 		"blocked keys": {
 			edit: func(o *observation) { o.stats.Stats.Jobs.BlockedKeys = 2 },
 			want: map[string]string{"Ready": "True/KeysBlocked", "HasBlockedKeys": "True/KeysBlocked"},
-			text: []string{"2 keys", "/v1/flows/orders/keys", "deadLetterPolicy"},
+			text: []string{"2 keys", "workpulling dead-letters list orders", "deadLetterPolicy"},
 		},
 		"a failing callback": {
 			edit: func(o *observation) { o.stats.Stats.CallbackMessage = "the receiver answered 503" },

@@ -9,6 +9,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -53,12 +54,11 @@ func (o *observation) hasStrandedJobs() conditions.Condition {
 	if o.stats.Stats == nil {
 		return o.unreported(kind)
 	}
-	var notes []string
+	var notes, commands []string
 	for _, q := range o.stats.Stats.StrandedQueues {
 		if q.Jobs+q.DeadLetters > 0 {
-			notes = append(notes, fmt.Sprintf("another queue of this name holds %d unfinished jobs and %d dead letters; "+
-				"unless you have imported them already, switch to it with: %s",
-				q.Jobs, q.DeadLetters, o.adoptCommand(q.QueueId)))
+			notes = append(notes, fmt.Sprintf("another queue of this name holds %d unfinished jobs and %d dead letters", q.Jobs, q.DeadLetters))
+			commands = append(commands, o.adoptCommand(q.QueueId))
 		}
 	}
 	if len(notes) == 0 {
@@ -66,27 +66,25 @@ func (o *observation) hasStrandedJobs() conditions.Condition {
 	}
 	if more := len(notes) - maxStrandedShown; more > 0 {
 		notes = append(notes[:maxStrandedShown], fmt.Sprintf("%d more queues are not shown", more))
+		commands = commands[:maxStrandedShown]
 	}
-	return conditions.True(kind, v1alpha1.ReasonJobsStranded, join(notes...))
+	return conditions.TrueWith(kind, flowstate.Warning(v1alpha1.ReasonJobsStranded, join(notes...),
+		"unless you have imported them already, switch to it with "+strings.Join(commands, ", or to the next with ")))
 }
 
-// foreignQueue is QueueAvailable for a producer that refuses the queue it found.
-func (o *observation) foreignQueue(message string) conditions.Condition {
-	return conditions.False(v1alpha1.ConditionQueueAvailable, v1alpha1.ReasonQueueForeign, message+o.foreignHint())
-}
-
-func (o *observation) foreignHint() string {
+// foreignRemedy is for a producer that refuses the queue that it found.
+func (o *observation) foreignRemedy() string {
 	if !o.flow.Spec.Queue.HasVolume() {
-		return "; give this flow a queue of its own with: " + o.adoptCommand(string(o.flow.UID))
+		return "give this flow a queue of its own with " + o.adoptCommand(string(o.flow.UID))
 	}
 	id := o.claimQueueID()
 	if stranded := o.stats.Stats.GetStrandedQueues(); len(stranded) > 0 {
 		id = stranded[0].QueueId
 	}
 	if id != "" && id != o.queueID() {
-		return "; adopt the queue on the volume with: " + o.adoptCommand(id)
+		return "adopt the queue on the volume with " + o.adoptCommand(id)
 	}
-	return "; restore the flow under its original namespace and name, or give it another volume"
+	return "restore the flow under its original namespace and name, or give it another volume"
 }
 
 // volumeIsForeign reports whether the volume is known to hold another queue than the flow's.
@@ -106,5 +104,5 @@ func (o *observation) adoptCommand(id string) string {
 	if len(validation.IsValidLabelValue(id)) > 0 {
 		id = "'" + strings.ReplaceAll(id, "'", `'\''`) + "'"
 	}
-	return fmt.Sprintf("kubectl annotate -n %s wpf %s --overwrite %s=%s", o.flow.Namespace, o.flow.Name, v1alpha1.AnnotationQueueID, id)
+	return fmt.Sprintf("`kubectl annotate -n %s wpf %s --overwrite %s=%s`", o.flow.Namespace, o.flow.Name, v1alpha1.AnnotationQueueID, id)
 }

@@ -189,7 +189,7 @@ func TestAFailureForGoodIsToldOnce(t *testing.T) {
 		return s
 	}
 	got := w.tells(w.observes(failed("p-0", 3, 0), standby("p-1")))
-	if len(got) != 1 || !strings.HasPrefix(got[0], "Warning ReliableDeliveryFailed ConfirmConflict: stage Confirm: row 7 is gone; ") || !strings.Contains(got[0], `{"recoverNonce": 1}`) {
+	if len(got) != 1 || !strings.HasPrefix(got[0], "Warning ReliableDeliveryFailed ConfirmConflict: the flow is halted: stage Confirm: row 7 is gone; ") || !strings.Contains(got[0], `{"recoverNonce": 1}`) {
 		t.Fatalf("events %q", got)
 	}
 	loading := standby("p-1")

@@ -18,6 +18,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -49,7 +50,7 @@ type observation struct {
 	// silent says that the producer has not reported for longer than a reconnect takes.
 	silent bool
 	// refusal is why a pod of the StatefulSet, or its claim, is not made.
-	refusal podhealth.Problem
+	refusal flowstate.Problem
 	// storage is what is known of the volume's class, where the volume is not bound.
 	storage storage
 	// nodeLost names the node of an unready producer, where the node is gone or not ready.

@@ -7,22 +7,23 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
 func (o *observation) producerAvailable(a applied) conditions.Condition {
 	const kind = v1alpha1.ConditionProducerAvailable
 	if a.obstacle.Reason != "" {
-		return conditions.False(kind, a.obstacle.Reason, a.obstacle.Message)
+		return conditions.FalseBecause(kind, a.obstacle)
 	}
 	if o.pod == nil {
 		if o.refusal.Reason != "" {
-			return conditions.False(kind, o.refusal.Reason, o.refusal.Message)
+			return conditions.FalseBecause(kind, o.refusal)
 		}
 		return conditions.False(kind, v1alpha1.ReasonPodStarting, "the producer's pod is being made")
 	}
 	if problem := podhealth.Diagnose(o.pod); problem.Reason != "" {
-		return conditions.False(kind, problem.Reason, problem.Message)
+		return conditions.FalseBecause(kind, problem)
 	}
 	switch {
 	case o.pod.DeletionTimestamp != nil:
@@ -37,8 +38,8 @@ func (o *observation) producerAvailable(a applied) conditions.Condition {
 	case !podhealth.IsReady(o.pod):
 		return conditions.False(kind, v1alpha1.ReasonPodStarting, "the producer's pod is not ready yet")
 	case o.silent:
-		return conditions.Unknown(kind, v1alpha1.ReasonProducerSilent,
-			"the producer's pod is ready and does not report to the operator; delivery may go on; see its log, and whether a NetworkPolicy closes the way")
+		return conditions.Unknown(kind, v1alpha1.ReasonProducerSilent, "").Showing(flowstate.New(v1alpha1.ReasonProducerSilent,
+			"the producer's pod is ready and does not report to the operator, but delivery may go on", "see its log, and whether a NetworkPolicy closes the way"))
 	}
 	// What was known stays true for a moment; a silence does not end by the start of another operator.
 	if before, found := o.lastTold(kind); found && (before.Status == metav1.ConditionTrue || before.Reason == v1alpha1.ReasonProducerSilent) {

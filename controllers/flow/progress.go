@@ -23,15 +23,15 @@ func (o *observation) progress(p plan, ready, failed conditions.Condition) condi
 	case halted && o.taken(p) && !o.rollingOut(p): // otherwise the remedy may be on its way
 		return conditions.True(v1alpha1.ConditionStalled, ready.Reason, ready.Message)
 	case ready.Status != metav1.ConditionTrue:
-		return conditions.Unfinished(ready.Reason, ready.Message)
+		return conditions.Unfinished(ready.AsProblem())
 	case o.refusal.Reason != "":
-		return conditions.Unfinished(o.refusal.Reason, o.refusal.Message)
+		return conditions.Unfinished(o.refusal)
 	case o.rollingOut(p):
-		return conditions.Unfinished(v1alpha1.ReasonRollingOut, "producer pods of an old revision are being replaced")
+		return conditions.Reconciling(v1alpha1.ReasonRollingOut, "producer pods of an old revision are being replaced")
 	case readyPods < replicas:
-		return conditions.Unfinished(v1alpha1.ReasonPodStarting, fmt.Sprintf("%d of %d producer pods are ready", readyPods, replicas))
+		return conditions.Reconciling(v1alpha1.ReasonPodStarting, fmt.Sprintf("%d of %d producer pods are ready", readyPods, replicas))
 	case !o.taken(p) || o.suspended() != o.flow.IsSuspended():
-		return conditions.Unfinished(v1alpha1.ReasonConfigurationPending, notTaken)
+		return conditions.Reconciling(v1alpha1.ReasonConfigurationPending, notTaken)
 	}
 	return conditions.Condition{}
 }

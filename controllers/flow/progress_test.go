@@ -9,7 +9,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -20,7 +20,7 @@ func TestReconcilingAndStalled(t *testing.T) {
 	}
 	refuse := func(reason string) func(*observation) {
 		return func(o *observation) {
-			o.pod, o.pods, o.stats.Connected, o.refusal = nil, nil, false, podhealth.Problem{Reason: reason}
+			o.pod, o.pods, o.stats.Connected, o.refusal = nil, nil, false, flowstate.Problem{Reason: reason}
 		}
 	}
 	oldRuntime := func(o *observation) {

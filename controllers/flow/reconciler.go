@@ -101,7 +101,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if p.ending.release {
 		err := r.release(ctx, o, p)
 		if apierrors.IsForbidden(err) {
-			p.ending.wait = "the operator lacks a permission: " + err.Error()
+			p.ending.wait = stuck("the operator lacks a permission: "+err.Error(), "grant it")
 			_, statusErr := r.writeStatus(ctx, o, p, applied{})
 			err = errors.Join(err, statusErr)
 		}
@@ -171,7 +171,7 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, a 
 		r.Metrics.StatusWrite(v1alpha1.KindWorkPullingFlow)
 	}
 	s := o.stats.Stats
-	r.Metrics.Flow(o.flow.Namespace, o.flow.Name, o.stats.Connected, s.GetBacklogJobs(), s.GetInFlight(), s.GetDeadLetters())
+	r.Metrics.Flow(o.flow.Namespace, o.flow.Name, o.stats.Connected, o.counted(), s.GetBacklogJobs(), s.GetInFlight(), s.GetDeadLetters())
 	r.Metrics.FlowLostJobs(o.flow.Namespace, o.flow.Name, after.Status.LostJobs)
 	if note := lossNote(&o.flow.Status, &after.Status); note != "" {
 		r.Recorder.Eventf(o.flow, nil, corev1.EventTypeWarning, "JobsLost", "Counting", "%s", note)

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -102,21 +104,20 @@ func (o *observation) replicasComplete() bool {
 	return !o.flow.Spec.Queue.IsShared() || o.readyStandbys() == int(o.flow.ProducerReplicas())-1
 }
 
-// replicaLag says what is missing among the members that stand by. Empty means nothing.
-func (o *observation) replicaLag() string {
+// replicaLag says what is missing among the members that stand by.
+func (o *observation) replicaLag() flowstate.Problem {
 	if o.replicasComplete() {
-		return ""
+		return flowstate.Problem{}
 	}
 	text := fmt.Sprintf("%d of %d standbys are ready", o.readyStandbys(), o.flow.ProducerReplicas()-1)
-	if o.refusal.Message != "" {
-		return text + ": " + o.refusal.Message
-	}
+	problem := o.refusal
 	for i := range o.pods {
-		if problem := podhealth.Diagnose(&o.pods[i]); problem.Message != "" {
-			return text + ": " + problem.Message
-		}
+		problem = cmp.Or(problem, podhealth.Diagnose(&o.pods[i]))
 	}
-	return text
+	if problem.Found() {
+		return problem.Causing(text).AsWarning()
+	}
+	return flowstate.New(v1alpha1.ReasonPodStarting, text, "")
 }
 
 // leaderless says what to tell while members report and none of them has the queue.
@@ -134,22 +135,7 @@ func (o *observation) standbyQueue() (conditions.Condition, bool) {
 	if o.stats.Connected || len(standbys) == 0 || slices.ContainsFunc(standbys, (*protocolv1.FlowStats).GetQueueAvailable) {
 		return conditions.Condition{}, false
 	}
-	return o.queueUnavailable(standbys[0]), true
-}
-
-// databaseHint says where a person may look while the queue of a database fails. Empty for other queues.
-func (o *observation) databaseHint() string {
-	if !o.flow.Spec.Queue.IsShared() {
-		return ""
-	}
-	ref := o.flow.Spec.Queue.PostgreSQL.ConnectionSecretRef
-	return fmt.Sprintf("; look after the database, or correct Secret %s, key %q: producers try on, and read a changed Secret within a minute or two", ref.Name, ref.Key)
-}
-
-func (o *observation) connectionHint() string {
-	ref := o.flow.Spec.Queue.PostgreSQL.ConnectionSecretRef
-	return fmt.Sprintf("Secret %s does not exist or has no key %q; the producer goes on by itself a minute after: kubectl create secret generic -n %s %s --from-literal=%s='postgres://USER:PASSWORD@HOST/DATABASE'",
-		ref.Name, ref.Key, o.flow.Namespace, ref.Name, ref.Key)
+	return conditions.FalseBecause(v1alpha1.ConditionQueueAvailable, o.queueProblem(standbys[0])), true
 }
 
 // failing is the report that tells of a failure, if any: that of the member which has the queue, or where there is none, of one that

@@ -102,10 +102,10 @@ func TestCrew(t *testing.T) {
 		"no replica has the memory to load the queue": {
 			replicated().withoutOwner(true), func(o *observation) {
 				for _, s := range o.stats.Standbys {
-					s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueNoMemory, "raise the limit"
+					s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueNoMemory, runtimeconfig.MemoryRemedy
 				}
 			}, queue,
-			want{map[string]string{ready: "False/InsufficientMemory", queue: "False/InsufficientMemory"}, "raise the limit", v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
+			want{map[string]string{ready: "False/InsufficientMemory", queue: "False/InsufficientMemory"}, runtimeconfig.MemoryRemedy, v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
 		},
 		"nobody gets into the database": {
 			replicated().withoutOwner(true), func(o *observation) {
@@ -113,19 +113,19 @@ func TestCrew(t *testing.T) {
 					s.QueueAvailable, s.QueueMessage = false, "password authentication failed"
 				}
 			}, queue,
-			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, `password authentication failed; look after the database, or correct Secret orders-db, key "dsn"`, v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
+			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, `password authentication failed; check the database, or correct Secret orders-db, key "dsn"`, v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
 		},
 		"the owner has lost the database": {
 			replicated(), func(o *observation) {
 				o.stats.Stats.QueueAvailable, o.stats.Stats.QueueMessage = false, "connection refused"
 			}, queue,
-			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, "connection refused; look after the database", v1alpha1.ProducerStatus{ActivePod: "p-1", ReadyStandbys: ptr.To[int32](2)}},
+			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, "connection refused; check the database", v1alpha1.ProducerStatus{ActivePod: "p-1", ReadyStandbys: ptr.To[int32](2)}},
 		},
 		"the owner cannot load it again": {
 			replicated(), func(o *observation) {
 				o.stats.Stats.State, o.stats.Stats.QueueAvailable, o.stats.Stats.QueueMessage = "Loading", false, "connection refused"
 			}, queue,
-			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, "cannot be loaded: connection refused; look after", v1alpha1.ProducerStatus{ActivePod: "p-1", ReadyStandbys: ptr.To[int32](2)}},
+			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, "cannot be loaded: connection refused; check", v1alpha1.ProducerStatus{ActivePod: "p-1", ReadyStandbys: ptr.To[int32](2)}},
 		},
 		"a changed Secret does not work": {
 			replicated(), func(o *observation) { o.stats.Stats.QueueMessage = "the one before is still in use" }, queue,
@@ -137,7 +137,7 @@ func TestCrew(t *testing.T) {
 					s.QueueAvailable, s.QueueMessage, s.FailureStage, s.FailureReason = false, "no route to host", "Load", "no route to host"
 				}
 			}, failed,
-			want{map[string]string{ready: "False/LoadFailed", queue: "False/StoreUnavailable", failed: "True/LoadFailed"}, "no route to host; look after the database", v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
+			want{map[string]string{ready: "False/LoadFailed", queue: "False/StoreUnavailable", failed: "True/LoadFailed"}, "no route to host; check the database", v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

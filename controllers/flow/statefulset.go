@@ -14,7 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // rollout says what becomes of the template of a StatefulSet.
@@ -101,7 +101,7 @@ func (r *Reconciler) ensureStatefulSet(ctx context.Context, o *observation, desi
 		return nil
 	}
 	if o.claimTemplateOutdated() {
-		o.refusal = podhealth.Problem{} // it was about the old size
+		o.refusal = flowstate.Problem{} // it was about the old size
 		if err := client.IgnoreNotFound(r.Client.Delete(ctx, o.set, client.Preconditions{UID: &o.set.UID})); err != nil {
 			return fmt.Errorf("replacing the StatefulSet for another volume size: %w", err)
 		}
@@ -112,7 +112,7 @@ func (r *Reconciler) ensureStatefulSet(ctx context.Context, o *observation, desi
 		how = stage
 	}
 	if how == stage || how == replace {
-		o.refusal = podhealth.Problem{} // it was about the old template
+		o.refusal = flowstate.Problem{} // it was about the old template
 	}
 	if how == keep || how == verify && r.verified.is(o.set) {
 		return r.ensureAround(ctx, o.set, desired, how)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -39,23 +40,29 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 
 	producer := o.producerAvailable(a)
 	if producer.Status == metav1.ConditionTrue {
-		producer.Message = join(o.replicaLag(), o.runtimeLag(p), a.certificateTrouble)
+		lag := o.replicaLag()
+		producer.Message = join(lag.Message(), o.runtimeLag(p), a.certificateTrouble)
+		producer.Problem = producer.Showing(lag).Problem
 	}
 	queue := o.queueAvailable(producer, a)
-	if queue.Reason == v1alpha1.ReasonInsufficientMemory && o.pod != nil {
-		queue.Message = join(queue.Message, o.runtimeLag(p)) // a raised limit reaches only a new pod
+	if queue.Reason == v1alpha1.ReasonInsufficientMemory && o.pod != nil && (o.stats.Connected || len(o.stats.Standbys) > 0) {
+		problem := queue.AsProblem()
+		problem.Remedy = join(problem.Remedy, o.runtimeLag(p)) // a raised limit reaches only a new pod
+		queue = queue.Showing(problem)
 	}
 	workers, tokens := o.workersBound(producer), o.tokensVerified(producer)
 	failed := o.deliveryFailed()
 	ready := o.ready(p, producer, queue, tokens, failed)
+	stalled, stranded, letters := o.deliveryStalled(), o.hasStrandedJobs(), o.hasDeadLetters()
 	changed := conditions.Set(&status.Conditions, o.flow.Generation,
-		ready, producer, queue, workers, tokens, o.intakeAuthenticated(p), failed, o.hasDeadLetters(),
-		o.deliveryStalled(), o.hasStrandedJobs())
+		ready, producer, queue, workers, tokens, o.intakeAuthenticated(p), failed, letters, stalled, stranded)
 	features, unused := o.featureConditions()
 	changed = append(changed, conditions.Set(&status.Conditions, o.flow.Generation, features...)...)
 	for _, kind := range unused {
 		meta.RemoveStatusCondition(&status.Conditions, kind)
 	}
+	status.Problems = conditions.Problems(ready,
+		slices.Concat([]conditions.Condition{failed, stalled}, features, []conditions.Condition{queue, letters, stranded, producer})...)
 	conditions.SetProgress(&status.Conditions, o.flow.Generation, o.progress(p, ready, failed))
 	o.rememberFailure(&status, changed)
 	o.rememberWatermark(&status)
@@ -82,9 +89,15 @@ func (o *observation) counted() bool {
 }
 
 // counts takes the numbers over. While a producer that was here a moment ago connects again they stay; after that they are absent.
-// They are also absent until the producer has loaded the queue, because its zeros would look like a loss.
+// They are also absent while the producer has no counts; see runtimeconfig.HasCounts.
 func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	s := o.stats.Stats
+	if o.stats.Connected && s.GetEpoch() > 0 {
+		status.Queue = &v1alpha1.QueueStatus{FormatVersion: int32(s.QueueFormat), Epoch: int64(s.Epoch), ID: flowstats.QueueID(s)}
+		if before := o.flow.Status.Queue; before != nil && before.ID == status.Queue.ID {
+			status.Queue.Watermark = before.Watermark
+		}
+	}
 	if !o.stats.Connected || !o.counted() {
 		if o.silent || o.stats.Connected {
 			status.Backlog, status.InFlight, status.Workers, status.DeadLetters, status.OrphanedJobs = nil, nil, nil, nil, nil
@@ -103,12 +116,6 @@ func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	status.DeadLetters, status.OrphanedJobs = ptr.To(s.DeadLetters), ptr.To(s.OrphanedJobs)
 	if o.flow.Spec.Queue.Type != v1alpha1.QueueMemory {
 		status.LostJobs = ptr.To(int64(s.LostVolatileTotal))
-	}
-	if s.Epoch > 0 {
-		status.Queue = &v1alpha1.QueueStatus{FormatVersion: int32(s.QueueFormat), Epoch: int64(s.Epoch), ID: flowstats.QueueID(s)}
-		if before := o.flow.Status.Queue; before != nil && before.ID == status.Queue.ID {
-			status.Queue.Watermark = before.Watermark
-		}
 	}
 }
 
@@ -129,19 +136,21 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 	const kind = v1alpha1.ConditionReady
 	stalled, stranded := o.deliveryStalled(), o.hasStrandedJobs()
 	features, blocked, callback := o.featuresSupported(), o.hasBlockedKeys(), o.callbackFailing()
-	switch {
+	var queueProblem, failure flowstate.Problem
+	if queue.Status == metav1.ConditionFalse && queue.Reason != v1alpha1.ReasonQueueLoading {
+		queueProblem = queue.AsProblem()
+	}
+	if failed.Status == metav1.ConditionTrue {
+		failure = failed.AsProblem()
+	}
+	switch blocking := flowstate.Blocking(queueProblem, failure); {
 	case o.flow.DeletionTimestamp != nil && o.flow.Spec.DeletionPolicy == v1alpha1.DeletionRefuse:
-		return conditions.False(kind, v1alpha1.ReasonDeletionRefused, p.ending.wait)
+		p.ending.wait.Reason = v1alpha1.ReasonDeletionRefused
+		return conditions.FalseBecause(kind, p.ending.wait)
 	case o.flow.DeletionTimestamp != nil:
-		return conditions.False(kind, v1alpha1.ReasonDeleting, p.ending.wait)
-	case queue.Reason == v1alpha1.ReasonQueueLocked, queue.Reason == v1alpha1.ReasonQueueForeign: // also where the load has failed for long enough to be called so
-		return conditions.False(kind, queue.Reason, queue.Message)
-	case queue.Reason == v1alpha1.ReasonInsufficientMemory && failed.Reason == v1alpha1.ReasonLoadFailed:
-		return conditions.False(kind, queue.Reason, queue.Message)
-	case failed.Status == metav1.ConditionTrue && failed.Reason != v1alpha1.ReasonConfirmFailed:
-		return conditions.False(kind, failed.Reason, failed.Message)
-	case queue.Status == metav1.ConditionFalse && queue.Reason != v1alpha1.ReasonQueueLoading:
-		return conditions.False(kind, queue.Reason, queue.Message)
+		return conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(p.ending.wait)
+	case blocking.Found():
+		return conditions.FalseBecause(kind, blocking)
 	case producer.Status != metav1.ConditionTrue:
 		producer.Type = kind
 		return producer
@@ -157,7 +166,7 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 		tokens.Type = kind
 		return tokens
 	case features.Reason == v1alpha1.ReasonProducerOutdated, features.Reason == v1alpha1.ReasonQueueOutdated:
-		return conditions.False(kind, features.Reason, features.Message)
+		return conditions.FalseBecause(kind, features.AsProblem())
 	case o.flow.IsSuspended():
 		return conditions.True(kind, v1alpha1.ReasonServing, "suspending: "+notTaken+", and goes on until then")
 	case stalled.Status == metav1.ConditionTrue:
@@ -180,12 +189,11 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 
 // lastTold is a condition as it is in the status. An operator that has just started knows no more than that.
 func (o *observation) lastTold(kind string) (conditions.Condition, bool) {
-	c := meta.FindStatusCondition(o.flow.Status.Conditions, kind)
-	if c == nil {
-		return conditions.Condition{}, false
-	}
-	return conditions.Condition{Type: kind, Status: c.Status, Reason: c.Reason, Message: c.Message}, true
+	return conditions.Find(o.flow.Status.Conditions, o.flow.Status.Problems, kind)
 }
+
+// state returns what decides the problems in a report of this flow.
+func (o *observation) state() flowstate.Flow { return flowstate.FlowOf(o.flow.Namespace, o.flow) }
 
 // unreported is a condition for which there is no report yet: unchanged, or else Unknown.
 func (o *observation) unreported(kind string) conditions.Condition {

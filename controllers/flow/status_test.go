@@ -19,8 +19,8 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
@@ -92,7 +92,7 @@ func TestConditions(t *testing.T) {
 			want:  map[string]string{"Ready": "False/StoreUnavailable", "QueueAvailable": "False/StoreUnavailable"}, text: "no space left",
 		},
 		"full volume": {
-			edits: []edit{stats(func(s *protocolv1.FlowStats) {
+			edits: []edit{local, stats(func(s *protocolv1.FlowStats) {
 				s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueFull, "no space left on device"
 			})},
 			want: map[string]string{"Ready": "False/QueueFull", "QueueAvailable": "False/QueueFull"}, text: "raise spec.queue.local.size",
@@ -101,14 +101,14 @@ func TestConditions(t *testing.T) {
 			edits: []edit{stats(func(s *protocolv1.FlowStats) {
 				s.QueueAvailable, s.QueueCode, s.QueueMessage = false, runtimeconfig.QueueNoMemory, "used up; get more"
 			})},
-			want: map[string]string{"Ready": "False/InsufficientMemory", "QueueAvailable": "False/InsufficientMemory"}, text: "used up; get more",
+			want: map[string]string{"Ready": "False/InsufficientMemory", "QueueAvailable": "False/InsufficientMemory"}, text: runtimeconfig.MemoryRemedy,
 		},
 		"load that lacks memory for long": {
 			edits: []edit{stats(func(s *protocolv1.FlowStats) {
 				s.State, s.QueueAvailable, s.QueueCode, s.QueueMessage = "Loading", false, runtimeconfig.QueueNoMemory, "used up; get more"
 				s.FailureStage, s.FailureReason = "Load", s.QueueMessage
 			})},
-			want: map[string]string{"Ready": "False/InsufficientMemory", "DeliveryFailed": "True/LoadFailed"}, text: "used up; get more",
+			want: map[string]string{"Ready": "False/InsufficientMemory", "DeliveryFailed": "True/LoadFailed"}, text: runtimeconfig.MemoryRemedy,
 		},
 		"locked volume": {
 			edits: []edit{stats(func(s *protocolv1.FlowStats) {
@@ -173,12 +173,12 @@ func TestConditions(t *testing.T) {
 		},
 		"quota": {
 			edits: []edit{func(o *observation) {
-				o.pod, o.stats.Connected, o.refusal = nil, false, podhealth.Problem{Reason: v1alpha1.ReasonQuotaExceeded, Message: "exceeded quota: small"}
+				o.pod, o.stats.Connected, o.refusal = nil, false, flowstate.Problem{Reason: v1alpha1.ReasonQuotaExceeded, Cause: "exceeded quota: small"}
 			}},
 			want: map[string]string{"Ready": "False/QuotaExceeded", "ProducerAvailable": "False/QuotaExceeded"}, text: "small",
 		},
 		"name taken": {
-			applied: applied{obstacle: podhealth.Problem{Reason: v1alpha1.ReasonNameConflict, Message: "Service taken"}},
+			applied: applied{obstacle: flowstate.Problem{Reason: v1alpha1.ReasonNameConflict, Cause: "Service taken"}},
 			want:    map[string]string{"Ready": "False/NameConflict"}, text: "taken",
 		},
 		"certificate": {
@@ -193,7 +193,7 @@ func TestConditions(t *testing.T) {
 		"resized":  {edits: []edit{volume("2Gi", "2Gi")}, want: map[string]string{"QueueAvailable": "True/QueueReady"}},
 		"resizing": {edits: []edit{volume("2Gi", "1Gi")}, want: map[string]string{"Ready": "True/Serving", "QueueAvailable": "True/VolumeResizing"}},
 		"resize refused": {
-			edits: []edit{volume("2Gi", "1Gi")}, applied: applied{resizeRefused: podhealth.Problem{Reason: v1alpha1.ReasonVolumeResizeRefused}},
+			edits: []edit{volume("2Gi", "1Gi")}, applied: applied{resizeRefused: flowstate.Problem{Reason: v1alpha1.ReasonVolumeResizeRefused}},
 			want: map[string]string{"Ready": "True/Serving", "QueueAvailable": "True/VolumeResizeRefused"},
 		},
 		"pools at zero": {edits: []edit{pools(0, 0)}, want: map[string]string{"Ready": "True/Serving", "WorkersBound": "False/PoolsAtZero"}},
@@ -217,6 +217,7 @@ func TestConditions(t *testing.T) {
 				edit(o)
 			}
 			status, _ := makeStatus(o, plan{}, tc.applied)
+			checkProblems(t, status)
 			for kind, want := range tc.want {
 				c := meta.FindStatusCondition(status.Conditions, kind)
 				if got := string(c.Status) + "/" + c.Reason; got != want {
@@ -402,7 +403,9 @@ func TestSilenceOutlivesTheOperator(t *testing.T) {
 // A failure does not end by the start of another operator either.
 func TestAFailureOutlivesTheOperator(t *testing.T) {
 	o := serving()
-	o.stats.Stats.State, o.stats.Stats.FailureStage, o.stats.Stats.FailureCode, o.stats.Stats.DeadLetters = "Failed", "Store", "fenced", 2
+	o.stats.Stats.DeadLetters = 2
+	o.flow.Status, _ = makeStatus(o, plan{}, applied{})
+	o.stats.Stats.State, o.stats.Stats.FailureStage, o.stats.Stats.FailureCode = "Failed", "Store", "fenced"
 	o.flow.Status, _ = makeStatus(o, plan{}, applied{})
 	o.stats = flowstats.Snapshot{}
 	after, _ := makeStatus(o, plan{}, applied{})
@@ -445,7 +448,7 @@ func TestAFailureIsToldOnceAndRemembered(t *testing.T) {
 		FailureStage: "Accept", FailureCode: "conflict", FailureReason: "row 7 belongs to another id",
 	}
 	first := look()
-	if got := told(); len(got) != 1 || !strings.Contains(got[0], "Warning ReliableDeliveryFailed AcceptConflict: stage Accept: row 7 belongs to another id; ") ||
+	if got := told(); len(got) != 1 || !strings.Contains(got[0], "Warning ReliableDeliveryFailed AcceptConflict: the flow is halted: stage Accept: row 7 belongs to another id; ") ||
 		!strings.Contains(got[0], `kubectl patch wpf -n `+o.flow.Namespace+` `+o.flow.Name+` --type merge -p '{"spec": {"recoverNonce": 4}}'`) {
 		t.Errorf("events %q", got)
 	}
@@ -504,18 +507,6 @@ func TestOnlyTerminalFailuresHalt(t *testing.T) {
 		if got := document(o.flow, runtimeconfig.IntakeOpen, Settings{}).Halted; got != nil {
 			t.Errorf("%s %s halts: %v", s.State, s.FailureStage, got)
 		}
-	}
-}
-
-// Every reason leads back to the code that it was made from.
-func TestFailureCodeIsTheWayBack(t *testing.T) {
-	for f, reason := range failureReasons {
-		if got := failureCode(f.stage, reason); got != f.code {
-			t.Errorf("%s %s: %q, want %q", f.stage, reason, got, f.code)
-		}
-	}
-	if got := failureCode("Protocol", v1alpha1.ReasonProtocolViolation); got != runtimeconfig.FailureProtocol {
-		t.Errorf("protocol violation: %q", got)
 	}
 }
 
@@ -615,12 +606,14 @@ func TestCountsAreAbsentWithoutAReport(t *testing.T) {
 }
 
 func TestCountsAreAbsentUntilTheQueueIsLoaded(t *testing.T) {
-	for _, state := range []string{runtimeconfig.StateLoading, runtimeconfig.StateFailed} {
+	for state, want := range map[string]*int64{runtimeconfig.StateLoading: ptr.To[int64](5), runtimeconfig.StateFailed: nil} {
 		t.Run(state, func(t *testing.T) {
 			o := serving()
-			o.stats.Stats.BacklogJobs, o.stats.Stats.DeadLetters, o.stats.Stats.State = 5, 1, state
+			o.stats.Stats.BacklogJobs, o.stats.Stats.DeadLetters = 5, 1
 			o.flow.Status, _ = makeStatus(o, plan{}, applied{})
-			if diff := cmp.Diff(ptr.To[int64](5), o.flow.Status.Backlog); diff != "" {
+			o.stats.Stats.State = state
+			o.flow.Status, _ = makeStatus(o, plan{}, applied{})
+			if diff := cmp.Diff(want, o.flow.Status.Backlog); diff != "" {
 				t.Errorf("backlog after a load (-want +got):\n%s", diff)
 			}
 			o.stats.Stats.BacklogJobs, o.stats.Stats.DeadLetters, o.stats.Stats.Epoch = 0, 0, 0
@@ -645,21 +638,6 @@ func TestLackOfMemorySaysHowARaisedLimitTakesEffect(t *testing.T) {
 	}
 }
 
-func TestFailureReason(t *testing.T) {
-	cases := map[failure]string{
-		{"Load", ""}: v1alpha1.ReasonLoadFailed, {"Load", "conflict"}: v1alpha1.ReasonLoadFailed, {"Load", "format"}: v1alpha1.ReasonQueueFormatUnsupported,
-		{"Store", "fenced"}: v1alpha1.ReasonStoreFenced, {"Store", "conflict"}: v1alpha1.ReasonStoreConflict,
-		{"Accept", "fenced"}: v1alpha1.ReasonAcceptFenced, {"Accept", "conflict"}: v1alpha1.ReasonAcceptConflict,
-		{"Confirm", "fenced"}: v1alpha1.ReasonConfirmFenced, {"Confirm", "conflict"}: v1alpha1.ReasonConfirmConflict, {"Confirm", ""}: v1alpha1.ReasonConfirmFailed,
-		{"Protocol", "protocol"}: v1alpha1.ReasonProtocolViolation, {"Store", ""}: v1alpha1.ReasonProtocolViolation,
-	}
-	for in, want := range cases {
-		if got := failureReason(in.stage, in.code); got != want {
-			t.Errorf("stage %s, code %q: %s, want %s", in.stage, in.code, got, want)
-		}
-	}
-}
-
 func TestStorage(t *testing.T) {
 	class := func(name, provisioner string, isDefault bool) storagev1.StorageClass {
 		c := storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: provisioner}
@@ -670,13 +648,13 @@ func TestStorage(t *testing.T) {
 	}
 	classes := []storagev1.StorageClass{class("slow", "kubernetes.io/host-path", true), class("fast", "disk.example.com", false)}
 	inDefault, named := builders.MakeFlow("a", "b").Obj(), builders.MakeFlow("a", "b").Volume("1Gi", "fast").Obj()
-	if got := storageOf(inDefault, classes); got.provisioner != "kubernetes.io/host-path" || got.problem != "" {
+	if got := storageOf(inDefault, classes); got.provisioner != "kubernetes.io/host-path" || got.problem.Found() {
 		t.Errorf("the default class: %+v", got)
 	}
 	if got := storageOf(named, classes); got.provisioner != "disk.example.com" {
 		t.Errorf("a named class: %+v", got)
 	}
-	if got := storageOf(inDefault, classes[1:]); !strings.Contains(got.problem, "no default StorageClass") {
+	if got := storageOf(inDefault, classes[1:]); !strings.Contains(got.problem.Message(), "no default StorageClass") {
 		t.Errorf("without a default: %+v", got)
 	}
 	if got := (storage{provisioner: "disk.example.com", csi: true}).accessMode(); got != corev1.ReadWriteOncePod {
@@ -699,5 +677,17 @@ func TestNewestDefaultStorageClassWins(t *testing.T) {
 	}
 	if got := storageOf(builders.MakeFlow("a", "b").Obj(), classes).provisioner; got != "b" {
 		t.Errorf("got class %q, want b", got)
+	}
+}
+
+// checkProblems checks that a client reads the problems that the operator wrote, and parses no message.
+func checkProblems(t *testing.T, status v1alpha1.WorkPullingFlowStatus) {
+	t.Helper()
+	var read []v1alpha1.Problem
+	for _, p := range flowstate.OfStatus(status.Conditions, status.Problems) {
+		read = append(read, p.ToAPI())
+	}
+	if diff := cmp.Diff(status.Problems, read); diff != "" {
+		t.Errorf("problems (-written +read):\n%s", diff)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/usermetadata"
 )
@@ -36,7 +37,7 @@ func claimName(flow *v1alpha1.WorkPullingFlow) string {
 // storage is the class of a volume that is still to be made.
 type storage struct {
 	// problem says, for a person, why no volume can be made.
-	problem     string
+	problem     flowstate.Problem
 	provisioner string
 	// csi says that the provisioner is a CSI driver of this cluster.
 	csi bool
@@ -69,9 +70,11 @@ func storageOf(flow *v1alpha1.WorkPullingFlow, classes []storagev1.StorageClass)
 		}
 	}
 	if wanted == nil {
-		return storage{problem: "the cluster has no default StorageClass; mark one as default, or make the flow anew with spec.queue.local.storageClassName"}
+		return storage{problem: flowstate.New(v1alpha1.ReasonVolumePending, "the cluster has no default StorageClass",
+			"mark one as default, or recreate the flow with spec.queue.local.storageClassName")}
 	}
-	return storage{problem: fmt.Sprintf("there is no StorageClass %q; create it, or make the flow anew with another spec.queue.local.storageClassName", *wanted)}
+	return storage{problem: flowstate.New(v1alpha1.ReasonVolumePending, fmt.Sprintf("there is no StorageClass %q", *wanted),
+		"create it, or recreate the flow with another spec.queue.local.storageClassName")}
 }
 
 // volumeState is how the volume of a Local queue is.
@@ -79,7 +82,7 @@ type volumeState struct {
 	// record is the value that AnnotationVolume should have.
 	record string
 	// missing says, for a person, that the volume with the flow's jobs is not the one there is.
-	missing string
+	missing flowstate.Problem
 	// hold says that no producer may start, because it would start on another volume.
 	hold bool
 }
@@ -88,21 +91,24 @@ type volumeState struct {
 func volumeOf(flow *v1alpha1.WorkPullingFlow, claim *corev1.PersistentVolumeClaim) volumeState {
 	recorded := flow.Annotations[AnnotationVolume]
 	uid, volume, _ := strings.Cut(recorded, "/")
-	goOn := fmt.Sprintf("restore it, or give its jobs up with: kubectl annotate -n %s wpf %s %s-", flow.Namespace, flow.Name, AnnotationVolume)
+	goOn := fmt.Sprintf("restore it, or give its jobs up with `kubectl annotate -n %s wpf %s %s-`", flow.Namespace, flow.Name, AnnotationVolume)
 	switch {
 	case claim == nil && recorded == "":
 		return volumeState{}
 	case claim == nil:
-		return volumeState{record: recorded, hold: true, missing: fmt.Sprintf(
-			"PersistentVolumeClaim %s with the flow's jobs (volume %s) was deleted; %s", claimName(flow), volume, goOn)}
+		return volumeState{record: recorded, hold: true, missing: flowstate.New(v1alpha1.ReasonVolumeMissing,
+			fmt.Sprintf("PersistentVolumeClaim %s with the flow's jobs (volume %s) was deleted", claimName(flow), volume), goOn)}
 	case recorded != "" && string(claim.UID) != uid && claim.Spec.VolumeName != volume && !restoredTogether(flow, claim):
-		return volumeState{record: recorded, hold: true, missing: fmt.Sprintf(
-			"PersistentVolumeClaim %s is a new one; the flow's jobs are on volume %s; %s", claim.Name, volume, goOn)}
+		return volumeState{record: recorded, hold: true, missing: flowstate.New(v1alpha1.ReasonVolumeMissing,
+			fmt.Sprintf("PersistentVolumeClaim %s is a new one; the flow's jobs are on volume %s", claim.Name, volume), goOn)}
 	case claim.DeletionTimestamp != nil:
-		return volumeState{record: recorded, missing: fmt.Sprintf(
-			"PersistentVolumeClaim %s is being deleted and goes when the producer's pod stops; do not stop it before its jobs are done or saved", claim.Name)}
+		return volumeState{record: recorded, missing: flowstate.New(v1alpha1.ReasonVolumeMissing,
+			fmt.Sprintf("PersistentVolumeClaim %s is being deleted and goes when the producer's pod stops", claim.Name),
+			"do not stop it before its jobs are done or saved")}
 	case claim.Status.Phase == corev1.ClaimLost:
-		return volumeState{record: recorded, missing: fmt.Sprintf("volume %s of PersistentVolumeClaim %s is lost; restore it", claim.Spec.VolumeName, claim.Name)}
+		return volumeState{record: recorded, missing: flowstate.New(v1alpha1.ReasonVolumeMissing,
+			fmt.Sprintf("volume %s of PersistentVolumeClaim %s is lost", claim.Spec.VolumeName, claim.Name),
+			"restore it")}
 	case claim.Status.Phase == corev1.ClaimBound:
 		return volumeState{record: string(claim.UID) + "/" + claim.Spec.VolumeName}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -230,7 +231,7 @@ func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, owne
 		if err := firstOf(errs); err != nil {
 			return r.refused(ctx, pool, err, known, out)
 		}
-		known.refusal = podhealth.Problem{}
+		known.refusal = flowstate.Problem{}
 		n -= size
 	}
 	return nil
@@ -280,16 +281,16 @@ func (r *Reconciler) refused(ctx context.Context, pool *v1alpha1.WorkerPool, err
 		return nil
 	}
 	r.BackOff.Next(string(pool.UID), r.Clock.Now())
-	problem := podhealth.Problem{Reason: v1alpha1.ReasonReconcileFailed, Message: err.Error()}
+	problem := flowstate.Problem{Reason: v1alpha1.ReasonReconcileFailed, Cause: err.Error()}
 	if failed := (*createError)(nil); errors.As(err, &failed) {
 		problem = podhealth.Refusal(err, failed.pod)
 	}
 	wrong := (*podbuilder.TemplateError)(nil)
 	if errors.As(err, &wrong) {
-		problem = podhealth.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Message: wrong.Error()}
+		problem = flowstate.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Cause: wrong.Error()}
 	}
 	if problem.Reason != known.refusal.Reason {
-		out.say(corev1.EventTypeWarning, problem.Reason, "Creating", "%s", problem.Message)
+		out.say(corev1.EventTypeWarning, problem.Reason, "Creating", "%s", problem.Message())
 	}
 	known.refusal, known.refusedGeneration = problem, pool.Generation
 	log.FromContext(ctx).Info("Cannot create a worker", "reason", problem.Reason, "error", err.Error())

@@ -38,7 +38,7 @@ func TestRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if known.refusal.Reason != tc.wantReason || !strings.Contains(known.refusal.Message, tc.wantText) {
+			if known.refusal.Reason != tc.wantReason || !strings.Contains(known.refusal.Message(), tc.wantText) {
 				t.Errorf("refusal %+v, want %s with %q", known.refusal, tc.wantReason, tc.wantText)
 			}
 			if known.trusted != tc.wantTrusted {

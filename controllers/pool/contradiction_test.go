@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 func TestContradictionsOfTheDrainAreNamed(t *testing.T) {
@@ -37,7 +37,7 @@ func TestContradictionsOfTheDrainAreNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := observed(snapshotOf(1, make1("a")))
 			tc.change(o)
-			status, _ := makeStatus(o, podhealth.Problem{})
+			status, _ := makeStatus(o, flowstate.Problem{})
 			c := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionProgressing)
 			if c.Reason != v1alpha1.ReasonStable || !strings.Contains(c.Message, tc.want) || (c.Message == "") != (tc.want == "") {
 				t.Errorf("Progressing is %s: %q, want a text with %q", c.Reason, c.Message, tc.want)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 )
 
@@ -100,12 +101,12 @@ func (o *observation) verdict(s pullSource) conditions.Condition {
 	account := o.model().ServiceAccount()
 	switch {
 	case s.flow == nil:
-		return conditions.False(kind, v1alpha1.ReasonFlowNotFound,
-			fmt.Sprintf("there is no WorkPullingFlow %q in the namespace; create it or correct spec.flows", s.name))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonFlowNotFound,
+			fmt.Sprintf("there is no WorkPullingFlow %q in the namespace", s.name), "create it or correct spec.flows"))
 	case !s.flow.AllowsWorkersOf(account):
-		return conditions.False(kind, v1alpha1.ReasonServiceAccountNotAllowed, fmt.Sprintf(
-			"flow %q does not allow workers of ServiceAccount %q; add it to the flow's spec.allowedServiceAccounts or change spec.template.spec.serviceAccountName",
-			s.name, account))
+		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonServiceAccountNotAllowed,
+			fmt.Sprintf("flow %q does not allow workers of ServiceAccount %q", s.name, account),
+			"add it to the flow's spec.allowedServiceAccounts or change spec.template.spec.serviceAccountName"))
 	case s.flow.DeletionTimestamp != nil:
 		return conditions.False(kind, v1alpha1.ReasonFlowDeleting, fmt.Sprintf("flow %q is being deleted; the workers finish its jobs", s.name))
 	case s.flow.IsSuspended():

@@ -18,8 +18,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
@@ -81,7 +81,7 @@ func TestSeveralFlows(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			o := pulling(tc.change)
-			status, _ := makeStatus(o, podhealth.Problem{})
+			status, _ := makeStatus(o, flowstate.Problem{})
 			for kind, want := range map[string]string{v1alpha1.ConditionFlowAccepted: tc.accepted, v1alpha1.ConditionReady: tc.ready} {
 				c := meta.FindStatusCondition(status.Conditions, kind)
 				if got := string(c.Status) + "/" + c.Reason; got != want {

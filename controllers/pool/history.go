@@ -16,7 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // revisionOf is the ControllerRevision of what pool asks for now, called hash, without its number.
@@ -195,9 +195,9 @@ func upToDate(history []appsv1.ControllerRevision, want *appsv1.ControllerRevisi
 // collides notes that the hash is taken, so that a worker of the revision could not be told from one of the other.
 func (o *observation) collides(want *appsv1.ControllerRevision) {
 	o.snapshot.Unrecorded = true
-	o.unable = podhealth.Problem{Reason: v1alpha1.ReasonRevisionCollision, Message: fmt.Sprintf(
-		"ControllerRevision %s holds another template or other flows with the same hash; change anything in spec.template, for example an annotation, "+
-			"to get another one", want.Name)}
+	o.unable = flowstate.New(v1alpha1.ReasonRevisionCollision,
+		"ControllerRevision "+want.Name+" holds another template or other flows with the same hash",
+		"change anything in spec.template, for example an annotation, to get another one")
 }
 
 // sweepRevisions deletes the oldest revisions beyond the limit. That of the spec, that of a pause, and those of workers that are there, do not count.

@@ -6,7 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // memory is what this process knows of its pools and no object holds. All of it may be lost: a new leader asks again.
@@ -35,7 +35,7 @@ type remembered struct {
 	// written are the pods that were written since the last list of the pool's pods.
 	written written
 	// refusal is why the last creation failed, with the spec of refusedGeneration.
-	refusal           podhealth.Problem
+	refusal           flowstate.Problem
 	refusedGeneration int64
 	// evictable is what was seen of the workers' jobs, for node autoscalers.
 	evictable evictableBook

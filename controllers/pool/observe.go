@@ -23,6 +23,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/workercontrol"
@@ -49,7 +50,7 @@ type observation struct {
 	// scale is what was decided about replicas, by spec.autoscaling or spec.scaleToZero.
 	scale scalePlan
 	// unable is why nothing can be done for the pool now, its running workers aside.
-	unable podhealth.Problem
+	unable flowstate.Problem
 	// certificateTrouble is what a person has to look at before the certificate ends.
 	certificateTrouble string
 	// dedicated is the condition ServiceAccountDedicated; it has no type if it is not known.

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -48,7 +48,7 @@ func TestReconcilingAndStalled(t *testing.T) {
 		"invalid new template":      {snapshot: snapshotOf(1, make1("a").old()), refusal: v1alpha1.ReasonTemplateInvalid, want: "Stalled/TemplateInvalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			status, _ := makeStatus(observed(tc.snapshot), podhealth.Problem{Reason: tc.refusal})
+			status, _ := makeStatus(observed(tc.snapshot), flowstate.Problem{Reason: tc.refusal})
 			if got := progressOf(status.Conditions); got != tc.want {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/metrics"
 	"github.com/workpulling/workpulling/internal/patch"
@@ -137,7 +138,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	known := r.memory.of(pool.UID)
 	if known.refusal.Reason != "" && known.refusedGeneration != pool.Generation {
 		// The new spec may be the correction, so it neither waits nor inherits the refusal.
-		known.refusal = podhealth.Problem{}
+		known.refusal = flowstate.Problem{}
 		r.BackOff.DeleteEntry(string(pool.UID))
 	}
 	o, err := r.observe(ctx, &pool, known)
@@ -185,7 +186,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		applyErr = errors.Join(r.sweepConfigs(ctx, o), r.sweepRevisions(ctx, o), r.keepEvictable(ctx, o, known, out))
 	}
 	if !o.snapshot.wanting() {
-		known.refusal = podhealth.Problem{}
+		known.refusal = flowstate.Problem{}
 	}
 	if o.healthy() {
 		r.BackOff.DeleteEntry(string(pool.UID))
@@ -193,7 +194,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	refusal := known.refusal
 	o.complain(out)
 	if certificate.Missing != "" {
-		refusal = podhealth.Problem{Reason: v1alpha1.ReasonCertificatePending, Message: certificate.Missing}
+		refusal = flowstate.Problem{Reason: v1alpha1.ReasonCertificatePending, Cause: certificate.Missing}
 	}
 	statusErr := r.writeStatus(ctx, o, known, out, refusal)
 	if err := errors.Join(applyErr, statusErr); err != nil {
@@ -280,7 +281,7 @@ func (r *Reconciler) unable(ctx context.Context, o *observation, known *remember
 	if taken := (*children.NameConflictError)(nil); errors.As(err, &taken) {
 		reason = v1alpha1.ReasonNameConflict
 	}
-	o.unable = podhealth.Problem{Reason: reason, Message: err.Error()}
+	o.unable = flowstate.Problem{Reason: reason, Cause: err.Error()}
 	var result ctrl.Result
 	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
 		// The back-off of errors would notice a raised quota minutes late.
@@ -298,11 +299,11 @@ func (r *Reconciler) unable(ctx context.Context, o *observation, known *remember
 func (o *observation) complain(out *outcome) {
 	before := meta.FindStatusCondition(o.pool.Status.Conditions, v1alpha1.ConditionProgressing)
 	if o.unable.Reason != "" && (before == nil || before.Reason != o.unable.Reason) {
-		out.say(corev1.EventTypeWarning, o.unable.Reason, "Reconciling", "%s", o.unable.Message)
+		out.say(corev1.EventTypeWarning, o.unable.Reason, "Reconciling", "%s", o.unable.Message())
 	}
 }
 
-func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *remembered, out *outcome, refusal podhealth.Problem) error {
+func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *remembered, out *outcome, refusal flowstate.Problem) error {
 	after := o.pool.DeepCopy()
 	var changed []conditions.Transition
 	after.Status, changed = makeStatus(o, refusal)

@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // demandView is how many workers the jobs of a pool with spec.autoscaling need.
@@ -66,7 +67,8 @@ func (v scaleView) planResize() scalePlan {
 }
 
 func otherAutoscaler(name string) scalePlan {
-	return hold(v1alpha1.ReasonAutoscalerAmbiguous, name+" targets the pool, so spec.autoscaling only wakes it from 0; remove one of them")
+	return scalePlan{Condition: conditions.FalseBecause(v1alpha1.ConditionScalingActive, flowstate.Warning(
+		v1alpha1.ReasonAutoscalerAmbiguous, name+" targets the pool, so spec.autoscaling only wakes it from 0", "remove one of them"))}
 }
 
 // demandWindow finds the highest demand within the scale-down delay. A demand lasts until the next

@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -74,7 +75,7 @@ func (s pullSource) load(live flowstats.Snapshot, now time.Time) flowLoad {
 		return f
 	}
 	f.Suspended = s.flow.IsSuspended() || live.Stats.State == runtimeconfig.StateSuspended
-	f.Waiting, f.InFlight = flowstats.Startable(live.Stats), live.Stats.InFlight
+	f.Waiting, f.InFlight = flowstate.Startable(live.Stats), live.Stats.InFlight
 	f.UnknownDepth = flowstats.UnknownDepth(live.Stats)
 	if !live.QuietSince.IsZero() {
 		f.Quiet = now.Sub(live.QuietSince)

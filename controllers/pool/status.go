@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -71,7 +72,7 @@ func plural(n int, one, many string) string {
 }
 
 // makeStatus computes the whole status from what was observed. refusal is why the last creation failed.
-func makeStatus(o *observation, refusal podhealth.Problem) (v1alpha1.WorkerPoolStatus, []conditions.Transition) {
+func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolStatus, []conditions.Transition) {
 	s, t := o.snapshot, o.snapshot.tally()
 	status := *o.pool.Status.DeepCopy()
 	status.ObservedGeneration = o.pool.Generation
@@ -88,8 +89,9 @@ func makeStatus(o *observation, refusal podhealth.Problem) (v1alpha1.WorkerPoolS
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
-	changed := conditions.Set(&status.Conditions, o.pool.Generation,
-		ready, accepted, progressing, o.scalingActive(), drained(s, t), drainCoversJobs(o.pool))
+	scaling, draining := o.scalingActive(), drained(s, t)
+	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, drainCoversJobs(o.pool))
+	status.Problems = conditions.Problems(ready, scaling, draining)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
 	}
@@ -102,55 +104,58 @@ func makeStatus(o *observation, refusal podhealth.Problem) (v1alpha1.WorkerPoolS
 func (o *observation) progress(t tally, ready, progressing conditions.Condition) conditions.Condition {
 	switch {
 	case ready.Status != metav1.ConditionTrue:
-		return conditions.Unfinished(ready.Reason, ready.Message)
+		return conditions.Unfinished(ready.AsProblem())
 	case o.unable.Reason != "":
-		return conditions.Unfinished(o.unable.Reason, o.unable.Message)
+		return conditions.Unfinished(o.unable)
 	case o.snapshot.rolling() || t.live != o.snapshot.desired():
-		return conditions.Unfinished(progressing.Reason, progressing.Message)
+		return conditions.Unfinished(progressing.AsProblem())
 	}
 	return conditions.Condition{}
 }
 
 // ready is a chain: the first line that applies is the answer.
-func (o *observation) ready(t tally, accepted conditions.Condition, refusal podhealth.Problem) conditions.Condition {
+func (o *observation) ready(t tally, accepted conditions.Condition, refusal flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
 	s := o.snapshot
 	short := fmt.Sprintf("%d of %d workers are ready", t.ready, s.desired())
 	problem := o.problem(refusal)
+	flapping := flowstate.New(v1alpha1.ReasonWorkersFlapping, o.flapping(), "read the workers' logs and fix the cause")
 	switch {
 	case o.hold.active() && problem.Reason != "":
-		return conditions.False(kind, v1alpha1.ReasonDeleting, o.hold.message()+"; "+short+": "+problem.Message)
+		return conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(problem.Causing(o.hold.message() + "; " + short))
 	case o.hold.active():
 		return conditions.False(kind, v1alpha1.ReasonDeleting, o.hold.message())
 	case s.Deleting:
 		return conditions.False(kind, v1alpha1.ReasonDeleting, fmt.Sprintf(
 			"waiting for %s for at most %s", plural(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
 	case !o.served():
-		return conditions.False(kind, accepted.Reason, accepted.Message)
+		accepted.Type = kind
+		return accepted
 	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.scale.Condition.Reason != v1alpha1.ReasonCannotWake:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0 until a job waits")
 	case s.desired() == 0 && t.live == 0:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0")
 	case s.Failing != "" && !s.rolling():
-		return conditions.False(kind, v1alpha1.ReasonRevisionPaused, s.Failing)
+		return conditions.FalseBecause(kind, o.revisionPaused())
 	case t.ready >= s.desired():
 		if obstacle := o.obstacle(refusal); s.rolling() && obstacle.Reason != "" {
-			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "older workers serve, and the rollout does not go on: "+obstacle.Message)
+			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").
+				Showing(obstacle.Causing("older workers serve, and the rollout does not go on").AsWarning())
 		}
-		if note := o.flapping(); note != "" {
-			return conditions.True(kind, v1alpha1.ReasonWorkersFlapping, note)
+		if flapping.Cause != "" {
+			return conditions.TrueWith(kind, flapping.AsWarning())
 		}
 		return conditions.True(kind, v1alpha1.ReasonWorkersReady, "")
 	case problem.Reason != "":
-		return conditions.False(kind, problem.Reason, short+": "+problem.Message)
-	case o.flapping() != "":
-		return conditions.False(kind, v1alpha1.ReasonWorkersFlapping, short+": "+o.flapping())
+		return conditions.FalseBecause(kind, problem.Causing(short))
+	case flapping.Cause != "":
+		return conditions.FalseBecause(kind, flapping.Causing(short))
 	}
 	return conditions.False(kind, v1alpha1.ReasonWorkersUnready, short)
 }
 
 // problem is the first thing that keeps workers from being ready. What is wrong with the newest revision goes before: a person can correct it.
-func (o *observation) problem(refusal podhealth.Problem) podhealth.Problem {
+func (o *observation) problem(refusal flowstate.Problem) flowstate.Problem {
 	if found := o.obstacle(refusal); found.Reason != "" {
 		return found
 	}
@@ -158,7 +163,7 @@ func (o *observation) problem(refusal podhealth.Problem) podhealth.Problem {
 }
 
 // obstacle is what keeps workers of the newest revision from being made or from being ready. A rollout does not go on before it is removed.
-func (o *observation) obstacle(refusal podhealth.Problem) podhealth.Problem {
+func (o *observation) obstacle(refusal flowstate.Problem) flowstate.Problem {
 	if o.unable.Reason != "" {
 		return o.unable
 	}
@@ -169,13 +174,18 @@ func (o *observation) obstacle(refusal podhealth.Problem) podhealth.Problem {
 		return found
 	}
 	if o.snapshot.Failing != "" {
-		return podhealth.Problem{Reason: v1alpha1.ReasonRevisionPaused, Message: o.snapshot.Failing}
+		return o.revisionPaused()
 	}
-	return podhealth.Problem{}
+	return flowstate.Problem{}
+}
+
+func (o *observation) revisionPaused() flowstate.Problem {
+	return flowstate.New(v1alpha1.ReasonRevisionPaused, o.snapshot.Failing,
+		fmt.Sprintf("fix the handler, or go back with `workpulling rollout undo %s -n %s`", o.pool.Name, o.pool.Namespace))
 }
 
 // problemOf is the first problem of the live ones among some workers.
-func (o *observation) problemOf(workers []Worker) podhealth.Problem {
+func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 	workers = filter(workers, func(w Worker) bool { return w.live() && w.pod != nil })
 	for _, w := range workers {
 		if found := podhealth.Diagnose(w.pod); found.Reason != "" {
@@ -184,11 +194,11 @@ func (o *observation) problemOf(workers []Worker) podhealth.Problem {
 	}
 	for _, w := range workers {
 		if wait, silent := o.silence(w); silent && wait == 0 {
-			return podhealth.Problem{Reason: v1alpha1.ReasonHandlerNotListening, Message: fmt.Sprintf(
-				"the app of pod %s %s, or fails its startup or readiness probe; it gets no job until that changes", w.Name, o.omission())}
+			return podhealth.NotListening(fmt.Sprintf(
+				"the app of pod %s %s, or fails its startup or readiness probe, so it gets no job", w.Name, o.omission()))
 		}
 	}
-	return podhealth.Problem{}
+	return flowstate.Problem{}
 }
 
 // startingApp is how long the app of a worker may take until it answers before that is called a problem.
@@ -214,12 +224,12 @@ func (o *observation) omission() string {
 	return "opens no stream on the socket that " + runtimeconfig.EnvSocket + " names"
 }
 
-func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions.Condition {
+func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionProgressing
 	s, obstacle := o.snapshot, o.obstacle(refusal)
 	switch {
 	case refusal.Reason != "" && s.wanting():
-		return conditions.False(kind, refusal.Reason, refusal.Message)
+		return conditions.FalseBecause(kind, refusal)
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
 	case o.flowless() && t.live < s.desired():
@@ -229,8 +239,8 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 	case s.rolling() && s.Queued != "":
 		return conditions.False(kind, v1alpha1.ReasonRolloutQueued, t.oldWorkers()+"; "+s.Queued)
 	case s.rolling() && obstacle.Reason != "":
-		return conditions.False(kind, obstacle.Reason, fmt.Sprintf(
-			"%d of %d workers are of the newest revision, and the rollout does not go on: %s", t.live-t.outdated, s.desired(), obstacle.Message))
+		return conditions.FalseBecause(kind, obstacle.Causing(fmt.Sprintf(
+			"%d of %d workers are of the newest revision, and the rollout does not go on", t.live-t.outdated, s.desired())))
 	case s.rolling():
 		return conditions.True(kind, v1alpha1.ReasonRollingOut, fmt.Sprintf("%d of %d workers are of the newest revision", t.live-t.outdated, s.desired()))
 	case t.live < s.desired() && (t.gone > 0 || t.leaving > 0):
@@ -241,7 +251,7 @@ func (o *observation) progressing(t tally, refusal podhealth.Problem) conditions
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, plural(s.desired(), "worker is wanted", "workers are wanted"))
 	}
 	if obstacle.Reason != "" {
-		return conditions.False(kind, obstacle.Reason, obstacle.Message)
+		return conditions.FalseBecause(kind, obstacle)
 	}
 	return conditions.False(kind, v1alpha1.ReasonStable, o.note(t))
 }
@@ -265,9 +275,9 @@ func drained(s Snapshot, t tally) conditions.Condition {
 	const kind = v1alpha1.ConditionDrained
 	switch {
 	case t.late > 0:
-		return conditions.False(kind, v1alpha1.ReasonDrainTimedOut, fmt.Sprintf(
-			"%s deleted after a drain of %s; raise spec.drain.timeoutSeconds above the longest job",
-			plural(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout))
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonDrainTimedOut,
+			fmt.Sprintf("%s deleted after a drain of %s", plural(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout),
+			"raise spec.drain.timeoutSeconds above the longest job"))
 	case t.leaving > 0:
 		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, plural(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
 	}
@@ -292,7 +302,8 @@ func (o *observation) scalingActive() conditions.Condition {
 			names = append(names, h.Name)
 		}
 		slices.Sort(names)
-		return conditions.False(kind, v1alpha1.ReasonAutoscalerAmbiguous, "several HorizontalPodAutoscalers target the pool: "+strings.Join(names, ", "))
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerAmbiguous,
+			"several HorizontalPodAutoscalers target the pool: "+strings.Join(names, ", "), "remove all but one"))
 	}
 	autoscaler := o.autoscalers[0]
 	if o.pool.HasAutoscaling() {
@@ -306,7 +317,9 @@ func (o *observation) scalingActive() conditions.Condition {
 	case its.reason == scalingDisabled && (o.snapshot.desired() > 0 || madeByKEDA(&autoscaler)):
 		// It has not looked since the pool was woken, or the step from none is KEDA's.
 	default:
-		return conditions.False(kind, v1alpha1.ReasonAutoscalerFailing, fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, its.reason, its.message))
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerFailing,
+			fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, its.reason, its.message),
+			fmt.Sprintf("see `kubectl describe hpa %s -n %s`", autoscaler.Name, o.pool.Namespace)))
 	}
 	if own.Reason == v1alpha1.ReasonCannotWake {
 		return own // an autoscaler that took the pool to zero sees nothing either

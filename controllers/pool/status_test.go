@@ -13,8 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
@@ -65,7 +65,7 @@ func TestConditions(t *testing.T) {
 	cases := map[string]struct {
 		snapshot Snapshot
 		change   func(*observation)
-		refusal  podhealth.Problem
+		refusal  flowstate.Problem
 		want     map[string]string
 		// text is a part of the message of Ready, and not is none.
 		text, not string
@@ -74,7 +74,7 @@ func TestConditions(t *testing.T) {
 			"Ready": "True/WorkersReady", "FlowAccepted": "True/FlowFound", "Progressing": "False/Stable", "ScalingActive": "False/NoAutoscaler", "Drained": "True/NothingDraining",
 		}},
 		"nothing can be done": {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) {
-			o.unable = podhealth.Problem{Reason: v1alpha1.ReasonNetworkPolicyRefused, Message: "exceeded quota"}
+			o.unable = flowstate.Problem{Reason: v1alpha1.ReasonNetworkPolicyRefused, Cause: "exceeded quota"}
 		}, want: map[string]string{"Ready": "True/WorkersReady", "Progressing": "False/NetworkPolicyRefused"}},
 		"at zero": {snapshot: snapshotOf(0), want: map[string]string{"Ready": "True/ScaledToZero"}},
 		"asleep": {snapshot: snapshotOf(0), change: func(o *observation) { o.pool.Spec.ScaleToZero = &v1alpha1.ScaleToZeroSpec{} },
@@ -116,7 +116,7 @@ func TestConditions(t *testing.T) {
 			want: map[string]string{"Ready": "False/HandlerNotListening"}, text: "opens no stream on the socket that WORKPULLING_SOCKET names",
 		},
 		"quota": {
-			snapshot: snapshotOf(1), refusal: podhealth.Problem{Reason: v1alpha1.ReasonQuotaExceeded, Message: "exceeded quota: small"},
+			snapshot: snapshotOf(1), refusal: flowstate.Problem{Reason: v1alpha1.ReasonQuotaExceeded, Cause: "exceeded quota: small"},
 			want: map[string]string{"Ready": "False/QuotaExceeded", "Progressing": "False/QuotaExceeded"}, text: "small",
 		},
 		"revision paused": {
@@ -141,11 +141,11 @@ func TestConditions(t *testing.T) {
 		},
 		"flapped": {snapshot: snapshotOf(1, make1("a")), change: flapping("gone"), want: map[string]string{"Ready": "True/WorkersReady"}},
 		"rollout refused": {
-			snapshot: snapshotOf(1, make1("a").old()), refusal: podhealth.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Message: "no such port"},
+			snapshot: snapshotOf(1, make1("a").old()), refusal: flowstate.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Cause: "no such port"},
 			want: map[string]string{"Ready": "True/WorkersReady", "Progressing": "False/TemplateInvalid"}, text: "the rollout does not go on: no such port",
 		},
 		"unable": {
-			snapshot: snapshotOf(1), refusal: podhealth.Problem{Reason: v1alpha1.ReasonReconcileFailed, Message: "etcd is away"},
+			snapshot: snapshotOf(1), refusal: flowstate.Problem{Reason: v1alpha1.ReasonReconcileFailed, Cause: "etcd is away"},
 			want: map[string]string{"Ready": "False/ReconcileFailed", "Progressing": "False/ReconcileFailed"}, text: "etcd",
 		},
 		"flow deleting": {
@@ -292,7 +292,7 @@ func TestObstacle(t *testing.T) {
 					state(w.pod)
 				}
 			}
-			status, _ := makeStatus(o, podhealth.Problem{})
+			status, _ := makeStatus(o, flowstate.Problem{})
 			for kind, want := range map[string][2]string{
 				v1alpha1.ConditionReady: {tc.ready, tc.readyText}, v1alpha1.ConditionProgressing: {tc.progressing, tc.progressingText},
 			} {
@@ -322,7 +322,7 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 		{ran: startingApp, look: restEvery, want: "False/HandlerNotListening"},
 	} {
 		ran(tc.ran)
-		status, _ := makeStatus(o, podhealth.Problem{})
+		status, _ := makeStatus(o, flowstate.Problem{})
 		c := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionProgressing)
 		if got := string(c.Status) + "/" + c.Reason; got != tc.want {
 			t.Errorf("after %s: %s, want %s", tc.ran, got, tc.want)
@@ -335,7 +335,7 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	o := observed(snapshotOf(3, make1("a"), make1("b").old().unready(), make1("c").marked(1), make1("d").terminating(), make1("e").terminal()))
-	status, _ := makeStatus(o, podhealth.Problem{})
+	status, _ := makeStatus(o, flowstate.Problem{})
 	if *status.Replicas != 2 || *status.Ready != 1 || *status.Updated != 1 || *status.Draining != 2 {
 		t.Errorf("replicas %d, ready %d, updated %d, draining %d; want 2, 1, 1, 2", *status.Replicas, *status.Ready, *status.Updated, *status.Draining)
 	}
@@ -348,7 +348,7 @@ func TestCounts(t *testing.T) {
 	o.sources[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{
 		{PodUid: "a", InFlight: 2}, {PodUid: "b"}, {PodUid: "of-another-pool", InFlight: 1},
 	}}}
-	status, _ = makeStatus(o, podhealth.Problem{})
+	status, _ = makeStatus(o, flowstate.Problem{})
 	if *status.Registered != 2 || *status.Busy != 1 {
 		t.Errorf("registered %d, busy %d; want 2 and 1", *status.Registered, *status.Busy)
 	}
@@ -375,7 +375,7 @@ func TestRuntimeLag(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := observed(tc.snapshot)
 			o.snapshot.RollRuntime = tc.rolling
-			status, _ := makeStatus(o, podhealth.Problem{})
+			status, _ := makeStatus(o, flowstate.Problem{})
 			c := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionProgressing)
 			lags := strings.Contains(c.Message, "older version")
 			if got := string(c.Status) + "/" + c.Reason; got != tc.want || !strings.Contains(c.Message, tc.text) || lags != (tc.text != "") {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -73,7 +74,7 @@ func (h heard) numbers() Numbers {
 }
 
 // startable is how many slots the flow wants for jobs that no worker holds.
-func (h heard) startable() int64 { return bounded(flowstats.Startable(h.report)) }
+func (h heard) startable() int64 { return bounded(flowstate.Startable(h.report)) }
 
 // givesOut says whether jobs that wait can get to a worker.
 func (h heard) givesOut() bool { return h.report.GetState() != runtimeconfig.StateSuspended }

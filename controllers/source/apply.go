@@ -9,11 +9,12 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
 // apply writes the plan, and stops at the first failure. The problem describes the error.
-func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (podhealth.Problem, error) {
+func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (flowstate.Problem, error) {
 	ownership := r.Keeper.SourceOwnership(o.source)
 	for _, object := range p.unwanted {
 		if err := ownership.Remove(ctx, object); err != nil {
@@ -33,5 +34,5 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (podheal
 			children.RefreshConfiguration(ctx, r.Keeper.Client, o.pods, p.configHash)
 		}
 	}
-	return podhealth.Problem{}, nil
+	return flowstate.Problem{}, nil
 }

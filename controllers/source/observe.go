@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -39,7 +40,7 @@ type observation struct {
 	reconnecting bool
 	// refusal is why the API server does not admit the Deployment's pod. refusalEnded says that it
 	// would now, although the ReplicaSet still reports a failure.
-	refusal      podhealth.Problem
+	refusal      flowstate.Problem
 	refusalEnded bool
 	// accountPullSecrets are those of the pod's ServiceAccount, if the pod needs them.
 	accountPullSecrets []corev1.LocalObjectReference

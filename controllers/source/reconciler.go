@@ -27,10 +27,10 @@ import (
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/metrics"
 	"github.com/workpulling/workpulling/internal/patch"
-	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
 // +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources,verbs=get;list;watch
@@ -137,7 +137,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	return ctrl.Result{RequeueAfter: retryEvery}, nil
 }
 
-func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, obstacle podhealth.Problem) (ready bool, err error) {
+func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, obstacle flowstate.Problem) (ready bool, err error) {
 	after := o.source.DeepCopy()
 	var changed []conditions.Transition
 	after.Status, changed = makeStatus(o, p, obstacle)

@@ -14,7 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
@@ -43,7 +43,7 @@ func reading(t *testing.T) *observation {
 	o.stats = &protocolv1.FlowStats{Jobs: &protocolv1.JobCounts{}, Sources: []*protocolv1.SourceStatus{
 		{Name: "inbox", Reason: runtimeconfig.SourceReading, Depth: ptr.To[int64](7), ConfigHash: p.configHash},
 	}}
-	o.source.Status, _ = makeStatus(o, p, podhealth.Problem{})
+	o.source.Status, _ = makeStatus(o, p, flowstate.Problem{})
 	return o
 }
 
@@ -61,7 +61,7 @@ func crashes(o *observation) {
 }
 
 func refused(o *observation) {
-	o.refusal = podhealth.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Message: "correct spec.template"}
+	o.refusal = flowstate.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Cause: "correct spec.template"}
 }
 
 func suspend(o *observation) { o.source.Spec.Suspend = v1alpha1.SwitchEnabled }
@@ -119,7 +119,7 @@ func TestStatusNamesTheCauseAndNeverInventsADepth(t *testing.T) {
 			edit: func(o *observation) {
 				flow := o.flow
 				o.flow, o.stats = nil, nil
-				o.source.Status, _ = makeStatus(o, planFor(t, o, oldImage), podhealth.Problem{})
+				o.source.Status, _ = makeStatus(o, planFor(t, o, oldImage), flowstate.Problem{})
 				o.flow, o.reconnecting = flow, true
 			},
 			want: "False/ProducerSilent Reconciling",
@@ -152,7 +152,7 @@ func TestStatusNamesTheCauseAndNeverInventsADepth(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := reading(t)
 			c.edit(o)
-			status, _ := makeStatus(o, planFor(t, o, oldImage), podhealth.Problem{})
+			status, _ := makeStatus(o, planFor(t, o, oldImage), flowstate.Problem{})
 			if got := summary(status); got != c.want {
 				t.Errorf("status is %q, want %q", got, c.want)
 			}

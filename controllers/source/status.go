@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -30,7 +31,7 @@ var failures = map[string]string{
 }
 
 // makeStatus computes the whole status. obstacle is what kept the plan from being applied.
-func makeStatus(o *observation, p plan, obstacle podhealth.Problem) (v1alpha1.JobSourceStatus, []conditions.Transition) {
+func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.JobSourceStatus, []conditions.Transition) {
 	status := *o.source.Status.DeepCopy()
 	status.ObservedGeneration, status.Type = o.source.Generation, o.source.Type()
 
@@ -88,23 +89,23 @@ func (o *observation) flowAccepted() conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }
 
-func (o *observation) sourceAvailable(p plan, obstacle podhealth.Problem) conditions.Condition {
+func (o *observation) sourceAvailable(p plan, obstacle flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionSourceAvailable
 	switch {
 	case obstacle.Reason != "":
-		return conditions.False(kind, obstacle.Reason, obstacle.Message)
+		return conditions.FalseBecause(kind, obstacle)
 	case !o.wantsPod():
 		return conditions.False(kind, o.flowAccepted().Reason, "no pod runs until the flow can take the source's jobs")
 	case slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool { return podhealth.IsReady(&pod) }):
 		return conditions.True(kind, v1alpha1.ReasonSourceReady, "")
 	}
-	problem := cmp.Or(o.podProblem(p), podhealth.Problem{Reason: v1alpha1.ReasonPodStarting, Message: "the source's pod is starting"})
-	return conditions.False(kind, problem.Reason, problem.Message)
+	problem := cmp.Or(o.podProblem(p), flowstate.Problem{Reason: v1alpha1.ReasonPodStarting, Cause: "the source's pod is starting"})
+	return conditions.FalseBecause(kind, problem)
 }
 
 // podProblem is what keeps a pod of the planned template from running. A problem of an earlier
 // template does not count, because the plan may be its remedy.
-func (o *observation) podProblem(p plan) podhealth.Problem {
+func (o *observation) podProblem(p plan) flowstate.Problem {
 	planned := templateHash(&p.deployment.Spec.Template.ObjectMeta)
 	if o.refusal.Reason != "" && templateHash(&o.deployment.Spec.Template.ObjectMeta) == planned {
 		return o.refusal
@@ -114,7 +115,7 @@ func (o *observation) podProblem(p plan) podhealth.Problem {
 			return problem
 		}
 	}
-	return podhealth.Problem{}
+	return flowstate.Problem{}
 }
 
 func (o *observation) brokerConnected(report *protocolv1.SourceStatus) conditions.Condition {
@@ -154,7 +155,7 @@ func (o *observation) ready(accepted, available, broker conditions.Condition) co
 	const kind = v1alpha1.ConditionReady
 	for _, c := range []conditions.Condition{accepted, available} {
 		if c.Status != metav1.ConditionTrue {
-			return conditions.False(kind, c.Reason, c.Message)
+			return conditions.FalseBecause(kind, c.AsProblem())
 		}
 	}
 	switch {
@@ -178,13 +179,13 @@ func (o *observation) progress(p plan, ready conditions.Condition, report *proto
 	case o.needsFlowEdit(ready.Reason, configured):
 		return conditions.True(v1alpha1.ConditionStalled, ready.Reason, ready.Message)
 	case ready.Status != metav1.ConditionTrue:
-		return conditions.Unfinished(ready.Reason, ready.Message)
+		return conditions.Unfinished(ready.AsProblem())
 	case problem.Reason != "":
-		return conditions.Unfinished(problem.Reason, problem.Message)
+		return conditions.Unfinished(problem)
 	case slices.ContainsFunc(o.pods, outdated):
-		return conditions.Unfinished(v1alpha1.ReasonRollingOut, "the source's pod is being replaced")
+		return conditions.Reconciling(v1alpha1.ReasonRollingOut, "the source's pod is being replaced")
 	case report != nil && !configured:
-		return conditions.Unfinished(v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
+		return conditions.Reconciling(v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
 	}
 	return conditions.Condition{}
 }

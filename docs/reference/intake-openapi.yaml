@@ -390,6 +390,18 @@ paths:
                   blockedKeys: {type: integer, minimum: 0, description: 'Keys whose jobs wait behind a dead letter.'}
                   keepsResults: {type: boolean}
                   pendingCallbacks: {type: integer, minimum: 0}
+                  problems:
+                    type: array
+                    description: What is wrong with the flow, the most urgent first.
+                    items:
+                      type: object
+                      required: [reason, severity, cause]
+                      additionalProperties: false
+                      properties:
+                        reason: {type: string, description: 'The reason of a condition, or the state of a source.'}
+                        severity: {type: string, enum: [Error, Warning, Transient]}
+                        cause: {type: string}
+                        remedy: {type: string}
                   failure: {type: string, description: 'Why the flow is halted.'}
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
                   queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}

@@ -96,7 +96,7 @@ func registerOperator(r registry) {
 	m.FlowCertificate("namespace", "flow", time.Unix(0, 0))
 	m.Pool("namespace", "pool", metrics.PoolWorkers{})
 	m.Step("namespace", "pool", "Create")
-	m.Flow("namespace", "flow", true, 0, 0, 0)
+	m.Flow("namespace", "flow", true, true, 0, 0, 0)
 	m.FlowLostJobs("namespace", "flow", new(int64))
 	m.Source("namespace", "source", "flow", true)
 	m.StatusWrite("WorkerPool")

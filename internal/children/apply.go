@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -30,14 +31,14 @@ func Get[T client.Object](ctx context.Context, from client.Reader, key client.Ob
 
 // Obstacle describes the failed write of a child. reason applies unless the name is taken or a
 // quota is exceeded.
-func Obstacle(reason string, err error) podhealth.Problem {
+func Obstacle(reason string, err error) flowstate.Problem {
 	if taken := (*NameConflictError)(nil); errors.As(err, &taken) {
 		reason = v1alpha1.ReasonNameConflict
 	}
 	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
 		return problem
 	}
-	return podhealth.Problem{Reason: reason, Message: err.Error()}
+	return flowstate.Problem{Reason: reason, Cause: err.Error()}
 }
 
 // RefreshConfiguration makes the kubelet update the pods' ConfigMap volumes now. By itself it does

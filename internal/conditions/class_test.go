@@ -18,7 +18,7 @@ func TestAMissingClassDoesNotStall(t *testing.T) {
 		"violates PodSecurity":                        v1alpha1.ConditionStalled,
 	} {
 		problem := podhealth.Refusal(apierrors.NewForbidden(corev1.Resource("pods"), "p", errors.New(answer)), &corev1.Pod{})
-		if got := Unfinished(problem.Reason, problem.Message); got.Type != want || got.Reason != v1alpha1.ReasonTemplateInvalid {
+		if got := Unfinished(problem); got.Type != want || got.Reason != v1alpha1.ReasonTemplateInvalid {
 			t.Errorf("%s: got %+v, want %s", answer, got, want)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // permanent are the reasons that only a person can remove. A missing flow, account, class, Secret
@@ -16,11 +16,16 @@ var permanent = []string{
 	v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonNameConflict, v1alpha1.ReasonRevisionCollision, v1alpha1.ReasonVolumeMissing,
 }
 
-// Unfinished returns Stalled or Reconciling for an object that has not reached its spec.
-func Unfinished(reason, message string) Condition {
-	if slices.Contains(permanent, reason) && !podhealth.AwaitsClass(message) {
-		return True(v1alpha1.ConditionStalled, reason, message)
+// Unfinished returns Stalled or Reconciling for an object that a problem keeps from its spec.
+func Unfinished(p flowstate.Problem) Condition {
+	if slices.Contains(permanent, p.Reason) && !p.AwaitsObject {
+		return TrueWith(v1alpha1.ConditionStalled, p)
 	}
+	return TrueWith(v1alpha1.ConditionReconciling, p)
+}
+
+// Reconciling returns that condition for an object that is on its way to its spec.
+func Reconciling(reason, message string) Condition {
 	return True(v1alpha1.ConditionReconciling, reason, message)
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // maxMessage is shorter than the API's limit of 32768 bytes, because nobody reads more in a terminal.
@@ -16,6 +18,8 @@ type Condition struct {
 	Status  metav1.ConditionStatus
 	Reason  string
 	Message string
+	// Problem is set if Message, or a part of it, was made from one.
+	Problem flowstate.Problem
 }
 
 // True builds a Condition that holds.
@@ -60,11 +64,13 @@ func Set(list *[]metav1.Condition, generation int64, next ...Condition) []Transi
 }
 
 // Truncate cuts a message that is longer than people read.
-func Truncate(message string) string {
-	if len(message) <= maxMessage {
+func Truncate(message string) string { return truncate(message, maxMessage) }
+
+func truncate(message string, limit int) string {
+	if len(message) <= limit {
 		return message
 	}
-	end := maxMessage - len("…")
+	end := limit - len("…")
 	for end > 0 && !utf8.RuneStart(message[end]) {
 		end--
 	}

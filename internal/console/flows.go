@@ -51,6 +51,9 @@ func (s *Server) flowPage(r *http.Request, tab string) flowPage {
 	status := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "status"}, lookup, func(ctx context.Context) (flowStatus, error) {
 		status, err := s.client.Flow(name).Status(ctx)
 		s.completeRemedy(&status.Diagnosis)
+		for i := range status.OtherProblems {
+			s.completeRemedy(&status.OtherProblems[i])
+		}
 		if errors.Is(err, client.ErrNotFound) && status.Diagnosis.Cause != "" {
 			err = &client.Error{Kind: client.ErrNotFound, Message: status.Diagnosis.String()}
 		}

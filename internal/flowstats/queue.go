@@ -16,7 +16,7 @@ import (
 func QueueID(s *protocolv1.FlowStats) string { return cmp.Or(s.GetQueueId(), s.GetFlowUid()) }
 
 // Loaded reports whether s is current enough to act on, as a deletion does. Counts from before a
-// reload or a failure are not, although they may be shown; see runtimeconfig.HasCounts.
+// reload are not, although they may be shown; see runtimeconfig.HasCounts.
 func Loaded(s *protocolv1.FlowStats) bool {
 	state := s.GetState()
 	return state == runtimeconfig.StateRunning || state == runtimeconfig.StateSuspended || state == runtimeconfig.StateDraining

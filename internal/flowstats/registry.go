@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -297,7 +298,7 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
 	v.Watermark = ""
 	if v.Jobs != nil {
-		v.Jobs.WantedSlots = min(Startable(stats), 1)
+		v.Jobs.WantedSlots = min(flowstate.Startable(stats), 1)
 	}
 	for _, s := range v.Sources {
 		s.StoredTotal = 0

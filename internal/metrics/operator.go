@@ -117,19 +117,19 @@ func (m *Operator) ForgetPool(namespace, pool string) {
 	m.certificates.DeleteLabelValues(namespace, v1alpha1.KindWorkerPool, pool)
 }
 
-// Flow sets the numbers of a flow that reports; without a report only the connection is known.
-func (m *Operator) Flow(namespace, flow string, connected bool, backlog, inFlight, deadLetters int64) {
-	jobs := map[string]int64{"backlog": backlog, "in_flight": inFlight, "dead_letter": deadLetters}
-	if !connected {
-		for state := range jobs { // a partial match would scan the series of all flows
-			m.flowJobs.DeleteLabelValues(namespace, flow, state)
-		}
-		m.flowReports.WithLabelValues(namespace, flow).Set(0)
-		return
+// Flow sets whether a flow reports, and its numbers if it has counted its jobs.
+func (m *Operator) Flow(namespace, flow string, connected, counted bool, backlog, inFlight, deadLetters int64) {
+	reports := 0.0
+	if connected {
+		reports = 1
 	}
-	m.flowReports.WithLabelValues(namespace, flow).Set(1)
-	for state, value := range jobs {
-		m.flowJobs.WithLabelValues(namespace, flow, state).Set(float64(value))
+	m.flowReports.WithLabelValues(namespace, flow).Set(reports)
+	for state, value := range map[string]int64{"backlog": backlog, "in_flight": inFlight, "dead_letter": deadLetters} {
+		if connected && counted {
+			m.flowJobs.WithLabelValues(namespace, flow, state).Set(float64(value))
+		} else {
+			m.flowJobs.DeleteLabelValues(namespace, flow, state) // a partial match would scan the series of all flows
+		}
 	}
 }
 

@@ -39,7 +39,7 @@ func TestSeriesVanishWithTheObject(t *testing.T) {
 	m := NewOperator(registry, authority{})
 	m.Pool("media", "resize", PoolWorkers{Desired: 3, Live: 2})
 	m.Step("media", "resize", "Create")
-	m.Flow("media", "thumbnails", true, 5, 1, 0)
+	m.Flow("media", "thumbnails", true, true, 5, 1, 0)
 	m.FlowLostJobs("media", "thumbnails", new(int64(4)))
 	m.FlowLostJobs("media", "silent", nil)
 	if lost := testutil.ToFloat64(m.flowLosses); lost != 4 {

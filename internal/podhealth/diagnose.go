@@ -10,47 +10,44 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// Problem is what is wrong with a pod. The zero value means that nothing is.
-type Problem struct {
-	Reason  string
-	Message string
-}
-
 // Diagnose returns the first problem of a pod that is not ready. A pod that merely starts has none.
-func Diagnose(pod *corev1.Pod) Problem {
+func Diagnose(pod *corev1.Pod) flowstate.Problem {
 	if IsReady(pod) || pod.DeletionTimestamp != nil {
-		return Problem{}
+		return flowstate.Problem{}
 	}
 	for _, c := range pod.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable {
-			return Problem{v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message)}
+			return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message),
+				"add a node, or lower the pod's requests and constraints")
 		}
 	}
 	for _, status := range statuses(pod) {
-		if problem := diagnoseContainer(pod, status); problem != (Problem{}) {
+		if problem := diagnoseContainer(pod, status); problem.Found() {
 			return problem
 		}
 	}
-	return Problem{}
+	return flowstate.Problem{}
 }
 
-func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) Problem {
+func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) flowstate.Problem {
 	waiting := status.State.Waiting
 	if waiting == nil {
-		return Problem{}
+		return flowstate.Problem{}
 	}
 	switch waiting.Reason {
 	case "ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError":
-		return Problem{v1alpha1.ReasonImagePullFailed, pullFailure(pod, status)}
+		return pullFailure(pod, status)
 	case "CreateContainerConfigError", "CreateContainerError", "RunContainerError":
-		return Problem{v1alpha1.ReasonPodConfigInvalid, fmt.Sprintf(
-			"pod %s: container %s cannot be started: %s", pod.Name, status.Name, said(waiting))}
+		return flowstate.New(v1alpha1.ReasonPodConfigInvalid, fmt.Sprintf(
+			"pod %s: container %s cannot be started: %s", pod.Name, status.Name, said(waiting)),
+			"create what the pod template refers to, or correct it")
 	case "CrashLoopBackOff":
 		exit := "it ends again and again"
-		remedy := fmt.Sprintf("see kubectl logs -n %s %s -c %s --previous", pod.Namespace, pod.Name, status.Name)
+		remedy := fmt.Sprintf("see `kubectl logs -n %s %s -c %s --previous`", pod.Namespace, pod.Name, status.Name)
 		if last := status.LastTerminationState.Terminated; last != nil {
 			exit = fmt.Sprintf("it ended with exit code %d (%s)", last.ExitCode, last.Reason)
 			if last.Reason == "OOMKilled" && (status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway) {
@@ -58,11 +55,16 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) Problem {
 			}
 		}
 		if status.Name == runtimeconfig.ContainerInstall && runsCommand(pod) {
-			exit += fmt.Sprintf("; if the runtime image %q predates spec.handler.command, upgrade it to the operator's version", status.Image)
+			remedy = fmt.Sprintf("if the runtime image %q predates spec.handler.command, upgrade it to the operator's version; %s", status.Image, remedy)
 		}
-		return Problem{v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing: %s; %s", pod.Name, status.Name, exit, remedy)}
+		return flowstate.New(v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing: %s", pod.Name, status.Name, exit), remedy)
 	}
-	return Problem{}
+	return flowstate.Problem{}
+}
+
+// NotListening describes an app that runs, but takes no jobs.
+func NotListening(cause string) flowstate.Problem {
+	return flowstate.New(v1alpha1.ReasonHandlerNotListening, cause, "make the app serve the handler and pass its probes, or correct spec.handler")
 }
 
 // runsCommand looks at the volumes, because the operator caches pods without their containers.
@@ -80,7 +82,7 @@ var (
 )
 
 // pullFailure describes a failed pull, with digests cut to 12 digits.
-func pullFailure(pod *corev1.Pod, status corev1.ContainerStatus) string {
+func pullFailure(pod *corev1.Pod, status corev1.ContainerStatus) flowstate.Problem {
 	remedy := "check the name and the tag, and whether the registry needs a pull secret"
 	var secrets []string
 	for _, secret := range pod.Spec.ImagePullSecrets {
@@ -90,9 +92,9 @@ func pullFailure(pod *corev1.Pod, status corev1.ContainerStatus) string {
 		remedy = fmt.Sprintf("check the image name, and that each pull secret (%s) exists in namespace %s and is valid",
 			strings.Join(secrets, ", "), pod.Namespace)
 	}
-	cause := pullWrapper.ReplaceAllString(said(status.State.Waiting), "")
-	return longDigest.ReplaceAllString(fmt.Sprintf("pod %s: image %q of container %s cannot be pulled: %s; %s",
-		pod.Name, status.Image, status.Name, cause, remedy), "$1...")
+	cause := fmt.Sprintf("pod %s: image %q of container %s cannot be pulled: %s",
+		pod.Name, status.Image, status.Name, pullWrapper.ReplaceAllString(said(status.State.Waiting), ""))
+	return flowstate.New(v1alpha1.ReasonImagePullFailed, longDigest.ReplaceAllString(cause, "$1..."), remedy)
 }
 
 func said(waiting *corev1.ContainerStateWaiting) string {
@@ -145,11 +147,11 @@ func MayHoldJobs(pod *corev1.Pod) bool {
 // RuntimeBlocked reports whether the runtime of a pod cannot start or keeps crashing. Such a pod
 // does no work, so replacing it interrupts nothing. A failing app alone does not count.
 func RuntimeBlocked(pod *corev1.Pod) bool {
-	if Diagnose(pod) == (Problem{}) {
+	if !Diagnose(pod).Found() {
 		return false
 	}
 	status, _ := runtimeStatus(pod)
-	return !RuntimeStarted(pod) || diagnoseContainer(pod, status) != (Problem{})
+	return !RuntimeStarted(pod) || diagnoseContainer(pod, status).Found()
 }
 
 // AppSilent says since when everything in a worker runs and only the answer of the app is missing. silent is false where it does not.

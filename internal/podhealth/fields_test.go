@@ -72,7 +72,7 @@ func TestRefusalNamesTheField(t *testing.T) {
 			if tc.producer {
 				role = v1alpha1.RoleProducer
 			}
-			if got := Refusal(tc.err, builtPod(role)).Message; !strings.HasSuffix(got, tc.wantSuffix) {
+			if got := Refusal(tc.err, builtPod(role)).Message(); !strings.HasSuffix(got, tc.wantSuffix) {
 				t.Errorf("got %q, want the suffix %q", got, tc.wantSuffix)
 			}
 		})
@@ -92,7 +92,7 @@ func TestClaimRefusalTellsTheCausesApart(t *testing.T) {
 		"cannot set an ownerRef on a resource you can't delete: no RBAC rule fits": {v1alpha1.ReasonReconcileFailed, false},
 	} {
 		got := ClaimRefusal(forbidden(text), v1alpha1.ReasonVolumeResizeRefused)
-		if got.Reason != want.reason || strings.Contains(got.Message, "spec.queue.local.size") != want.namesSize {
+		if got.Reason != want.reason || strings.Contains(got.Message(), "spec.queue.local.size") != want.namesSize {
 			t.Errorf("%s: got %+v, want %+v", text, got, want)
 		}
 	}
@@ -103,7 +103,7 @@ func FuzzRefusal(f *testing.F) {
 	f.Add("[maximum memory usage per Container is 1Gi, cpu max limit to request ratio per Container is 2.5]")
 	pod := builtPod(v1alpha1.RoleWorker)
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := Refusal(forbidden(text), pod); got.Reason == "" || got.Message == "" {
+		if got := Refusal(forbidden(text), pod); got.Reason == "" || got.Message() == "" {
 			t.Errorf("got %+v", got)
 		}
 	})

@@ -49,7 +49,7 @@ func TestDiagnose(t *testing.T) {
 				pod.DeletionTimestamp = ptr.To(metav1.Now())
 			}
 			got := Diagnose(pod)
-			if got.Reason != tc.wantReason || !strings.Contains(got.Message, tc.wantText) {
+			if got.Reason != tc.wantReason || !strings.Contains(got.Message(), tc.wantText) {
 				t.Errorf("got %+v, want reason %q and a message with %q", got, tc.wantReason, tc.wantText)
 			}
 		})
@@ -66,7 +66,7 @@ func TestARuntimeWithoutTheLauncherIsNamed(t *testing.T) {
 			Name: runtimeconfig.ContainerInstall, Image: "runtime:1",
 			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}},
 		}}
-		if got := Diagnose(pod).Message; strings.Contains(got, `"runtime:1" predates spec.handler.command`) != wantHint {
+		if got := Diagnose(pod).Message(); strings.Contains(got, `"runtime:1" predates spec.handler.command`) != wantHint {
 			t.Errorf("%s: %s", config, got)
 		}
 	}
@@ -81,7 +81,7 @@ func TestAFailedPullNamesTheImageOnceAndThePullSecrets(t *testing.T) {
 		Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{{
 			Name: "app", Image: image, State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: said}},
 		}}},
-	}).Message
+	}).Message()
 	const want = `pod p: image "r.example/w@sha256:abababababab..." of container app cannot be pulled: no basic auth credentials; ` +
 		"check the image name, and that each pull secret (a, b) exists in namespace media and is valid"
 	if got != want {
@@ -120,8 +120,8 @@ func TestRefusalDoesNotNameThePod(t *testing.T) {
 	pods := schema.GroupResource{Resource: "pods"}
 	first := Refusal(apierrors.NewForbidden(pods, "resize-abc12", errors.New("exceeded quota: small, requested: pods=1")), &corev1.Pod{})
 	second := Refusal(apierrors.NewForbidden(pods, "resize-xyz89", errors.New("exceeded quota: small, requested: pods=1")), &corev1.Pod{})
-	if first != second || !strings.Contains(first.Message, "exceeded quota: small") {
-		t.Errorf("two tries are told apart:\n%s\n%s", first.Message, second.Message)
+	if first != second || !strings.Contains(first.Message(), "exceeded quota: small") {
+		t.Errorf("two tries are told apart:\n%s\n%s", first.Message(), second.Message())
 	}
 }
 
@@ -166,7 +166,7 @@ func TestASidecarWithoutMemoryNamesItsLimitAndHoldsNoJobBeforeTheApp(t *testing.
 		"starting":       {running(sidecar), nil, false, true},
 	} {
 		pod := &corev1.Pod{Status: corev1.PodStatus{InitContainerStatuses: tc.sidecar, ContainerStatuses: tc.app}}
-		if got := Diagnose(pod).Message; strings.HasSuffix(got, runtimeconfig.MemoryRemedy) != tc.wantRemedy {
+		if got := Diagnose(pod).Message(); strings.HasSuffix(got, runtimeconfig.MemoryRemedy) != tc.wantRemedy {
 			t.Errorf("%s: message %q", name, got)
 		}
 		if got := MayHoldJobs(pod); got != tc.wantHolds {

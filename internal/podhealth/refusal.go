@@ -10,60 +10,59 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // Refusal turns the API server's answer to the creation of pod into a problem that names the field
 // to change. The API has no machine-readable reason for most answers, so their text is read.
-func Refusal(err error, pod *corev1.Pod) Problem {
+func Refusal(err error, pod *corev1.Pod) flowstate.Problem {
 	text := nameless(err)
 	switch {
 	case isQuota(err):
-		return Problem{v1alpha1.ReasonQuotaExceeded, fmt.Sprintf("a ResourceQuota refuses the pod: %s; %s", text, quotaRemedy(text, pod))}
+		return flowstate.New(v1alpha1.ReasonQuotaExceeded, "a ResourceQuota refuses the pod: "+text, quotaRemedy(text, pod))
 	case isLimitRange(err):
-		return Problem{v1alpha1.ReasonTemplateInvalid, fmt.Sprintf("a LimitRange refuses the pod: %s; correct %s", text, limitRangeFields(text, pod))}
+		return flowstate.New(v1alpha1.ReasonTemplateInvalid, "a LimitRange refuses the pod: "+text, "correct "+limitRangeFields(text, pod))
 	case apierrors.IsForbidden(err) && strings.Contains(text, "service account"):
-		return Problem{v1alpha1.ReasonServiceAccountNotFound, fmt.Sprintf("the ServiceAccount of the template is missing: %s; create it or correct the name", text)}
+		return flowstate.New(v1alpha1.ReasonServiceAccountNotFound, "the ServiceAccount of the template is missing: "+text, "create it or correct the name")
 	case forbiddenWith(err, "no PriorityClass with name"):
 		return missingClass(text, pod, "priorityClassName")
 	case forbiddenWith(err, "pod rejected: RuntimeClass") && strings.HasSuffix(text, "not found"):
 		return missingClass(text, pod, "runtimeClassName")
 	case isRejection(err):
-		return Problem{v1alpha1.ReasonTemplateInvalid, fmt.Sprintf("the API server refuses the pod: %s; correct %s", text, invalidFields(err, pod))}
+		return flowstate.New(v1alpha1.ReasonTemplateInvalid, "the API server refuses the pod: "+text, "correct "+invalidFields(err, pod))
 	}
-	return Problem{v1alpha1.ReasonReconcileFailed, fmt.Sprintf("creating the pod: %s", text)}
+	return flowstate.New(v1alpha1.ReasonReconcileFailed, "creating the pod: "+text, "")
 }
 
-const classRemedy = "; create the class or correct "
-
-func missingClass(text string, pod *corev1.Pod, field string) Problem {
-	return Problem{v1alpha1.ReasonTemplateInvalid, "the API server refuses the pod: " + text + classRemedy + templateField(pod) + ".spec." + field}
+// missingClass keeps the reason TemplateInvalid for compatibility.
+func missingClass(text string, pod *corev1.Pod, field string) flowstate.Problem {
+	problem := flowstate.New(v1alpha1.ReasonTemplateInvalid, "the API server refuses the pod: "+text,
+		"create the class or correct "+templateField(pod)+".spec."+field)
+	problem.AwaitsObject = true
+	return problem
 }
-
-// AwaitsClass reports whether a condition's message is about a missing PriorityClass or
-// RuntimeClass. The reason cannot tell: it stays TemplateInvalid for compatibility.
-func AwaitsClass(message string) bool { return strings.Contains(message, classRemedy) }
 
 // WriteRefusal classifies the failed write of an object other than a pod. rejected is the reason
 // for an answer about the object itself, as opposed to a quota, a permission or an outage.
 // NetworkPolicyRefused covers quotas too, because it also says that new pods are held back.
-func WriteRefusal(err error, rejected string) Problem {
+func WriteRefusal(err error, rejected string) flowstate.Problem {
 	switch {
 	case isQuota(err) && rejected != v1alpha1.ReasonNetworkPolicyRefused:
-		return Problem{v1alpha1.ReasonQuotaExceeded, err.Error() + "; raise the ResourceQuota"}
+		return flowstate.New(v1alpha1.ReasonQuotaExceeded, err.Error(), "raise the ResourceQuota")
 	case isRejection(err):
-		return Problem{rejected, err.Error()}
+		return flowstate.New(rejected, err.Error(), "")
 	}
-	return Problem{v1alpha1.ReasonReconcileFailed, err.Error()}
+	return flowstate.New(v1alpha1.ReasonReconcileFailed, err.Error(), "")
 }
 
 // ClaimRefusal is WriteRefusal for the volume claim of a flow.
-func ClaimRefusal(err error, rejected string) Problem {
+func ClaimRefusal(err error, rejected string) flowstate.Problem {
 	problem := WriteRefusal(err, rejected)
 	switch {
 	case isQuota(err) && strings.Contains(err.Error(), string(corev1.ResourceRequestsStorage)):
-		problem.Message += " or lower spec.queue.local.size"
+		problem.Remedy += " or lower spec.queue.local.size"
 	case isLimitRange(err):
-		problem.Message += "; change the LimitRange or spec.queue.local.size"
+		problem.Remedy = "change the LimitRange or spec.queue.local.size"
 	}
 	return problem
 }

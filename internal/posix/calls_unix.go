@@ -5,6 +5,7 @@ package posix
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -58,6 +59,18 @@ func DiskSpace(dir string) (size, available uint64, err error) {
 		return 0, 0, os.NewSyscallError("statfs", err)
 	}
 	return stat.Blocks * uint64(stat.Bsize), stat.Bavail * uint64(stat.Bsize), nil
+}
+
+// DiskUsage returns the bytes that the readable files in dir occupy. Holes do not count.
+func DiskUsage(dir string) (bytes int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		var stat unix.Stat_t
+		if unix.Lstat(filepath.Join(dir, entry.Name()), &stat) == nil {
+			bytes += stat.Blocks * 512
+		}
+	}
+	return bytes
 }
 
 // SocketIdle reports whether a non-blocking socket is open and has no data. It may consume a byte.

@@ -16,6 +16,7 @@ func Unmap([]byte) error                        { return errors.ErrUnsupported }
 func ReleasePages(_, _ uintptr)                 {}
 func UnlimitedAddressSpace() bool               { return false }
 func DiskSpace(string) (_, _ uint64, _ error)   { return 0, 0, errors.ErrUnsupported }
+func DiskUsage(string) int64                    { return 0 }
 func SocketIdle(uintptr) bool                   { return false }
 func NewGroup() *syscall.SysProcAttr            { return nil }
 func NewSession() *syscall.SysProcAttr          { return nil }

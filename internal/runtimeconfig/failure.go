@@ -36,11 +36,11 @@ const (
 	StateStandby   = "Standby"   // does not own the shared queue of its flow, and so has no numbers
 )
 
-// HasCounts reports whether a producer in that state has counted the jobs of its queue. Before its
-// first load, which sets the epoch, its zeros would look like a loss. It keeps its last counts during
-// a reload and after a failure.
+// HasCounts reports whether a producer in that state knows the jobs of its queue. Before its first
+// load, which sets the epoch, its zeros would look like a loss. A halted producer's counts describe a
+// queue that may no longer exist. During a reload it keeps its last counts.
 func HasCounts(state string, epoch uint64) bool {
-	return epoch > 0 || state != StateLoading && state != StateFailed
+	return state != StateFailed && (epoch > 0 || state != StateLoading)
 }
 
 // Values of FlowStats.verification: how a producer verifies tokens.

@@ -19,23 +19,23 @@ var (
 
 var errSecretMissing = errors.New("a Secret or its key is missing")
 
-// Diagnose returns the reason for an error of a Reader, and a message that ends with the remedy.
-func Diagnose(err error) (reason, message string) {
+// Diagnose returns the reason, the cause and the remedy for an error of a Reader.
+func Diagnose(err error) (reason, cause, remedy string) {
 	switch text := err.Error(); {
 	case errors.Is(err, ErrCredentials):
-		return runtimeconfig.SourceCredentialsRefused, text + "; correct the source's Secret or grant its user the missing right"
+		return runtimeconfig.SourceCredentialsRefused, text, "correct the source's Secret or grant its user the missing right"
 	case errors.Is(err, errSecretMissing):
-		return runtimeconfig.SourceSecretMissing, text + "; create it in the source's namespace"
+		return runtimeconfig.SourceSecretMissing, text, "create it in the source's namespace"
 	case errors.Is(err, ErrNotFound):
-		return runtimeconfig.SourceQueueNotFound, text + "; create it, or correct its name in the JobSource"
+		return runtimeconfig.SourceQueueNotFound, text, "create it, or correct its name in the JobSource"
 	case errors.Is(err, ErrMisconfigured):
-		return runtimeconfig.SourceMisconfigured, text
+		return runtimeconfig.SourceMisconfigured, text, ""
 	case errors.Is(err, ErrNeedsStrict):
-		return runtimeconfig.SourceNeedsStrictKeys, text + "; set the flow's spec.keys.ordering to Strict"
+		return runtimeconfig.SourceNeedsStrictKeys, text, "set the flow's spec.keys.ordering to Strict"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return runtimeconfig.SourceTLSFailed, text + "; check the host name, and give the source the broker's CA as ca.crt"
+		return runtimeconfig.SourceTLSFailed, text, "check the host name, and give the source the broker's CA as ca.crt"
 	default:
-		return runtimeconfig.SourceBrokerUnreachable, text + "; check that the broker is running and that the source can reach it"
+		return runtimeconfig.SourceBrokerUnreachable, text, "check that the broker is running and that the source can reach it"
 	}
 }
 

@@ -59,7 +59,7 @@ func (l *Loop) Run(ctx context.Context) {
 	for wait := firstRetry; ctx.Err() == nil; {
 		grant := l.state.grant()
 		if !grant.GetActive() {
-			l.state.noteBroker(runtimeconfig.SourceConnecting, "")
+			l.state.noteBroker(runtimeconfig.SourceConnecting, "", "")
 			select {
 			case <-l.state.granted:
 			case <-ctx.Done():

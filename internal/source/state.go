@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,7 +37,9 @@ type state struct {
 	asideMessage string
 }
 
-type condition struct{ reason, message string }
+type condition struct{ reason, cause, remedy string }
+
+func (c condition) message() string { return strings.TrimSuffix(c.cause+"; "+c.remedy, "; ") }
 
 func newState(options Options) *state {
 	return &state{
@@ -124,21 +127,22 @@ func (s *state) noteProducer(reason, message string) {
 	if reason != s.producer.reason {
 		s.options.Log.Info("The source cannot read", "reason", reason, "cause", message)
 	}
-	s.producer, s.limit = condition{reason, message}, 0
+	s.producer, s.limit = condition{reason: reason, cause: message}, 0
 }
 
 // noteBroker records why there is no Reader, and returns whether the source was reading until now.
-func (s *state) noteBroker(reason, message string) (worked bool) {
+func (s *state) noteBroker(reason, cause, remedy string) (worked bool) {
+	now := condition{reason, protocol.ClipReason(cause), remedy}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if reason != s.broker.reason {
-		if message != "" {
-			s.options.Log.Info("The source cannot read", "reason", reason, "cause", message)
+		if cause != "" {
+			s.options.Log.Info("The source cannot read", "reason", reason, "cause", now.message())
 		}
 		signal(s.reportDue)
 	}
 	worked = s.broker.reason == runtimeconfig.SourceReading
-	s.broker, s.depth.Known = condition{reason, protocol.ClipReason(message)}, false
+	s.broker, s.depth.Known = now, false
 	return worked
 }
 
@@ -185,18 +189,19 @@ func (s *state) status(withProducer bool) *pb.SourceStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.broker
-	paused := condition{s.latest.GetPausedReason(), s.latest.GetPausedMessage()}
+	paused := condition{reason: s.latest.GetPausedReason(), cause: s.latest.GetPausedMessage()}
 	switch reading := now.reason == runtimeconfig.SourceReading; {
 	case withProducer && s.producer.reason != "":
 		now = s.producer
 	case paused.reason == runtimeconfig.SourceFlowNotDurable, reading && paused.reason != "":
 		now = paused
 	case reading && s.options.Suspended:
-		now = condition{runtimeconfig.SourcePaused, "the source is suspended"}
+		now = condition{reason: runtimeconfig.SourcePaused, cause: "the source is suspended"}
 	}
 	status := &pb.SourceStatus{
 		Name: s.options.Name, PodName: s.options.Pod, ConfigHash: s.options.ConfigHash,
-		Reason: now.reason, Message: now.message, StoredTotal: s.stored, SetAside: s.depth.SetAside,
+		Reason: now.reason, Message: now.message(), Cause: now.cause, Remedy: now.remedy,
+		StoredTotal: s.stored, SetAside: s.depth.SetAside,
 	}
 	if !s.depth.CountsAside {
 		status.SetAside = max(status.GetSetAside(), int64(len(s.aside)))

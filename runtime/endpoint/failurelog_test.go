@@ -13,7 +13,7 @@ import (
 
 func TestFailureLogIsBoundedAndOmitsResponses(t *testing.T) {
 	var lines []string
-	log := newFailureLog(funcr.New(func(_, args string) { lines = append(lines, args) }, funcr.Options{}))
+	log := newFailureLog(funcr.New(func(_, args string) { lines = append(lines, args) }, funcr.Options{}), nil)
 	failure := delivery.Failure{Attempt: 2, Worker: "w-0", Reason: protocol.WithResponse("answered 500", "private")}
 	for range 1000 {
 		log.add(time.Unix(0, 0), failure)

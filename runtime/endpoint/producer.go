@@ -52,6 +52,9 @@ type ProducerOptions struct {
 	HandOver bool
 	// OnFailed is called once for each terminal failure, on a goroutine of its own.
 	OnFailed func(delivery.Failed)
+	// OnJobFailed receives failed attempts in place of the log, at a bounded rate. suppressed counts
+	// those that were left out since the last call. It must not block.
+	OnJobFailed func(failure delivery.Failure, suppressed int)
 	// OnWaiting is called each time that jobs begin to wait for a worker where none did. It must not block.
 	OnWaiting func()
 	// OnCallbacks is called after each load, and after each write that may have added callbacks. It must
@@ -169,7 +172,7 @@ func NewProducer(options ProducerOptions) *Producer {
 		producers:  map[delivery.ConnID]*transport.Outbox[protocol.ToProducer]{},
 		waiters:    waiters{},
 		failures:   stageCounter{},
-		failureLog: newFailureLog(options.Log),
+		failureLog: newFailureLog(options.Log, options.OnJobFailed),
 		deciding:   map[queue.JobRef]bool{},
 		letters:    letters{tried: map[triedLetter]bool{}},
 		results:    resultBudget{bounds: options.Results, trim: make(chan struct{}, 1)},

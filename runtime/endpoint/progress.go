@@ -62,13 +62,20 @@ const failureLogBurst = 10
 
 // failureLog logs failed tries at a bounded rate.
 type failureLog struct {
-	log        logr.Logger
+	listener   func(delivery.Failure, int)
 	limiter    *rate.Limiter
 	suppressed int // since the last line
 }
 
-func newFailureLog(log logr.Logger) failureLog {
-	return failureLog{log: log, limiter: rate.NewLimiter(rate.Every(time.Second), failureLogBurst)}
+// newFailureLog writes to log unless there is a listener.
+func newFailureLog(log logr.Logger, listener func(delivery.Failure, int)) failureLog {
+	if listener == nil {
+		listener = func(f delivery.Failure, suppressed int) {
+			log.Info("job failed", "messageID", f.Ref.MessageID, "attempt", f.Attempt, "worker", f.Worker,
+				"reason", f.Reason, "deadLettered", f.DeadLettered, "suppressed", suppressed)
+		}
+	}
+	return failureLog{listener: listener, limiter: rate.NewLimiter(rate.Every(time.Second), failureLogBurst)}
 }
 
 func (l *failureLog) add(now time.Time, f delivery.Failure) {
@@ -76,7 +83,7 @@ func (l *failureLog) add(now time.Time, f delivery.Failure) {
 		l.suppressed++
 		return
 	}
-	l.log.Info("job failed", "messageID", f.Ref.MessageID, "attempt", f.Attempt, "worker", f.Worker,
-		"reason", protocol.WithoutResponse(f.Reason), "deadLettered", f.DeadLettered, "suppressed", l.suppressed)
+	f.Reason = protocol.WithoutResponse(f.Reason)
+	l.listener(f, l.suppressed)
 	l.suppressed = 0
 }

@@ -68,8 +68,8 @@ var (
 		"The detail says why. Nothing was stored.")
 	kindQueueFull = kind(http.StatusServiceUnavailable, "queue-full", "The queue has no room",
 		"Its volume, database or memory is full, or read-only. Nothing was stored, and what was stored before is worked off: "+
-			"repeat the request after the time in Retry-After. Whoever runs the flow has to make room: the flow's condition says how.")
-	kindUnavailable = kind(http.StatusServiceUnavailable, "unavailable", "The outcome is not known",
+			"repeat the request after the time in Retry-After. Whoever runs the flow has to make room: the flow's status says how.")
+	kindUnavailable = kind(http.StatusServiceUnavailable, "unavailable", "The flow cannot answer now",
 		noAnswerDetail+" "+repeatWithSameID)
 	kindNoActive = kind(http.StatusServiceUnavailable, "no-active-producer", "No producer owns the queue at the moment",
 		"One of them is about to take over. "+repeatLater)

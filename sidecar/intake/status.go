@@ -2,17 +2,18 @@ package intake
 
 import (
 	"cmp"
-	"errors"
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
-	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // StatusReporter is an optional capability of a Flow. With it the status tells of callbacks and sources.
@@ -39,6 +40,8 @@ type statusView struct {
 	Workers          []workerView `json:"workers"`
 	Sources          []sourceView `json:"sources,omitempty"`
 	LoweredLimits    []string     `json:"loweredLimits,omitempty"`
+	// Problems is never null, which tells clients that this producer decides them.
+	Problems []flowstate.Problem `json:"problems"`
 
 	Failure          string `json:"failure,omitempty"`
 	QueueProblem     string `json:"queueProblem,omitempty"`
@@ -49,10 +52,10 @@ type statusView struct {
 }
 
 type countsView struct {
-	Scheduled   int   `json:"scheduled"`
-	Blocked     int   `json:"blocked"`
-	Runnable    int   `json:"runnable"`
-	Running     int   `json:"running"`
+	Scheduled   int64 `json:"scheduled"`
+	Blocked     int64 `json:"blocked"`
+	Runnable    int64 `json:"runnable"`
+	Running     int64 `json:"running"`
 	DeadLetters int64 `json:"deadLetters"`
 }
 
@@ -101,19 +104,23 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if err != nil {
 		return err
 	}
+	flow, report, err := i.report(r.Context(), stats)
+	if err != nil {
+		return err
+	}
 	view := statusView{
-		State: jobs.FlowState(stats), Session: stats.Session, Stall: stats.Stall,
-		QueueProblem: stats.QueueMessage, QueueLacksMemory: stats.QueueLacksMemory,
+		State: report.State, Session: stats.Session, Problems: append([]flowstate.Problem{}, flow.Problems(report)...),
+		Stall: report.StallMessage, CallbackFailure: report.CallbackMessage, PendingCallbacks: report.PendingCallbacks,
 		Totals:      totalsView{stats.Accepted, stats.Confirmed, stats.Nacked, stats.DeadLettered, stats.Cancelled},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,
 		KeepsResults: s.Producer.KeepsResults(), Workers: make([]workerView, len(workers)),
 	}
-	if full := jobs.FullCause(stats); full != nil {
-		view.QueueFull, view.QueueProblem = true, cmp.Or(view.QueueProblem, full.Error())
-		view.QueueLacksMemory = view.QueueLacksMemory || errors.Is(full, queue.ErrNoMemory)
+	if !report.QueueAvailable {
+		view.QueueProblem, view.QueueLacksMemory = report.QueueMessage, report.QueueCode == runtimeconfig.QueueNoMemory
+		view.QueueFull = report.QueueCode == runtimeconfig.QueueFull || view.QueueLacksMemory && stats.Phase == delivery.PhaseRunning
 	}
-	if runtimeconfig.HasCounts(view.State, uint64(stats.Epoch)) {
-		view.Counts = &countsView{stats.Jobs.Scheduled, stats.Jobs.Blocked, stats.Jobs.Runnable, stats.Jobs.Running, stats.DeadLetters}
+	if n := report.Jobs; runtimeconfig.HasCounts(report.State, report.Epoch) {
+		view.Counts = &countsView{n.Scheduled, n.Blocked, n.Runnable, n.Running, report.DeadLetters}
 	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()
@@ -121,13 +128,10 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if f := stats.Failure; f != nil {
 		view.Failure = fmt.Sprintf("stage %s: %v", f.Stage, f.Cause)
 	}
-	if reporter, ok := i.options.Flow.(StatusReporter); ok {
-		for _, source := range reporter.Sources() {
-			view.Sources = append(view.Sources, sourceView{
-				source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside(), source.GetSetAsideMessage(),
-			})
-		}
-		view.PendingCallbacks, view.CallbackFailure = reporter.Callbacks()
+	for _, source := range report.Sources {
+		view.Sources = append(view.Sources, sourceView{
+			source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside(), source.GetSetAsideMessage(),
+		})
 	}
 	for n, worker := range workers {
 		view.Workers[n] = workerViewOf(worker)
@@ -135,6 +139,23 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	slices.SortFunc(view.Workers, func(a, b workerView) int { return cmp.Or(cmp.Compare(a.Pool, b.Pool), cmp.Compare(a.Name, b.Name)) })
 	writeJSON(w, http.StatusOK, typeJSON, view)
 	return nil
+}
+
+// report returns the report that the operator gets too, or as much of it as the Flow can give.
+func (i *Intake) report(ctx context.Context, stats endpoint.ProducerStats) (flowstate.Flow, *protocolv1.FlowStats, error) {
+	if host, ok := i.options.Flow.(jobs.Reporter); ok {
+		flow, report, err := host.Report(ctx)
+		if report.GetState() == runtimeconfig.StateStandby { // it has just lost the queue
+			err = endpoint.ErrUnavailable
+		}
+		return flow, report, err
+	}
+	report := jobs.Report(stats)
+	if reporter, ok := i.options.Flow.(StatusReporter); ok {
+		report.Sources = reporter.Sources()
+		report.PendingCallbacks, report.CallbackMessage = reporter.Callbacks()
+	}
+	return flowstate.Flow{Name: i.options.Name}, report, nil
 }
 
 func workerViewOf(w delivery.WorkerActivity) workerView {

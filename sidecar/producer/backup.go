@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -28,7 +29,7 @@ func (b queueBackup) Export(ctx context.Context, read func(queue.Snapshot) error
 		return err
 	}
 	stats, _ := b.sidecar.member.stats(ctx) // without them nothing is known against the snapshot
-	if stats.Failure != nil && codeOf(*stats.Failure) == runtimeconfig.FailureRegressed {
+	if stats.Failure != nil && jobs.FailureCode(*stats.Failure) == runtimeconfig.FailureRegressed {
 		return refuseExport(stats.Failure.Cause)
 	}
 	return back.Export(ctx, func(s queue.Snapshot) error {

@@ -16,7 +16,8 @@ const envCallbackToken = "CALLBACK_TOKEN"
 // Callbacks returns how many outcomes the flow's callback has not delivered, and why if it fails.
 // Call it after Stats: it then counts the outcome of every job whose end Stats showed as durable.
 func (s *Sidecar) Callbacks() (pending int64, failure string) {
-	return flow{s.parts.member}.Callbacks()
+	status := s.parts.member.callbackStatus()
+	return status.Pending, status.Failure
 }
 
 // newSender makes the callback sender of the term that begins.

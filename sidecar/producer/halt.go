@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/workpulling/workpulling/internal/atomicfile"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -81,7 +82,7 @@ func decodeHalt(raw []byte) (haltRecord, error) {
 // haltOf is what is written down of a terminal failure. Two kinds are left out: data of a newer format, which the right version can load,
 // and the end of one member of several, which is none of the flow.
 func haltOf(document runtimeconfig.Producer, f delivery.Failed) (record haltRecord, ok bool) {
-	halt := runtimeconfig.Halt{Stage: string(f.Stage), Code: codeOf(f), Reason: protocol.ClipReason(f.Cause.Error())}
+	halt := runtimeconfig.Halt{Stage: string(f.Stage), Code: jobs.FailureCode(f), Reason: protocol.ClipReason(f.Cause.Error())}
 	shared := document.QueueType != queueLocal && document.QueueType != queueMemory && document.QueueType != ""
 	ok = halt.Code != runtimeconfig.FailureFormat && (!shared || halt.Code != runtimeconfig.FailureFenced)
 	record = haltRecord{RecoverNonce: document.RecoverNonce, Halt: halt}

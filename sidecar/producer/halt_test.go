@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -38,15 +39,15 @@ func TestAHaltOutlivesARestart(t *testing.T) {
 	if got == nil || got.Stage != delivery.StageAccept || !errors.Is(got.Cause, queue.ErrConflict) || got.Cause.Error() != queue.ErrConflict.Error() {
 		t.Fatalf("halted by %v", got)
 	}
-	if codeOf(*got) != runtimeconfig.FailureConflict {
-		t.Errorf("code %q", codeOf(*got))
+	if jobs.FailureCode(*got) != runtimeconfig.FailureConflict {
+		t.Errorf("code %q", jobs.FailureCode(*got))
 	}
 	document.RecoverNonce = 3
 	if got := halted(); got != nil {
 		t.Errorf("halted by %v after the nonce changed", got)
 	}
 	document.Halted = &runtimeconfig.Halt{Stage: "Store", Code: runtimeconfig.FailureFenced, Reason: "another pod has it"}
-	if got := halted(); got == nil || got.Stage != delivery.StageStore || codeOf(*got) != runtimeconfig.FailureFenced {
+	if got := halted(); got == nil || got.Stage != delivery.StageStore || jobs.FailureCode(*got) != runtimeconfig.FailureFenced {
 		t.Errorf("halted by %v, the operator says otherwise", got)
 	}
 }

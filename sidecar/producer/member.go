@@ -35,7 +35,8 @@ type member struct {
 	// queue is what the leader owns; shared says that others can open it too.
 	queue  *lazyQueue
 	shared bool
-	// exclusive is Options.Exclusive.
+	// exclusive and dataDir are those of Options.
+	dataDir   string
 	exclusive bool
 	lease     Lease // nil where the API server is not reached
 	// ask looks what the process at an address is doing.

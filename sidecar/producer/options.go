@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -56,6 +57,8 @@ type Options struct {
 	// OnStranded is called once for each queue of the flow's name that has another id and unfinished
 	// jobs, and has to tell the user how to adopt it. It may be nil.
 	OnStranded func(queue.Summary)
+	// OnJobFailed is endpoint.ProducerOptions.OnJobFailed.
+	OnJobFailed func(failure delivery.Failure, suppressed int)
 	// Exclusive says that the flow has no other producer. If another process takes a shared queue
 	// over, Run returns ErrTakenOver instead of taking it back.
 	Exclusive bool

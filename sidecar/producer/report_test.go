@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -35,7 +36,7 @@ func TestReportNamesTheFailure(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stats := endpoint.ProducerStats{Failure: &delivery.Failed{Stage: tc.stage, Cause: tc.cause}}
-			got := report(runtimeconfig.Producer{}, "", "pod", stats)
+			got := jobs.Report(stats)
 			if got.FailureStage != string(tc.stage) || got.FailureCode != tc.want {
 				t.Errorf("stage %q, code %q; want %q, %q", got.FailureStage, got.FailureCode, tc.stage, tc.want)
 			}
@@ -63,7 +64,7 @@ func TestReportTellsOfWhatMayHeal(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := report(runtimeconfig.Producer{}, "", "pod", tc.stats)
+			got := jobs.Report(tc.stats)
 			if got.FailureStage != tc.stage || got.FailureCode != "" || got.FailureReason != tc.wantReason {
 				t.Errorf("stage %q, code %q, reason %q; want %q and %q", got.FailureStage, got.FailureCode, got.FailureReason, tc.stage, tc.wantReason)
 			}
@@ -123,7 +124,7 @@ func TestAReportKeepsTheCauseOfAFailedLoad(t *testing.T) {
 				t.Fatal("the member keeps its term")
 			}
 			v := m.view.Load()
-			s := standbyReport(runtimeconfig.Producer{}, "", "pod", *v)
+			s := standbyReport(*v)
 			if tc.later != nil {
 				tc.later(v, s)
 			}

@@ -16,7 +16,7 @@ import (
 // newMember makes this process's part in the flow.
 func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator transport.Authenticator) (*member, error) {
 	m := &member{
-		log: s.Log.WithName("member"), queue: s.queue, shared: s.queue.shared, exclusive: s.Exclusive,
+		log: s.Log.WithName("member"), queue: s.queue, shared: s.queue.shared, exclusive: s.Exclusive, dataDir: s.DataDir,
 		ask:       func(ctx context.Context, address string) fencing.Answer { return ask(ctx, s.peer(address)) },
 		watermark: openWatermarkFile(s.Options),
 		times:     s.times,
@@ -50,6 +50,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 				failed(f)
 			},
 			OnCallbacks:    s.newSender(document).Wake,
+			OnJobFailed:    s.OnJobFailed,
 			OnWaiting:      m.noteWaiting,
 			Authenticator:  authenticator,
 			TracerProvider: s.TracerProvider,

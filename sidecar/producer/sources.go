@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -69,9 +70,10 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, source := range r.document().Sources {
+		silent := flowstate.New(runtimeconfig.SourceNotReporting,
+			"no pod of the source is connected to the producer", "check that one is running, and read its log")
 		current := &protocolv1.SourceStatus{
-			Name: source.Name, Reason: runtimeconfig.SourceNotReporting,
-			Message: "no pod of the source is connected to the producer; check that one is running, and read its log",
+			Name: source.Name, Reason: silent.Reason, Message: silent.Message(), Cause: silent.Cause, Remedy: silent.Remedy,
 		}
 		if pod := r.active[source.Name]; pod != nil {
 			current = pod.status
@@ -79,6 +81,7 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 		if source.Suspended {
 			current = clipStatus(current) // a copy
 			current.Reason, current.Message = runtimeconfig.SourcePaused, "the source is suspended"
+			current.Cause, current.Remedy = current.Message, ""
 		}
 		statuses = append(statuses, current)
 	}
@@ -213,6 +216,7 @@ func clipStatus(s *protocolv1.SourceStatus) *protocolv1.SourceStatus {
 	clipped := &protocolv1.SourceStatus{
 		Name: s.GetName(), PodName: protocol.ClipReason(s.GetPodName()), ConfigHash: protocol.ClipReason(s.GetConfigHash()),
 		Reason: protocol.ClipReason(s.GetReason()), Message: protocol.ClipReason(s.GetMessage()), StoredTotal: s.GetStoredTotal(),
+		Cause: protocol.ClipReason(s.GetCause()), Remedy: protocol.ClipReason(s.GetRemedy()),
 		SetAside: s.GetSetAside(), SetAsideMessage: protocol.ClipReason(s.GetSetAsideMessage()),
 	}
 	if s != nil {

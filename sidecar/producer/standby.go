@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -126,19 +127,17 @@ var _ interface {
 	intake.Flow
 	intake.ProgressReporter
 	intake.ProducerSource
-	intake.StatusReporter
+	jobs.Reporter
 } = flow{}
 
 // Producer implements intake.ProducerSource.
 func (f flow) Producer() *endpoint.Producer { return f.member.producer() }
 
-// Sources implements intake.StatusReporter.
-func (f flow) Sources() []*protocolv1.SourceStatus { return f.member.sources.statuses() }
-
-// Callbacks implements intake.StatusReporter.
-func (f flow) Callbacks() (pending int64, failure string) {
-	status := f.member.callbackStatus()
-	return status.Pending, status.Failure
+// Report implements jobs.Reporter.
+func (f flow) Report(ctx context.Context) (flowstate.Flow, *protocolv1.FlowStats, error) {
+	document := f.member.sources.document()
+	report, err := f.member.report(ctx, document, "")
+	return flowstate.FlowOfDocument(document), report, err
 }
 
 // Progress implements intake.ProgressReporter.

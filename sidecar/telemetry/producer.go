@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -58,7 +60,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		workers:      desc("bound_workers", "Workers with a binding."),
 		awaited:      desc("awaited_workers", "Workers that may still run jobs of before the last load, and are waited for before those go out again."),
 		queueUp:      desc("queue_available", "1 while the queue works."),
-		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume, its database or the producer's memory is full, or its store is read-only. It stays 1 until there has been room for a minute."),
+		queueFull:    desc("queue_full", "1 while the queue has no room for new jobs, because its volume, its database or the producer's memory is full, or its store is read-only. It stays 1 until there has been room for a minute, on a volume also for the largest refused job."),
 		withheld:     desc("credit_withheld", "1 while no credit is granted because settlements cannot be written."),
 		tracked:      desc("tracked_workers", "Worker pods that are remembered, those without a binding included."),
 		streams:      desc("tracked_streams", "Streams of workers that are open."),
@@ -124,24 +126,13 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	for _, phase := range []delivery.Phase{delivery.PhaseLoading, delivery.PhaseRunning, delivery.PhaseFailed} {
 		gauge(p.phase, flag(s.Phase == phase), string(phase))
 	}
-	gauge(p.backlogJobs, float64(s.BacklogJobs+s.DelayedJobs))
-	gauge(p.backlogBytes, float64(s.BacklogBytes))
+	if runtimeconfig.HasCounts(jobs.FlowState(s), uint64(s.Epoch)) {
+		p.emitCounts(s, gauge)
+	}
 	gauge(p.maxJobs, float64(s.BacklogMaxJobs))
 	gauge(p.maxBytes, float64(s.BacklogMaxBytes))
 	gauge(p.stalled, flag(s.Stall != ""))
 	gauge(p.suspended, flag(!s.Intake.Dispatch))
-	gauge(p.delayed, float64(s.DelayedJobs))
-	gauge(p.inFlight, float64(s.InFlight))
-	gauge(p.jobs, float64(s.Jobs.Scheduled), string(delivery.JobScheduled))
-	gauge(p.jobs, float64(s.Jobs.Blocked), string(delivery.JobBlocked))
-	gauge(p.jobs, float64(s.Jobs.Runnable), string(delivery.JobRunnable))
-	gauge(p.jobs, float64(s.Jobs.Running), string(delivery.JobRunning))
-	gauge(p.wantedSlots, float64(s.WantedSlots))
-	gauge(p.blockedKeys, float64(s.BlockedKeys))
-	gauge(p.results, float64(s.Results.Results))
-	gauge(p.resultBytes, float64(s.Results.Bytes))
-	gauge(p.deadLetters, float64(s.DeadLetters))
-	gauge(p.oldest, s.OldestBacklogAge.Seconds())
 	gauge(p.freeDemand, float64(s.FreeDemand))
 	gauge(p.grants, float64(s.OpenGrants))
 	gauge(p.dirty, float64(s.DirtyConfirms))
@@ -177,6 +168,25 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	}
 }
 
+// emitCounts emits the gauges that describe what the queue holds.
+func (p *Producer) emitCounts(s endpoint.ProducerStats, gauge func(*prometheus.Desc, float64, ...string)) {
+	gauge(p.backlogJobs, float64(s.BacklogJobs+s.DelayedJobs))
+	gauge(p.backlogBytes, float64(s.BacklogBytes))
+	gauge(p.delayed, float64(s.DelayedJobs))
+	gauge(p.inFlight, float64(s.InFlight))
+	gauge(p.jobs, float64(s.Jobs.Scheduled), string(delivery.JobScheduled))
+	gauge(p.jobs, float64(s.Jobs.Blocked), string(delivery.JobBlocked))
+	gauge(p.jobs, float64(s.Jobs.Runnable), string(delivery.JobRunnable))
+	gauge(p.jobs, float64(s.Jobs.Running), string(delivery.JobRunning))
+	gauge(p.wantedSlots, float64(s.WantedSlots))
+	gauge(p.blockedKeys, float64(s.BlockedKeys))
+	gauge(p.results, float64(s.Results.Results))
+	gauge(p.resultBytes, float64(s.Results.Bytes))
+	gauge(p.deadLetters, float64(s.DeadLetters))
+	gauge(p.oldest, s.OldestBacklogAge.Seconds())
+	gauge(p.orphans, float64(s.Orphans))
+}
+
 // regressedJobs returns how many jobs a failure, which may be nil, shows to be missing.
 func regressedJobs(failure *delivery.Failed) int64 {
 	if failure == nil {
@@ -196,7 +206,6 @@ func (p *Producer) emitPolicies(s endpoint.ProducerStats, gauge func(*prometheus
 	gauge(p.streams, float64(s.TrackedStreams))
 	gauge(p.epoch, float64(s.Epoch))
 	gauge(p.sessionAge, s.SessionAge.Seconds())
-	gauge(p.orphans, float64(s.Orphans))
 	type worker struct{ pool, pod string }
 	busiest, held := 0, map[worker]int{}
 	for i, b := range s.Bindings {

@@ -76,7 +76,7 @@ var _ = Describe("A job of many steps", Label("jobs"), func() {
 
 		By("holding the flow's deletion for the scheduled job until it is cancelled")
 		Expect(b.get(ctx, "delete", "workpullingflow/documents", "--wait=false")).Error().NotTo(HaveOccurred())
-		b.shows(ctx, "workpullingflow/documents", "Ready", "False Deleting: 1 jobs are not confirmed (1 scheduled for later")
+		b.shows(ctx, "workpullingflow/documents", "Ready", "False Deleting: 1 job is not confirmed (1 scheduled for later")
 		other.expect(ctx, http.StatusForbidden, http.MethodDelete, jobPath("later"))
 		owner.expect(ctx, http.StatusOK, http.MethodDelete, jobPath("later"))
 		Expect(b.get(ctx, "wait", "workpullingflow/documents", "--for=delete", "--timeout=3m")).Error().NotTo(HaveOccurred())

@@ -108,7 +108,7 @@ var _ = Describe("Stored jobs", Label("lifecycle"), func() {
 		b.shows(ctx, invoices, "HasStrandedJobs", "True JobsStranded: another queue of this name holds 15 unfinished jobs")
 		message, err := b.condition(ctx, invoices, "HasStrandedJobs")
 		Expect(err).NotTo(HaveOccurred())
-		_, command, _ := strings.Cut(message, "kubectl ")
+		_, command, _ := strings.Cut(strings.TrimSuffix(message, "`"), "`kubectl ")
 		Expect(kubectl.Do(ctx, strings.Fields(command)...)).To(Succeed())
 		r.finished(ctx)
 		b.shows(ctx, invoices, "HasStrandedJobs", "False")

@@ -84,7 +84,11 @@ func (v *statusView) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		return v.show(out, status, describeFlow(status, v.diagnosis(cmd, status.Diagnosis)))
+		lines := []string{v.diagnosis(cmd, status.Diagnosis)}
+		for _, d := range status.OtherProblems {
+			lines = append(lines, v.diagnosis(cmd, d))
+		}
+		return v.show(out, status, describeFlow(status, strings.Join(lines, "")))
 	})
 }
 

@@ -108,7 +108,7 @@ func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
 		}
 		b.kill()
 	}
-	b.fails("flow jobs is halted: an earlier run failed", "--exit-when-empty=1ms", "-o", "json")
+	b.fails("jobs: an earlier run failed", "--exit-when-empty=1ms", "-o", "json")
 }
 
 func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {

@@ -10,6 +10,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // control does for the package client what the API server and the operator do in a cluster.
@@ -22,7 +25,7 @@ type control struct {
 }
 
 // describe answers with the flows and pools, as far as a status is made from them.
-func (c *control) describe(w http.ResponseWriter, _ *http.Request) {
+func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 	var all struct {
 		Flows []v1alpha1.WorkPullingFlow `json:"flows"`
 		Pools []v1alpha1.WorkerPool      `json:"pools"`
@@ -32,8 +35,11 @@ func (c *control) describe(w http.ResponseWriter, _ *http.Request) {
 		var flow v1alpha1.WorkPullingFlow
 		flow.Name, flow.Spec.Queue.Type = planned.Name, planned.Spec.Queue.Type
 		flow.Spec.Suspend = cmp.Or(c.suspend[flow.Name], planned.Spec.Suspend)
-		if err := c.run.producers[flow.Name].QueueError(); err != nil {
-			flow.Status.Conditions = notReady(v1alpha1.ReasonLoadFailed, err.Error())
+		// A standby does not answer the status route.
+		if report, _ := c.run.producers[flow.Name].Report(r.Context()); report.GetState() == runtimeconfig.StateStandby {
+			for _, problem := range flowstate.FlowOf("", planned.WorkPullingFlow).Problems(report) {
+				flow.Status.Conditions, flow.Status.Problems = notReady(problem)
+			}
 		}
 		all.Flows = append(all.Flows, flow)
 	}
@@ -57,17 +63,19 @@ func (c *control) describePool(planned *poolPlan) v1alpha1.WorkerPool {
 		case unready == nil:
 			ready++
 		case !since.IsZero() && c.run.Clock.Since(since) > deafFor:
-			pool.Status.Conditions = notReady(v1alpha1.ReasonHandlerNotListening, "the app of "+w.name+" "+w.lacks(unready))
+			pool.Status.Conditions, pool.Status.Problems = notReady(podhealth.NotListening("the app of " + w.name + " " + w.lacks(unready)))
 		case exit != nil:
-			pool.Status.Conditions = notReady(v1alpha1.ReasonPodsFailing, "the app of "+w.name+" "+*exit)
+			pool.Status.Conditions, pool.Status.Problems = notReady(
+				flowstate.New(v1alpha1.ReasonPodsFailing, "the app of "+w.name+" "+*exit, "read the app's log and fix the cause"))
 		}
 	}
 	pool.Status.Replicas, pool.Status.Ready = pool.Spec.Replicas, &ready
 	return pool
 }
 
-func notReady(reason, message string) []metav1.Condition {
-	return []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: reason, Message: message}}
+func notReady(p flowstate.Problem) ([]metav1.Condition, []v1alpha1.Problem) {
+	ready := metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: p.Reason, Message: p.Message()}
+	return []metav1.Condition{ready}, []v1alpha1.Problem{p.ToAPI()}
 }
 
 // setSuspend returns the handler that suspends or resumes a flow until the end of the run.

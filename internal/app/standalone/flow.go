@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/manifest"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
@@ -62,6 +63,7 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 		TracerProvider:   r.TracerProvider,
 		// Only the owner of the data directory reaches the socket.
 		SocketAdministrator: submitter,
+		OnJobFailed:         func(f delivery.Failure, suppressed int) { r.Screen.jobFailed(flow.Name, f, suppressed) },
 		OnStranded: func(s queue.Summary) {
 			r.Screen.warn("Flow %s: %d jobs and %d dead letters wait in a queue of the same name and another id. "+
 				"If no other run uses it, adopt it: repeat this command with --queue-id %q",

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-logr/logr"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/manifest"
 	jobsource "github.com/workpulling/workpulling/internal/source"
@@ -46,7 +44,6 @@ type run struct {
 // returns nil after that, ErrDeadLetters, or what is wrong.
 func Run(ctx context.Context, options Options) error {
 	options.setDefaults()
-	options.Log = logr.New(failureSink{next: options.Log, screen: options.Screen})
 	set, err := manifest.Load(ctx, options.Manifests, options.Stdin)
 	if err != nil {
 		return err
@@ -193,13 +190,15 @@ func (r *run) conclude(cause error, left []Status) error {
 	r.Screen.show(left)
 	stored, letters := 0, int64(0)
 	for _, status := range left {
-		stored += status.Stored + status.InFlight
+		if status.Counted {
+			stored += status.Stored + status.InFlight
+		}
 		letters += status.DeadLetters
 		for _, s := range status.Sources {
 			letters += s.SetAside
 		}
 		if status.State == stateFailed && errors.Is(cause, errDone) {
-			cause = fmt.Errorf("flow %s is halted: %s", status.Flow, printable(status.Message))
+			cause = fmt.Errorf("%s: %s", status.Flow, printable(status.Message))
 		}
 	}
 	if stored > 0 {
@@ -241,13 +240,7 @@ func (r *run) statuses(ctx context.Context) []Status {
 	now := r.Clock.Now()
 	var out []Status
 	for _, flow := range r.plan.flows {
-		status := Status{Time: now, Flow: flow.Name, State: stateLoading}
-		if stats, err := r.producers[flow.Name].Stats(ctx); err == nil {
-			status = statusOf(flow.Name, now, stats)
-			status.PendingCallbacks, status.CallbackFailure = r.producers[flow.Name].Callbacks()
-		} else if err := r.producers[flow.Name].QueueError(); err != nil {
-			status.Message = err.Error()
-		}
+		status := r.status(ctx, flow, now)
 		status.Sources = r.sourceStatuses(flow.Name)
 		if r.paces[flow.Name] == nil {
 			r.paces[flow.Name] = &pace{}

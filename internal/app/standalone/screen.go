@@ -178,21 +178,29 @@ func clip(text string, width int) string {
 
 // line is the status of one flow for people.
 func line(s Status) string {
-	text := fmt.Sprintf("%s: %s, %d stored", s.Flow, label(s), s.Stored)
-	if deferred := nonZero("%d scheduled", s.Scheduled) + nonZero("%d blocked", s.Blocked); deferred != "" {
-		text += " (" + strings.TrimPrefix(deferred, ", ") + ")"
-	}
-	text += fmt.Sprintf(", %d in flight, %d confirmed%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
-		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
-	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
-	if s.Lost > 0 && s.State != stateFailed { // a failure's message names what was lost
-		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
+	text := s.Flow + ": " + label(s)
+	if s.Counted {
+		text += ", " + counts(s)
 	}
 	parts := []string{text, printable(s.Message), printable(s.Stall), printable(s.CallbackFailure)}
 	for _, source := range s.Sources {
 		parts = append(parts, source.String())
 	}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+}
+
+func counts(s Status) string {
+	text := fmt.Sprintf("%d stored", s.Stored)
+	if deferred := nonZero("%d scheduled", s.Scheduled) + nonZero("%d blocked", s.Blocked); deferred != "" {
+		text += " (" + strings.TrimPrefix(deferred, ", ") + ")"
+	}
+	text += fmt.Sprintf(", %d in flight, %d confirmed%s, %d dead letters, %.0f jobs/s, %d of %d workers ready",
+		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
+	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
+	if s.Lost > 0 {
+		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
+	}
+	return text
 }
 
 // nonZero formats a count that most flows do not have, after a comma. It is empty for 0.

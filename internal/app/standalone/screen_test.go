@@ -27,7 +27,7 @@ func TestOutputKeepsLinesWhole(t *testing.T) {
 func TestScreenOfALog(t *testing.T) {
 	var out bytes.Buffer
 	screen := &Screen{Out: &out}
-	status := Status{Flow: "f", State: stateRunning, Workers: 2}
+	status := Status{Flow: "f", Counted: true, State: stateRunning, Workers: 2}
 	screen.show([]Status{status})
 	screen.show([]Status{status}) // nothing has changed
 	status.Confirmed = 7
@@ -40,7 +40,7 @@ func TestScreenOfALog(t *testing.T) {
 func TestScreenOfATerminal(t *testing.T) {
 	var out bytes.Buffer
 	screen := &Screen{Out: &out, Live: true, Width: func() int { return 10 }}
-	screen.show([]Status{{Flow: "f"}, {Flow: "g"}})
+	screen.show([]Status{{Flow: "f", Counted: true}, {Flow: "g", Counted: true}})
 	out.Reset()
 	screen.say("hello")
 	if got := out.String(); got != "\x1b[2A\r\x1b[Jhello\nf: , 0 st…\ng: , 0 st…\n" {
@@ -52,7 +52,7 @@ func TestScreenOfAProgram(t *testing.T) {
 	var out, machine bytes.Buffer
 	screen := &Screen{Out: &out, Machine: &machine, Quiet: true}
 	screen.say("hello")
-	screen.show([]Status{{Time: time.Unix(1, 0).UTC(), Flow: "f", State: stateRunning, Confirmed: 3}})
+	screen.show([]Status{{Time: time.Unix(1, 0).UTC(), Flow: "f", Counted: true, State: stateRunning, Confirmed: 3}})
 	var got map[string]any
 	if err := json.Unmarshal(machine.Bytes(), &got); err != nil || got["flow"] != "f" || got["confirmed"] != 3.0 || got["deadLetters"] != 0.0 {
 		t.Errorf("%s: %v", machine.Bytes(), err)
@@ -80,7 +80,7 @@ func TestPace(t *testing.T) {
 func TestStillness(t *testing.T) {
 	var s stillness
 	running := func(stored int, cursor int64) []Status {
-		return []Status{{Flow: "f", State: stateRunning, Stored: stored, cursor: cursor, quiet: true}}
+		return []Status{{Flow: "f", Counted: true, State: stateRunning, Stored: stored, cursor: cursor, quiet: true}}
 	}
 	for i, step := range []struct {
 		second   int
@@ -93,7 +93,7 @@ func TestStillness(t *testing.T) {
 		{7, running(1, 2), false},
 		{8, running(0, 2), false},
 		{11, running(0, 2), false},
-		{13, []Status{{Flow: "f", State: stateLoading}}, false},
+		{13, []Status{{Flow: "f", Counted: true, State: stateLoading}}, false},
 		{14, running(0, 2), false},
 		{19, running(0, 2), true},
 	} {

@@ -1,12 +1,18 @@
 package standalone
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -16,6 +22,8 @@ type Status struct {
 	Flow string    `json:"flow"`
 	// State is Loading, Running, Suspended or Failed.
 	State string `json:"state"`
+	// Counted is false while the flow is loading or halted. The numbers of its jobs then mean nothing.
+	Counted bool `json:"counted"`
 	// Stored are jobs that no worker holds, InFlight those that one does.
 	Stored   int `json:"stored"`
 	InFlight int `json:"inFlight"`
@@ -43,6 +51,8 @@ type Status struct {
 	// WorkersReady are those whose app answers, of Workers.
 	WorkersReady int `json:"workersReady"`
 	Workers      int `json:"workers"`
+	// Problems are all that is wrong with the flow, the most urgent first.
+	Problems []flowstate.Problem `json:"problems,omitempty"`
 	// Message is what is wrong with the queue; empty while nothing is.
 	Message string `json:"message,omitempty"`
 	// Stall says why stored jobs do not move although the flow is running; empty while they do.
@@ -59,45 +69,52 @@ type Status struct {
 }
 
 const (
-	stateLoading   = "Loading"
-	stateRunning   = "Running"
-	stateSuspended = "Suspended"
-	stateFailed    = "Failed"
+	stateLoading = "Loading"
+	stateRunning = "Running"
+	stateFailed  = "Failed"
 )
 
+// status asks the producer of a flow.
+func (r *run) status(ctx context.Context, flow manifest.Flow, now time.Time) Status {
+	sidecar := r.producers[flow.Name]
+	stats, statsErr := sidecar.Stats(ctx)
+	report, err := sidecar.Report(ctx) // after Stats, so that it counts the callbacks of finished jobs
+	// The two differ if the queue was loaded in between, and a standby has only a report.
+	if err != nil || (statsErr != nil || uint64(stats.Epoch) != report.Epoch) && report.State != runtimeconfig.StateStandby {
+		return Status{Time: now, Flow: flow.Name, State: stateLoading}
+	}
+	return statusOf(flowstate.FlowOf("", flow.WorkPullingFlow), now, stats, report)
+}
+
 // statusOf translates the figures of a producer.
-func statusOf(flow string, now time.Time, stats endpoint.ProducerStats) Status {
+func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, report *protocolv1.FlowStats) Status {
 	s := Status{
-		Time: now, Flow: flow, State: string(stats.Phase), Message: stats.QueueMessage, QueueFormat: stats.QueueFormat,
+		Time: now, Flow: flow.Name, State: report.State, QueueFormat: stats.QueueFormat, Problems: flow.Problems(report),
+		PendingCallbacks: report.PendingCallbacks, CallbackFailure: report.CallbackMessage,
 		Stored: stats.BacklogJobs + stats.DelayedJobs, InFlight: stats.InFlight,
 		Confirmed: stats.Confirmed, DeadLetters: stats.DeadLetters, Lost: stats.LostVolatile, Redelivered: stats.Redelivered,
 		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
 		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots,
 	}
-	switch full := jobs.FullCause(stats); {
-	case s.State != stateRunning:
-	case stats.QueueFull:
-		s.Message += "; new jobs are refused until there is room, stored ones go on"
-	case full != nil: // a queue with room for small jobs only is rarely full when asked
-		s.Message = full.Error() + "; new jobs were refused within the last minute"
+	if s.State == runtimeconfig.StateStandby {
+		s.State = stateLoading
 	}
-	switch {
-	case stats.Failure != nil:
-		s.State, s.Message = stateFailed, string(stats.Failure.Stage)+": "+stats.Failure.Cause.Error()
+	s.Counted = runtimeconfig.HasCounts(s.State, uint64(stats.Epoch))
+	failure := flow.Failure(report)
+	if p := cmp.Or(flowstate.Blocking(flow.QueueProblem(report), failure), failure); p.Severity == v1alpha1.SeverityError {
+		s.Message = p.Message()
+	}
+	if s.State == stateRunning {
+		s.Stall = report.StallMessage
+	}
+	if stats.Failure != nil {
 		if len(stats.Failures) == 0 {
 			s.Message = "an earlier run failed, and the queue was not checked again: " + s.Message
 		}
 		if regressed, ok := errors.AsType[*queue.RegressedError](stats.Failure.Cause); ok {
 			s.Lost += regressed.Lost()
 		}
-		if !errors.Is(stats.Failure.Cause, queue.ErrUnsupportedFormat) {
-			s.Message += "; to load the queue again, change spec.recoverNonce in the manifest and restart"
-		}
-	case s.State == stateRunning && !stats.Intake.Dispatch:
-		s.State = stateSuspended
-	case s.State == stateRunning:
-		s.Stall = stats.Stall
 	}
 	return s
 }

@@ -1,11 +1,16 @@
 package standalone
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )
@@ -36,7 +41,7 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 		"cancelled":         {stats: delivery.Stats{Cancelled: 5}, done: true, line: "0 confirmed, 5 cancelled, 0 dead letters"},
 	} {
 		c.stats.Phase = delivery.PhaseRunning
-		status := statusOf("f", time.Time{}, endpoint.ProducerStats{Stats: c.stats, Intake: delivery.SetIntake{Dispatch: true}})
+		status := openFlow(endpoint.ProducerStats{Stats: c.stats, Intake: delivery.SetIntake{Dispatch: true}})
 		status.PendingCallbacks = c.callbacks
 		if status.done() != c.done {
 			t.Errorf("%s: done is %v", name, status.done())
@@ -48,20 +53,43 @@ func TestARunEndsOnlyWhenNoJobCanRunWithoutAPerson(t *testing.T) {
 }
 
 func TestTheStatusReportsRefusalsOfAFullQueue(t *testing.T) {
+	const full = "new jobs are refused, or were within the last minute: no room; add workers, or enlarge the file system of --data"
 	for name, c := range map[string]struct {
 		full        bool
 		fault, want string
 	}{
-		"full":          {full: true, fault: "no room", want: "no room; new jobs are refused until there is room, stored ones go on"},
-		"room again":    {want: "no room; new jobs were refused within the last minute"},
-		"another fault": {fault: "timeout", want: "timeout"},
+		"full":          {full: true, fault: "no room", want: full},
+		"room again":    {want: full},
+		"another fault": {fault: "timeout", want: "operations of the queue fail: timeout; check the queue's volume"},
 	} {
-		status := statusOf("f", time.Time{}, endpoint.ProducerStats{
+		status := openFlow(endpoint.ProducerStats{
 			Stats: delivery.Stats{Phase: delivery.PhaseRunning, QueueFull: c.full}, RecentlyFull: errors.New("no room"),
-			QueueAvailable: c.fault == "", QueueMessage: c.fault,
+			QueueMessage: c.fault,
 		})
 		if status.Message != c.want {
 			t.Errorf("%s: the message is %q, want %q", name, status.Message, c.want)
 		}
+	}
+}
+
+// openFlow returns the status of a flow that is not suspended.
+func openFlow(stats endpoint.ProducerStats) Status {
+	stats.Intake, stats.QueueAvailable = delivery.SetIntake{Open: true, Dispatch: true}, stats.QueueMessage == ""
+	return statusOf(flowstate.Flow{Name: "orders"}, time.Time{}, stats, jobs.Report(stats))
+}
+
+func TestAHaltedRunShowsNoCountsAndPromisesNothing(t *testing.T) {
+	var out strings.Builder
+	r := run{Options: Options{Screen: &Screen{Out: &out}}}
+	halted := openFlow(endpoint.ProducerStats{
+		Stats: delivery.Stats{Epoch: 1, BacklogJobs: 5}, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
+		Failure: &delivery.Failed{Stage: delivery.StageStore, Cause: errors.New("damaged")},
+	})
+	if err := r.conclude(context.Canceled, []Status{halted}); err != nil {
+		t.Fatal(err)
+	}
+	want := "orders: failed: the flow is halted: stage Store: damaged; remove the cause, then change spec.recoverNonce in the manifest and restart\n"
+	if diff := cmp.Diff(want, out.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

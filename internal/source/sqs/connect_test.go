@@ -38,7 +38,7 @@ func TestErrorCodesHaveAReason(t *testing.T) {
 		"KmsThrottled":                            runtimeconfig.SourceBrokerUnreachable,
 		"InvalidAddress":                          runtimeconfig.SourceMisconfigured,
 	} {
-		if got, _ := source.Diagnose(classify(&smithy.GenericAPIError{Code: code})); got != want {
+		if got, _, _ := source.Diagnose(classify(&smithy.GenericAPIError{Code: code})); got != want {
 			t.Errorf("%s has the reason %s, want %s", code, got, want)
 		}
 	}

@@ -41,7 +41,7 @@ var _ = Describe("Deletion", func() {
 		Eventually(flowCondition(ctx, namespace, flowName, v1alpha1.ConditionHasDeadLetters)).Should(Equal("True/JobsDeadLettered"))
 		Expect(env.Client.Delete(ctx, getFlow(ctx, namespace, flowName))).To(Succeed())
 		Eventually(readyMessage(ctx, namespace)).Should(And(
-			HavePrefix("Deleting: 3 jobs are not confirmed and 1 dead letters wait"), ContainSubstring("no worker is bound"), ContainSubstring("Discard")))
+			HavePrefix("Deleting: 3 jobs are not confirmed and 1 dead letter waits"), ContainSubstring("no worker is bound"), ContainSubstring("Discard")))
 		config := &corev1.ConfigMap{ObjectMeta: named(namespace, "orders-producer")}
 		Expect(exists(ctx, config)()).To(BeTrue())
 		Expect(config.Data["config.json"]).To(ContainSubstring(`"intake": "Draining"`))
@@ -57,7 +57,7 @@ var _ = Describe("Deletion", func() {
 		p.set(func(s *protocolv1.FlowStats) { s.InFlight = 1 })
 		Eventually(func() *int64 { return getFlow(ctx, namespace, flowName).Status.InFlight }).Should(HaveValue(Equal(int64(1))))
 		Expect(env.Client.Delete(ctx, getFlow(ctx, namespace, flowName))).To(Succeed())
-		Eventually(readyMessage(ctx, namespace)).Should(HavePrefix("DeletionRefused: 1 jobs are not confirmed"))
+		Eventually(readyMessage(ctx, namespace)).Should(HavePrefix("DeletionRefused: 1 job is not confirmed"))
 		config := &corev1.ConfigMap{ObjectMeta: named(namespace, "orders-producer")}
 		Expect(exists(ctx, config)()).To(BeTrue())
 		Expect(config.Data["config.json"]).To(ContainSubstring(`"intake": "Open"`))

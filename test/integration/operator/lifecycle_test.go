@@ -118,7 +118,7 @@ var _ = Describe("Stored jobs", func() {
 
 			i.producer.set(func(s *protocolv1.FlowStats) { s.BacklogJobs, s.DeadLetters = 0, 1 })
 			awaitGone(ctx, i.pool)
-			Eventually(readyMessage(ctx, i.namespace)).Should(ContainSubstring(": 1 dead letters wait"))
+			Eventually(readyMessage(ctx, i.namespace)).Should(ContainSubstring(": 1 dead letter waits"))
 			i.producer.set(func(s *protocolv1.FlowStats) { s.DeadLetters = 0 })
 			awaitGone(ctx, i.flow)
 			for _, name := range []string{"orders-producer-anchor", "orders-producer-cascade", "packers-worker-anchor", "packers-worker-cascade"} {

@@ -1,0 +1,45 @@
+package v1alpha1
+
+// Severity ranks a Problem.
+//
+// +kubebuilder:validation:Enum=Error;Warning;Transient
+type Severity string
+
+const (
+	// SeverityError means that the object does not work until a person acts.
+	SeverityError Severity = "Error"
+	// SeverityWarning means that the object works, but needs a person.
+	SeverityWarning Severity = "Warning"
+	// SeverityTransient means that the problem should end by itself.
+	SeverityTransient Severity = "Transient"
+)
+
+// Problem holds the parts of a condition's message, so that programs need not parse it.
+type Problem struct {
+	// reason is one of the reasons of conditions.
+	//
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=64
+	Reason string `json:"reason,omitempty"`
+
+	// severity is Error if the object does not work until a person acts, Warning if
+	// it works but needs a person, and Transient if the problem should end by itself.
+	//
+	// +required
+	Severity Severity `json:"severity,omitempty"`
+
+	// cause says what is wrong.
+	//
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Cause string `json:"cause,omitempty"`
+
+	// remedy says what to do, if that is known.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Remedy string `json:"remedy,omitempty"`
+}

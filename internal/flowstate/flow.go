@@ -1,0 +1,105 @@
+package flowstate
+
+import (
+	"fmt"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// Flow holds the settings that remedies depend on.
+type Flow struct {
+	// Namespace is empty in a standalone run.
+	Namespace, Name string
+	Queue           v1alpha1.QueueType
+	// Secret and SecretKey name the connection string of a PostgreSQL queue.
+	Secret, SecretKey string
+}
+
+// FlowOf returns the settings of an object. namespace is empty in a standalone run.
+func FlowOf(namespace string, flow *v1alpha1.WorkPullingFlow) Flow {
+	f := Flow{Namespace: namespace, Name: flow.Name, Queue: flow.Spec.Queue.Type}
+	if flow.Spec.Queue.IsShared() && namespace != "" {
+		ref := flow.Spec.Queue.PostgreSQL.ConnectionSecretRef
+		f.Secret, f.SecretKey = ref.Name, ref.Key
+	}
+	return f
+}
+
+// FlowOfDocument returns the settings in a producer's configuration.
+func FlowOfDocument(d runtimeconfig.Producer) Flow {
+	f := Flow{Name: d.Flow, Queue: v1alpha1.QueueType(d.QueueType), Secret: d.QueueSecret, SecretKey: d.QueueKey}
+	if d.OperatorAddress != "" {
+		f.Namespace = d.Namespace
+	}
+	return f
+}
+
+// Command returns a command line for the flow's namespace, in backquotes.
+func (f Flow) Command(line string) string {
+	return "`" + line + f.Either(" -n "+f.Namespace, "") + "`"
+}
+
+// Either returns the text for a cluster or that for a standalone run.
+func (f Flow) Either(cluster, standalone string) string {
+	if f.Namespace == "" {
+		return standalone
+	}
+	return cluster
+}
+
+// PatchCommand returns the command that sets a field of the flow's spec to a JSON value.
+func (f Flow) PatchCommand(field, value string) string {
+	return fmt.Sprintf("`kubectl patch wpf -n %s %s --type merge -p '{\"spec\": {%q: %s}}'`", f.Namespace, f.Name, field, value)
+}
+
+// Problems returns all that a producer's report shows, the most urgent first.
+func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
+	queue, failure := f.QueueProblem(s), f.Failure(s)
+	blocking := Blocking(queue, failure)
+	if s.GetState() == runtimeconfig.StateFailed || !loaded(s) {
+		return List(blocking) // the rest of the report is missing or out of date
+	}
+	all := []Problem{blocking, failure, f.Stall(s)}
+	for _, source := range s.GetSources() {
+		all = append(all, f.sourceFailure(source))
+	}
+	all = append(all, f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s), f.Connection(s))
+	for _, source := range s.GetSources() {
+		all = append(all, setAside(source))
+	}
+	return List(all...)
+}
+
+func loaded(s *protocolv1.FlowStats) bool {
+	return s.GetState() != runtimeconfig.StateLoading && s.GetState() != runtimeconfig.StateStandby
+}
+
+// Blocking chooses between the problem of a queue and a failure, to say why a flow takes no jobs.
+func Blocking(queue, failure Problem) Problem {
+	switch {
+	case !failure.Found(), failure.Reason == v1alpha1.ReasonConfirmFailed:
+		return queue
+	// These say more than the failed load that they lead to.
+	case queue.Reason == v1alpha1.ReasonQueueLocked, queue.Reason == v1alpha1.ReasonQueueForeign,
+		queue.Reason == v1alpha1.ReasonInsufficientMemory && failure.Reason == v1alpha1.ReasonLoadFailed:
+		return queue
+	}
+	return failure
+}
+
+// InReport reports whether Problems decides on a reason. A producer's answer then replaces what
+// the operator last wrote.
+func InReport(reason string) bool {
+	switch reason {
+	case v1alpha1.ReasonConnectionSecretMissing, v1alpha1.ReasonQueueForeign, v1alpha1.ReasonQueueLocked,
+		v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonQueueFull, v1alpha1.ReasonStoreUnavailable, v1alpha1.ReasonQueueLoading,
+		v1alpha1.ReasonLoadFailed, v1alpha1.ReasonQueueFormatUnsupported, v1alpha1.ReasonQueueRegressed, v1alpha1.ReasonProtocolViolation,
+		v1alpha1.ReasonJobsStalled, v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed,
+		v1alpha1.ReasonJobsDeadLettered:
+		return true
+	}
+	_, found := failedWrites[reason]
+	return found
+}

@@ -1,0 +1,96 @@
+package flowstate
+
+import (
+	"fmt"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// Startable returns how many of the jobs that no worker holds could start now or shortly. It leaves
+// out the jobs that are scheduled for later, and those that keys or limits hold back. A producer of
+// the first release reports no wanted slots, and its whole backlog counts.
+func Startable(s *protocolv1.FlowStats) int64 {
+	if s.GetJobs() == nil {
+		return s.GetBacklogJobs()
+	}
+	return max(s.Jobs.WantedSlots-s.InFlight, 0)
+}
+
+// Stall says why stored jobs do not move although workers are bound.
+func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
+	if s.GetStallMessage() == "" {
+		return Problem{}
+	}
+	remedy := "look at the waiting jobs with " + f.Command("workpulling jobs list "+f.Name)
+	if s.GetJobs().GetBlockedKeys() > 0 {
+		remedy = "see " + f.ListDeadLetters()
+	}
+	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
+}
+
+// ListDeadLetters returns the command that lists the flow's dead letters.
+func (f Flow) ListDeadLetters() string { return f.Command("workpulling dead-letters list " + f.Name) }
+
+// BlockedKeys says that strictly ordered jobs wait behind dead letters.
+func (f Flow) BlockedKeys(s *protocolv1.FlowStats) Problem {
+	n := s.GetJobs().GetBlockedKeys()
+	if n == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysBlocked, "the jobs of "+Count(n, "key", "keys")+" wait behind a dead letter",
+		"find those with "+f.ListDeadLetters()+" and redrive or drop them, or set spec.keys.deadLetterPolicy to Skip")
+}
+
+// DeadLetters says that jobs wait for a person's decision.
+func (f Flow) DeadLetters(s *protocolv1.FlowStats) Problem {
+	if s.GetDeadLetters() == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonJobsDeadLettered, Count(s.GetDeadLetters(), "job is a dead letter", "jobs are dead letters"),
+		"read why with "+f.ListDeadLetters()+", then redrive or drop")
+}
+
+// BacklogFull says that waiting jobs keep new ones out.
+func BacklogFull(s *protocolv1.FlowStats) Problem {
+	switch {
+	case !s.GetBacklogFull() || s.GetBacklogJobs() == 0:
+		return Problem{}
+	case Startable(s) == 0:
+		return Warning(v1alpha1.ReasonBacklogFull, "the backlog is full of scheduled or blocked jobs, so submitters have to wait", "raise spec.backlog")
+	}
+	return Warning(v1alpha1.ReasonBacklogFull, "the backlog is full, so submitters have to wait", "add workers, or raise spec.backlog")
+}
+
+// Callback says that the receiver of outcomes does not accept them.
+func Callback(s *protocolv1.FlowStats) Problem {
+	if s.GetCallbackMessage() == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonCallbackFailed, s.GetCallbackMessage(), "repair the receiver, or correct spec.callback.url").
+		Causing("the callback fails, so outcomes are kept and sent again")
+}
+
+func (f Flow) sourceFailure(s *protocolv1.SourceStatus) Problem {
+	switch s.GetReason() {
+	case runtimeconfig.SourceReading, runtimeconfig.SourceConnecting, runtimeconfig.SourcePaused:
+		return Problem{}
+	}
+	p := New(s.GetReason(), s.GetCause(), s.GetRemedy())
+	if p.Cause == "" {
+		p = ofReleasedMessage(s.GetReason(), s.GetMessage())
+	}
+	if p.Remedy == "" && f.Namespace != "" {
+		p.Remedy = "see " + f.Command("kubectl describe jobsource "+s.GetName())
+	}
+	return p.Causing("source " + s.GetName() + " does not read")
+}
+
+func setAside(s *protocolv1.SourceStatus) Problem {
+	if s.GetSetAside() <= 0 {
+		return Problem{}
+	}
+	cause := fmt.Sprintf("source %s has set %s aside: %s", s.GetName(), Count(s.GetSetAside(), "message", "messages"), s.GetSetAsideMessage())
+	return Warning(v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
+}

@@ -1,0 +1,54 @@
+package flowstate
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+// The operators, producers and sources of the releases 6f75045 and f4f183ce send messages only.
+// This file reads those, so a new reason does not belong here.
+
+// endsWithRemedy are the reasons whose message ends with a clause that says what to do.
+var endsWithRemedy = []string{
+	v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonVolumePending, v1alpha1.ReasonInsufficientMemory,
+	v1alpha1.ReasonPodsFailing, v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonServiceAccountNotFound,
+	v1alpha1.ReasonServiceAccountNotAllowed, v1alpha1.ReasonConnectionSecretMissing, v1alpha1.ReasonQueueFull,
+	v1alpha1.ReasonDeleting, v1alpha1.ReasonDeletionRefused, v1alpha1.ReasonAutoscalerAmbiguous, v1alpha1.ReasonKeysBlocked,
+	v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed, v1alpha1.ReasonJobsDeadLettered,
+	runtimeconfig.SourceCredentialsRefused, runtimeconfig.SourceSecretMissing, runtimeconfig.SourceQueueNotFound,
+	runtimeconfig.SourceBrokerUnreachable, runtimeconfig.SourceTLSFailed, runtimeconfig.SourceNeedsStrictKeys,
+}
+
+func ofReleasedMessage(reason, message string) Problem {
+	if i := strings.LastIndex(message, "; "); i > 0 && slices.Contains(endsWithRemedy, reason) {
+		return New(reason, message[:i], message[i+2:])
+	}
+	return New(reason, cmp.Or(message, reason), "")
+}
+
+// releasedWarnings are the reasons that need a person although the object is ready.
+var releasedWarnings = []string{
+	v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed, v1alpha1.ReasonJobsDeadLettered,
+	v1alpha1.ReasonJobsStranded, v1alpha1.ReasonQueueStartedEmpty, v1alpha1.ReasonStandbyOutdated, v1alpha1.ReasonWorkersOutdated,
+	v1alpha1.ReasonVolumeResizeRefused, v1alpha1.ReasonAutoscalerAmbiguous,
+}
+
+func ofReleasedConditions(conditions []metav1.Condition) (problems []Problem) {
+	ready := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady)
+	if ready != nil && (ready.Status != metav1.ConditionTrue || ready.Reason == v1alpha1.ReasonJobsStalled) {
+		problems = append(problems, ofReleasedMessage(ready.Reason, ready.Message))
+	}
+	for _, c := range conditions {
+		if slices.Contains(releasedWarnings, c.Reason) {
+			problems = append(problems, ofReleasedMessage(c.Reason, c.Message).AsWarning())
+		}
+	}
+	return problems
+}

@@ -1,0 +1,140 @@
+package producer
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/go-logr/logr"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// Pace of the reports: one a second, on change, another one when jobs begin to wait, and one in a while so that the operator knows that it is
+// not stale (flowstats.FreshFor).
+const (
+	reportEvery      = time.Second
+	reportAtLeast    = 5 * time.Second
+	reportSendLimit  = 10 * time.Second
+	reportRetryFirst = time.Second
+	reportRetryLast  = 10 * time.Second
+)
+
+// leaderSearch is how long one session dials for the operator's leader, about once a second. The Service leads to any replica, also to one on
+// a lost node, and only the leader listens: with one dial a session, a flow would be unheard for a minute by bad luck. It is shorter than
+// reportRetryLast, after which a session counts as one that worked.
+const leaderSearch = 8 * time.Second
+
+// reporter pushes the flow's figures to the operator. Nothing waits for it.
+type reporter struct {
+	log      logr.Logger
+	document func() (runtimeconfig.Producer, string)
+	member   *member
+	caFile   string
+	token    string
+}
+
+// run reports until ctx ends.
+func (r *reporter) run(ctx context.Context) {
+	wait := reportRetryFirst
+	complained := false
+	for ctx.Err() == nil {
+		began := time.Now() //nolint:forbidigo // pacing of reports
+		err := r.session(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if time.Since(began) > reportRetryLast { //nolint:forbidigo // pacing of reports
+			wait, complained = reportRetryFirst, false
+		}
+		if err != nil && !complained {
+			complained = true
+			r.log.Info("The operator gets no reports; jobs are not affected", "cause", err.Error())
+		}
+		pause := time.Duration(float64(wait) * (0.75 + rand.Float64()/2))
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+		wait = min(2*wait, reportRetryLast)
+	}
+}
+
+// session reports over one stream until that breaks, or the operator's address changes.
+func (r *reporter) session(ctx context.Context) error {
+	document, _ := r.document()
+	address, host := document.OperatorAddress, document.OperatorHost
+	if address == "" {
+		return nil
+	}
+	peer := transport.Peer{Address: address, TLS: transport.ClientTLS(transport.OperatorCA(r.caFile), host), TokenFile: r.token}
+	conn, err := peer.Connect()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	search := time.AfterFunc(leaderSearch, cancel)
+	stream, err := protocolv1.NewFlowStatsCollectorClient(conn).Report(ctx, grpc.WaitForReady(true))
+	search.Stop()
+	if err != nil {
+		return err
+	}
+	broken := make(chan error, 1)
+	go func() {
+		for {
+			ack, err := stream.Recv()
+			if err != nil {
+				broken <- err
+				return
+			}
+			if p := r.member.producer(); p != nil && ack.GetWatermark() != "" {
+				// A Local queue with another secret is a replaced volume, which the operator reports.
+				p.CheckWatermark(delivery.WatermarkSeen{Watermark: ack.GetWatermark(), Trusted: r.member.shared})
+			}
+		}
+	}()
+	return r.push(ctx, stream, broken, cancel, address)
+}
+
+func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollector_ReportClient, broken <-chan error, cancel func(), address string) error {
+	ticker := time.NewTicker(reportEvery)
+	defer ticker.Stop()
+	var last *protocolv1.FlowStats
+	var sent time.Time
+	waiting := r.member.waiting
+	for {
+		document, hash := r.document()
+		if document.OperatorAddress != address {
+			return nil
+		}
+		if next, err := r.member.report(ctx, document, hash); err == nil {
+			now := time.Now() //nolint:forbidigo // pacing of reports
+			if now.Sub(sent) >= reportAtLeast || !proto.Equal(last, next) {
+				limit := time.AfterFunc(reportSendLimit, cancel)
+				err := stream.Send(next)
+				limit.Stop()
+				if err != nil {
+					return err
+				}
+				last, sent = next, now
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-broken:
+			return err
+		case <-ticker.C:
+			waiting = r.member.waiting
+		case <-waiting:
+			waiting = nil // until the next tick: a flow with too few workers is no stream of reports
+		}
+	}
+}
