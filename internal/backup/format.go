@@ -29,7 +29,11 @@ const (
 
 	// maxLineBytes has room for the largest payload in base64 and all other members.
 	maxLineBytes = protocol.MaxPayloadBytes/3*4 + 1<<20
-	bufferBytes  = 256 << 10
+	// maxLineTokens bounds every list and map of a line, also in unknown members. The largest job
+	// has about 400 JSON tokens; the rest is room for later releases.
+	maxLineTokens = 10_000
+
+	bufferBytes = 256 << 10
 )
 
 // ErrInvalid is wrapped by every error about the content of an export.

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -101,10 +102,26 @@ func (r *reader) scan() (bool, error) {
 	}
 	for r.number++; r.lines.Scan(); r.number++ {
 		if r.text = bytes.Trim(r.lines.Bytes(), " \t\r"); len(r.text) > 0 {
-			return true, nil
+			return true, r.checkTokens()
 		}
 	}
 	return false, r.inputError()
+}
+
+// checkTokens refuses a line before it is decoded, because the three bytes of an empty attempt
+// would take over a hundred in memory. It leaves syntax errors to the decoding.
+func (r *reader) checkTokens() error {
+	if bytes.Count(r.text, []byte{','}) < maxLineTokens/10 { // spares usual lines a second pass
+		return nil
+	}
+	tokens := jsontext.NewDecoder(bytes.NewBuffer(r.text))
+	for range maxLineTokens + 1 {
+		if _, err := tokens.ReadToken(); err != nil {
+			return nil //nolint:nilerr // decoding stops at the same token
+		}
+	}
+	return r.invalid("more than %d JSON tokens at %.100q, so the file is damaged or no export; export it again",
+		maxLineTokens, tokens.StackPointer())
 }
 
 func (r *reader) inputError() error {
