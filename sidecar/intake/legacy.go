@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -52,7 +53,7 @@ func (d *decoded) legacyJob() (protocol.Job, bool) {
 		return protocol.Job{}, false
 	case d.binary != nil:
 		e, media = legacyBinary(d.binary, d.raw), defaultContentType
-	case !legacyStructured(d.raw, &e):
+	case !fewScalarAttributes(d.raw) || !legacyStructured(d.raw, &e):
 		return protocol.Job{}, false
 	}
 	if e.SpecVersion() != specVersion || e.Validate() != nil {
@@ -72,6 +73,30 @@ func (d *decoded) legacyJob() (protocol.Job, bool) {
 	}
 	job := protocol.Job{MessageID: eventID(e.Source(), e.ID()), Headers: headers, Payload: bytes.Clone(e.Data())}
 	return job, job.Validate(0) == nil
+}
+
+// maxLegacyMembers is far above protocol.MaxHeaders, because null and empty members made no header.
+const maxLegacyMembers = 1000
+
+// fewScalarAttributes reports whether the first release could have stored an event of this shape.
+// The SDK builds every array and object before it refuses them, at many times their size.
+func fewScalarAttributes(raw []byte) bool {
+	tokens := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if _, err := tokens.ReadToken(); err != nil {
+		return false
+	}
+	for range maxLegacyMembers {
+		name, err := tokens.ReadToken()
+		if err != nil || name.Kind() == '}' {
+			return err == nil
+		}
+		isData := name.String() == "data"
+		value, err := tokens.ReadValue()
+		if err != nil || !isData && (value.Kind() == '{' || value.Kind() == '[') {
+			return false
+		}
+	}
+	return false
 }
 
 // spacedBase64 matches white space that the SDK can trip over and that the first release skipped.
