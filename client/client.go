@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/clock"
@@ -24,6 +26,8 @@ type Client struct {
 	clock   clock.WithTicker
 	// namespace is empty for a standalone run.
 	namespace string
+	// adminDeniedAt is when the caller was last denied the admin role, or nil.
+	adminDeniedAt atomic.Pointer[time.Time]
 }
 
 // backend is a cluster or a standalone run. Its errors are of the type *Error.
@@ -33,6 +37,8 @@ type backend interface {
 	setSuspended(ctx context.Context, flow string, suspended bool) error
 	// user returns the name of the caller.
 	user(ctx context.Context) (string, error)
+	// deniesAdmin reports whether the caller lacks the right to use the admin role.
+	deniesAdmin(ctx context.Context) (bool, error)
 	// send sends a request to the flow's producer with the rights of a role.
 	send(flow string, role access.Role, request *http.Request) (*http.Response, error)
 	// reset makes the next request to a flow use a new connection and token.

@@ -215,10 +215,14 @@ func (f *Flow) RunNow(ctx context.Context, id, reason string) error {
 
 // onOwnJob is onJob for what a submitter may do to its own jobs, and an admin to all.
 func (f *Flow) onOwnJob(ctx context.Context, id string, r request) (Content, error) {
-	r.role = access.Submitter
+	role, err := f.client.ownerRole(ctx)
+	if err != nil {
+		return Content{}, err
+	}
+	r.role = role
 	content, err := f.onJob(ctx, id, r)
-	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "forbidden" {
-		r.role = access.Admin
+	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "forbidden" && role != access.Admin {
+		r.role = access.Admin // its refusal names the command that grants the role
 		return f.onJob(ctx, id, r)
 	}
 	return content, err

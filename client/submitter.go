@@ -194,12 +194,16 @@ func (l *line) take(answer lineAnswer) error {
 
 // postLines sends lines as one stream and passes the answers on. answers has room for all of them.
 func (f *Flow) postLines(ctx context.Context, lines []*line, answers chan<- lineAnswer) error {
+	role, err := f.client.ownerRole(ctx)
+	if err != nil {
+		return err
+	}
 	parts := make([][]byte, len(lines))
 	for i, l := range lines {
 		parts[i] = l.raw
 	}
 	response, err := f.open(ctx, request{
-		role: access.Submitter, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson",
+		role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson",
 		body: bytes.NewReader(bytes.Join(parts, nil)),
 	})
 	if err != nil {

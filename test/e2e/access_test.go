@@ -116,6 +116,21 @@ var _ = Describe("The roles of people", Label("access"), func() {
 		Expect(b.connect(ada, "").Flow("with-app").Status(ctx)).To(HaveField("LiveError", BeNil()))
 		Expect(b.forwardAs(ctx, ada, "workpulling-admin", b.pods(ctx, "bad-failing")[0])).To(MatchError(ContainSubstring("cannot create resource")))
 
+		By("keeping submitters from the jobs of admins, also after a repeat")
+		shared, known := wpclient.SubmitOptions{Source: "team"}, Equal(wpclient.SubmitCounts{Known: 1})
+		Expect(admin.Submit(ctx, job("admin"), shared)).To(once)
+		Expect(sam.Submit(ctx, job("admin"), shared)).To(known)
+		for _, id := range []string{"team|admin", foreign} {
+			Expect(sam.Cancel(ctx, id, "")).Error().To(forbidden("--clusterrole=workpulling-admin"))
+			Expect(sam.Result(ctx, id)).Error().To(forbidden("--clusterrole=workpulling-admin"))
+			Expect(admin.Cancel(ctx, id, "")).To(Equal(wpclient.Cancellation{Cancelled: 1}))
+		}
+
+		By("recognizing what an admin submitted through the submitter's account, as released clients do")
+		Expect(b.connect(ada, "workpulling-submitter").Flow("bad-failing").Submit(ctx, job("earlier"), none)).To(once)
+		Expect(admin.Submit(ctx, job("earlier"), none)).To(known)
+		Expect(admin.Cancel(ctx, "earlier", "")).To(Equal(wpclient.Cancellation{Cancelled: 1}))
+
 		By("exporting with a backup account of one's own, without a role")
 		bob, as := b.person(ctx, "bob", ""), " --serviceaccount="+b.namespace+":"
 		for _, command := range []string{
