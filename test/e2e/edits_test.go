@@ -119,7 +119,7 @@ func (b *bed) edit(ctx context.Context, object, patch string) {
 }
 
 var _ = Describe("An upgrade", Label("elastic"), Serial, func() {
-	It("of the operator and of the sidecar replaces no pod, before updatePolicy says so", func(ctx context.Context) {
+	It("of the operator and of the sidecar replaces no pod, before updatePolicy says so", Label("operator-upgrade"), func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, slow)
 		b.near(ctx)
@@ -133,10 +133,11 @@ var _ = Describe("An upgrade", Label("elastic"), Serial, func() {
 		operators := b.operatorPods(ctx)
 		name, err := kubectl.Get(ctx, "-n", harness.SystemNamespace, "get", "pod", operators[0].name, "-o", "jsonpath={.status.containerStatuses[0].image}")
 		Expect(err).NotTo(HaveOccurred())
-		repository, found := strings.CutSuffix(name, images.Tag)
-		Expect(found).To(BeTrue(), name)
+		// The status has the node's full name of the image, with any one of its tags.
+		Expect(name).To(ContainSubstring(images.Repository + ":"))
+		repository := name[:strings.LastIndex(name, ":")+1]
 		for _, node := range b.nodes(ctx) {
-			Expect(cluster(ctx, "ctr", node, "--", "--namespace=k8s.io", "images", "tag", name, repository+next.Tag)).To(Succeed())
+			Expect(cluster(ctx, "ctr", node, "--", "--namespace=k8s.io", "images", "tag", repository+images.Tag, repository+next.Tag)).To(Succeed())
 		}
 		Expect(kubectl.Install(ctx, root, next)).To(Succeed())
 		DeferCleanup(func(ctx context.Context) { Expect(kubectl.Install(ctx, root, images)).To(Succeed()) }, NodeTimeout(4*time.Minute))

@@ -166,8 +166,10 @@ var _ = Describe("An outage", Label("outage"), Serial, func() {
 		b.settled(ctx, "documents")
 	}, SpecTimeout(15*time.Minute))
 
-	It("that ends with an older etcd loses no job", func(ctx context.Context) {
+	It("that ends with an older etcd loses no job", Label("etcd-restore"), func(ctx context.Context) {
 		working(ctx)
+		b.bound(ctx, 3)
+		known := b.podsOf(ctx, "workpulling.dev/role=worker")[0]
 		snapshot := filepath.Join(GinkgoT().TempDir(), "snapshot")
 		Expect(cluster(ctx, "snapshot", "save", snapshot)).To(Succeed())
 		old := b.podsOf(ctx, "workpulling.dev/flow=documents")
@@ -175,7 +177,7 @@ var _ = Describe("An outage", Label("outage"), Serial, func() {
 		By("scaling the pool, and replacing a worker and the producer, which the snapshot does not know")
 		b.scale(ctx, 5)
 		Eventually(b.pods).WithContext(ctx).WithArguments("documents").Should(HaveLen(5))
-		Expect(b.get(ctx, "delete", "pod", b.podsOf(ctx, "workpulling.dev/role=worker")[0].name, "--grace-period=0", "--force")).Error().NotTo(HaveOccurred())
+		Expect(b.get(ctx, "delete", "pod", known.name, "--grace-period=0", "--force")).Error().NotTo(HaveOccurred())
 		Expect(b.get(ctx, "delete", "pod", "documents-producer-0", "--grace-period=0", "--force")).Error().NotTo(HaveOccurred())
 		Eventually(b.pods).WithContext(ctx).WithArguments("documents").Should(HaveLen(5))
 		b.bound(ctx, 5)
