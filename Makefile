@@ -44,7 +44,7 @@ MINUTES ?= 2
 ARGS ?=
 NODES ?= 1
 TIMEOUT ?= 45m
-RELEASE ?= 6f750452af354ada396295f6a1c0d2568180b71d
+RELEASE ?= f4f183cee63470f14a292d60334d04ee01fe63ac
 
 ##@ Use
 
@@ -167,10 +167,10 @@ test-e2e: cluster-bin $(HELM) ## Run the end-to-end tests on a real local Kubern
 
 .PHONY: test-upgrade
 test-upgrade: cluster-bin $(HELM) ## Upgrade from a release and roll back with Helm, under load on a real local Kubernetes (RELEASE=commit, FOCUS=release or charts)
-	@hack/setup.sh cluster postgres buildah
+	@hack/setup.sh cluster postgres registry buildah
 	@release=$$(hack/released.sh $(RELEASE)); \
 		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "upgrade tests" \
-		go test -v -tags e2e -count=1 -timeout 0 ./test/upgrade -ginkgo.v -ginkgo.timeout=3h -ginkgo.fail-on-empty -ginkgo.label-filter='$(FOCUS)' -release="$$release"
+		go test -v -tags e2e -count=1 -timeout 0 ./test/upgrade -ginkgo.v -ginkgo.timeout=3h -ginkgo.fail-on-empty -ginkgo.label-filter='$(FOCUS)' -release="$$release" $(ARGS)
 
 .PHONY: test-oldest-kubernetes
 test-oldest-kubernetes: ## Run the integration tests on the oldest supported Kubernetes (needs micromamba or conda)

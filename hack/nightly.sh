@@ -3,7 +3,7 @@
 # ten minutes of killed processes in each of the crash tests, memory limits, a soak (the main job
 # with many documents and some kills), race tests, benchmarks, chaos, the local
 # cluster's own faults, the whole integration and end-to-end suites, and the tests of
-# monitoring, installation, upgrades and other versions of Kubernetes and Helm.
+# monitoring, installation, upgrades from each release and other versions of Kubernetes and Helm.
 # A step that is done for this commit
 # is not done again, so a run that was broken off goes on where it was. After each
 # step, docs/reliability.md says which steps have passed. The mutants, the fuzzers,
@@ -19,6 +19,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 commit=$(git rev-parse --short=12 HEAD)
 state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly/$commit
+first_release=6f750452af354ada396295f6a1c0d2568180b71d
 page=docs/reliability.md
 seeds=${SEEDS:-1000000}
 chunk=${CHUNK:-50000}
@@ -72,7 +73,10 @@ once sources make test-sources
 once console make test-console
 once monitoring make test-monitoring
 once install make test-install
+once compat make compat
+once compat-first-release make compat RELEASE="$first_release"
 once upgrade make test-upgrade
+once upgrade-first-release make test-upgrade RELEASE="$first_release" FOCUS=release
 once oldest-kubernetes make test-oldest-kubernetes
 once helm4 make test-helm4
 once queue-bench go run -C test/bench/queue . -dir "$state"

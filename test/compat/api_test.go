@@ -12,7 +12,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// allowedChanges are beginnings of apidiff messages, each with the reason why programs keep working.
+// allowedChanges are beginnings of apidiff messages about the first release, each with the reason why
+// programs keep working.
 var allowedChanges = []string{
 	// A corrected result: the CRD has always allowed payloads of 16 MiB.
 	"./runtime/protocol.MaxPayloadBytes: value changed from 8388608 to 16777216",
@@ -71,7 +72,8 @@ func TestGoAPIHasNoIncompatibleChange(t *testing.T) {
 	before, after := importablePackages(t, released), importablePackages(t, current)
 	followMovedTypes(before, after)
 	for _, change := range apidiff.ModuleChanges(before, after).Changes {
-		allowed := slices.ContainsFunc(allowedChanges, func(prefix string) bool { return strings.HasPrefix(change.Message, prefix) })
+		allowed := released.isFirstRelease() &&
+			slices.ContainsFunc(allowedChanges, func(prefix string) bool { return strings.HasPrefix(change.Message, prefix) })
 		if !change.Compatible && !allowed {
 			t.Error(change.Message)
 		}

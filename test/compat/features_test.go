@@ -3,11 +3,9 @@
 package compat
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"testing"
@@ -17,23 +15,16 @@ import (
 	"github.com/onsi/gomega"
 	"github.com/onsi/gomega/gbytes"
 	bolt "go.etcd.io/bbolt"
-
-	"github.com/workpulling/workpulling/internal/backup"
 )
 
-// retry is what this tree stores about a failed job, and the release does not know.
+const longBackOff = "redelivery: {backoff: {initialMilliseconds: 3600000, maxMilliseconds: 3600000}}"
+
+// retry is what this tree stores about a failed job, and the first release does not know.
 type retry struct{ submitter, backOff, history bool }
 
 // retries exports the queue with this tree's program.
 func (i installation) retries(t *testing.T) (retries []retry) {
-	cmd := i.command(t, current, 0, "queue", "export", "orders", "-o", "-")
-	cmd.Stderr = t.Output()
-	export, err := cmd.Output()
-	must(t, err)
-	_, snapshot, err := backup.Read(bytes.NewReader(export))
-	must(t, err)
-	for r, err := range snapshot.Records {
-		must(t, err)
+	for _, r := range contentsOf(t, i.export(t, current)).Records {
 		retries = append(retries, retry{r.Submitter != "", time.Until(r.Schedule.NotBefore) > time.Minute, len(r.History) > 0})
 	}
 	return retries
@@ -62,7 +53,7 @@ func TestRetriesSurviveRollbackAndUpgrade(t *testing.T) {
 		for _, signal := range []os.Signal{os.Interrupt, os.Kill} {
 			t.Run(fmt.Sprint(kind, " ", signal), func(t *testing.T) {
 				g, flow := gomega.NewWithT(t), install(t, kind)
-				flow.spec = "redelivery: {backoff: {initialMilliseconds: 3600000, maxMilliseconds: 3600000}}"
+				flow.spec = longBackOff
 				outage, whole := filepath.Join(flow.dir, outageFile), []retry{{true, true, true}, {true, true, true}}
 				must(t, os.WriteFile(outage, nil, 0o600))
 				r := flow.start(t, current, 1)
@@ -78,16 +69,21 @@ func TestRetriesSurviveRollbackAndUpgrade(t *testing.T) {
 				}
 				r.expectUnchanged(jobs)
 				r.stop(os.Interrupt)
-				if kind == "Local" && signal == os.Kill { // the release has applied the journal without them
+				if released.isFirstRelease() && kind == "Local" && signal == os.Kill { // it has applied the journal without them
 					whole = make([]retry, 2)
 				}
 				g.Expect(flow.retries(t)).To(gomega.Equal(whole))
 
 				must(t, os.Remove(outage))
 				r = flow.start(t, released, 1)
+				if !released.isFirstRelease() { // only the first ignores the back-off
+					for _, j := range jobs {
+						r.call(http.MethodPost, j.path()+"/run", nil, "")
+					}
+				}
 				r.expectFinished(jobs, flow.dir)
 				r.stop(signal)
-				if kind == "Local" && signal == os.Interrupt {
+				if released.isFirstRelease() && kind == "Local" && signal == os.Interrupt {
 					g.Expect(flow.localDetails(t)).To(gomega.Equal(1))
 				}
 
@@ -121,6 +117,9 @@ func (i installation) fingerprint(t *testing.T) (sum string) {
 }
 
 func TestReleaseRefusesAQueueWithJobFeaturesUntouched(t *testing.T) {
+	if !released.isFirstRelease() {
+		t.Skip("this release has job features")
+	}
 	for name, feature := range map[string]struct {
 		spec    string
 		workers int
@@ -133,7 +132,7 @@ func TestReleaseRefusesAQueueWithJobFeaturesUntouched(t *testing.T) {
 		}},
 		"cancellation": {use: func(r *run, _ string) []*job {
 			jobs := r.submit(plainJob("job", "payload"))
-			r.call(http.MethodDelete, "jobs/"+url.PathEscape(jobs[0].state.ID), nil, "")
+			r.call(http.MethodDelete, jobs[0].path(), nil, "")
 			jobs[0].state.State = "cancelled"
 			return jobs
 		}},

@@ -29,6 +29,13 @@ func (r tree) read(t *testing.T, name string) []byte {
 	return data
 }
 
+// isFirstRelease reports whether the tree is that of 6f75045, which has neither exports nor job
+// features.
+func (r tree) isFirstRelease() bool {
+	_, err := os.Stat(r.path("internal/backup"))
+	return err != nil
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

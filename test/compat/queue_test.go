@@ -23,6 +23,8 @@ type job struct {
 	state   jobState
 }
 
+func (j *job) path() string { return "jobs/" + url.PathEscape(j.state.ID) }
+
 func plainJob(key, payload string) *job {
 	return &job{header: http.Header{"Idempotency-Key": {key}}, body: payload, payload: payload}
 }
@@ -49,7 +51,7 @@ func jobsOfEveryForm(writer tree, name string) []*job {
 		binary(name, "caf%C3%A9"),
 		event("object", `"datacontenttype":"application/json","data":`+object, object),
 	}
-	if writer == released { // later releases correct how these are read
+	if writer == released || !released.isFirstRelease() { // the first release reads these differently
 		jobs = append(jobs,
 			binary(name+"-quoted", `"a \"b\""`),
 			binary(`"`+name+`-quoted-id"`, "a"),
@@ -65,7 +67,7 @@ func jobsOfEveryForm(writer tree, name string) []*job {
 }
 
 func (r *run) lookUp(j *job) jobState {
-	return r.job(http.MethodGet, "jobs/"+url.PathEscape(j.state.ID), nil, "")
+	return r.job(http.MethodGet, j.path(), nil, "")
 }
 
 func (r *run) submit(jobs ...*job) []*job {

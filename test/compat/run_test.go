@@ -31,7 +31,8 @@ const effectsVariable = "COMPAT_EFFECTS"
 // outageFile makes the app fail every job while it exists in the directory of effects.
 const outageFile = "outage"
 
-// serveApp rejects payloads that begin with "invalid", and creates a file for every other one.
+// serveApp rejects payloads that begin with "invalid", and creates a file for every other one,
+// whose start is its result. It saves the payload "checkpoint" as a checkpoint, and fails.
 func serveApp(dir string) error {
 	return http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, noOutage := os.Stat(filepath.Join(dir, outageFile))
@@ -40,10 +41,26 @@ func serveApp(dir string) error {
 			http.Error(w, "out of order", http.StatusInternalServerError)
 		case bytes.HasPrefix(payload, []byte("invalid")):
 			http.Error(w, "not a document", http.StatusUnprocessableEntity)
+		case string(payload) == "checkpoint":
+			http.Error(w, fmt.Sprint("saving a checkpoint: ", saveCheckpoint(r, payload)), http.StatusInternalServerError)
 		case err != nil || os.WriteFile(effectFile(dir, string(payload)), nil, 0o600) != nil:
 			w.WriteHeader(http.StatusInternalServerError)
+		default:
+			_, _ = w.Write(payload[:min(len(payload), 100)])
 		}
 	}))
+}
+
+func saveCheckpoint(job *http.Request, checkpoint []byte) error {
+	request, err := http.NewRequestWithContext(job.Context(), http.MethodPut, job.Header.Get("Workpulling-Job-Url")+"/checkpoint", bytes.NewReader(checkpoint))
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	return response.Body.Close()
 }
 
 func effectFile(dir, payload string) string {
@@ -78,7 +95,7 @@ stringData: {dsn: %q}
 // installation is a flow whose data outlives the runs of several releases.
 type installation struct {
 	dir, queue, dsn string
-	spec            string    // one more field of the flow's spec
+	spec            string    // more fields of the flow's spec
 	output          io.Writer // receives a copy of what a run prints, unless it is nil
 }
 
