@@ -3,7 +3,6 @@
 package install
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -34,11 +33,6 @@ func (d directory) run(t *testing.T, args ...string) string {
 
 func (d directory) path(parts ...string) string {
 	return filepath.Join(append([]string{string(d)}, parts...)...)
-}
-
-func (d directory) write(t *testing.T, name, content string) {
-	t.Helper()
-	check(t, os.WriteFile(d.path(name), []byte(content), 0o600))
 }
 
 func check(t *testing.T, err error) {

@@ -22,14 +22,14 @@ func helm() string { return cmp.Or(os.Getenv("HELM"), "helm") }
 
 func TestMakeInstallAndAFirstJob(t *testing.T) {
 	source, r := clone(t), startCluster(t)
-	install := []string{"make", "install", "IMAGE=" + r.address + "/team/workpulling", "PULL_SECRET=registry", "ARCH=" + runtime.GOARCH}
+	install := []string{"make", "install", "IMAGE=" + r.Address + "/team/workpulling", "PULL_SECRET=registry", "ARCH=" + runtime.GOARCH}
 	out, err := source.try(t, install...)
 	if err == nil {
 		t.Fatal("the registry needs no password")
 	}
-	wantText(t, out, "docker login "+r.address)
+	wantText(t, out, "docker login "+r.Address)
 
-	r.logIn(t)
+	r.LogIn(t)
 	t.Log(source.run(t, append(install, "HELM_ARGS=--set replicas=1")...))
 	out = source.run(t, "make", "sample", "ARCH="+runtime.GOARCH)
 	t.Log(out)
@@ -48,8 +48,8 @@ func TestMakeInstallAndAFirstJob(t *testing.T) {
 
 func TestReleaseInstallsWithoutTheCheckout(t *testing.T) {
 	source, r := clone(t), startCluster(t)
-	r.logIn(t)
-	image := r.address + "/workpulling"
+	r.LogIn(t)
+	image := r.Address + "/workpulling"
 	t.Log(source.run(t, "make", "release", "VERSION=v1.2.3", "IMAGE="+image, "PUSH=1"))
 	files := directory(t.TempDir() + "/release")
 	check(t, os.Rename(source.path("dist", "release"), string(files)))
@@ -65,7 +65,7 @@ func TestReleaseInstallsWithoutTheCheckout(t *testing.T) {
 	wantText(t, files.run(t, "kubectl", "workpulling", "version"), "workpulling v1.2.3")
 
 	files.run(t, "kubectl", "create", "namespace", harness.SystemNamespace)
-	files.run(t, "kubectl", "create", "secret", "docker-registry", "registry", system, "--from-file=.dockerconfigjson="+r.dir.path("config.json"))
+	files.run(t, "kubectl", "create", "secret", "docker-registry", "registry", system, "--from-file=.dockerconfigjson="+r.DockerConfig)
 	files.run(t, helm(), "install", "workpulling", "oci://"+image+"/charts/workpulling", "--version=1.2.3", system, "--wait",
 		"--set=replicas=1,imagePullSecrets[0].name=registry,runtime.imagePullSecrets[0].name=registry")
 	wantText(t, files.run(t, "kubectl", "get", "pods", system, "-o=jsonpath={..containers[*].image}"), image+"@sha256:")

@@ -50,6 +50,7 @@ func (v *version) installMainChart(ctx context.Context, args ...string) {
 		"upgrade", "--install", mainChart, v.chart(mainChart), "--create-namespace", "--wait",
 		"--set-string", "image.repository=" + v.images.Repository, "--set-string", "image.tag=" + v.images.Tag,
 	}, args...)...)
+	v.image = v.images.Repository + ":" + v.images.Tag
 	v.awaitOperator(ctx)
 }
 
@@ -62,7 +63,7 @@ func (v *version) awaitOperator(ctx context.Context) {
 		g.Expect(api.List(ctx, &pods, client.InNamespace(harness.SystemNamespace))).To(Succeed())
 		g.Expect(pods.Items).NotTo(BeEmpty())
 		for i := range pods.Items {
-			g.Expect(summarize(&pods.Items[i])).To(And(HaveField("Image", v.image()), HaveField("Ready", true)))
+			g.Expect(summarize(&pods.Items[i])).To(And(HaveField("Image", v.image), HaveField("Ready", true)))
 		}
 	}).Should(Succeed())
 }

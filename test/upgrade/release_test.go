@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"time"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -38,15 +40,22 @@ const poolPatch = `- {op: replace, path: /spec/replicas, value: 2}
 - {op: replace, path: /spec/flowControlWindow, value: 10}
 - {op: add, path: /spec/template/spec/containers/0/args/-, value: --at-least=800ms}`
 
+// limitedSamples gives the flows their backlog limit before a producer starts: credit that a
+// producer has granted under a higher limit stays valid, and would let thousands of jobs in.
+const limitedSamples = `resources: [../../config/samples, ../../config/samples/postgresql]
+patches:
+  - target: {kind: WorkPullingFlow}
+    patch: |
+      - {op: add, path: /spec/backlog, value: {maxJobs: 100}}
+      - {op: add, path: /spec/deduplicationWindowSeconds, value: 3600}
+`
+
 var _ = It("Upgrades from the release and rollbacks to it lose no job and restart pods only by their policy", Label("release"), func(ctx context.Context) {
 	loadReleasedImages(ctx)
 	By("installing the release")
 	DeferCleanup(removeInstallation, NodeTimeout(10*time.Minute))
-	released.installCRDChart(ctx)
-	// The flows get their backlog limit before a producer starts: credit that a producer has granted
-	// under a higher limit stays valid, and would let thousands of jobs in.
+	installRelease(ctx)
 	applySamples(ctx)
-	released.installMainChart(ctx, "--set", "scaler.enabled=true,scaler.replicas=1")
 	loads := startLoads(ctx)
 
 	// step runs an action, waits for its outcome, and checks that the outcome lasts and jobs flow.
@@ -73,7 +82,7 @@ var _ = It("Upgrades from the release and rollbacks to it lose no job and restar
 		})
 	}
 
-	step("upgrading with the default policies", kept, kept, func() { upgrade(ctx) })
+	step("upgrading with `make install` and the default policies", kept, kept, func() { upgradeWithMake(ctx) })
 
 	step("deleting the producers' pods, which return with the released sidecar", replacedBy(released), kept, func() {
 		run(ctx, "-n", namespace, "delete", "pods", "-l", v1alpha1.LabelRole+"="+v1alpha1.RoleProducer, "--wait=false")
@@ -88,10 +97,10 @@ var _ = It("Upgrades from the release and rollbacks to it lose no job and restar
 		rollBack(ctx)
 	})
 
-	step("upgrading with Rolling flows: released workers with new producers", replacedBy(current), kept, func() {
+	step("upgrading with Helm and Rolling flows: released workers with new producers", replacedBy(current), kept, func() {
 		setPolicy(ctx, pools, v1alpha1.UpdateOnNextRollout)
 		setPolicy(ctx, flows, v1alpha1.UpdateRolling)
-		upgrade(ctx)
+		upgradeWithHelm(ctx)
 	})
 
 	step("rolling the workers by their policy", kept, replacedBy(current), func() {
@@ -115,22 +124,6 @@ var _ = It("Upgrades from the release and rollbacks to it lose no job and restar
 	}
 }, SpecTimeout(time.Hour))
 
-// upgrade takes the steps of docs/compatibility.md.
-func upgrade(ctx context.Context) {
-	GinkgoHelper()
-	current.installCRDChart(ctx)
-	current.installMainChart(ctx, "--reuse-values")
-}
-
-// rollBack takes the steps of docs/compatibility.md.
-func rollBack(ctx context.Context) {
-	GinkgoHelper()
-	helm(ctx, "rollback", mainChart, "--wait")
-	helm(ctx, "rollback", crdChart, "--wait")
-	released.awaitOperator(ctx)
-	run(ctx, "delete", "configmap", "-A", "-l", v1alpha1.LabelAnchorOf)
-}
-
 // applySamples applies the release's samples, with a database for the PostgreSQL flow.
 func applySamples(ctx context.Context) {
 	GinkgoHelper()
@@ -148,9 +141,12 @@ func applySamples(ctx context.Context) {
 		run(ctx, "delete", "namespace", namespace, "--timeout=5m")
 	}, NodeTimeout(10*time.Minute))
 	Expect(database.Secret(ctx, kubectl, namespace, "invoices-db", database.DSN(database.Role, "password"))).To(Succeed())
+	run(ctx, "-n", namespace, "create", "secret", "docker-registry", pullSecret, "--from-file=.dockerconfigjson="+imageRegistry.DockerConfig)
+	samples := filepath.Join("dist", "limited-samples")
+	Expect(os.MkdirAll(filepath.Join(released.root, samples), 0o755)).To(Succeed())
+	Expect(os.WriteFile(filepath.Join(released.root, samples, "kustomization.yaml"), []byte(limitedSamples), 0o600)).To(Succeed())
 	overlay := harness.Overlay{Namespace: namespace, PoolPatch: poolPatch}
-	Expect(kubectl.ApplySamples(ctx, released.root, released.images, overlay, "config/samples", "config/samples/postgresql")).To(Succeed())
-	patch(ctx, flows, `{"spec":{"backlog":{"maxJobs":100},"deduplicationWindowSeconds":3600}}`)
+	Expect(kubectl.ApplySamples(ctx, released.root, released.images, overlay, samples)).To(Succeed())
 	run(ctx, "-n", namespace, "create", "role", "submit", "--verb=create", "--resource=workpullingflows.workpulling.dev/jobs")
 	run(ctx, "-n", namespace, "create", "rolebinding", "submit", "--role=submit", "--serviceaccount="+namespace+":submitter")
 }

@@ -20,24 +20,34 @@ import (
 
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/integration/environment"
+	"github.com/workpulling/workpulling/test/internal/registry"
 )
 
 // version is a source tree and the images that were built from it.
 type version struct {
 	root   string
 	images harness.Images
+	// image is the reference that the last installation of this version must run.
+	image string
 }
 
 func (v *version) chart(name string) string { return filepath.Join(v.root, "charts", name) }
 
-func (v *version) image() string { return v.images.Repository + ":" + v.images.Tag }
+// isFirstRelease reports whether the tree is that of 6f75045, which has no `make install`.
+func (v *version) isFirstRelease() bool {
+	_, err := os.Stat(filepath.Join(v.root, "hack", "release"))
+	return err != nil
+}
 
 var (
 	released = &version{}
 	current  = &version{root: filepath.Join("..", "..")}
 
-	kubectl *harness.Kubectl
-	api     client.Client
+	kubectl       *harness.Kubectl
+	api           client.Client
+	imageRegistry *registry.Registry
+
+	clusterName = flag.String("cluster", "workpulling-upgrade", "the local cluster, which is deleted before and after the specs")
 )
 
 func TestMain(m *testing.M) {
@@ -62,7 +72,8 @@ var _ = BeforeSuite(func(ctx context.Context) {
 
 	// The specs delete the CRDs, so they never use the cluster of the caller's KUBECONFIG.
 	Expect(os.Unsetenv("KUBECONFIG")).To(Succeed())
-	Expect(os.Setenv("CLUSTER_NAME", "workpulling-upgrade")).To(Succeed())
+	Expect(os.Setenv("CLUSTER_NAME", *clusterName)).To(Succeed())
+	imageRegistry = registry.New(GinkgoTB())
 	cluster := harness.LocalCluster(current.root)
 	Expect(cluster.Run(ctx, "down")).To(Succeed(), "removing what an interrupted run left")
 	DeferCleanup(func(ctx context.Context) {
@@ -72,6 +83,8 @@ var _ = BeforeSuite(func(ctx context.Context) {
 	var err error
 	kubectl, current.images, err = harness.Prepare(ctx, current.root, os.Stderr)
 	Expect(err).NotTo(HaveOccurred())
+	imageRegistry.Start(GinkgoTB(), cluster)
+	imageRegistry.LogIn(GinkgoTB())
 	kubectl.Echo = GinkgoWriter
 	config, err := clientcmd.BuildConfigFromFlags("", kubectl.Kubeconfig)
 	Expect(err).NotTo(HaveOccurred())
@@ -94,7 +107,7 @@ func loadReleasedImages(ctx context.Context) {
 		released.images, err = harness.ReadImages(released.root)
 		Expect(err).NotTo(HaveOccurred())
 	}
-	Expect(released.image()).NotTo(Equal(current.image()))
+	Expect(released.images.Tag).NotTo(Equal(current.images.Tag))
 	dist := filepath.Join(released.root, "dist")
 	Expect(harness.LocalCluster(current.root).Run(ctx, "load-image",
 		filepath.Join(dist, "workpulling.tar"), filepath.Join(dist, "sample-app.tar"))).To(Succeed())
