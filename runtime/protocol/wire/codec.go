@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -17,6 +18,7 @@ type Codec struct{}
 
 // generated is a message with vtprotobuf's methods.
 type generated interface {
+	protoreflect.ProtoMessage
 	Reset()
 	SizeVT() int
 	MarshalToSizedBufferVT([]byte) (int, error)
@@ -67,6 +69,9 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m.Reset()
 	buffer := data.MaterializeToBuffer(buffers)
 	defer buffer.Free()
+	if err := checkLists(buffer.ReadOnlyData(), m); err != nil {
+		return err
+	}
 	if m.UnmarshalVT(buffer.ReadOnlyData()) == nil && textChecked(m) {
 		return nil
 	}
