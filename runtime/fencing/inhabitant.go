@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,6 +55,14 @@ func (i *inhabitant) add(text string) {
 	}
 }
 
+// isReplicaOf reports whether the pod runs as a replica of statefulSet. It goes by the name, because
+// a running pod can lose its labels and its owner.
+func (i *inhabitant) isReplicaOf(statefulSet string) bool {
+	ordinal, found := strings.CutPrefix(i.Name, statefulSet+"-")
+	_, err := strconv.ParseUint(ordinal, 10, 32)
+	return found && err == nil && !i.over
+}
+
 // plainAddress is the one spelling of an address: a connection to a listener of both families shows IPv4 within IPv6.
 func plainAddress(address netip.Addr) netip.Addr { return address.Unmap().WithZone("") }
 
@@ -63,6 +73,13 @@ func mayBePod(address netip.Addr) bool {
 
 // istioInboundIPv6 is the IPv6 counterpart of 127.0.0.6. It is outside the loopback range.
 var istioInboundIPv6 = netip.MustParseAddr("::6")
+
+// hiddenCaller refuses an address that a proxy uses for callers of every namespace.
+func hiddenCaller(address netip.Addr) *transport.Refusal {
+	return refuse(transport.LabelAddressUnknown, retryLater, "the connection comes from "+plainAddress(address).String()+
+		", which hides the caller, as a service mesh's sidecar and port-forward do: "+
+		"present a ServiceAccount token, or exclude the intake's port from the mesh")
+}
 
 // judgeAddress says which pod of the namespace a caller from an address is. known are pods that may have it, in any order; whatever
 // does not fit is not counted. An address of a node is nobody's, whoever else claims it, for all that runs on the node has it.
@@ -88,9 +105,7 @@ func judgeAddress(address netip.Addr, namespace string, known []*inhabitant) (*i
 	switch {
 	case !mayBePod(address):
 		// Istio's sidecar connects from 127.0.0.6 or ::6 for callers of every namespace.
-		return nil, refuse(transport.LabelAddressUnknown, retryLater, "the connection comes from "+address.String()+
-			", which hides the caller, as a service mesh's sidecar and port-forward do: "+
-			"present a ServiceAccount token, or exclude the intake's port from the mesh")
+		return nil, hiddenCaller(address)
 	case onHost:
 		return nil, refuse(transport.LabelAddressHost, retryLater, "the address is that of a node, which all that runs there has"+remedy)
 	case several:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,7 @@ const Admitted = "admitted"
 // the switch is on and only then: the cache of pods by name, which is always there, holds no addresses.
 type Neighbours struct {
 	namespace string
+	producers string // the name of their StatefulSet
 	trusted   func() bool
 	client    dynamic.Interface
 	resource  dynamic.ResourceInterface
@@ -53,7 +55,7 @@ func newNeighbours(o Options, client dynamic.Interface) *Neighbours {
 	}
 	return &Neighbours{
 		namespace: o.Namespace, trusted: trusted, client: client, resource: client.Resource(pods).Namespace(o.Namespace),
-		clock: o.Clock, log: o.Log,
+		producers: o.StatefulSet, clock: o.Clock, log: o.Log,
 		limit:    flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(lookRate, lookBurst, o.Clock),
 		outcomes: map[string]uint64{},
 	}
@@ -87,6 +89,9 @@ func (n *Neighbours) judge(ctx context.Context, address netip.Addr) (*inhabitant
 	if refusal != nil {
 		return nil, refusal
 	}
+	if n.ofProducer(address, known) {
+		return nil, hiddenCaller(address)
+	}
 	pod, refusal := judgeAddress(address, n.namespace, known)
 	if refusal == nil || !mayBePod(plainAddress(address)) {
 		return pod, refusal
@@ -94,7 +99,19 @@ func (n *Neighbours) judge(ctx context.Context, address netip.Addr) (*inhabitant
 	if known, refusal = n.look(ctx, address); refusal != nil {
 		return nil, refusal
 	}
+	if n.ofProducer(address, known) {
+		return nil, hiddenCaller(address)
+	}
 	return judgeAddress(address, n.namespace, known)
+}
+
+// ofProducer reports whether one of the flow's producers has the address. A proxy in that pod, such
+// as Linkerd's, connects from it for every caller. All replicas count, so that the answer does not
+// depend on which of them the Service picks.
+func (n *Neighbours) ofProducer(address netip.Addr, known []*inhabitant) bool {
+	return slices.ContainsFunc(known, func(pod *inhabitant) bool {
+		return pod.isReplicaOf(n.producers) && slices.Contains(pod.addresses, plainAddress(address))
+	})
 }
 
 // known are the pods that the watch says have an address.

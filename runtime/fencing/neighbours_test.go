@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -48,7 +49,7 @@ func newTown(t *testing.T, objects ...runtime.Object) *town {
 		return false, nil, nil
 	})
 	w.trusted.Store(true)
-	w.Neighbours = newNeighbours(Options{Namespace: "shop", Clock: w.clock, Log: logr.Discard(), TrustNamespace: w.trusted.Load}, w.client)
+	w.Neighbours = newNeighbours(Options{Namespace: "shop", StatefulSet: "orders-producer", Clock: w.clock, Log: logr.Discard(), TrustNamespace: w.trusted.Load}, w.client)
 	return w
 }
 
@@ -202,5 +203,34 @@ func TestTheSwitchOpensAndClosesTheWatch(t *testing.T) {
 		if action.GetVerb() != "list" && action.GetVerb() != "watch" {
 			t.Errorf("%s of %s", action.GetVerb(), action.GetResource())
 		}
+	}
+}
+
+// Linkerd's proxy connects from the pod's own address for callers of every namespace.
+func TestCallersWithAProducersAddressNeedAToken(t *testing.T) {
+	w := newTown(t,
+		podAt("orders-producer-0", "10.0.0.1", "fd00::1"), podAt("orders-producer-1", "10.0.0.2"),
+		altered(podAt("orders-producer-2", "10.0.0.3"), "2026-01-01T00:00:00Z", "metadata", "deletionTimestamp"), podAt("stale", "10.0.0.3"),
+		altered(podAt("orders-producer-3", "10.0.0.4"), "Failed", "status", "phase"), podAt("web", "10.0.0.4"),
+		podAt("returns-producer-0", "10.0.0.5"), podAt("orders-producer-producer-0", "10.0.0.6"))
+	w.start()
+	w.until("10.0.0.4", "web-account")
+	w.until("10.0.0.5", "returns-producer-0-account")
+	w.until("10.0.0.6", "orders-producer-producer-0-account")
+	w.client.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+		w.looks.Add(1)
+		return true, &unstructured.UnstructuredList{Items: []unstructured.Unstructured{*podAt("orders-producer-4", "10.0.0.7")}}, nil
+	})
+	for name, address := range map[string]string{
+		"its own": "10.0.0.1", "its second": "fd00::1", "IPv4 in IPv6": "::ffff:10.0.0.1", "a standby's": "10.0.0.2",
+		"a terminating producer's": "10.0.0.3", "one that the watch lacks": "10.0.0.7",
+	} {
+		by, err := w.Admit(t.Context(), netip.MustParseAddr(address))
+		if err == nil || !strings.Contains(err.Error(), "exclude the intake's port from the mesh") {
+			t.Errorf("%s: admitted as %q, error %v", name, by.Subject, err)
+		}
+	}
+	if n := w.looks.Load(); n != 1 {
+		t.Errorf("%d questions to the API server, want one for the address that the watch lacks", n)
 	}
 }
