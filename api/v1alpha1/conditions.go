@@ -87,6 +87,9 @@ const (
 	// ConditionServiceAccountDedicated is False while pods other than workers run as
 	// the pool's ServiceAccount. Ready does not follow.
 	ConditionServiceAccountDedicated = "ServiceAccountDedicated"
+	// ConditionWorkersReachable is False when the operator cannot reach the control
+	// port of ready workers, and absent until that first happens. Ready does not follow.
+	ConditionWorkersReachable = "WorkersReachable"
 )
 
 // Condition types of a source (besides Ready and FlowAccepted)
@@ -532,6 +535,15 @@ const (
 	// ReasonServiceAccountShared: other pods run as the ServiceAccount of the pool.
 	// They can write a Lease only with the verb update. Give the pool its own account.
 	ReasonServiceAccountShared = "ServiceAccountShared"
+)
+
+// Reasons of WorkersReachable
+const (
+	// ReasonWorkersAnswer: every ready worker answers the operator again.
+	ReasonWorkersAnswer = "WorkersAnswer"
+	// ReasonWorkersUnreachable: calls to port 9443 of workers fail, so they drain only
+	// once their pods are deleted. Allow the port in NetworkPolicies and service meshes.
+	ReasonWorkersUnreachable = "WorkersUnreachable"
 )
 
 // Reasons of Reconciling (besides those of Ready and Progressing)
