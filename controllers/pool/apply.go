@@ -91,7 +91,7 @@ func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owner
 func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
 	w := step.Worker
 	known.written.begin(w.Name)
-	target := r.target(pool, &w)
+	target := controlTarget(pool, &w)
 	logger := log.FromContext(ctx).WithValues("pod", w.Name, "podUID", w.UID, "reason", step.Why)
 	r.Metrics.Step(pool.Namespace, pool.Name, string(step.Verb))
 	switch step.Verb {
@@ -117,7 +117,7 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 			return nil
 		}
 		return r.dismiss(ctx, pool, step, known, out)
-	case Delete:
+	case Delete, terminate:
 		return r.dismiss(ctx, pool, step, known, out)
 	case Drain:
 		out.lookAgain()
@@ -126,6 +126,9 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 				return err
 			}
 			out.say(corev1.EventTypeNormal, "WorkerDraining", "Draining", "Worker %s finishes its jobs and leaves: %s", w.Name, step.Why)
+		}
+		if known.reach.suspected(w.UID) {
+			return nil // planLeaving goes on once the probes have a result
 		}
 		if err := r.Control.StartDrain(ctx, target); err != nil {
 			// The request is repeated for as long as the pod is marked, and the drain timeout runs already.
@@ -158,7 +161,7 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(w.pod), &pod); err != nil || pod.DeletionTimestamp != nil {
 		return client.IgnoreNotFound(err)
 	}
-	if err := r.Control.Uncordon(ctx, r.target(pool, &w)); err != nil {
+	if err := r.Control.Uncordon(ctx, controlTarget(pool, &w)); err != nil {
 		log.FromContext(ctx).Info("Cannot reach a worker to take it back", "error", err.Error())
 		return nil
 	}
@@ -169,8 +172,8 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
 }
 
-// dismiss deletes a worker that holds no job. It is not marked first, because the deletion shows
-// as well that it leaves, and a pod that ends quickly then needs no patch at all.
+// dismiss deletes a worker with its full grace period. An idle one is not marked first, because the
+// deletion shows as well that it leaves, and a pod that ends quickly then needs no patch at all.
 func (r *Reconciler) dismiss(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
 	w := step.Worker
 	if err := r.delete(ctx, w); err != nil {

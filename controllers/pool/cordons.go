@@ -8,9 +8,6 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// askAgainAfter is how long a worker that did not answer is left alone: each question holds its pool up until it times out.
-const askAgainAfter = 30 * time.Second
-
 // cordonBook knows which live workers may be cordoned, by UID. No object shows a cordon, and one that nobody lifts leaves a replica that takes
 // no jobs: after an answer that was lost, or after a failed probe, for kubelet runs the preStop hook before it restarts a container.
 type cordonBook map[string]cordonEntry
@@ -45,7 +42,7 @@ func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
 		case w.Work != nil:
 			e = cordonEntry{doubt: w.Work.Cordoned, from: now, restarts: w.restarts}
 		case w.asked:
-			e.doubt, e.from = true, now.Add(askAgainAfter)
+			e.doubt, e.from = true, now
 		}
 		if e.doubt || e.restarts > 0 {
 			next[w.UID] = e

@@ -99,7 +99,8 @@ func TestACordonWhoseAnswerWasLostIsLifted(t *testing.T) {
 				t.Error("a worker that does not answer holds up each look")
 			}
 			worker.away = nil
-			s.clock.Step(askAgainAfter)
+			s.clock.Step(probeRetry)
+			s.reconcile("packers") // its probe is answered
 			if s.reconcile("packers"); worker.cordoned {
 				t.Error("the one replica stays cordoned")
 			}

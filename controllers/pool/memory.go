@@ -30,6 +30,8 @@ type remembered struct {
 	deletedSince time.Time
 	// cordons are the workers that may be cordoned.
 	cordons cordonBook
+	// reach has its own lock, because probes update it between reconciles.
+	reach *reachability
 	// leases is what was seen of the workers' Leases.
 	leases leaseBook
 	// written are the pods that were written since the last list of the pool's pods.
@@ -57,6 +59,7 @@ func (m *memory) of(pool types.UID) *remembered {
 	r, found := m.pools[pool]
 	if !found {
 		r = &remembered{known: map[types.UID]string{}, drainingSince: map[types.UID]time.Time{}, leases: leaseBook{seen: map[types.UID]leaseSeen{}}}
+		r.reach = newReachability()
 		m.pools[pool] = r
 	}
 	return r

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -55,6 +58,10 @@ type observation struct {
 	certificateTrouble string
 	// dedicated is the condition ServiceAccountDedicated; it has no type if it is not known.
 	dedicated conditions.Condition
+	// reachable is the condition WorkersReachable; it has no type if it stays as it is.
+	reachable conditions.Condition
+	// probeAgain is when to look at the results of probes; 0 if there are none.
+	probeAgain time.Duration
 }
 
 func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) (*observation, error) {
@@ -96,6 +103,8 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	o.observeHung()
+	o.observeReportedWork()
+	known.reach.observe(o)
 	o.snapshot.Failing = o.failing()
 	o.snapshot.MayCreate = o.mayCreate() && !r.BackOff.IsInBackOffSinceUpdate(string(pool.UID), r.Clock.Now())
 	return o, nil
@@ -306,35 +315,47 @@ func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *rem
 		busy, _ := o.busyWorkers()
 		whom = append(askAbout(o.snapshot, busy), known.cordons.due(whom, o.now)...)
 	}
-	r.ask(ctx, o, whom)
+	r.ask(ctx, o, known, whom)
 	if plan := MakePlan(o.snapshot); plan.startsDrain() {
 		// Another worker may be idle, and would then leave instead.
-		r.ask(ctx, o, filter(o.snapshot.Workers, func(w Worker) bool { return !w.asked }))
+		r.ask(ctx, o, known, filter(o.snapshot.Workers, func(w Worker) bool { return !w.asked }))
 	}
+	o.probeAgain = known.reach.probe(ctx, o, r.Control)
 	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
 	for i, w := range o.snapshot.Workers {
 		o.snapshot.Workers[i].Restarting = known.cordons.restarting(w, o.now)
 	}
 }
 
-// ask fills in the answers of some workers.
-func (r *Reconciler) ask(ctx context.Context, o *observation, whom []Worker) {
+// ask fills in the answers of some workers. It leaves the suspected ones to the probes.
+func (r *Reconciler) ask(ctx context.Context, o *observation, known *remembered, whom []Worker) {
 	wanted := map[string]bool{}
 	for _, w := range whom {
 		wanted[w.UID] = true
 	}
+	var timedOut atomic.Bool // a large pool must not cost one timeout after another
 	var group errgroup.Group
 	group.SetLimit(asking)
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]
-		if !w.Started || w.Terminating || w.Terminal || !wanted[w.UID] {
+		if !w.askable() || !wanted[w.UID] {
 			continue
 		}
 		w.asked = true
+		if known.reach.suspected(w.UID) {
+			continue
+		}
 		group.Go(func() error {
-			status, err := r.Control.Status(ctx, r.target(o.pool, w))
+			if timedOut.Load() {
+				known.reach.suspect(w.UID)
+				return nil
+			}
+			status, err := r.Control.Status(ctx, controlTarget(o.pool, w))
+			known.reach.record(w.UID, o.now, err)
 			if err == nil {
 				w.Work = workOf(status)
+			} else if grpcstatus.Code(err) == codes.DeadlineExceeded {
+				timedOut.Store(true)
 			}
 			return nil
 		})
@@ -343,7 +364,7 @@ func (r *Reconciler) ask(ctx context.Context, o *observation, whom []Worker) {
 	_ = group.Wait()
 }
 
-func (r *Reconciler) target(pool *v1alpha1.WorkerPool, w *Worker) workercontrol.Target {
+func controlTarget(pool *v1alpha1.WorkerPool, w *Worker) workercontrol.Target {
 	return workercontrol.Target{Namespace: pool.Namespace, PodUID: w.UID, PodIP: w.pod.Status.PodIP, Host: runtimeconfig.WorkerHost(pool.Name, pool.Namespace)}
 }
 

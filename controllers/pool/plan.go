@@ -18,6 +18,8 @@ const (
 	Drain Verb = "Drain"
 	// Delete deletes a worker that is drained, or that never had a job.
 	Delete Verb = "Delete"
+	// terminate deletes a worker that cannot be told to drain. Its preStop hook drains it instead.
+	terminate Verb = "Terminate"
 	// Expire deletes a worker that did not drain in time.
 	Expire Verb = "Expire"
 	// Replace deletes a worker of which nothing is left but its object.
@@ -139,6 +141,9 @@ func planLeaving(s Snapshot, p *Plan, back []Worker) {
 			p.add(Delete, w, "it never held a job")
 		case w.Work != nil && (w.Work.Drained || w.Work.Cordoned && w.Work.InFlight == 0):
 			p.add(Delete, w, "it is drained")
+		case !w.finishing() && (w.Work == nil && w.calls.unreachable() || w.DrainingFor >= s.DrainTimeout):
+			// It may have just started a job, which the short grace period of Expire would cut off.
+			p.add(terminate, w, "it cannot be told to drain, so it finishes its jobs while its pod terminates")
 		case w.DrainingFor >= s.DrainTimeout:
 			p.add(Expire, w, fmt.Sprintf("it did not drain within %s", s.DrainTimeout))
 		case s.Flowless && w.Work != nil && w.Work.Draining && w.Work.Running == 0:

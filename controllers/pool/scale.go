@@ -189,6 +189,9 @@ func (v scaleView) askWorkers(one scalePlan) scalePlan {
 			return one.again(pollEvery) // one leaves after the other
 		case !w.Started:
 			continue
+		case w.Work == nil && w.calls.unreachable():
+			answers++ // the producers report no job, and it would finish one that it got meanwhile
+			continue
 		case w.Work == nil:
 			return hold(v1alpha1.ReasonMetricsUnknown, fmt.Sprintf("the last worker stays: worker %s does not say whether it is idle", w.Name)).again(scaleRetry)
 		case w.Work.InFlight > 0:

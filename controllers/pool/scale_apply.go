@@ -34,7 +34,7 @@ func (r *Reconciler) decideScale(ctx context.Context, o *observation, known *rem
 		return planScale(v)
 	}
 	if plan.Ask {
-		r.ask(ctx, o, o.snapshot.Workers)
+		r.ask(ctx, o, known, o.snapshot.Workers)
 		v.Workers, v.Asked = o.snapshot.Workers, true
 	} else if plan.Move != resize {
 		return plan

@@ -248,7 +248,7 @@ func TestPausedScaledObjectHoldsThePoolAtZero(t *testing.T) {
 			r.Stats.Accept(o.sources[0].key("shop"), &protocolv1.FlowStats{
 				FlowUid: "flow-uid", PodUid: "p", Session: "s", Epoch: 1, State: runtimeconfig.StateRunning, BacklogJobs: 1,
 			})
-			plan := r.decideScale(t.Context(), o, &remembered{})
+			plan := r.decideScale(t.Context(), o, newMemory().of("pool-uid"))
 			if plan.Move != tc.want || (plan.Condition.Reason == v1alpha1.ReasonScaledObjectPaused) != (tc.want == stay) {
 				t.Errorf("got %+v, want the move %q", plan, tc.want)
 			}

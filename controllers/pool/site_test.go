@@ -129,6 +129,9 @@ func (s *site) reconcile(pool string) {
 	if _, err := s.r.Reconcile(s.t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: pool}}); err != nil {
 		s.t.Fatal(err)
 	}
+	for _, known := range s.r.memory.pools {
+		_ = known.reach.probes.Wait()
+	}
 }
 
 // settle reconciles a pool, with kubelets that do their work, until nothing more is written.

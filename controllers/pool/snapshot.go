@@ -79,6 +79,10 @@ type Worker struct {
 	asked    bool
 	blocked  bool  // its runtime cannot start
 	restarts int32 // of the containers of the app
+	// calls is how earlier calls to its control port went.
+	calls callHistory
+	// reported is what the producers last said of it: only InFlight and Draining.
+	reported Work
 }
 
 // Work is what a worker holds.
@@ -98,6 +102,17 @@ func (w Worker) live() bool { return !w.Terminating && !w.Terminal && !w.Drainin
 
 // leaving says whether the worker finishes its jobs before it goes.
 func (w Worker) leaving() bool { return !w.Terminating && !w.Terminal && w.Draining }
+
+// askable reports whether the operator has reason to call the worker's sidecar.
+func (w Worker) askable() bool { return w.Started && !w.Terminating && !w.Terminal }
+
+// finishing reports whether the worker is known to be finishing its last jobs.
+func (w Worker) finishing() bool {
+	if w.Work != nil {
+		return w.Work.Draining
+	}
+	return w.reported.Draining && w.reported.InFlight > 0
+}
 
 // surelyIdle says whether it is certain that the worker holds no job.
 func (w Worker) surelyIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }

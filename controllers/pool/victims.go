@@ -62,7 +62,7 @@ func (w Worker) idle() int64 {
 
 func (w Worker) load() int {
 	if w.Work == nil {
-		return int(^uint(0) >> 1)
+		return 1<<30 + w.reported.InFlight // after all that answer, in the order of the producers' counts
 	}
 	return w.Work.InFlight
 }
