@@ -325,7 +325,9 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *rem
 	for _, e := range out.events {
 		r.Recorder.Eventf(o.pool, nil, e.kind, e.reason, e.action, "%s", e.note)
 	}
-	conditions.Announce(r.Recorder, o.pool, changed, []string{v1alpha1.ConditionReady, v1alpha1.ConditionFlowAccepted, v1alpha1.ConditionDrainCoversJobs}, nil)
+	conditions.Announce(r.Recorder, o.pool, changed, []string{
+		v1alpha1.ConditionReady, v1alpha1.ConditionFlowAccepted, v1alpha1.ConditionDrainCoversJobs, v1alpha1.ConditionWorkersReachable,
+	}, nil)
 	return nil
 }
 
@@ -375,6 +377,9 @@ func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duratio
 	}
 	if o.scale.Again > 0 {
 		next = min(next, o.scale.Again)
+	}
+	if o.probeAgain > 0 {
+		next = min(next, o.probeAgain)
 	}
 	if o.away() {
 		next = min(next, awayFor)

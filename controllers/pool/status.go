@@ -47,7 +47,7 @@ func (s Snapshot) tally() tally {
 			}
 		case w.leaving():
 			t.leaving++
-			if w.DrainingFor >= s.DrainTimeout {
+			if w.DrainingFor >= s.DrainTimeout && w.finishing() {
 				t.late++
 			}
 		case w.Terminal:
@@ -94,6 +94,9 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	status.Problems = conditions.Problems(ready, scaling, draining)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
+	}
+	if o.reachable.Type != "" {
+		changed = append(changed, conditions.Set(&status.Conditions, o.pool.Generation, o.reachable)...)
 	}
 	conditions.SetProgress(&status.Conditions, o.pool.Generation, o.progress(t, ready, progressing))
 	return status, changed
