@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/usermetadata"
 )
@@ -155,6 +156,11 @@ func producerService(flow *v1alpha1.WorkPullingFlow) *corev1.Service {
 		ClusterIP: corev1.ClusterIPNone, PublishNotReadyAddresses: true, Selector: podbuilder.ProducerLabels(flow),
 		Ports: []corev1.ServicePort{servicePort("transport", "tls", runtimeconfig.PortTransport, runtimeconfig.PortTransport)},
 	}}
+	// Standbys relay to the active pod's address. Istio uses mTLS for that only if a headless Service
+	// lists the port, and then also if the port bypasses the proxy, where nothing would accept it.
+	if flow.Spec.Queue.IsShared() && !mesh.BypassesIstio(flow.Spec.Producer.Template, runtimeconfig.PortIntake) {
+		service.Spec.Ports = append(service.Spec.Ports, servicePort("intake", "tls", runtimeconfig.PortIntake, runtimeconfig.PortIntake))
+	}
 	usermetadata.Set(service, flow.Spec.Producer.ServiceMetadata)
 	return service
 }

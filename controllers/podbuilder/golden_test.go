@@ -185,7 +185,7 @@ func resources() corev1.ResourceRequirements {
 
 // appSecurity is the restricted security context of the fixtures' apps. The pinned revisions hash it.
 func appSecurity() *corev1.SecurityContext {
-	context := restricted(ptr.To(imageUser))
+	context := Runtime{user: ptr.To(imageUser)}.restricted()
 	context.RunAsGroup = context.RunAsUser
 	return context
 }

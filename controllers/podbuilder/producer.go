@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/usermetadata"
 )
@@ -112,11 +113,12 @@ func (v Volume) claimTemplate(flow *v1alpha1.WorkPullingFlow, pod *corev1.PodSpe
 
 // producerTemplate is the pod of the producer: the runtime alone, or the runtime as a sidecar of the user's app.
 func (b Builder) producerTemplate(flow *v1alpha1.WorkPullingFlow, rt Runtime) corev1.PodTemplateSpec {
-	annotations := defaultAnnotations()
+	annotations := mesh.DefaultAnnotations(flow.Spec.Producer.Template)
 	if b.EvictionHints {
 		maps.Copy(annotations, evictionHints(&flow.Spec.Queue))
 	}
 	template := templateFrom(flow.Spec.Producer.Template, annotations, ProducerLabels(flow))
+	rt.omitSeccomp = forbidsSeccomp(template.Annotations)
 
 	spec := &template.Spec
 	if spec.ServiceAccountName == "" {

@@ -42,6 +42,8 @@ type Runtime struct {
 
 	// user is the user id of the runtime's containers. Nil leaves it to the pod or the image.
 	user *int64
+	// omitSeccomp leaves the seccomp profile out of the runtime's containers.
+	omitSeccomp bool
 }
 
 // port is one port of the runtime.
@@ -67,7 +69,7 @@ func (r Runtime) container(name, role string, ports ...port) corev1.Container {
 		Args:            []string{role},
 		Env:             mergeEnv(environment(), r.Env),
 		Resources:       *r.Resources.DeepCopy(),
-		SecurityContext: restricted(r.user),
+		SecurityContext: r.restricted(),
 		VolumeMounts: []corev1.VolumeMount{
 			{Name: volumeConfig, MountPath: runtimeconfig.ConfigDir, ReadOnly: true},
 			{Name: volumeCA, MountPath: runtimeconfig.CADir, ReadOnly: true},
@@ -83,12 +85,6 @@ func (r Runtime) container(name, role string, ports ...port) corev1.Container {
 		c.Ports = append(c.Ports, corev1.ContainerPort{Name: p.name, ContainerPort: p.number, Protocol: corev1.ProtocolTCP})
 	}
 	return c
-}
-
-// defaultAnnotations are those of every pod unless its template sets them. Istio routes probes
-// through its proxy, so the proxy must start before the runtime, and it must outlive a drain.
-func defaultAnnotations() map[string]string {
-	return map[string]string{"sidecar.istio.io/nativeSidecar": "true"}
 }
 
 // asSidecar makes c a native sidecar: it starts before the app and stops after it.
@@ -120,21 +116,30 @@ func (r Runtime) installLauncher() corev1.Container {
 		Command:         []string{binSidecar},
 		Args:            []string{"install-launcher", runtimeconfig.BinDir},
 		Resources:       *r.Resources.DeepCopy(),
-		SecurityContext: restricted(r.user),
+		SecurityContext: r.restricted(),
 		VolumeMounts:    []corev1.VolumeMount{{Name: volumeBin, MountPath: runtimeconfig.BinDir}},
 	}
 }
 
 // restricted is what the restricted Pod Security Standard asks of a container, and a read-only root on top.
-func restricted(user *int64) *corev1.SecurityContext {
-	return &corev1.SecurityContext{
+func (r Runtime) restricted() *corev1.SecurityContext {
+	security := &corev1.SecurityContext{
 		AllowPrivilegeEscalation: ptr.To(false),
 		Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 		ReadOnlyRootFilesystem:   ptr.To(true),
 		RunAsNonRoot:             ptr.To(true),
-		RunAsUser:                user,
-		SeccompProfile:           &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+		RunAsUser:                r.user,
 	}
+	if !r.omitSeccomp {
+		security.SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}
+	}
+	return security
+}
+
+// forbidsSeccomp reports whether a pod asks for OpenShift's security context constraint anyuid,
+// which refuses every seccomp profile.
+func forbidsSeccomp(annotations map[string]string) bool {
+	return annotations["openshift.io/required-scc"] == "anyuid"
 }
 
 func probe(path string, periodSeconds, failures int32) *corev1.Probe {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -62,7 +63,7 @@ func sourceRevision(spec *v1alpha1.JobSourceSpec) (string, error) {
 }
 
 func (b Builder) sourceTemplate(source *v1alpha1.JobSource, rt Runtime) corev1.PodTemplateSpec {
-	template := templateFrom(source.Spec.Template, defaultAnnotations(), SourceLabels(source))
+	template := templateFrom(source.Spec.Template, mesh.DefaultAnnotations(source.Spec.Template), SourceLabels(source))
 	template.Labels[v1alpha1.LabelFlow] = source.Spec.Flow
 
 	spec := &template.Spec
@@ -72,6 +73,7 @@ func (b Builder) sourceTemplate(source *v1alpha1.JobSource, rt Runtime) corev1.P
 	}
 	spec.RestartPolicy = corev1.RestartPolicyAlways
 	b.addPullSecrets(spec)
+	rt.omitSeccomp = forbidsSeccomp(template.Annotations)
 	rt.user = runtimeUser(spec)
 
 	c := rt.container(runtimeconfig.ContainerSource, "", portHealth, portMetrics)

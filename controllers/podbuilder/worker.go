@@ -3,6 +3,7 @@ package podbuilder
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -37,7 +39,7 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 			Namespace:       pool.Namespace,
 			Name:            name,
 			Labels:          map[string]string{},
-			Annotations:     defaultAnnotations(),
+			Annotations:     mesh.DefaultAnnotations(template),
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
 		},
 		Spec: template.Spec,
@@ -47,6 +49,9 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	maps.Copy(pod.Labels, flowLabels(pool.Spec.Flows))
 	pod.Labels[v1alpha1.LabelPoolUID] = string(pool.UID)
 	pod.Labels[v1alpha1.LabelRevision] = revision
+	// No Service lists the control port, so strict mTLS would reject the operator. The port demands
+	// the operator's own client certificate.
+	pod.Annotations[mesh.IstioExcludedPorts] = strconv.Itoa(runtimeconfig.PortTransport)
 	maps.Copy(pod.Annotations, template.Annotations)
 	pod.Annotations[v1alpha1.AnnotationRuntimeRevision] = runtimeRevision
 	pod.Annotations[v1alpha1.AnnotationLease] = v1alpha1.LeaseRequired
@@ -55,6 +60,7 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	// By the label that a draining worker loses: room that is given up soon is no room taken. Those of an older revision leave too.
 	b.spread(&pod.Spec, map[string]string{v1alpha1.LabelPoolUID: string(pool.UID)}, v1alpha1.LabelRevision)
 	b.addPullSecrets(&pod.Spec)
+	rt.omitSeccomp = forbidsSeccomp(pod.Annotations)
 	rt.user = runtimeUser(&pod.Spec)
 	if err := addWorkerRuntime(&pod.Spec, rt, pool); err != nil {
 		return nil, err

@@ -2,7 +2,7 @@ metadata:
   annotations:
     workpulling.dev/revision: 5859f96865
     workpulling.dev/runtime-revision: 5ffff44465
-    workpulling.dev/template-hash: 64456d6744
+    workpulling.dev/template-hash: 76f6b9b679
   labels:
     workpulling.dev/flow: thumbnails
     workpulling.dev/role: producer
@@ -29,6 +29,8 @@ spec:
   template:
     metadata:
       annotations:
+        config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+        config.alpha.linkerd.io/proxy-wait-before-exit-seconds: "0"
         sidecar.istio.io/nativeSidecar: "true"
         workpulling.dev/runtime-revision: 5ffff44465
       labels:

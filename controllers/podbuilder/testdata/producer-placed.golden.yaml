@@ -2,7 +2,7 @@ metadata:
   annotations:
     workpulling.dev/revision: 649c8b6b99
     workpulling.dev/runtime-revision: 5ffff44465
-    workpulling.dev/template-hash: 8699b56c8
+    workpulling.dev/template-hash: 745f968d4f
   labels:
     workpulling.dev/flow: thumbnails
     workpulling.dev/role: producer
@@ -29,6 +29,8 @@ spec:
   template:
     metadata:
       annotations:
+        config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+        config.alpha.linkerd.io/proxy-wait-before-exit-seconds: "0"
         sidecar.istio.io/nativeSidecar: "true"
         workpulling.dev/runtime-revision: 5ffff44465
       labels:

@@ -15,9 +15,11 @@ spec:
   template:
     metadata:
       annotations:
+        config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+        config.alpha.linkerd.io/proxy-wait-before-exit-seconds: "0"
         sidecar.istio.io/nativeSidecar: "true"
         workpulling.dev/runtime-revision: 5ffff44465
-        workpulling.dev/template-hash: 97f6484bb
+        workpulling.dev/template-hash: 68fc8777f5
       labels:
         workpulling.dev/flow: thumbnails
         workpulling.dev/revision: 579884b4b7

@@ -1,7 +1,10 @@
 metadata:
   annotations:
+    config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+    config.alpha.linkerd.io/proxy-wait-before-exit-seconds: "0"
     note: kept
     sidecar.istio.io/nativeSidecar: "true"
+    traffic.sidecar.istio.io/excludeInboundPorts: "9443"
     workpulling.dev/flows: thumbnails
     workpulling.dev/lease: Required
     workpulling.dev/runtime-revision: 5ffff44465

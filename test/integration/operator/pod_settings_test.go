@@ -16,8 +16,9 @@ import (
 	"github.com/workpulling/workpulling/test/builders"
 )
 
-// refuseFSGroups makes admission refuse every pod of namespace that names an fsGroup.
-func refuseFSGroups(ctx SpecContext, namespace string) {
+// admitOnly makes admission refuse the pods of namespace that fail a CEL expression, such as one
+// with the security context refused.
+func admitOnly(ctx SpecContext, namespace, expression, message string, refused *corev1.PodSecurityContext) {
 	GinkgoHelper()
 	create(ctx, &admissionv1.ValidatingAdmissionPolicy{ObjectMeta: named("", namespace), Spec: admissionv1.ValidatingAdmissionPolicySpec{
 		MatchConstraints: &admissionv1.MatchResources{
@@ -27,16 +28,16 @@ func refuseFSGroups(ctx SpecContext, namespace string) {
 				Rule:       admissionv1.Rule{APIGroups: []string{""}, APIVersions: []string{"v1"}, Resources: []string{"pods"}},
 			}}},
 		},
-		Validations: []admissionv1.Validation{{Expression: "!object.spec.?securityContext.?fsGroup.hasValue()", Message: "fsGroup out of range"}},
+		Validations: []admissionv1.Validation{{Expression: expression, Message: message}},
 	}})
 	create(ctx, &admissionv1.ValidatingAdmissionPolicyBinding{ObjectMeta: named("", namespace), Spec: admissionv1.ValidatingAdmissionPolicyBindingSpec{
 		PolicyName: namespace, ValidationActions: []admissionv1.ValidationAction{admissionv1.Deny},
 	}})
 	Eventually(func() error {
 		return env.Client.Create(ctx, &corev1.Pod{ObjectMeta: named(namespace, "probe"), Spec: corev1.PodSpec{
-			SecurityContext: &corev1.PodSecurityContext{FSGroup: ptr.To[int64](1)}, Containers: []corev1.Container{{Name: "app", Image: "app"}},
+			SecurityContext: refused, Containers: []corev1.Container{{Name: "app", Image: "app"}},
 		}}, client.DryRunAll)
-	}).Should(MatchError(ContainSubstring("fsGroup out of range")))
+	}).Should(MatchError(ContainSubstring(message)))
 }
 
 var _ = Describe("The settings of a flow's pod, Services and claim", func() {
@@ -49,11 +50,24 @@ var _ = Describe("The settings of a flow's pod, Services and claim", func() {
 
 	It("leave the fsGroup to a namespace that refuses ours", func(ctx SpecContext) {
 		namespace := newNamespace(ctx)
-		refuseFSGroups(ctx, namespace)
+		admitOnly(ctx, namespace, "!object.spec.?securityContext.?fsGroup.hasValue()", "fsGroup out of range",
+			&corev1.PodSecurityContext{FSGroup: ptr.To[int64](1)})
 		Expect(env.Client.Create(ctx, localFlow(namespace))).To(Succeed())
 		pod := &corev1.Pod{ObjectMeta: named(namespace, "orders-producer-0")}
 		Eventually(exists(ctx, pod)).Should(BeTrue())
 		Expect(pod.Spec.Containers[0].SecurityContext.RunAsUser).To(BeNil())
+	})
+
+	It("leave out the seccomp profile for OpenShift's anyuid", func(ctx SpecContext) {
+		namespace := newNamespace(ctx)
+		admitOnly(ctx, namespace, `!object.spec.?securityContext.?seccompProfile.hasValue() &&
+			object.spec.containers.all(c, !c.?securityContext.?seccompProfile.hasValue())`, "no seccomp profile is allowed",
+			&corev1.PodSecurityContext{SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}})
+		flow := localFlow(namespace)
+		flow.Spec.Producer.Template = &corev1.PodTemplateSpec{}
+		flow.Spec.Producer.Template.Annotations = map[string]string{"openshift.io/required-scc": "anyuid"}
+		Expect(env.Client.Create(ctx, flow)).To(Succeed())
+		Eventually(exists(ctx, &corev1.Pod{ObjectMeta: named(namespace, "orders-producer-0")})).Should(BeTrue())
 	})
 
 	It("place a producer without an app, and tell empty resources from absent ones", func(ctx SpecContext) {
