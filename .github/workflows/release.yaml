@@ -31,13 +31,14 @@ jobs:
         env:
           # IMAGE is registry/name. Set both secrets for any registry but GitHub's own.
           IMAGE: ${{ vars.IMAGE }}
+          CHART_REPO: ${{ vars.CHART_REPO }} # optional; in the same registry
           USERNAME: ${{ secrets.REGISTRY_USERNAME || github.actor }}
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
         run: |
           : "${IMAGE:?set the repository variable IMAGE to registry/name}"
           docker login "${IMAGE%%/*}" --username "$USERNAME" --password-stdin <<<"$PASSWORD"
           make helm
-          make release PUSH=1 VERSION="$GITHUB_REF_NAME" IMAGE="$IMAGE" \
+          make release PUSH=1 VERSION="$GITHUB_REF_NAME" IMAGE="$IMAGE" CHART_REPO="$CHART_REPO" \
             URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
       - name: Publish the files
         env:

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
@@ -38,8 +39,9 @@ func writeRelease(ctx context.Context, o options) error {
 	if err != nil && (o.push || o.image != "") {
 		return err
 	}
+	chartRepo := strings.TrimSuffix(strings.TrimPrefix(cmp.Or(o.chartRepo, o.image+"/charts"), "oci://"), "/")
 	if o.push {
-		if err := checkPush(repository); err != nil {
+		if err := checkDestinations(repository, chartRepo); err != nil {
 			return err
 		}
 	}
@@ -103,13 +105,49 @@ func writeRelease(ctx context.Context, o options) error {
 	if err := push(ctx, repository, version, index); err != nil {
 		return err
 	}
-	defer step("pushing the charts to oci://%s/charts", o.image)()
+	defer step("pushing the charts to oci://%s", chartRepo)()
 	for _, chart := range charts {
-		if _, err := h.run(ctx, append([]string{"push", chart, "oci://" + o.image + "/charts"}, o.helmArgs...)...); err != nil {
+		if _, err := h.run(ctx, append([]string{"push", chart, "oci://" + chartRepo}, o.helmArgs...)...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// canonicalName also resolves the name under which Helm users know Docker Hub.
+func canonicalName(repository name.Repository) string {
+	return strings.Replace(repository.Name(), "registry-1.docker.io/", name.DefaultRegistry+"/", 1)
+}
+
+// chartRepositories returns where Helm puts the charts: it appends each one's name to chartRepo.
+func chartRepositories(image name.Repository, chartRepo string) (charts []name.Repository, _ error) {
+	for _, dir := range []string{operatorChart, crdChart} {
+		chart, err := parseRepository(chartRepo + "/" + filepath.Base(dir))
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("CHART_REPO is %q; set it to a registry and a path, such as CHART_REPO=registry.example.com/team/charts", chartRepo)
+		case canonicalName(chart) == canonicalName(image):
+			return nil, fmt.Errorf("a chart would overwrite the image in %s, because both have the version as their tag; change IMAGE or CHART_REPO", image)
+		case strings.HasPrefix(canonicalName(chart), name.DefaultRegistry+"/") && strings.Count(chart.RepositoryStr(), "/") > 1:
+			return nil, fmt.Errorf("cannot push to %s, because Docker Hub has no nested repositories; set CHART_REPO=docker.io/ACCOUNT", chart)
+		}
+		charts = append(charts, chart)
+	}
+	return charts, nil
+}
+
+// checkDestinations checks every repository that a release pushes to, so that a refusal does not
+// leave it half published.
+func checkDestinations(image name.Repository, chartRepo string) error {
+	charts, err := chartRepositories(image, chartRepo)
+	if err != nil {
+		return err
+	}
+	errs := []error{checkPush(image, "IMAGE")}
+	for _, chart := range charts {
+		errs = append(errs, checkPush(chart, "CHART_REPO"))
+	}
+	return errors.Join(errs...)
 }
 
 // writeLayout writes the image as a tar archive of an OCI image layout.

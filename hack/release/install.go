@@ -50,7 +50,7 @@ func install(ctx context.Context, o options) error {
 		"--set-string", "image.digest=" + image.Digest,
 	}
 	if o.pullSecret != "" {
-		if err := ensurePullSecret(ctx, o.namespace, o.pullSecret, func() ([]byte, error) { return dockerConfig(repository) }); err != nil {
+		if err := ensurePullSecret(ctx, o.namespace, o.pullSecret, func() ([]byte, error) { return dockerConfig(repository, os.Stderr) }); err != nil {
 			return err
 		}
 		values = append(values,

@@ -25,6 +25,7 @@ import (
 // options are the flags of all commands. Each has a make variable of the same name.
 type options struct {
 	image      string
+	chartRepo  string
 	base       string
 	tag        string
 	arches     []string
@@ -58,6 +59,7 @@ func run(ctx context.Context, args []string) error {
 	root := flags.String("root", "../..", "root of the repository")
 	arches := flags.String("arch", "amd64,arm64", "architectures of the image")
 	flags.StringVar(&o.image, "image", "", "repository of the image, as registry/name")
+	flags.StringVar(&o.chartRepo, "chart-repo", "", "where to push the charts, as registry/path (default: IMAGE/charts)")
 	flags.StringVar(&o.base, "base", "", "base image (default: none)")
 	flags.StringVar(&o.tag, "tag", "", "tag of the image (default: the commit, or a hash if the tree has changes)")
 	flags.StringVar(&o.namespace, "namespace", "workpulling-system", "namespace of the operator")

@@ -48,7 +48,7 @@ func TestPushCheckTellsTheCausesApart(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{"auths": {`+auths+`}}`), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := fmt.Sprint(checkPush(must(parseRepository(address + "/name"))))
+		got := fmt.Sprint(checkPush(must(parseRepository(address+"/name")), "IMAGE"))
 		if !strings.Contains(got, want) || strings.Contains(got, unwanted) {
 			t.Errorf("got %q, want %q without %q", got, want, unwanted)
 		}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -31,26 +32,27 @@ func registryOptions(ctx context.Context) []remote.Option {
 	return []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
 }
 
-// checkPush finds a missing login before minutes are spent compiling.
-func checkPush(repository name.Repository) error {
+// checkPush finds a missing login before minutes are spent compiling. variable is the make variable
+// that names the repository.
+func checkPush(repository name.Repository, variable string) error {
 	defer step("checking access to %s", repository)()
 	if err := remote.CheckPushPermission(repository.Tag("latest"), authn.DefaultKeychain, http.DefaultTransport); err != nil {
-		return fmt.Errorf("cannot push to %s: %w", repository, explainPush(repository, err))
+		return fmt.Errorf("cannot push to %s: %w", repository, explainPush(repository, variable, err))
 	}
 	return nil
 }
 
 // explainPush adds the remedy to a failed access check. Only a denial calls for a login.
-func explainPush(repository name.Repository, err error) error {
+func explainPush(repository name.Repository, variable string, err error) error {
 	var answer *transport.Error
 	if !errors.As(err, &answer) {
 		if network := net.Error(nil); errors.As(err, &network) {
-			return fmt.Errorf("%w\nCheck the address in IMAGE, and that the registry is reachable from here", err)
+			return fmt.Errorf("%w\nCheck the address in %s, and that the registry is reachable from here", err, variable)
 		}
 		return err
 	}
 	if answer.StatusCode != http.StatusUnauthorized && answer.StatusCode != http.StatusForbidden {
-		return fmt.Errorf("%w\nCheck the name in IMAGE", err)
+		return fmt.Errorf("%w\nCheck the name in %s, and create the repository first if the registry needs that, as ECR does", err, variable)
 	}
 	said := []string{http.StatusText(answer.StatusCode)}
 	for _, diagnostic := range answer.Errors {
@@ -89,7 +91,7 @@ func (p program) buildAndPush(ctx context.Context, o options, prefix string) (pu
 	if err != nil {
 		return pushedImage{}, err
 	}
-	if err := checkPush(repository); err != nil {
+	if err := checkPush(repository, "IMAGE"); err != nil {
 		return pushedImage{}, err
 	}
 	index, _, err := p.buildIndex(ctx, o)
@@ -106,8 +108,17 @@ func (p program) buildAndPush(ctx context.Context, o options, prefix string) (pu
 	return pushedImage{o.image, prefix + o.tag, digest.String()}, push(ctx, repository, prefix+o.tag, index)
 }
 
+// shortLogins are the lifetimes of cloud registries' access tokens, by the user name they come with.
+var shortLogins = map[string]string{
+	"AWS":                                  "12 hours", // ECR
+	"00000000-0000-0000-0000-000000000000": "3 hours",  // Azure Container Registry
+	"oauth2accesstoken":                    "an hour",  // Google Artifact Registry
+	"_dcgcloud_token":                      "an hour",  // the same, through gcloud's credential helper
+}
+
 // dockerConfig returns the content of a pull secret with the user's login for this registry alone.
-func dockerConfig(repository name.Repository) ([]byte, error) {
+// It warns if that login is about to expire.
+func dockerConfig(repository name.Repository, warnings io.Writer) ([]byte, error) {
 	authenticator, err := authn.DefaultKeychain.Resolve(repository)
 	if err != nil {
 		return nil, err
@@ -118,6 +129,10 @@ func dockerConfig(repository name.Repository) ([]byte, error) {
 	}
 	if login.Username == "" || login.Password == "" {
 		return nil, errors.New("your Docker config has no user name and password for " + repository.RegistryStr())
+	}
+	if lifetime, short := shortLogins[login.Username]; short {
+		fmt.Fprintf(warnings, "Warning: your login for %s expires within %s, and new nodes then cannot pull with this Secret.\n"+
+			"Give the nodes' own identity the right to pull instead; see \"Private registries\" in docs/install.md.\n", repository.RegistryStr(), lifetime)
 	}
 	auth := base64.StdEncoding.EncodeToString([]byte(login.Username + ":" + login.Password))
 	return json.Marshal(map[string]map[string]map[string]string{"auths": {repository.RegistryStr(): {"auth": auth}}})

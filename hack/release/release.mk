@@ -11,6 +11,7 @@ HELM_ARGS =
 VERSION =
 URL =
 PUSH =
+CHART_REPO =
 
 RELEASE_TOOL = HELM='$(wildcard $(HELM))' go run -C hack/release .
 IMAGE_FLAGS = -image '$(IMAGE)' -base '$(BASE)' -arch '$(ARCH)' -namespace '$(NAMESPACE)'
@@ -26,8 +27,8 @@ sample: ## Push the sample app, create its flow and pool on that installation, a
 	@$(RELEASE_TOOL) sample $(IMAGE_FLAGS) -tag '$(TAG)'
 
 .PHONY: release
-release: ## Write a release into dist/release (VERSION=v1.2.3, IMAGE=registry/name, PUSH=1 to push the image and the charts)
-	@$(RELEASE_TOOL) dist $(IMAGE_FLAGS) -version '$(VERSION)' -url '$(URL)' $(if $(filter 1,$(PUSH)),-push) -- $(HELM_ARGS)
+release: ## Write a release into dist/release (VERSION=v1.2.3, IMAGE=registry/name, PUSH=1 to push the image and the charts, CHART_REPO=registry/path)
+	@$(RELEASE_TOOL) dist $(IMAGE_FLAGS) -version '$(VERSION)' -url '$(URL)' -chart-repo '$(CHART_REPO)' $(if $(filter 1,$(PUSH)),-push) -- $(HELM_ARGS)
 
 .PHONY: test-install
 test-install: cluster-bin $(HELM) ## Test the Dockerfiles, a release and go install from a fresh clone, with a private registry (FOCUS=regexp)

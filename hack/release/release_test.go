@@ -120,10 +120,10 @@ func TestPullSecretHoldsOnlyThisRegistrysLogin(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := string(must(dockerConfig(must(parseRepository("a.example.com/name"))))); got != `{"auths":{"a.example.com":{"auth":"YTph"}}}` {
+	if got := string(must(dockerConfig(must(parseRepository("a.example.com/name")), io.Discard))); got != `{"auths":{"a.example.com":{"auth":"YTph"}}}` {
 		t.Errorf("the secret is %s", got)
 	}
-	if _, err := dockerConfig(must(parseRepository("c.example.com/name"))); err == nil {
+	if _, err := dockerConfig(must(parseRepository("c.example.com/name")), io.Discard); err == nil {
 		t.Error("a secret was made without a login")
 	}
 }
