@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -28,6 +29,9 @@ func (p *Producer) compact(ctx context.Context) {
 		operation, cancel := context.WithTimeout(ctx, p.operationTimeout())
 		removed, err := p.options.Queue.Compact(operation, epoch, compactLimit)
 		cancel()
+		if errors.As(err, new(*queue.RegressedError)) {
+			p.QueueAnswers() // makes an idle Controller write, and so find the regression too
+		}
 		if err != nil {
 			// Not worth more than a debug line: what matters also shows in the next write.
 			p.log.V(1).Info("compacting the queue failed", "cause", err.Error())

@@ -12,11 +12,12 @@
 //     synchronous_commit = on, and a server with fsync off is refused unless the connection string allows it.
 //   - The epoch counts together with the writer's random mark. A database that was restored from a backup may issue a number
 //     again, but the writer of before is fenced all the same.
+//   - Nothing but a Load writes to a flow that lacks an acknowledged commit of this process.
 //   - A commit whose answer was lost is ambiguous and safe to repeat; every call ends at its context, whatever the server does
 //     (B-057). A client that vanished gives up its lock after a few seconds, by settings of its transaction.
 //   - The tombstone of an id is written with its job, and counts once the job has no row; both go and come in one transaction.
 //   - Every row carries a checksum that covers its key. What does not decode, or contradicts another row, is queue.ErrConflict.
 //   - A flow of format 2 holds nothing that the first release may not ignore.
-//   - Job-path statements reach rows by an index alone; none reads more rows than it was asked for.
+//   - Job-path statements reach rows by an index or by their place; none reads more rows than it was asked for.
 //   - No error and no log shows the connection string or the password. No superuser is needed.
 package postgres

@@ -21,7 +21,8 @@ func JobPath(q *Queue) map[string]Statement {
 	seqs, set, ids := []int64{1, 2, 3}, ranges{{1, 3}}, [][]byte{[]byte("a"), []byte("b")}
 	sql := q.statements()
 	return map[string]Statement{
-		"lock":             {sql.lock, []any{q.flow}},
+		"lock":             {sql.lock, []any{q.flow, q.uid}},
+		"owner":            {sql.owner, []any{q.flow, q.uid}},
 		"promise":          {sql.promise, nil},
 		"by id":            {sql.byID, []any{q.flow, ids}},
 		"by sequence":      {sql.bySeq, []any{q.flow, seqs}},
@@ -52,8 +53,16 @@ func JobPath(q *Queue) map[string]Statement {
 		"rows":             {sql.rows, []any{q.flow}},
 		"workers":          {sql.workers, []any{q.flow}},
 		"audit":            {sql.audit, []any{q.flow, int64(0), 100}},
-		"turn":             {sql.turn, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format}},
+		"turn":             {sql.turn, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format, int64(1)}},
 	}
+}
+
+// NextTurn is the update of the flow's row, with arguments under which it succeeds.
+func NextTurn(q *Queue) Statement {
+	f := q.memory.flow
+	return Statement{q.statements().turn, []any{
+		q.flow, f.cursor, f.stored, f.dead, f.audited, f.accepted, f.turn, int64(f.epoch), []byte(f.writer), Format, f.turn + 1,
+	}}
 }
 
 // Statement is a text with its arguments.
@@ -69,7 +78,9 @@ func Explain(ctx context.Context, q *Queue, s Statement, analyze bool) (plan []s
 		return nil, err
 	}
 	defer func() { _ = tx.Rollback(ctx) }()
-	if _, err := tx.Exec(ctx, localSettings); err != nil {
+	b := &pgx.Batch{}
+	q.configureSearch(b)
+	if err := tx.SendBatch(ctx, b).Close(); err != nil {
 		return nil, err
 	}
 	options := "EXPLAIN (COSTS OFF) "
@@ -190,3 +201,6 @@ func FirstReleaseSchema(ctx context.Context, options Options) error {
 	defer pool.Close()
 	return migrate(ctx, pool, DefaultSchema)
 }
+
+// SkipCommits makes the next commit the one after which OldSnapshot asks the server.
+func SkipCommits(q *Queue) { q.snapshots.commits.Store(snapshotCheckCommits - 1) }

@@ -38,11 +38,11 @@ func TestFeaturesTakeOneRoundTrip(t *testing.T) {
 	apply(t, q, epoch, everyFeature(refTo(1, "a"), refTo(2, "b"), []byte("42")))
 	_, _, err := q.TrimResults(t.Context(), epoch, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, 10)
 	must(t, err)
+	must(t, postgres.Exec(t.Context(), q, `SELECT 1 / count(*) FROM workpulling.flows WHERE turn = 2 << 16`)) // trimming wrote nothing
 	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
 	if n := postgres.Remembered(q); n != 3 {
 		t.Errorf("%d of 3 transactions rested on what was remembered", n)
 	}
-	must(t, postgres.Exec(t.Context(), q, `SELECT 1 / count(*) FROM workpulling.flows WHERE turn = 4`)) // trimming wrote nothing
 }
 
 // runsWithoutFeatures opens a flow whose schema cannot be extended, and stores a job.

@@ -55,6 +55,9 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 		return queue.State{}, mark{}, fmt.Errorf("locking: %w", err)
 	}
 	deadKeys, err := t.visitAll(ctx, visit)
+	if err == nil {
+		err = q.admit(t.flow)
+	}
 	if err != nil {
 		_, _ = conn.Exec(ctx, "ROLLBACK") // if this fails the connection is closed
 		return queue.State{}, mark{}, err
@@ -120,7 +123,7 @@ func (t *transaction) own(ctx context.Context, owner string, deadKeys []queue.De
 	if _, err := io.ReadFull(t.q.random, random[:]); err != nil {
 		return queue.State{}, mark{}, fmt.Errorf("making a mark: %w", err)
 	}
-	m := mark{epoch: t.flow.epoch + 1, writer: string(random[:])}
+	m := mark{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
 	state.Capabilities, state.DeadKeys = t.sql.capabilities(), deadKeys
 	b := &pgx.Batch{}

@@ -64,6 +64,8 @@ func (q *Queue) learn(t *transaction) {
 		m = &memory{sql: t.sql, entries: map[string]*held{}}
 		q.memory = m
 	}
+	q.noteCommit(t.flow)
+	q.snapshots.commits.Add(1)
 	q.format.Store(t.flow.format)
 	m.flow, m.gone, m.said, m.heard = t.flow, t.gone, t.said, t.heard
 	for _, h := range t.view.order {

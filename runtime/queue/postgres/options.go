@@ -73,6 +73,11 @@ type Options struct {
 	Clock func() time.Time
 	// Random makes the flow's secret and the writer's marks; nil means crypto/rand.Reader.
 	Random io.Reader
+	// Guard, if set, follows the queue's position and decides whether Load accepts it.
+	Guard queue.PositionGuard
+	// BeforeCreate, if set, is called if the database does not hold the queue. If it returns an error,
+	// New fails with it and writes nothing.
+	BeforeCreate func() error
 }
 
 // Queue is the durable back-end on a shared database. See queue.WorkQueue for its methods.
@@ -80,12 +85,19 @@ type Queue struct {
 	pool   *pgxpool.Pool
 	sql    statements // those that ignore the additions of addFeatures; see Queue.statements
 	flow   int32      // the key of the flow's rows
+	uid    string
 	clock  func() time.Time
 	random io.Reader
 	hide   concealer
 	window atomic.Int64
 	format atomic.Uint64
 
+	guard              queue.PositionGuard
+	committed          atomic.Pointer[queue.Position] // see noteCommit
+	regressionReported atomic.Bool                    // see admit
+
+	snapshots   snapshotWatch
+	flowPage    pageHint                  // see searchFlow
 	serverStart atomic.Pointer[time.Time] // see ServerStart
 
 	featured atomic.Pointer[statements] // nil until the schema is known to have the additions
@@ -131,7 +143,7 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 	}
 	q := &Queue{
 		pool: pool, hide: hide, sql: statementsIn(cmp.Or(options.Schema, DefaultSchema)),
-		clock: options.Clock, random: options.Random, name: options.Flow,
+		clock: options.Clock, random: options.Random, name: options.Flow, uid: options.FlowUID, guard: options.Guard,
 	}
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.run, Apart: refused})
 	if q.random == nil {
@@ -147,6 +159,15 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 
 // prepare makes the tables and the flow's row.
 func (q *Queue) prepare(ctx context.Context, schema string, options Options) error {
+	if options.BeforeCreate != nil {
+		exists, err := q.exists(ctx)
+		if err == nil && !exists {
+			err = options.BeforeCreate()
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if err := migrate(ctx, q.pool, schema); err != nil {
 		return err
 	}
@@ -175,6 +196,15 @@ func (q *Queue) prepare(ctx context.Context, schema string, options Options) err
 	})
 }
 
+// exists reports whether the database has the flow's row.
+func (q *Queue) exists(ctx context.Context) (bool, error) {
+	found, err := hasTable(ctx, q.pool, q.sql.schema, "flows")
+	if found {
+		err = q.pool.QueryRow(ctx, q.sql.inSchema(`SELECT EXISTS (SELECT FROM $S.flows WHERE uid = $1)`), q.uid).Scan(&found)
+	}
+	return found, err
+}
+
 // CurrentFormat implements queue.Versioned.
 func (q *Queue) CurrentFormat() uint64 { return q.format.Load() }
 
@@ -187,6 +217,7 @@ func (q *Queue) Continue(former queue.WorkQueue) {
 		q.mu.Lock()
 		q.mark = loaded
 		q.mu.Unlock()
+		q.committed.Store(former.committed.Load())
 	}
 }
 

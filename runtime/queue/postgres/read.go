@@ -69,21 +69,29 @@ func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, b
 
 // Owner implements queue.Shared.
 func (q *Queue) Owner(ctx context.Context) (queue.Owner, error) {
+	var flow flowRow
 	owners, err := collect(ctx, q, func(row pgx.CollectableRow) (queue.Owner, error) {
 		var epoch int64
 		var address []byte
 		var started time.Time
-		err := row.Scan(&epoch, &address, &started)
+		err := row.Scan(&epoch, &address, &started, &flow.turn, &flow.cursor, &flow.secret, &q.flowPage)
 		if err == nil {
 			q.serverStart.Store(&started)
 		}
 		return queue.Owner{Epoch: queue.Epoch(epoch), Address: string(address)}, err
-	}, q.sql.owner, q.flow)
+	}, q.sql.owner, q.flow, q.uid)
 	if err == nil && len(owners) != 1 {
 		err = errFlowGone
 	}
 	if err != nil {
 		return queue.Owner{}, err
+	}
+	q.mu.Lock()
+	standby := q.mark.owner != owners[0].Address
+	q.mu.Unlock()
+	// The owner counts only acknowledged commits: a visible one may never have been replicated.
+	if standby && q.guard != nil {
+		q.guard.Observe(flow.position())
 	}
 	return owners[0], nil
 }
@@ -147,7 +155,7 @@ func collect[T any](ctx context.Context, q *Queue, scan pgx.RowToFunc[T], sql st
 	}
 	var found []T
 	b := &pgx.Batch{} // one implicit transaction
-	configure(b)
+	q.configureSearch(b)
 	b.Queue(sql, args...).Query(func(rows pgx.Rows) (err error) {
 		found, err = pgx.CollectRows(rows, scan)
 		return err

@@ -96,7 +96,7 @@ func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBou
 		seen                        int
 	)
 	b := &pgx.Batch{}
-	configure(b)
+	q.configureSearch(b)
 	b.Queue(q.statements().oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
 		targets := []any{&epoch, &writer, &now, &totals.Results, &totals.Bytes, &key.turn, &key.place, &storedAt, &bytes}
 		_, err := pgx.ForEachRow(rows, targets, func() error {

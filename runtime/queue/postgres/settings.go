@@ -26,7 +26,7 @@ const localSettings = `SELECT ` + serverState + `, concat(
 	set_config('idle_in_transaction_session_timeout', '10s', true), set_config('lock_timeout', '60s', true),
 	set_config('statement_timeout', '0', true),
 	set_config('enable_seqscan', 'off', true), set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
-	set_config('enable_sort', 'off', true), set_config('jit', 'off', true))`
+	set_config('enable_sort', 'off', true), set_config('enable_tidscan', 'on', true), set_config('jit', 'off', true))`
 
 // configure queues localSettings. It checks the server again, because a pooler can switch servers
 // under an open connection.

@@ -55,6 +55,12 @@ const (
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_ID)) AS e`
 )
 
+// hasUID guards against tables that were created again, where the flow's number may be another
+// queue's. The concatenation keeps the planner from the index; see searchFlow.
+const hasUID = `uid || '' = $2`
+
+const selectLocked = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret FROM $S.flows WHERE ` + hasUID + ` AND `
+
 // insertIDs writes the tombstones that jobs will leave.
 const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest{{, details|}})
 	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest{{, nullif(u.details, '')|}}
@@ -88,7 +94,8 @@ func statementsOf(schema string, features bool) statements {
 
 		addFlow:  in(`INSERT INTO $S.flows (uid, secret) VALUES ($1, $2) ON CONFLICT (uid) DO NOTHING`),
 		findFlow: in(`SELECT flow, epoch, stored, dead FROM $S.flows WHERE uid = $1`),
-		owner:    in(`SELECT epoch, owner, pg_postmaster_start_time() FROM $S.flows WHERE flow = $1`),
+		owner: in(`SELECT epoch, owner, pg_postmaster_start_time(), turn, last_seq, substring(secret FOR 32), ctid
+			FROM $S.flows WHERE ` + isFlow + ` AND ` + hasUID),
 
 		createNames: in(`CREATE TABLE $S.flow_names (flow integer PRIMARY KEY, namespace text NOT NULL, name text NOT NULL)`),
 		addName:     in(`INSERT INTO $S.flow_names (flow, namespace, name) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`),
@@ -98,8 +105,9 @@ func statementsOf(schema string, features bool) statements {
 			WHERE flow <> $1 AND namespace = $2 AND name = $3 AND stored + dead > 0 ORDER BY flow DESC LIMIT 16`),
 
 		begin: `BEGIN ISOLATION LEVEL READ COMMITTED`,
-		lock: in(`SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, (SELECT version FROM $S.format)
-			FROM $S.flows WHERE flow = $1 FOR UPDATE`),
+		// The server evaluates keyed only if searched is empty, as it can be after a wait for the lock.
+		lock: in(`WITH searched AS (` + selectLocked + `ctid = ` + searchFlow + ` FOR UPDATE), keyed AS (` + selectLocked + `flow = $1 FOR UPDATE)
+			SELECT *, (SELECT version FROM $S.format) FROM (TABLE searched UNION ALL TABLE keyed LIMIT 1) AS f`),
 		promise: serverTime,
 		byID:    in(`SELECT e.* FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		bySeq: in(`SELECT e.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
@@ -108,9 +116,9 @@ func statementsOf(schema string, features bool) statements {
 		// What a transaction rests on is said once more here, and that it is so is the server's word: otherwise this divides by zero, and
 		// nothing of the transaction happens. It locks the flow's row where that is not locked yet.
 		turn: in(`WITH taken AS (
-			UPDATE $S.flows SET turn = turn + 1, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6
-			WHERE flow = $1 AND turn = $7 AND epoch = $8 AND writer = $9 AND (SELECT version FROM $S.format) = $10 RETURNING flow)
-			SELECT 1 / count(*) FROM taken`),
+			UPDATE $S.flows SET turn = $11, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6
+			WHERE ` + isFlow + ` AND turn = $7 AND epoch = $8 AND writer = $9 AND (SELECT version FROM $S.format) = $10 RETURNING ctid)
+			SELECT 1 / count(*), max(ctid) FROM taken`),
 		own: in(`UPDATE $S.flows SET turn = turn + 1, epoch = $2, writer = $3, owner = $4 WHERE flow = $1`),
 		// The format of one flow is a byte behind its secret: the only place in the flow's row that
 		// makes a build which knows only format 2 refuse this flow and no other.

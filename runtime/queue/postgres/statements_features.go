@@ -19,7 +19,7 @@ type featureStatements struct {
 const (
 	current = `((SELECT $JOB FROM $S.jobs WHERE $BY_SEQ)
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`
-	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE flow = $1)`
+	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE ` + isFlow + `)`
 )
 
 // scanRows examines at most $6 rows above the sequence $2. It returns at most $5 of those that have
@@ -58,7 +58,7 @@ func featureStatementsOf(in func(string) string) featureStatements {
 				SELECT at.ctid FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL (SELECT ctid FROM $S.results WHERE $BY_ID) AS at))
 				RETURNING bytes)
 			UPDATE $S.flows SET results = results + $3 - (SELECT count(*) FROM gone),
-				result_bytes = result_bytes + $4 - (SELECT coalesce(sum(bytes), 0) FROM gone) WHERE flow = $1`),
+				result_bytes = result_bytes + $4 - (SELECT coalesce(sum(bytes), 0) FROM gone) WHERE ` + isFlow),
 		insertResults: in(`INSERT INTO $S.results (flow, turn, place, stored_at, bytes, body_sum, message_id, head, body)
 			SELECT $1::integer, $2::bigint, $3::bigint + u.place, u.at, u.bytes, u.sum, u.id, u.head, coalesce(u.body, '')
 			FROM unnest($4::bigint[], $5::bigint[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bytea[])
@@ -68,24 +68,24 @@ func featureStatementsOf(in func(string) string) featureStatements {
 		oldestResults: in(`SELECT epoch, writer, (` + serverTime + `), results, result_bytes,
 				coalesce(r.turn, 0), coalesce(r.place, 0), coalesce(r.stored_at, 0), coalesce(r.bytes, 0)
 			FROM $S.flows AS f LEFT JOIN LATERAL (
-				SELECT turn, place, stored_at, bytes FROM $S.results WHERE flow = f.flow ORDER BY flow, turn, place LIMIT $2) AS r ON true
-			WHERE f.flow = $1`),
+				SELECT turn, place, stored_at, bytes FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2) AS r ON true
+			WHERE f.` + isFlow),
 		trimResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
 			SELECT ctid FROM $S.results WHERE flow = $1 AND turn <= $2 AND (turn < $2 OR place <= $3) ORDER BY flow, turn, place))`),
-		countResults: in(`UPDATE $S.flows SET results = $2, result_bytes = $3 WHERE flow = $1`),
+		countResults: in(`UPDATE $S.flows SET results = $2, result_bytes = $3 WHERE ` + isFlow),
 
 		addCallbacks: in(`WITH f AS (
-				UPDATE $S.flows SET callbacks = callbacks + $3, last_callback = last_callback + $3 WHERE flow = $1 RETURNING last_callback)
+				UPDATE $S.flows SET callbacks = callbacks + $3, last_callback = last_callback + $3 WHERE ` + isFlow + ` RETURNING last_callback)
 			INSERT INTO $S.callbacks (flow, number, outcome)
 			SELECT $1, f.last_callback - $3 + u.place, u.outcome FROM f, unnest($2::bytea[]) WITH ORDINALITY AS u (outcome, place)`),
 		removeCallbacks: in(`WITH gone AS (DELETE FROM $S.callbacks WHERE ctid = ANY(ARRAY(
 				SELECT at.ctid FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 					SELECT ctid FROM $S.callbacks WHERE flow = $1 AND number BETWEEN u.n AND u.n ORDER BY number OFFSET 0) AS at))
 				RETURNING number)
-			UPDATE $S.flows SET callbacks = callbacks - (SELECT count(*) FROM gone) WHERE flow = $1`),
+			UPDATE $S.flows SET callbacks = callbacks - (SELECT count(*) FROM gone) WHERE ` + isFlow),
 		callbacks: in(`SELECT f.callbacks, c.number, c.outcome FROM $S.flows AS f LEFT JOIN LATERAL (
-				SELECT number, outcome FROM $S.callbacks WHERE flow = f.flow AND number > $2 ORDER BY flow, number LIMIT $3) AS c ON true
-			WHERE f.flow = $1`),
+				SELECT number, outcome FROM $S.callbacks WHERE flow = $1 AND number > $2 ORDER BY flow, number LIMIT $3) AS c ON true
+			WHERE f.` + isFlow),
 
 		dropResults: in(`DELETE FROM $S.results WHERE ctid = ANY(ARRAY(
 			SELECT ctid FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2))`),

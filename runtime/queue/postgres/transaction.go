@@ -19,6 +19,7 @@ import (
 type mark struct {
 	epoch  queue.Epoch
 	writer string
+	owner  string
 }
 
 // flowRow is the row that every transaction locks.
@@ -84,6 +85,9 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		if err := q.owns(op.Epoch, t.flow); err != nil {
 			return err
 		}
+		if err := q.checkPosition(t.met); err != nil {
+			return err
+		}
 		return op.Body.do(t, t.now)
 	})
 	if !slices.Contains(errs, nil) {
@@ -137,7 +141,7 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 	}
 	b := &pgx.Batch{}
 	b.Queue(t.sql.begin)
-	configure(b)
+	t.q.configureSearch(b)
 	t.lock(b)
 	if len(ids) > 0 {
 		t.fetch(b, t.sql.byID, ids)
@@ -171,7 +175,7 @@ func bytesOf(texts []string) [][]byte {
 
 // lock queues the statement that serialises all writers and loaders of a flow, and what each of them needs.
 func (t *transaction) lock(b *pgx.Batch) {
-	b.Queue(t.sql.lock, t.q.flow).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.lock, t.q.flow, t.q.uid).Query(func(rows pgx.Rows) error {
 		flow, err := pgx.CollectExactlyOneRow(rows, scanFlow)
 		if err == pgx.ErrNoRows { //nolint:errorlint // pgx returns it bare
 			return errFlowGone
@@ -322,9 +326,10 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	b := &pgx.Batch{}
 	if begin {
 		b.Queue(t.sql.begin)
-		configure(b)
+		t.q.configureSearch(b)
 	}
 	t.accept()
+	t.flow.turn = t.nextTurn()
 	w := writer{b: b, sql: t.sql, flow: t.q.flow}
 	w.turn(t)
 	w.raiseFormat(t.met.format, t.flow.format)
@@ -341,7 +346,6 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return fmt.Errorf("writing: %w", err)
 	}
-	t.flow.turn++
 	t.q.learn(t)
 	return nil
 }

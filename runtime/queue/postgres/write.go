@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -15,6 +16,9 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	for {
 		result, err := q.apply(ctx, epoch, batch)
 		switch {
+		case errors.As(err, new(*queue.RegressedError)):
+			q.regressionReported.Store(true)
+			return result, err
 		case codeOf(err) != diskFull || len(batch.Stores)+len(batch.Checkpoints) > 0:
 			return result, err
 		case len(batch.History) > 0:

@@ -36,7 +36,9 @@ func touched(tag pgconn.CommandTag, rows int) error {
 // turn queues the update of the flow's row, which ends the transaction if it rests on what is not so.
 func (w *writer) turn(t *transaction) {
 	w.b.Queue(w.sql.turn, w.flow, t.flow.cursor, t.flow.stored, t.flow.dead, t.flow.audited, t.flow.accepted,
-		t.met.turn, int64(t.met.epoch), []byte(t.met.writer), Format)
+		t.met.turn, int64(t.met.epoch), []byte(t.met.writer), Format, t.flow.turn).QueryRow(func(row pgx.Row) error {
+		return row.Scan(nil, &t.q.flowPage)
+	})
 }
 
 func (w *writer) raiseFormat(from, to uint64) {
