@@ -84,6 +84,9 @@ func (q *Queue) update(operations func(*draft)) error {
 		if err != nil {
 			return fmt.Errorf("committing: %w", err)
 		}
+		if q.guard != nil {
+			q.guard.Observe(q.position())
+		}
 		return nil
 	})
 }

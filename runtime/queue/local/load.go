@@ -25,6 +25,9 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	if err == nil && q.format.Load() >= FormatJobFeatures {
 		deadKeys, err = look(ctx, q, (*view).deadKeys)
 	}
+	if err == nil && q.guard != nil {
+		err = q.guard.Admit(q.position())
+	}
 	if err != nil {
 		q.committer.Release()
 		return queue.State{}, 0, err

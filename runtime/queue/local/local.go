@@ -83,6 +83,8 @@ type Options struct {
 	// beside one group of writes. Less memory means more frequent writes. With zero, only the
 	// size of the journal bounds it.
 	MemoryBytes int64
+	// Guard, if set, follows the queue's position and decides whether Load accepts it.
+	Guard queue.PositionGuard
 
 	half     int64 // bytes of half a new journal; zero means a share of the volume
 	mostRows int   // zero means mostRows
@@ -95,6 +97,7 @@ type Queue struct {
 	lock   *dirLock
 	clock  func() time.Time
 	random io.Reader
+	guard  queue.PositionGuard
 	window atomic.Int64
 	format atomic.Uint64
 
@@ -145,6 +148,7 @@ func Open(ctx context.Context, options Options) (*Queue, error) {
 		return nil, errors.New("local queue: Dir and FlowUID are required")
 	}
 	q := &Queue{clock: options.Clock, random: options.Random, mostRows: cmp.Or(options.mostRows, mostRows), perID: firstRow, perRow: firstRow}
+	q.guard = options.Guard
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.commit, Apart: func(error) bool { return true }})
 	if q.memory = options.MemoryBytes; q.memory <= 0 {
 		q.memory = math.MaxInt64
