@@ -705,7 +705,8 @@ type WorkPullingFlowStatus struct {
 
 	// lostJobs is the number of jobs, dead letters included, that a Memory queue
 	// lost with its producer's restarts and replacements, by its last reports. It
-	// never falls. A Local queue loses none. Absent means not reported yet.
+	// never falls. For other queues it is the sum of the losses that lastLoss has
+	// recorded. Absent means not reported yet.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -728,6 +729,18 @@ type WorkPullingFlowStatus struct {
 	//
 	// +optional
 	LastFailure *FailureStatus `json:"lastFailure,omitempty"`
+
+	// lastLoss is what was still missing when a change of spec.recoverNonce last
+	// resumed the flow on a queue that had lost writes.
+	//
+	// +optional
+	LastLoss *LossStatus `json:"lastLoss,omitempty"`
+
+	// position is how far the queue is known to have come. A recovery is checked
+	// against it.
+	//
+	// +optional
+	Position *PositionStatus `json:"position,omitempty"`
 
 	// intakeURL is where jobs are submitted from inside the cluster.
 	//
@@ -808,6 +821,52 @@ type FailureStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	RecoverNonce *int64 `json:"recoverNonce,omitempty"`
+}
+
+// LossStatus describes writes that a durable queue has lost.
+type LossStatus struct {
+	// recoverNonce is the spec.recoverNonce that accepted the loss.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	RecoverNonce int64 `json:"recoverNonce,omitempty"`
+
+	// jobs is a lower bound of the number of missing jobs. It is absent if only
+	// changes to jobs are known to be missing.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	Jobs int64 `json:"jobs,omitempty"`
+
+	// message names what is missing.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Message string `json:"message,omitempty"`
+}
+
+// PositionStatus says how far a queue has come.
+type PositionStatus struct {
+	// queueID identifies the queue.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=256
+	QueueID string `json:"queueID,omitempty"`
+
+	// recoverNonce is the spec.recoverNonce under which the queue last ran.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	RecoverNonce int64 `json:"recoverNonce,omitempty"`
+
+	// lastSequence is the sequence of the newest job. It is updated only together
+	// with other fields, so it can be behind.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	LastSequence int64 `json:"lastSequence,omitempty"`
 }
 
 // QueueStatus describes the data of a queue.
