@@ -3604,12 +3604,18 @@ type FlowStats struct {
 	// sources has one entry for each source in the producer's document. Their known depths are part of
 	// jobs.wanted_slots. If one has no depth, wanted_slots is only a lower bound.
 	Sources []*SourceStatus `protobuf:"bytes,55,rep,name=sources,proto3" json:"sources,omitempty"`
+	// position is absent for a Memory queue, and in the reports of standbys and earlier releases.
+	Position *QueuePosition `protobuf:"bytes,56,opt,name=position,proto3" json:"position,omitempty"`
+	// last_loss is the latest regression that this pod has accepted.
+	LastLoss *QueueLoss `protobuf:"bytes,57,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`
 	// volume is present while a Local queue is full.
-	Volume *VolumeUsage `protobuf:"bytes,60,opt,name=volume,proto3" json:"volume,omitempty"`
+	Volume *VolumeUsage `protobuf:"bytes,58,opt,name=volume,proto3" json:"volume,omitempty"`
 	// connection_message says why a changed connection string is not in use; empty otherwise.
-	ConnectionMessage string `protobuf:"bytes,61,opt,name=connection_message,json=connectionMessage,proto3" json:"connection_message,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	ConnectionMessage string `protobuf:"bytes,59,opt,name=connection_message,json=connectionMessage,proto3" json:"connection_message,omitempty"`
+	// old_snapshot is present while a database snapshot slows a PostgreSQL queue.
+	OldSnapshot   *OldSnapshot `protobuf:"bytes,60,opt,name=old_snapshot,json=oldSnapshot,proto3" json:"old_snapshot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -3971,6 +3977,20 @@ func (x *FlowStats) GetSources() []*SourceStatus {
 	return nil
 }
 
+func (x *FlowStats) GetPosition() *QueuePosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *FlowStats) GetLastLoss() *QueueLoss {
+	if x != nil {
+		return x.LastLoss
+	}
+	return nil
+}
+
 func (x *FlowStats) GetVolume() *VolumeUsage {
 	if x != nil {
 		return x.Volume
@@ -3983,6 +4003,68 @@ func (x *FlowStats) GetConnectionMessage() string {
 		return x.ConnectionMessage
 	}
 	return ""
+}
+
+func (x *FlowStats) GetOldSnapshot() *OldSnapshot {
+	if x != nil {
+		return x.OldSnapshot
+	}
+	return nil
+}
+
+// OldSnapshot keeps a database from removing dead rows.
+type OldSnapshot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// holder is a server process, a prepared transaction or a replication slot.
+	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
+	// minutes is a lower bound of its age.
+	Minutes       int64 `protobuf:"varint,2,opt,name=minutes,proto3" json:"minutes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OldSnapshot) Reset() {
+	*x = OldSnapshot{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OldSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OldSnapshot) ProtoMessage() {}
+
+func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
+func (*OldSnapshot) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *OldSnapshot) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *OldSnapshot) GetMinutes() int64 {
+	if x != nil {
+		return x.Minutes
+	}
+	return 0
 }
 
 // VolumeUsage says what fills the volume of a Local queue.
@@ -4000,7 +4082,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +4094,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +4107,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4063,6 +4145,120 @@ func (x *VolumeUsage) GetResults() int64 {
 	return 0
 }
 
+// QueuePosition is the highest sequence that a queue is known to have issued under a recover nonce.
+type QueuePosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RecoverNonce  int64                  `protobuf:"varint,1,opt,name=recover_nonce,json=recoverNonce,proto3" json:"recover_nonce,omitempty"`
+	LastSequence  int64                  `protobuf:"varint,2,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuePosition) Reset() {
+	*x = QueuePosition{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuePosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuePosition) ProtoMessage() {}
+
+func (x *QueuePosition) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
+func (*QueuePosition) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *QueuePosition) GetRecoverNonce() int64 {
+	if x != nil {
+		return x.RecoverNonce
+	}
+	return 0
+}
+
+func (x *QueuePosition) GetLastSequence() int64 {
+	if x != nil {
+		return x.LastSequence
+	}
+	return 0
+}
+
+// QueueLoss is what a queue lacked when it was loaded under a new recover nonce.
+type QueueLoss struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RecoverNonce  int64                  `protobuf:"varint,1,opt,name=recover_nonce,json=recoverNonce,proto3" json:"recover_nonce,omitempty"`
+	Jobs          int64                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueLoss) Reset() {
+	*x = QueueLoss{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueLoss) ProtoMessage() {}
+
+func (x *QueueLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
+func (*QueueLoss) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *QueueLoss) GetRecoverNonce() int64 {
+	if x != nil {
+		return x.RecoverNonce
+	}
+	return 0
+}
+
+func (x *QueueLoss) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *QueueLoss) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 // SourceStatus is the state of one JobSource.
 type SourceStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4092,7 +4288,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4104,7 +4300,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4117,7 +4313,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -4214,7 +4410,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4422,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4435,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -4296,7 +4492,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4504,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4517,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -4359,7 +4555,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4567,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4580,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -4421,7 +4617,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4629,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4642,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -4490,7 +4686,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4698,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4711,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -4564,7 +4760,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4576,7 +4772,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4589,7 +4785,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -4665,7 +4861,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4677,7 +4873,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4690,7 +4886,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -4708,7 +4904,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4720,7 +4916,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4733,7 +4929,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 type MemberStatus struct {
@@ -4750,7 +4946,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4762,7 +4958,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4775,7 +4971,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -4814,7 +5010,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4826,7 +5022,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +5035,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 type ScaleMetricsUpdate struct {
@@ -4858,7 +5054,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4870,7 +5066,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4883,7 +5079,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -4941,7 +5137,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4953,7 +5149,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5162,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -5345,7 +5541,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	" \x01(\x03R\vidleSeconds\x12\x1b\n" +
 	"\tapp_ready\x18\v \x01(\bR\bappReady\x12\x1f\n" +
 	"\vconfig_hash\x18\f \x01(\tR\n" +
-	"configHash\"\xab\x0f\n" +
+	"configHash\"\xde\x10\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -5397,9 +5593,15 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x04jobs\x184 \x01(\v2\x19.workpulling.v1.JobCountsR\x04jobs\x12+\n" +
 	"\x11pending_callbacks\x185 \x01(\x03R\x10pendingCallbacks\x12)\n" +
 	"\x10callback_message\x186 \x01(\tR\x0fcallbackMessage\x126\n" +
-	"\asources\x187 \x03(\v2\x1c.workpulling.v1.SourceStatusR\asources\x123\n" +
-	"\x06volume\x18< \x01(\v2\x1b.workpulling.v1.VolumeUsageR\x06volume\x12-\n" +
-	"\x12connection_message\x18= \x01(\tR\x11connectionMessage\"\xa9\x01\n" +
+	"\asources\x187 \x03(\v2\x1c.workpulling.v1.SourceStatusR\asources\x129\n" +
+	"\bposition\x188 \x01(\v2\x1d.workpulling.v1.QueuePositionR\bposition\x126\n" +
+	"\tlast_loss\x189 \x01(\v2\x19.workpulling.v1.QueueLossR\blastLoss\x123\n" +
+	"\x06volume\x18: \x01(\v2\x1b.workpulling.v1.VolumeUsageR\x06volume\x12-\n" +
+	"\x12connection_message\x18; \x01(\tR\x11connectionMessage\x12>\n" +
+	"\fold_snapshot\x18< \x01(\v2\x1b.workpulling.v1.OldSnapshotR\voldSnapshot\"?\n" +
+	"\vOldSnapshot\x12\x16\n" +
+	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
+	"\aminutes\x18\x02 \x01(\x03R\aminutes\"\xa9\x01\n" +
 	"\vVolumeUsage\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x01 \x01(\x03R\tsizeBytes\x12\x1d\n" +
@@ -5408,7 +5610,14 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vqueue_bytes\x18\x03 \x01(\x03R\n" +
 	"queueBytes\x12!\n" +
 	"\fresult_bytes\x18\x04 \x01(\x03R\vresultBytes\x12\x18\n" +
-	"\aresults\x18\x05 \x01(\x03R\aresults\"\xcf\x02\n" +
+	"\aresults\x18\x05 \x01(\x03R\aresults\"Y\n" +
+	"\rQueuePosition\x12#\n" +
+	"\rrecover_nonce\x18\x01 \x01(\x03R\frecoverNonce\x12#\n" +
+	"\rlast_sequence\x18\x02 \x01(\x03R\flastSequence\"^\n" +
+	"\tQueueLoss\x12#\n" +
+	"\rrecover_nonce\x18\x01 \x01(\x03R\frecoverNonce\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"\xcf\x02\n" +
 	"\fSourceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x16\n" +
@@ -5538,7 +5747,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -5586,21 +5795,24 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*UncordonRequest)(nil),          // 43: workpulling.v1.UncordonRequest
 	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
 	(*FlowStats)(nil),                // 45: workpulling.v1.FlowStats
-	(*VolumeUsage)(nil),              // 46: workpulling.v1.VolumeUsage
-	(*SourceStatus)(nil),             // 47: workpulling.v1.SourceStatus
-	(*JobCounts)(nil),                // 48: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 49: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 50: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 51: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 52: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 53: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 54: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 55: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 56: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 57: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 58: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 59: workpulling.v1.ScaleNumbers
-	nil,                              // 60: workpulling.v1.Job.HeadersEntry
+	(*OldSnapshot)(nil),              // 46: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 47: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 48: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 49: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 50: workpulling.v1.SourceStatus
+	(*JobCounts)(nil),                // 51: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 52: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 53: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 54: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 55: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 56: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 57: workpulling.v1.FlowStatsAck
+	(*LookRequest)(nil),              // 58: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 59: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 60: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 61: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 62: workpulling.v1.ScaleNumbers
+	nil,                              // 63: workpulling.v1.Job.HeadersEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -5631,7 +5843,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	60, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	63, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -5649,39 +5861,42 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	33, // 43: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	53, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	51, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	52, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	50, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	49, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	48, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	47, // 52: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	46, // 53: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	59, // 54: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	59, // 55: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 56: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 57: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 58: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 59: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 60: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 61: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	55, // 62: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	45, // 63: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	57, // 64: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 65: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 66: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 67: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 68: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 69: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 70: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	56, // 71: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	54, // 72: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	58, // 73: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	65, // [65:74] is the sub-list for method output_type
-	56, // [56:65] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	56, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	54, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	55, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	53, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	52, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	51, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	50, // 52: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	48, // 53: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	49, // 54: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	47, // 55: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	46, // 56: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	62, // 57: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	62, // 58: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	3,  // 59: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 60: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 61: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 62: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 63: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 64: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	58, // 65: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	45, // 66: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	60, // 67: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 68: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 69: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 70: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 71: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 72: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 73: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	59, // 74: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	57, // 75: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	61, // 76: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	68, // [68:77] is the sub-list for method output_type
+	59, // [59:68] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -5721,14 +5936,14 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_DeliveryConfirmed)(nil),
 		(*GrantFrame_Batch)(nil),
 	}
-	file_protocol_v1_workpulling_proto_msgTypes[44].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   58,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
