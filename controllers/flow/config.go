@@ -11,7 +11,7 @@ import (
 func document(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intake, settings Settings) runtimeconfig.Producer {
 	doc := podbuilder.ProducerDocument(flow, intake)
 	doc.OperatorAddress, doc.OperatorHost = settings.OperatorAddress, settings.OperatorHost
-	doc.Halted = halted(flow)
+	doc.Halted, doc.Position = halted(flow), expectedPosition(flow)
 	return doc
 }
 

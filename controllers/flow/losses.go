@@ -6,6 +6,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -14,7 +15,11 @@ import (
 // pod held when another took its place, nobody but the operator can know, and it knows it from that pod's last report.
 func (o *observation) countLosses(status *v1alpha1.WorkPullingFlowStatus) {
 	report := o.stats.Stats
-	if o.flow.Spec.Queue.Type != v1alpha1.QueueMemory || report == nil {
+	if o.flow.Spec.Queue.Type != v1alpha1.QueueMemory {
+		o.countAcceptedLoss(status)
+		return
+	}
+	if report == nil {
 		return
 	}
 	known := ""
@@ -31,6 +36,26 @@ func (o *observation) countLosses(status *v1alpha1.WorkPullingFlowStatus) {
 		}
 	}
 	takeLosses(status, report)
+}
+
+// countAcceptedLoss records what a durable queue lacked at a recovery. Several pods may report the
+// same recovery, and a pod repeats its last one, so only the first report of a nonce counts.
+func (o *observation) countAcceptedLoss(status *v1alpha1.WorkPullingFlowStatus) {
+	if !o.stats.Connected || !o.counted() {
+		return
+	}
+	total := ptr.Deref(status.LostJobs, 0)
+	loss, last := o.stats.Stats.LastLoss, status.LastLoss
+	current := loss != nil && loss.RecoverNonce == o.stats.Stats.RecoverNonce
+	if current && (last == nil || last.RecoverNonce != loss.RecoverNonce) {
+		status.LastLoss = &v1alpha1.LossStatus{RecoverNonce: loss.RecoverNonce, Jobs: loss.Jobs, Message: conditions.Truncate(loss.Message)}
+		// A CRD of an earlier release drops position and lastLoss. The total would then never stop rising.
+		if status.Position != nil {
+			total += loss.Jobs
+		}
+		total = max(total, loss.Jobs)
+	}
+	status.LostJobs = &total
 }
 
 // takeLosses takes one report into the account.
@@ -57,6 +82,9 @@ func takeLosses(status *v1alpha1.WorkPullingFlowStatus, report *protocolv1.FlowS
 
 // lossNote tells what was lost between two statuses; it is empty where nothing was.
 func lossNote(before, after *v1alpha1.WorkPullingFlowStatus) string {
+	if loss := after.LastLoss; loss != nil && !ptr.Equal(loss, before.LastLoss) {
+		return "the flow resumed with a queue that has lost writes: " + loss.Message
+	}
 	lost := ptr.Deref(after.LostJobs, 0) - ptr.Deref(before.LostJobs, 0)
 	if lost <= 0 {
 		return ""

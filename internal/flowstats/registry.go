@@ -297,6 +297,9 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
 	v.Watermark = ""
+	if v.Position != nil && Loaded(v) {
+		v.Position.LastSequence = min(v.Position.LastSequence, 1)
+	}
 	if v.Jobs != nil {
 		v.Jobs.WantedSlots = min(flowstate.Startable(stats), 1)
 	}

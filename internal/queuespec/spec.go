@@ -41,6 +41,10 @@ type Spec struct {
 	LossFile string
 	// ConnString leads to a PostgreSQL queue.
 	ConnString string
+
+	// Guard and BeforeCreate are optional; see postgres.Options. A Local queue uses only Guard.
+	Guard        queue.PositionGuard
+	BeforeCreate func() error
 }
 
 // ID returns the id that the queue is stored under.
@@ -95,7 +99,7 @@ func (s Spec) Import(ctx context.Context, snapshot queue.Snapshot) error {
 func (s Spec) localOptions() local.Options {
 	return local.Options{
 		Dir: s.Dir, FlowUID: s.ID(), Flow: s.Flow, DeduplicationWindow: s.DeduplicationWindow, Holder: s.Holder,
-		MemoryBytes: s.MemoryBytes,
+		MemoryBytes: s.MemoryBytes, Guard: s.Guard,
 	}
 }
 
@@ -103,7 +107,7 @@ func (s Spec) localOptions() local.Options {
 func (s Spec) PostgreSQLOptions() postgres.Options {
 	return postgres.Options{
 		ConnString: s.ConnString, DeduplicationWindow: s.DeduplicationWindow,
-		FlowUID: s.ID(), Flow: s.Flow, Adopt: s.ID() != s.FlowUID,
+		FlowUID: s.ID(), Flow: s.Flow, Adopt: s.ID() != s.FlowUID, Guard: s.Guard, BeforeCreate: s.BeforeCreate,
 	}
 }
 

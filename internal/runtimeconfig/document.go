@@ -56,6 +56,8 @@ type Producer struct {
 	// nonce, as far as the operator knows: the queue is not loaded then.
 	RecoverNonce int64 `json:"recoverNonce,omitempty"`
 	Halted       *Halt `json:"halted,omitempty"`
+	// Position is what the operator remembers of the queue.
+	Position *QueuePosition `json:"position,omitempty"`
 	// TrustNamespace lets live pods of the namespace submit and look jobs up without a token.
 	TrustNamespace bool `json:"trustNamespace,omitempty"`
 	// AllowedServiceAccounts restricts whose pods may bind; empty = any ServiceAccount of a pod that a pool of this flow owns.
@@ -158,4 +160,12 @@ func Marshal[T Producer | Worker | Source](doc T) (text, hash string, err error)
 func Hash(raw []byte) string {
 	sum := sha256.Sum256(raw)
 	return hex.EncodeToString(sum[:8])
+}
+
+// QueuePosition says how far a queue had come when it was last loaded under RecoverNonce.
+type QueuePosition struct {
+	RecoverNonce int64 `json:"recoverNonce,omitempty"`
+	LastSequence int64 `json:"lastSequence,omitempty"`
+	// Used says that the queue has stored jobs, where LastSequence is left out.
+	Used bool `json:"used,omitempty"`
 }

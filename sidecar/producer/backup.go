@@ -46,10 +46,15 @@ func refuseExport(regression error) error {
 }
 
 // RefuseRegressed is for exports that bypass the sidecar. It wraps read so that a snapshot is refused
-// if it is behind the watermark that a sidecar with this Options.HaltFile has saved by now.
+// if it is behind the watermark that a sidecar with this Options.HaltFile has saved by now, or if
+// that sidecar has halted because of a regression.
 func RefuseRegressed(haltFile string, document runtimeconfig.Producer, read func(queue.Snapshot) error) func(queue.Snapshot) error {
 	watermark := openWatermarkFile(Options{HaltFile: haltFile}).latest
 	return func(s queue.Snapshot) error {
+		halt, err := readHalt(haltFile)
+		if err == nil && halt.RecoverNonce == document.RecoverNonce && halt.Halt.Code == runtimeconfig.FailureRegressed {
+			return refuseExport(halt.failure().Cause)
+		}
 		if regressed := delivery.CheckWatermark(controllerConfig(document).WatermarkScope, watermark, s.Cursor); regressed != nil {
 			return refuseExport(regressed)
 		}
@@ -62,7 +67,9 @@ func (b queueBackup) Import(ctx context.Context, snapshot queue.Snapshot) error 
 	if err := b.checkSuspended(); err != nil {
 		return err
 	}
+	s.queue.importing.Store(true)
 	back, err := openAs[queue.Importer](ctx, s.queue)
+	s.queue.importing.Store(false)
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/position"
 	"github.com/workpulling/workpulling/internal/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -30,6 +32,12 @@ type lazyQueue struct {
 	// lockedOut knows whether another process has the volume; nil where none can.
 	lockedOut *lockedOut
 	identity  queueIdentity
+	guard     position.Guard
+	// importing lets open create a queue that the guard expects to exist.
+	importing atomic.Bool
+	// stale says that the back-end has lost its tables or its row, and is to be opened again.
+	stale       atomic.Bool
+	oldSnapshot atomic.Pointer[oldSnapshot] // nil if there is none
 
 	loading sync.Mutex // one opens at a time
 	mu      sync.Mutex
@@ -39,6 +47,7 @@ type lazyQueue struct {
 	opening string // the version that is open
 	loaded  string // the owner argument of the last Load that succeeded
 	refused refusal
+	absent  *queue.RegressedError // set while the database lacks the queue that the guard expects
 }
 
 // refusal is a version that cannot be opened while the one before works on.
@@ -77,7 +86,9 @@ func newLazyQueue(o Options, document runtimeconfig.Producer) (*lazyQueue, error
 		return q, nil
 	}
 	open := func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
-		return queueSpec(o, document, window).Open(ctx)
+		spec := queueSpec(o, document, window)
+		spec.Guard = &q.guard
+		return spec.Open(ctx)
 	}
 	switch spec.Type {
 	case queueLocal:
@@ -129,6 +140,8 @@ func (q *lazyQueue) current() (queue.WorkQueue, error) {
 	switch {
 	case q.closed:
 		return nil, errClosed
+	case q.absent != nil:
+		return nil, q.absent
 	case q.back == nil:
 		return nil, errNotOpen
 	}
@@ -160,19 +173,25 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 		version = q.version()
 	}
 	former, err := q.current()
-	if err == nil && version == q.opening || errors.Is(err, errClosed) {
+	if err == nil && version == q.opening && !q.stale.Load() || errors.Is(err, errClosed) {
 		q.refuse(refusal{})
 		return former, err
 	}
 	q.mu.Lock()
-	window, refused := q.window, q.refused
+	window, refused, replaced := q.window, q.refused, q.back
 	q.mu.Unlock()
 	now := time.Now() //nolint:forbidigo // pacing of attempts
 	if former != nil && refused.version == version && now.Sub(refused.at) < refusalStands {
 		return former, nil
 	}
 	back, err := q.open(ctx, window)
-	if err != nil && former != nil {
+	if absent, ok := errors.AsType[*queue.RegressedError](err); ok {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.absent = absent
+		return nil, absent
+	}
+	if err != nil && former != nil && !q.stale.Load() {
 		if ctx.Err() == nil {
 			q.refuse(refusal{version: version, cause: err, at: now})
 		}
@@ -184,9 +203,9 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 	if !q.exchange(back, version, window) {
 		return nil, errors.Join(errClosed, back.Close())
 	}
-	if former != nil {
+	if replaced != nil {
 		// What is under way there fails and is tried again. Its end may take as long as the slowest of it, and holds up nobody else.
-		_ = former.Close()
+		_ = replaced.Close()
 	}
 	return back, nil
 }
@@ -204,7 +223,8 @@ func (q *lazyQueue) exchange(back queue.WorkQueue, version string, window time.D
 	if again, ok := back.(queue.Deduplicating); ok && q.window != window {
 		again.SetDeduplicationWindow(q.window)
 	}
-	q.back, q.opening, q.refused = back, version, refusal{}
+	q.back, q.opening, q.refused, q.absent = back, version, refusal{}, nil
+	q.stale.Store(false)
 	return true
 }
 
@@ -214,14 +234,17 @@ func (q *lazyQueue) refuse(r refusal) {
 	q.refused = r
 }
 
-// caution says why the newest version is not the one in use. Empty means that it is.
+// caution says what is wrong with a queue that works, or is empty.
 func (q *lazyQueue) caution() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.refused.cause == nil {
-		return ""
+	if q.refused.cause != nil {
+		return "the changed connection does not work, and the one before is still in use: " + q.refused.cause.Error()
 	}
-	return "the changed connection does not work, and the one before is still in use: " + q.refused.cause.Error()
+	if old := q.oldSnapshot.Load(); old != nil {
+		return old.cause() + "; " + oldSnapshotRemedy
+	}
+	return ""
 }
 
 // Load implements queue.WorkQueue.
@@ -240,7 +263,7 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 		if err != nil {
 			return queue.State{}, 0, err
 		}
-		if last.Address != owner {
+		if last.Address != owner && last.Epoch > 0 {
 			return queue.State{}, 0, fmt.Errorf("%w: epoch %d belongs to another member", queue.ErrFenced, last.Epoch)
 		}
 	}
@@ -265,9 +288,12 @@ func (q *lazyQueue) logMissingFeatures(back queue.WorkQueue) {
 var errNotShared = errors.New("the queue belongs to one process")
 
 // Owner implements queue.Shared; it opens the queue if need be. Members call it regularly, so it
-// also refreshes the stranded queues.
+// also refreshes the stranded queues and oldSnapshot.
 func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
 	back, err := q.opened(ctx)
+	if errors.As(err, new(*queue.RegressedError)) {
+		return queue.Owner{}, nil // nobody owns an absent queue; the member that tries to load it halts
+	}
 	if err != nil {
 		return queue.Owner{}, err
 	}
@@ -275,6 +301,10 @@ func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
 		owner, err := shared.Owner(ctx)
 		if err == nil {
 			q.identity.searchStranded(ctx, back)
+			q.checkSnapshot(ctx)
+		}
+		if errors.Is(err, queue.ErrConflict) {
+			q.stale.Store(true)
 		}
 		return owner, err
 	}

@@ -162,6 +162,7 @@ func (m *member) now() fencing.Now { return time.Since(m.began) } //nolint:forbi
 
 // run takes turns until ctx ends, and then resigns.
 func (m *member) run(ctx context.Context) error {
+	defer m.queue.guard.KeepSaved()()
 	if !m.shared {
 		m.lead(ctx)
 		return nil

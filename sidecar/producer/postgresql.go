@@ -34,7 +34,10 @@ func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
 			return nil, err
 		}
 		spec := queueSpec(o, document, window)
-		spec.ConnString = dsn
+		spec.ConnString, spec.Guard = dsn, &q.guard
+		if !q.importing.Load() {
+			spec.BeforeCreate = q.guard.AdmitAbsent
+		}
 		return spec.Open(ctx)
 	}
 }

@@ -353,6 +353,7 @@ func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
 		s.Log.Info("The type of the queue changes with the next start of this pod only", "running", was, "configured", next.Value.QueueType)
 	}
 	s.queue.setWindow(deduplication(next.Value))
+	s.queue.guard.Configure(next.Value.RecoverNonce, next.Value.Position)
 	former := s.wanted.Swap(&next)
 	if former.Value.RecoverNonce != next.Value.RecoverNonce {
 		if err := forgetHalt(s.HaltFile); err != nil {

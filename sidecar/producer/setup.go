@@ -24,6 +24,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		lowered:   s.lowered.Load,
 		self:      fencing.Member{Pod: s.PodName, PodUID: s.Incarnation.PodUID, BootNonce: s.Incarnation.BootNonce},
 	}
+	m.openPosition(s.Options, document)
 	m.sources.document = func() runtimeconfig.Producer { return s.document.Load().Value }
 	m.sources.volatile = document.QueueType == queueMemory
 	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
@@ -46,6 +47,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			Watermark:        m.watermark.latest,
 			Halted:           halted,
 			OnFailed: func(f delivery.Failed) {
+				m.expect(m.nonce(), f.Cause)
 				s.failed(f)
 				failed(f)
 			},

@@ -26,7 +26,11 @@ func watermarkScope(document runtimeconfig.Producer) string {
 	if document.QueueType == queueMemory {
 		return ""
 	}
-	return fmt.Sprintf("%s/%s/%d", queueID(document), orElse(document.QueueType, queueLocal), document.RecoverNonce)
+	return fmt.Sprintf("%s/%d", queueName(document), document.RecoverNonce)
+}
+
+func queueName(document runtimeconfig.Producer) string {
+	return queueID(document) + "/" + orElse(document.QueueType, queueLocal)
 }
 
 // watermarkFile keeps the latest watermark outside the queue, for the next leader term and the next

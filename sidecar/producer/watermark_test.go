@@ -97,7 +97,7 @@ func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
 				must(t, primary.Kill())
 			})
 			p.awaitRegression("sequences 3 to 5")
-			p.configure(func(d *runtimeconfig.Producer) { d.RecoverNonce++ })
+			p.resume(2, "sequences 3 to 5")
 			p.store("3")
 			p.awaitBacklog(3)
 		})
@@ -150,6 +150,5 @@ func TestOlderCopyOfLocalQueueHaltsTheFlow(t *testing.T) {
 	p.document.OperatorAddress = p.operator.address
 	p.launch()
 	p.awaitRegression("sequences 2 to 3")
-	p.configure(func(d *runtimeconfig.Producer) { d.RecoverNonce++ })
-	p.awaitBacklog(1)
+	p.resume(1, "sequences 2 to 3")
 }

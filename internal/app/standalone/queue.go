@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/position"
 	"github.com/workpulling/workpulling/internal/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -164,8 +165,10 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot) error {
 	if !q.isLocal() {
 		q.markPostgreSQL()
 	}
-	// These files describe the queue that the import replaces, and would halt the flow.
-	return errors.Join(os.RemoveAll(q.path("watermark")), os.RemoveAll(q.path("failure.json")))
+	// These files describe the queue that the import replaces, and would halt the flow. The position
+	// stays, so that the next run names the jobs that the import lacks.
+	return errors.Join(os.RemoveAll(q.path("watermark")), os.RemoveAll(q.path("failure.json")),
+		position.AcceptNext(q.path(position.FileName)))
 }
 
 // withoutBackups keeps export and import off the TCP listener, whose token is for submitters.
