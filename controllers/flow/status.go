@@ -65,6 +65,7 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 		slices.Concat([]conditions.Condition{failed, stalled}, features, []conditions.Condition{queue, letters, stranded, producer})...)
 	conditions.SetProgress(&status.Conditions, o.flow.Generation, o.progress(p, ready, failed))
 	o.rememberFailure(&status, changed)
+	o.rememberPosition(&status)
 	o.rememberWatermark(&status)
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool { return firstWord(t) || firstAllClear(t) })
 }
@@ -114,9 +115,6 @@ func (o *observation) counts(status *v1alpha1.WorkPullingFlowStatus) {
 	}
 	status.Workers = ptr.To(int32(len(s.Workers)))
 	status.DeadLetters, status.OrphanedJobs = ptr.To(s.DeadLetters), ptr.To(s.OrphanedJobs)
-	if o.flow.Spec.Queue.Type != v1alpha1.QueueMemory {
-		status.LostJobs = ptr.To(int64(s.LostVolatileTotal))
-	}
 }
 
 // rememberWatermark takes the reported watermark into a status that is written anyway. The

@@ -59,6 +59,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	out.Namespace, out.Flow, out.FlowUid, out.ConfigHash = document.Namespace, document.Flow, document.FlowUID, hash
 	out.PodUid, out.PodName, out.FencedTotal, out.Shared = m.self.PodUID, m.self.Pod, m.fenced.Load(), m.shared
 	m.queue.identity.addTo(out)
+	m.reportPosition(out)
 	out.Fenced = m.turns.list()
 	if m.verification != nil {
 		v := m.verification()

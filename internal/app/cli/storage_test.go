@@ -109,6 +109,14 @@ func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
 		b.kill()
 	}
 	b.fails("jobs: an earlier run failed", "--exit-when-empty=1ms", "-o", "json")
+
+	must(os.WriteFile(b.manifests, fmt.Appendf(nil, manifests, "Local\n  recoverNonce: 1"), 0o600))
+	for range 2 { // the accepted loss stays on record
+		b.start(append(b.ourApp(appPosted), "-o", "json")...)
+		b.says(`"state":"Running"`)
+		b.says(`"lost":2`)
+		b.kill()
+	}
 }
 
 func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {

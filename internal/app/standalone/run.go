@@ -241,6 +241,7 @@ func (r *run) statuses(ctx context.Context) []Status {
 	var out []Status
 	for _, flow := range r.plan.flows {
 		status := r.status(ctx, flow, now)
+		status.Lost += r.producers[flow.Name].LostJobs()
 		status.Sources = r.sourceStatuses(flow.Name)
 		if r.paces[flow.Name] == nil {
 			r.paces[flow.Name] = &pace{}

@@ -198,7 +198,7 @@ func counts(s Status) string {
 		s.InFlight, s.Confirmed, nonZero("%d cancelled", s.Cancelled), s.DeadLetters, s.JobsPerSecond, s.WorkersReady, s.Workers)
 	text += nonZero("%d keys wait behind a dead letter", s.BlockedKeys) + nonZero("%d callbacks pending", s.PendingCallbacks)
 	if s.Lost > 0 {
-		text += fmt.Sprintf(", %d lost with the memory of earlier runs", s.Lost)
+		text += fmt.Sprintf(", %d lost from earlier runs", s.Lost)
 	}
 	return text
 }
