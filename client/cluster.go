@@ -25,6 +25,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/decoding"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -54,6 +55,7 @@ func ForCluster(config *rest.Config, namespace string, options Options) (*Client
 	}
 	scheme := runtime.NewScheme()
 	custom := rest.CopyConfig(config)
+	custom.Wrap(decoding.Transport)
 	custom.APIPath, custom.GroupVersion, custom.ContentType = "/apis", &v1alpha1.GroupVersion, runtime.ContentTypeJSON
 	custom.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	var coreErr, authenticationErr, customErr error

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/decoding"
 )
 
 const (
@@ -117,6 +118,9 @@ func (l *loader) ours(ctx context.Context, e entry, kind string) []error {
 	}
 	if list := l.kinds[kind].Admit(ctx, e.object, nil); len(list) > 0 {
 		return e.refuse(id, list)
+	}
+	if removed := decoding.Prune(e.object); len(removed) > 0 {
+		return e.errorf(removed[0].Field, "%v", &removed[0])
 	}
 	at := e.at("kind")
 	var object metav1.Object

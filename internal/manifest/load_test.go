@@ -155,6 +155,8 @@ func TestLoadRefuses(t *testing.T) {
 			[]string{"m.yaml:7: WorkPullingFlow orders: spec.redelivry: Forbidden: unknown field"}},
 		"a misspelt field of the pod": {strings.Replace(poolYAML, "image:", "imgae:", 1),
 			[]string{"m.yaml:12: WorkerPool packers: spec.template.spec.containers[0].imgae: Forbidden: unknown field"}},
+		"a quantity that takes too long to parse": {flowYAML + "spec:\n  runtime: {resources: {limits: {cpu: '1e-999999999'}}}\n",
+			[]string{"m.yaml:6: spec.runtime.resources.limits[cpu] cannot be read"}},
 		"a rule over two fields": {strings.Replace(poolYAML, "spec:\n", "spec:\n  concurrency: 60\n", 1),
 			[]string{"m.yaml:6: WorkerPool packers: spec: Invalid value: concurrency must not be greater than flowControlWindow"}},
 		"a syntax error in the second document": {flowYAML + "---\na: [1\nb: 2\n", []string{"m.yaml:6: did not find expected"}},

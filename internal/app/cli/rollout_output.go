@@ -42,6 +42,9 @@ func (o *output) change(cmd *cobra.Command, change rollout.Change, err error) er
 		fmt.Fprintln(cmd.ErrOrStderr(), "Note:", note)
 	}
 	if o.format != "" {
+		if err := rollout.CheckReadable(change.Pool); err != nil { // somebody might apply the output
+			return fmt.Errorf("workerpool/%s %s, but cannot be printed whole: %w", change.Pool.Name, change.Did, err)
+		}
 		change.Pool.TypeMeta = metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.KindWorkerPool}
 		return o.print(cmd.OutOrStdout(), change.Pool)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/decoding"
 )
 
 // AnnotationRestartedAt, in a template, is what a restart changes. It is that of kubectl.
@@ -24,6 +25,9 @@ type operation struct {
 
 // Same says whether the pool asks for the revision already.
 func Same(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) (bool, error) {
+	if decoding.SpecError(pool) != nil {
+		return false, nil // no revision is made of such a spec
+	}
 	asked, err := json.Marshal(podbuilder.RevisionOf(pool))
 	if err != nil {
 		return false, fmt.Errorf("encoding the template: %w", err)
@@ -59,7 +63,7 @@ func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte
 	_, has := pool.Annotations[v1alpha1.AnnotationChangeCause]
 	cause, wants := to.Annotations[v1alpha1.AnnotationChangeCause]
 	switch {
-	case wants && pool.Annotations == nil:
+	case wants && len(decoding.StoredAnnotations(pool)) == 0:
 		patch = append(patch, operation{"add", "/metadata/annotations", map[string]string{v1alpha1.AnnotationChangeCause: cause}})
 	case wants:
 		patch = append(patch, operation{"add", path, cause})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/decoding"
 )
 
 // Cluster is one namespace of a cluster. Its client is the dynamic one, because one with types would add those of all of Kubernetes to the
@@ -36,6 +37,8 @@ var (
 
 // Connect makes a cluster. It asks the API server nothing yet.
 func Connect(config *rest.Config, namespace string) (Cluster, error) {
+	config = rest.CopyConfig(config)
+	config.Wrap(decoding.Transport)
 	c, err := dynamic.NewForConfig(config)
 	if err != nil {
 		return Cluster{}, fmt.Errorf("making a client: %w", err)
@@ -54,6 +57,23 @@ func (c Cluster) Pool(ctx context.Context, name string) (*v1alpha1.WorkerPool, e
 		return nil, c.explain("reading", name, err)
 	}
 	return poolOf(object)
+}
+
+// readablePool reads a pool for a change that would have no effect while its spec is unreadable.
+func (c Cluster) readablePool(ctx context.Context, name string) (*v1alpha1.WorkerPool, error) {
+	pool, err := c.Pool(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return pool, CheckReadable(pool)
+}
+
+// CheckReadable fails for a pool whose spec is incomplete, because a value could not be decoded.
+func CheckReadable(pool *v1alpha1.WorkerPool) error {
+	if err := decoding.SpecError(pool); err != nil {
+		return fmt.Errorf("WorkerPool %q: %w; correct it with `kubectl edit workerpool %[1]s -n %[3]s`", pool.Name, err, pool.Namespace)
+	}
+	return nil
 }
 
 func poolOf(object *unstructured.Unstructured) (*v1alpha1.WorkerPool, error) {

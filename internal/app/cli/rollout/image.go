@@ -19,7 +19,7 @@ import (
 // container "" is the only one, or the one named app. A dry run stores nothing.
 func (c Cluster) SetImages(ctx context.Context, name string, images map[string]string, dryRun bool) (change Change, err error) {
 	err = retry.RetryOnConflict(retry.DefaultRetry, func() error {
-		pool, err := c.Pool(ctx, name)
+		pool, err := c.readablePool(ctx, name)
 		if err != nil {
 			return err
 		}

@@ -70,7 +70,7 @@ func (c Cluster) target(ctx context.Context, pool *v1alpha1.WorkerPool, number i
 
 // Restart has every worker replaced, each after its jobs, at the pace of a rollout.
 func (c Cluster) Restart(ctx context.Context, name string) (Change, error) {
-	pool, err := c.Pool(ctx, name)
+	pool, err := c.readablePool(ctx, name)
 	if err != nil {
 		return Change{}, err
 	}
@@ -126,6 +126,9 @@ func (c Cluster) patch(ctx context.Context, name string, kind types.PatchType, b
 
 // notes are what a person should know after going back.
 func notes(pool *v1alpha1.WorkerPool) (list []string) {
+	if err := CheckReadable(pool); err != nil {
+		list = append(list, err.Error())
+	}
 	if pool.IsPaused() {
 		list = append(list, fmt.Sprintf("the pool is paused; `workpulling rollout resume %s` lets the workers be replaced, and new ones be of this revision", pool.Name))
 	}

@@ -41,6 +41,9 @@ func Judge(pool *v1alpha1.WorkerPool) Verdict {
 	if pool.DeletionTimestamp != nil {
 		return Verdict{Halted, fmt.Sprintf("WorkerPool %q is being deleted", name)}
 	}
+	if err := CheckReadable(pool); err != nil {
+		return Verdict{Halted, err.Error()}
+	}
 	if status.ObservedGeneration < pool.Generation {
 		return Verdict{Waiting, fmt.Sprintf("Waiting for the operator to see the change of WorkerPool %q...", name)}
 	}
