@@ -136,6 +136,10 @@ const (
 	// ReasonReconcileFailed: the operator could not read or write an object it
 	// needs. The message holds the error; the operator tries again.
 	ReasonReconcileFailed = "ReconcileFailed"
+	// ReasonSpecUnreadable: the spec holds a value that the schema accepts and its
+	// type does not, such as a port of 80808080808. Running pods stay as they are.
+	// Correct the field that the message names, or delete the object.
+	ReasonSpecUnreadable = "SpecUnreadable"
 )
 
 // Reasons of problems with pods (ProducerAvailable of a flow, Ready and Progressing of a pool)
@@ -156,6 +160,10 @@ const (
 	// ReasonServiceAccountNotFound: the ServiceAccount the template names does not
 	// exist in the namespace. Create it or correct the name.
 	ReasonServiceAccountNotFound = "ServiceAccountNotFound"
+	// ReasonServiceAccountRecreated: the pod's ServiceAccount was recreated, which
+	// revoked its tokens. The operator replaces the pod, but that of a Memory queue
+	// only once the queue is empty.
+	ReasonServiceAccountRecreated = "ServiceAccountRecreated"
 	// ReasonPodConfigInvalid: a container cannot be started, for example because a
 	// Secret or ConfigMap it names does not exist.
 	ReasonPodConfigInvalid = "PodConfigInvalid"
@@ -224,6 +232,9 @@ const (
 	// grow. Set queue.local.size back or use a class that allows expansion in a
 	// new flow.
 	ReasonVolumeResizeRefused = "VolumeResizeRefused"
+	// ReasonVolumeLargerThanSpec: queue.local.size is below the size of the volume,
+	// which cannot shrink. The queue works. Set the size that the message names.
+	ReasonVolumeLargerThanSpec = "VolumeLargerThanSpec"
 	// ReasonQueueFull: the queue has no room for new jobs, because its volume or
 	// its database is full or read-only. They are refused with 503 and
 	// Retry-After, while stored ones are worked off, which makes room. Raise

@@ -30,7 +30,6 @@ import (
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 40",message="metadata.name must be at most 40 characters: the names of Services and pods are built from it"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",message="metadata.name must start with a letter and hold only lower-case letters, digits and '-': it becomes the name of a Service"
-// +kubebuilder:validation:XValidation:rule="quantity(has(self.spec.queue.local) ? string(self.spec.queue.local.size) : '10Gi').compareTo(quantity(has(oldSelf.spec.queue.local) ? string(oldSelf.spec.queue.local.size) : '10Gi')) >= 0 || has(oldSelf.status) && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c, c.type == 'QueueAvailable' && c.reason == 'VolumeRefused')",message="queue.local.size cannot shrink",fieldPath=".spec.queue"
 type WorkPullingFlow struct {
 	metav1.TypeMeta `json:",inline"`
 
@@ -497,7 +496,8 @@ const (
 // LocalQueueSpec configures the volume of a Local queue.
 type LocalQueueSpec struct {
 	// size is the size of the volume, at least 64Mi. It may grow where the
-	// StorageClass allows expansion. It can shrink only while the claim is refused.
+	// StorageClass allows expansion. It can be lowered, for example after a refused
+	// expansion, but a volume that exists keeps its size.
 	//
 	// +optional
 	// +kubebuilder:default="10Gi"

@@ -25,7 +25,7 @@ type applied struct {
 	renewIn time.Duration
 	// certificateTrouble is what a person has to look at before the certificate ends.
 	certificateTrouble string
-	// obstacle is what keeps the producer from being made; its error is returned besides.
+	// obstacle is what keeps the producer from being made or from working.
 	obstacle flowstate.Problem
 	// resizeRefused is why the volume's claim could not be enlarged.
 	resizeRefused flowstate.Problem
@@ -33,7 +33,7 @@ type applied struct {
 
 // apply brings the plan about. Everything that the producer mounts is there before the producer.
 func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied, error) {
-	var a applied
+	a := applied{obstacle: o.accountProblem}
 	if err := r.protectQueue(ctx, o, p); err != nil {
 		if !apierrors.IsConflict(err) {
 			a.obstacle = children.Obstacle(v1alpha1.ReasonReconcileFailed, err)
@@ -51,6 +51,10 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		if o.set == nil {
 			return a, nil
 		}
+	}
+	if o.set == nil && o.unreadable.Found() {
+		a.obstacle = o.unreadable
+		return a, nil
 	}
 	for _, object := range p.unwanted {
 		if err := o.ownership.Remove(ctx, object); err != nil {
@@ -76,6 +80,9 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (applied
 		return a, err
 	}
 	if err := r.replaceLost(ctx, o); err != nil {
+		return a, err
+	}
+	if err := children.ReplaceRevoked(ctx, r.Client, r.Recorder, o.flow, p.replace); err != nil {
 		return a, err
 	}
 	if !p.growClaim {

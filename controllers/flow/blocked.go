@@ -52,7 +52,7 @@ func (r *Reconciler) observeRefusal(ctx context.Context, o *observation) flowsta
 		if err := client.IgnoreAlreadyExists(r.Direct.Create(ctx, claim, client.DryRunAll)); err != nil {
 			problem := podhealth.ClaimRefusal(err, v1alpha1.ReasonVolumeRefused)
 			if problem.Reason == v1alpha1.ReasonQuotaExceeded {
-				problem.Reason = v1alpha1.ReasonVolumeRefused // the CRD lets the size shrink under this reason
+				problem.Reason = v1alpha1.ReasonVolumeRefused
 			}
 			return problem
 		}

@@ -61,10 +61,16 @@ type observation struct {
 	accountPullSecrets []corev1.LocalObjectReference
 	// assignedIDs says that the producer leaves its user and fsGroup to the platform.
 	assignedIDs bool
+	// revoked are the pods whose ServiceAccount was recreated. accountProblem reports them, or an
+	// account that is missing.
+	revoked        []corev1.Pod
+	accountProblem flowstate.Problem
+	// unreadable is set if the spec is incomplete.
+	unreadable flowstate.Problem
 }
 
 func (r *Reconciler) observe(ctx context.Context, flow *v1alpha1.WorkPullingFlow) (*observation, error) {
-	o := &observation{flow: flow}
+	o := &observation{flow: flow, unreadable: children.Unreadable(flow)}
 	producer := types.NamespacedName{Namespace: flow.Namespace, Name: runtimeconfig.ProducerName(flow.Name)}
 	var err error
 	if o.ownership, err = r.Issuer.Keeper.Ownership(ctx, flow, children.FlowAnchor(client.ObjectKeyFromObject(flow))); err != nil {
@@ -75,6 +81,9 @@ func (r *Reconciler) observe(ctx context.Context, flow *v1alpha1.WorkPullingFlow
 		return nil, err
 	}
 	if err := r.observePods(ctx, o); err != nil {
+		return nil, err
+	}
+	if err := r.observeAccount(ctx, o); err != nil {
 		return nil, err
 	}
 	if flow.DeletionTimestamp != nil {

@@ -18,7 +18,10 @@ type plan struct {
 	unwanted []client.Object
 	// configHash identifies the producer's document among them.
 	configHash string
-	set        *appsv1.StatefulSet
+	// set is the observed one, or nil, while the spec is unreadable.
+	set *appsv1.StatefulSet
+	// replace are the pods to delete because their tokens are revoked.
+	replace []corev1.Pod
 	// claim is the volume's claim with the metadata it should have; nil where nothing differs.
 	claim *corev1.PersistentVolumeClaim
 	// growClaim asks for a larger volume; deleteClaim deletes it when the flow is released.
@@ -35,7 +38,11 @@ func makePlan(o *observation, settings Settings) (plan, error) {
 		metav1.SetMetaDataAnnotation(&flow.ObjectMeta, v1alpha1.AnnotationQueueID, o.queueID())
 	}
 	p := plan{annotations: flow.Annotations}
-	doc := document(flow, intakeOf(o), settings)
+	intake := intakeOf(o)
+	if intake == runtimeconfig.IntakeOpen && o.closesForReplacement() {
+		intake = runtimeconfig.IntakeDraining
+	}
+	doc := document(flow, intake, settings)
 	doc.Sources = o.sources
 	text, hash, err := runtimeconfig.Marshal(doc)
 	if err != nil {
@@ -44,9 +51,20 @@ func makePlan(o *observation, settings Settings) (plan, error) {
 	if flow.DeletionTimestamp != nil {
 		p.ending = endingOf(o, hash)
 	}
-	p.objects, p.unwanted, p.configHash = objects(flow, text, settings, o.sources...), unwanted(flow, settings), hash
-	if p.set, err = o.builder(settings).ProducerStatefulSet(flow); err != nil {
-		return plan{}, err
+	p.configHash, p.replace = hash, o.replaceable(hash)
+	readable := !o.unreadable.Found()
+	switch {
+	case readable:
+		p.objects, p.unwanted = objects(flow, text, settings, o.sources...), unwanted(flow, settings)
+		if p.set, err = o.builder(settings).ProducerStatefulSet(flow); err != nil {
+			return plan{}, err
+		}
+	case o.set != nil:
+		// The document lets the flow still be halted, suspended and deleted.
+		p.objects, p.set = []client.Object{configMap(flow, text)}, o.set.DeepCopy()
+		if account := serviceAccount(flow); account.Name == o.set.Spec.Template.Spec.ServiceAccountName {
+			p.objects = append(p.objects, account)
+		}
 	}
 	if !flow.Spec.Queue.HasVolume() {
 		return p, nil
@@ -55,12 +73,17 @@ func makePlan(o *observation, settings Settings) (plan, error) {
 	if volume.record != "" {
 		p.annotations[AnnotationVolume] = volume.record
 	}
+	if volume.missing.Found() {
+		p.replace = nil // only the running pod keeps a deleted claim and its jobs
+	}
 	if volume.hold {
-		p.set.Spec.Replicas = ptr.To[int32](0)
+		if p.set != nil {
+			p.set.Spec.Replicas = ptr.To[int32](0)
+		}
 		return p, nil
 	}
 	if o.claim != nil && o.claim.DeletionTimestamp == nil {
-		p.claim, p.growClaim = desiredClaim(flow, o.claim, o.loadedQueueID()), claimTooSmall(flow, o.claim)
+		p.claim, p.growClaim = desiredClaim(flow, o.claim, o.loadedQueueID()), readable && claimTooSmall(flow, o.claim)
 		p.deleteClaim = p.ending.release && !o.keepsVolume()
 	}
 	return p, nil

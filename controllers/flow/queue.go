@@ -58,6 +58,8 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 			"the store did not hold queue "+o.queueID()+", so it was created empty", "if you expected jobs, check the id and restore the volume or database"))
 	case s.ConnectionMessage != "":
 		return conditions.True(kind, v1alpha1.ReasonQueueReady, "").Showing(o.state().Connection(s))
+	case o.oversized().Found():
+		return conditions.TrueWith(kind, o.oversized())
 	}
 	return conditions.True(kind, v1alpha1.ReasonQueueReady, join(s.QueueMessage, formatNote(int(s.QueueFormat))))
 }
@@ -112,5 +114,5 @@ func (o *observation) resizing() bool {
 	}
 	want, have := o.flow.Spec.Queue.VolumeSize(), o.claim.Status.Capacity[corev1.ResourceStorage]
 	asked := o.claim.Spec.Resources.Requests[corev1.ResourceStorage]
-	return !have.IsZero() && asked.Cmp(want) >= 0 && have.Cmp(asked) < 0
+	return !have.IsZero() && asked.Equal(want) && have.Cmp(asked) < 0
 }

@@ -11,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -25,6 +26,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -43,6 +45,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 		Owns(&policyv1.PodDisruptionBudget{}, generation).Owns(&networkingv1.NetworkPolicy{}, generation).
 		Owns(&corev1.ConfigMap{}).Owns(&corev1.Service{}).Owns(&corev1.ServiceAccount{}).Owns(&rbacv1.Role{}).Owns(&rbacv1.RoleBinding{}).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(flowOfProducer)).
+		Watches(&corev1.ServiceAccount{}, children.WatchAccounts(r.Client, flowOfProducer)).
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(flowOfProducer)).
 		Watches(&v1alpha1.WorkerPool{}, handler.EnqueueRequestsFromMapFunc(flowsOfPool), builder.WithPredicates(poolUseChanged)).
 		Watches(&corev1.Secret{}, certs.Watch(runtimeconfig.ProducerName(""), r.flowsOfNamespace)).
@@ -56,7 +59,8 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Optio
 	if r.Settings.Sources {
 		made = made.Watches(&v1alpha1.JobSource{}, handler.EnqueueRequestsFromMapFunc(flowOfSource), generation)
 	}
-	if err := made.Complete(r); err != nil {
+	err := made.Complete(panics.Reconciler(r, r.Client, func(f *v1alpha1.WorkPullingFlow) *[]metav1.Condition { return &f.Status.Conditions }))
+	if err != nil {
 		return fmt.Errorf("setting up the controller of flows: %w", err)
 	}
 	return nil

@@ -100,6 +100,9 @@ func (r *Reconciler) ensureStatefulSet(ctx context.Context, o *observation, desi
 	if o.set.DeletionTimestamp != nil {
 		return nil
 	}
+	if o.unreadable.Found() {
+		return r.ensureAround(ctx, o.set, desired, keep)
+	}
 	if o.claimTemplateOutdated() {
 		o.refusal = flowstate.Problem{} // it was about the old size
 		if err := client.IgnoreNotFound(r.Client.Delete(ctx, o.set, client.Preconditions{UID: &o.set.UID})); err != nil {

@@ -147,6 +147,8 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 		return conditions.FalseBecause(kind, p.ending.wait)
 	case o.flow.DeletionTimestamp != nil:
 		return conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(p.ending.wait)
+	case o.unreadable.Found():
+		return conditions.FalseBecause(kind, o.unreadable)
 	case blocking.Found():
 		return conditions.FalseBecause(kind, blocking)
 	case producer.Status != metav1.ConditionTrue:

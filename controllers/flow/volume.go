@@ -144,3 +144,14 @@ func desiredClaim(flow *v1alpha1.WorkPullingFlow, claim *corev1.PersistentVolume
 func claimTooSmall(flow *v1alpha1.WorkPullingFlow, claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Status.Phase == corev1.ClaimBound && claim.Spec.Resources.Requests.Storage().Cmp(flow.Spec.Queue.VolumeSize()) < 0
 }
+
+// oversized reports a size below that of the claim, which the operator never lowers. The claim's
+// request counts and not its capacity, because provisioners round up.
+func (o *observation) oversized() flowstate.Problem {
+	size := o.flow.Spec.Queue.VolumeSize()
+	if o.claim == nil || o.claim.Spec.Resources.Requests.Storage().Cmp(size) <= 0 {
+		return flowstate.Problem{}
+	}
+	return flowstate.Warning(v1alpha1.ReasonVolumeLargerThanSpec, "the volume cannot shrink to "+size.String(),
+		"set spec.queue.local.size to "+o.claim.Spec.Resources.Requests.Storage().String())
+}

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,6 +21,7 @@ import (
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -68,7 +68,7 @@ func (o *outcome) lookAgain() {
 func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, plan Plan, known *remembered) (*outcome, error) {
 	out := &outcome{}
 	errs := make([]error, len(plan.Steps)+1)
-	var group errgroup.Group
+	var group panics.Group
 	group.SetLimit(asking)
 	for i, step := range plan.Steps {
 		group.Go(func() error {
@@ -222,7 +222,7 @@ func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, owne
 	for batch := 1; n > 0; batch *= 2 {
 		size := min(batch, n)
 		errs := make([]error, size)
-		var group errgroup.Group
+		var group panics.Group
 		group.SetLimit(asking)
 		for i := range size {
 			group.Go(func() error {

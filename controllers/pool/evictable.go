@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/panics"
 )
 
 // movableRate is how many idle workers of all pools are marked per second. A large fleet that falls
@@ -90,7 +90,7 @@ func (r *Reconciler) keepEvictable(ctx context.Context, o *observation, known *r
 	markings = slices.DeleteFunc(markings, func(m marking) bool { return m.To == EvictableYes && r.movable != nil && !r.movable.TryAccept() })
 	book.budget -= len(markings)
 	errs := make([]error, len(markings))
-	var group errgroup.Group
+	var group panics.Group
 	group.SetLimit(asking)
 	for i, m := range markings {
 		known.written.begin(m.Worker.Name)

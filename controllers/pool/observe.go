@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -27,6 +26,7 @@ import (
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/workercontrol"
@@ -97,6 +97,9 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 	o.hold.applyTo(&o.snapshot)
 	o.snapshot.Flowless = o.flowless()
 	if err := r.observeLeases(ctx, o, known); err != nil {
+		return nil, err
+	}
+	if err := r.observeTokens(ctx, o); err != nil {
 		return nil, err
 	}
 	if err := r.observePause(ctx, o); err != nil {
@@ -334,7 +337,7 @@ func (r *Reconciler) ask(ctx context.Context, o *observation, known *remembered,
 		wanted[w.UID] = true
 	}
 	var timedOut atomic.Bool // a large pool must not cost one timeout after another
-	var group errgroup.Group
+	var group panics.Group
 	group.SetLimit(asking)
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]

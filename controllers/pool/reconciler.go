@@ -154,7 +154,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if o.ownership.Orphaning && slices.Contains(pool.Finalizers, metav1.FinalizerOrphanDependents) {
 		return ctrl.Result{RequeueAfter: pollEvery}, nil // the garbage collector is detaching the workers
 	}
-	if pool.DeletionTimestamp == nil {
+	if o.unreadable() {
+		o.keepWorkers()
+	} else if pool.DeletionTimestamp == nil {
 		o.scale = r.decideScale(ctx, o, known)
 	}
 	if again, taken := r.move(ctx, o, known); taken {
@@ -183,7 +185,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		return r.release(ctx, o)
 	}
 	if applyErr == nil {
-		applyErr = errors.Join(r.sweepConfigs(ctx, o), r.sweepRevisions(ctx, o), r.keepEvictable(ctx, o, known, out))
+		applyErr = errors.Join(r.sweep(ctx, o), r.keepEvictable(ctx, o, known, out))
 	}
 	if !o.snapshot.wanting() {
 		known.refusal = flowstate.Problem{}
@@ -192,6 +194,9 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		r.BackOff.DeleteEntry(string(pool.UID))
 	}
 	refusal := known.refusal
+	if o.unreadable() {
+		refusal = o.unable
+	}
 	o.complain(out)
 	if certificate.Missing != "" {
 		refusal = flowstate.Problem{Reason: v1alpha1.ReasonCertificatePending, Cause: certificate.Missing}
@@ -203,8 +208,20 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	return ctrl.Result{RequeueAfter: r.nextLook(o, out, certificate.RenewIn)}, nil
 }
 
+// sweep deletes the documents and revisions that the spec no longer needs.
+func (r *Reconciler) sweep(ctx context.Context, o *observation) error {
+	if o.unreadable() {
+		return nil
+	}
+	return errors.Join(r.sweepConfigs(ctx, o), r.sweepRevisions(ctx, o))
+}
+
 // takeTurn finds out whether the pool may roll now.
 func (r *Reconciler) takeTurn(ctx context.Context, o *observation) error {
+	if o.unreadable() {
+		r.turns.leave(keyOf(o.pool))
+		return nil
+	}
 	if r.turns.seeds() {
 		var pools v1alpha1.WorkerPoolList
 		if err := r.Client.List(ctx, &pools); err != nil {
@@ -236,6 +253,9 @@ func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (ce
 		return certs.Issued{}, err
 	}
 	o.certificateTrouble = issued.Trouble
+	if o.unreadable() {
+		return issued, nil
+	}
 	config, err := configOf(pool, o.snapshot.most())
 	if err != nil {
 		return certs.Issued{}, err

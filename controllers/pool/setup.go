@@ -25,6 +25,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -50,12 +51,13 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		Watches(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.poolsOfNamespace), bundle).
 		Watches(&autoscalingv2.HorizontalPodAutoscaler{}, handler.EnqueueRequestsFromMapFunc(poolOfAutoscaler), builder.WithPredicates(stanceChanged)).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(poolOfUncontrolled)).
+		Watches(&corev1.ServiceAccount{}, children.WatchAccounts(r.Client, poolOfWorker)).
 		Watches(&corev1.ConfigMap{}, children.WatchAnchors(v1alpha1.RoleWorker)).
-		WatchesRawSource(source.Channel(reports, handler.EnqueueRequestsFromMapFunc(r.poolsOfFlow))).
-		WatchesRawSource(source.Channel(demand, handler.EnqueueRequestsFromMapFunc(r.poolsScaledByFlow))).
+		WatchesRawSource(source.Channel(reports, panics.Enqueue(r.poolsOfFlow))).
+		WatchesRawSource(source.Channel(demand, panics.Enqueue(r.poolsScaledByFlow))).
 		WatchesRawSource(source.Channel(turned, &handler.EnqueueRequestForObject{})).
 		WithOptions(options).
-		Complete(r)
+		Complete(panics.Reconciler(r, r.Client, func(p *v1alpha1.WorkerPool) *[]metav1.Condition { return &p.Status.Conditions }))
 	if err != nil {
 		return fmt.Errorf("setting up the controller of pools: %w", err)
 	}
@@ -83,6 +85,11 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 	}); err != nil {
 		return fmt.Errorf("indexing pods by their controller: %w", err)
 	}
+	if err := indexer.IndexField(ctx, &corev1.Pod{}, children.IndexAccount, func(o client.Object) []string {
+		return []string{o.(*corev1.Pod).Spec.ServiceAccountName}
+	}); err != nil {
+		return fmt.Errorf("indexing pods by their ServiceAccount: %w", err)
+	}
 	if err := indexer.IndexField(ctx, &v1alpha1.WorkerPool{}, IndexFlow, func(o client.Object) []string {
 		pool, ok := o.(*v1alpha1.WorkerPool)
 		if !ok {
@@ -109,6 +116,13 @@ func poolLabel(o client.Object) []string {
 		return []string{name}
 	}
 	return nil
+}
+
+func poolOfWorker(_ context.Context, pod client.Object) (requests []reconcile.Request) {
+	for _, name := range poolLabel(pod) {
+		requests = append(requests, reconcile.Request{NamespacedName: client.ObjectKey{Namespace: pod.GetNamespace(), Name: name}})
+	}
+	return requests
 }
 
 func (r *Reconciler) poolsOfFlow(ctx context.Context, flow client.Object) []reconcile.Request {

@@ -78,6 +78,7 @@ type Worker struct {
 	pod      *corev1.Pod
 	asked    bool
 	blocked  bool  // its runtime cannot start
+	revoked  bool  // its ServiceAccount was recreated
 	restarts int32 // of the containers of the app
 	// calls is how earlier calls to its control port went.
 	calls callHistory
@@ -118,9 +119,9 @@ func (w Worker) finishing() bool {
 func (w Worker) surelyIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }
 
 // outdated says whether a rollout has to replace the worker. The update policy does not protect
-// a runtime that cannot start.
+// a runtime that cannot start, or a worker whose tokens are revoked.
 func (s Snapshot) outdated(w Worker) bool {
-	return w.Revision != s.Revision || (s.RollRuntime || w.blocked) && w.RuntimeRevision != s.RuntimeRevision
+	return w.Revision != s.Revision || w.revoked || (s.RollRuntime || w.blocked) && w.RuntimeRevision != s.RuntimeRevision
 }
 
 // making is the revision that new workers get.

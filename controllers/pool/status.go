@@ -131,6 +131,8 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	case s.Deleting:
 		return conditions.False(kind, v1alpha1.ReasonDeleting, fmt.Sprintf(
 			"waiting for %s for at most %s", plural(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
+	case o.unreadable():
+		return conditions.FalseBecause(kind, o.unable)
 	case !o.served():
 		accepted.Type = kind
 		return accepted

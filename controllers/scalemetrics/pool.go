@@ -8,6 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/decoding"
+	"github.com/workpulling/workpulling/internal/panics"
 )
 
 // Snapshot computes all numbers.
@@ -22,7 +24,10 @@ func (w World) Snapshot() Snapshot {
 	takers := w.takers(flows)
 	for i := range w.Pools {
 		pool := &w.Pools[i]
-		out[Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}] = w.poolNumbers(pool, flows, takers)
+		subject := Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}
+		if err := panics.Catch(pool, func() { out[subject] = w.poolNumbers(pool, flows, takers) }); err != nil {
+			out[subject] = Numbers{UID: pool.UID, Unknown: "the operator panicked: " + err.Error()}
+		}
 	}
 	return out
 }
@@ -67,13 +72,17 @@ func (w World) takers(flows map[Subject]heard) map[Subject]int64 {
 }
 
 // takes says whether workers of the pool may be given jobs of the flow. How many workers there are is no question: a pool that its autoscaler
-// has taken to zero has to be woken by its part.
+// has taken to zero has to be woken by its part. An unreadable pool cannot grow, so it leaves its
+// part to the others.
 func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
-	return pool.DeletionTimestamp == nil && flow.AllowsWorkersOf(pool.ServiceAccount())
+	return pool.DeletionTimestamp == nil && decoding.SpecError(pool) == nil && flow.AllowsWorkersOf(pool.ServiceAccount())
 }
 
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
 func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
+	if err := decoding.SpecError(pool); err != nil {
+		return Numbers{UID: pool.UID, Unknown: err.Error()}
+	}
 	sum, slots := Numbers{UID: pool.UID}, int64(0)
 	var why, unknownDepths []string
 	exists, unheard := false, true

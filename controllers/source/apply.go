@@ -34,5 +34,11 @@ func (r *Reconciler) apply(ctx context.Context, o *observation, p plan) (flowsta
 			children.RefreshConfiguration(ctx, r.Keeper.Client, o.pods, p.configHash)
 		}
 	}
+	if err := children.ReplaceRevoked(ctx, r.Keeper.Client, r.Recorder, o.source, o.revoked); err != nil {
+		return children.Obstacle(v1alpha1.ReasonReconcileFailed, err), err
+	}
+	if o.deployment == nil {
+		return o.unreadable, nil
+	}
 	return flowstate.Problem{}, nil
 }

@@ -44,10 +44,14 @@ type observation struct {
 	refusalEnded bool
 	// accountPullSecrets are those of the pod's ServiceAccount, if the pod needs them.
 	accountPullSecrets []corev1.LocalObjectReference
+	// revoked are the pods whose ServiceAccount was recreated.
+	revoked []corev1.Pod
+	// unreadable is set if the spec is incomplete.
+	unreadable flowstate.Problem
 }
 
 func (r *Reconciler) observe(ctx context.Context, source *v1alpha1.JobSource) (*observation, error) {
-	o, cache := &observation{source: source}, r.Keeper.Client
+	o, cache := &observation{source: source, unreadable: children.Unreadable(source)}, r.Keeper.Client
 	var err error
 	if o.flow, err = children.Get(ctx, cache, client.ObjectKey{Namespace: source.Namespace, Name: source.Spec.Flow}, &v1alpha1.WorkPullingFlow{}); err != nil {
 		return nil, err
@@ -62,6 +66,15 @@ func (r *Reconciler) observe(ctx context.Context, source *v1alpha1.JobSource) (*
 	}
 	o.pods = slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil || podhealth.IsTerminal(&pod) })
 	slices.SortFunc(o.pods, func(a, b corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
+	for _, pod := range o.pods {
+		account, err := children.AccountOf(ctx, cache, &pod)
+		if err != nil {
+			return nil, err
+		}
+		if children.TokenRevoked(&pod, account, r.Clock.Now()) {
+			o.revoked = append(o.revoked, pod)
+		}
+	}
 	r.observeReport(o)
 	r.observeRefusal(ctx, o)
 	if r.Builder.NeedsAccount(source.Spec.Template) {

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -48,6 +49,10 @@ func makePlan(o *observation, builder podbuilder.Builder, network networkpolicy.
 		account := &corev1.ServiceAccount{ObjectMeta: metadata(), AutomountServiceAccountToken: ptr.To(false)}
 		usermetadata.Set(account, source.Spec.ServiceAccountMetadata)
 		p.objects = append(p.objects, account)
+	}
+	if o.unreadable.Found() {
+		p.deployment = cmp.Or(o.deployment, &appsv1.Deployment{}) // only for the status
+		return p, nil
 	}
 	if policy := networkpolicy.Source(source, network); network.Enabled {
 		p.objects = append(p.objects, policy)

@@ -11,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -30,6 +31,7 @@ import (
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/metrics"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/patch"
 )
 
@@ -61,16 +63,17 @@ type Reconciler struct {
 // changed.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, options controller.Options, reports <-chan event.GenericEvent) error {
 	r.started = r.Clock.Now()
-	ofFlow := handler.EnqueueRequestsFromMapFunc(r.sourcesOfFlow)
+	ofFlow := panics.Enqueue(r.sourcesOfFlow)
 	err := ctrl.NewControllerManagedBy(mgr).
 		Named("jobsource").
 		For(&v1alpha1.JobSource{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Owns(&appsv1.Deployment{}).Owns(&corev1.ConfigMap{}).Owns(&corev1.ServiceAccount{}).Owns(&networkingv1.NetworkPolicy{}).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(sourceOfPod)).
+		Watches(&corev1.ServiceAccount{}, children.WatchAccounts(r.Keeper.Client, sourceOfPod)).
 		Watches(&v1alpha1.WorkPullingFlow{}, ofFlow).
 		WatchesRawSource(crsource.Channel(reports, ofFlow)).
 		WithOptions(options).
-		Complete(r)
+		Complete(panics.Reconciler(r, r.Keeper.Client, func(s *v1alpha1.JobSource) *[]metav1.Condition { return &s.Status.Conditions }))
 	if err != nil {
 		return fmt.Errorf("setting up the controller of sources: %w", err)
 	}

@@ -153,6 +153,9 @@ func hasSetAside(report *protocolv1.SourceStatus) conditions.Condition {
 
 func (o *observation) ready(accepted, available, broker conditions.Condition) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
+	if o.unreadable.Found() {
+		return conditions.FalseBecause(kind, o.unreadable)
+	}
 	for _, c := range []conditions.Condition{accepted, available} {
 		if c.Status != metav1.ConditionTrue {
 			return conditions.FalseBecause(kind, c.AsProblem())

@@ -9,7 +9,7 @@ import (
 )
 
 // PullSecretsOf returns the image pull secrets of a ServiceAccount, or none if it does not exist.
-// The account may be the user's, which the operator's cache does not hold, so pass a live reader.
+// The account may be newer than the operator's cache, so pass a live reader.
 func PullSecretsOf(ctx context.Context, live client.Reader, namespace, name string) ([]corev1.LocalObjectReference, error) {
 	var account corev1.ServiceAccount
 	err := live.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, &account)

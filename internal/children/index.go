@@ -4,6 +4,8 @@ package children
 const (
 	// IndexController indexes pods by the UID of their controller.
 	IndexController = "metadata.controllerUID"
+	// IndexAccount indexes pods by the name of their ServiceAccount.
+	IndexAccount = "spec.serviceAccountName"
 	// IndexFlow indexes pools by the names of their flows.
 	IndexFlow = "spec.flows"
 )

@@ -14,6 +14,7 @@ import (
 // or image is not among them: it may be applied a moment later, and Stalled fails a deployment.
 var permanent = []string{
 	v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonNameConflict, v1alpha1.ReasonRevisionCollision, v1alpha1.ReasonVolumeMissing,
+	v1alpha1.ReasonSpecUnreadable,
 }
 
 // Unfinished returns Stalled or Reconciling for an object that a problem keeps from its spec.

@@ -17,10 +17,11 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// cacheOptions limit the cache to what is ours.
+// cacheOptions limit the cache to what is ours, and to the ServiceAccounts that our pods may run as.
 func cacheOptions(namespaces []string, confined bool) (cache.Options, error) {
 	withRole, err := labels.NewRequirement(v1alpha1.LabelRole, selection.Exists, nil)
 	if err != nil {
@@ -32,6 +33,7 @@ func cacheOptions(namespaces []string, confined bool) (cache.Options, error) {
 		return cache.Options{}, fmt.Errorf("selecting Leases: %w", err)
 	}
 	options := cache.Options{
+		NewInformer:      panics.NewInformer,
 		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{
 			&corev1.Pod{}:                   {Label: labels.NewSelector().Add(*withRole), Transform: slim},
@@ -39,7 +41,7 @@ func cacheOptions(namespaces []string, confined bool) (cache.Options, error) {
 			&corev1.Secret{}:                {Field: fields.OneTermEqualSelector("metadata.name", runtimeconfig.TLSSecretName)},
 			&corev1.ConfigMap{}:             ours,
 			&corev1.Service{}:               ours,
-			&corev1.ServiceAccount{}:        ours,
+			&corev1.ServiceAccount{}:        {},
 			&appsv1.Deployment{}:            ours,
 			&appsv1.StatefulSet{}:           ours,
 			&appsv1.ControllerRevision{}:    ours,

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/decoding"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -48,6 +49,7 @@ type ground struct {
 func newGround(config *rest.Config, options Options) (g ground, err error) {
 	g.config = rest.CopyConfig(config)
 	g.config.QPS, g.config.Burst = qps, burst
+	g.config.Wrap(decoding.Transport)
 	if g.scheme, err = Scheme(); err != nil {
 		return g, err
 	}

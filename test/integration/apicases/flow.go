@@ -91,16 +91,16 @@ var flowCases = []Case{
 	},
 	{Name: "a default volume that grows", Base: Flow, Update: []string{`spec: {queue: {local: {size: 20Gi}}}`}},
 	{
-		Name: "a volume that shrinks", Base: Flow, Object: []string{`spec: {queue: {local: {size: 2Gi}}}`},
-		Update: []string{`spec: {queue: {local: {size: 1Gi}}}`}, Refused: "queue.local.size cannot shrink",
+		Name: "a size that is lowered", Base: Flow, Object: []string{`spec: {queue: {local: {size: 2Gi}}}`},
+		Update: []string{`spec: {queue: {local: {size: 1Gi}}}`},
 	},
 	{
-		Name: "a volume that shrinks to the default", Base: Flow, Object: []string{`spec: {queue: {local: {size: 20Gi}}}`},
-		Update: []string{`spec: {queue: {local: null}}`}, Refused: "queue.local.size cannot shrink",
+		Name: "a size that is lowered to the default", Base: Flow, Object: []string{`spec: {queue: {local: {size: 20Gi}}}`},
+		Update: []string{`spec: {queue: {local: null}}`},
 	},
 	{
-		Name: "a default volume that shrinks", Base: Flow,
-		Update: []string{`spec: {queue: {local: {size: 1Gi}}}`}, Refused: "queue.local.size cannot shrink",
+		Name: "a default size that is lowered", Base: Flow,
+		Update: []string{`spec: {queue: {local: {size: 1Gi}}}`},
 	},
 	{Name: "a StorageClass", Base: Flow, Object: []string{`spec: {queue: {local: {storageClassName: fast.ssd}}}`}},
 	{Name: "a volume without a class", Base: Flow, Object: []string{`spec: {queue: {local: {storageClassName: ""}}}`}},

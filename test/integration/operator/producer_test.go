@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/integration/environment"
@@ -169,8 +170,8 @@ func (p *producer) report(ctx context.Context, pod *corev1.Pod) (*protocolv1.Flo
 	if err := env.Client.Get(ctx, client.ObjectKey{Namespace: p.namespace, Name: runtimeconfig.ProducerName(p.flow)}, &config); err != nil {
 		return nil, err
 	}
-	flow := getFlowOrNil(ctx, p.namespace, p.flow)
-	if flow == nil {
+	flow := untyped(v1alpha1.KindWorkPullingFlow, p.namespace, p.flow)
+	if !exists(ctx, flow)() {
 		return nil, fmt.Errorf("flow %s is gone", p.flow)
 	}
 	p.mu.Lock()
@@ -183,7 +184,7 @@ func (p *producer) report(ctx context.Context, pod *corev1.Pod) (*protocolv1.Flo
 		return nil, err
 	}
 	report, _ := proto.Clone(p.stats).(*protocolv1.FlowStats)
-	report.Namespace, report.Flow, report.FlowUid, report.PodUid = p.namespace, p.flow, string(flow.UID), string(pod.UID)
+	report.Namespace, report.Flow, report.FlowUid, report.PodUid = p.namespace, p.flow, string(flow.GetUID()), string(pod.UID)
 	report.ConfigHash = runtimeconfig.Hash([]byte(p.config))
 	if report.State == "" {
 		report.State = map[runtimeconfig.Intake]string{

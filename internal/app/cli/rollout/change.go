@@ -26,7 +26,7 @@ type operation struct {
 // Same says whether the pool asks for the revision already.
 func Same(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) (bool, error) {
 	if decoding.SpecError(pool) != nil {
-		return false, nil // no revision is made of such a spec
+		return false, nil //nolint:nilerr // no revision is made of such a spec
 	}
 	asked, err := json.Marshal(podbuilder.RevisionOf(pool))
 	if err != nil {
