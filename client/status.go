@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -132,6 +133,9 @@ func (o observation) status() Status {
 	status.Diagnosis, status.OtherProblems = o.diagnose()
 	if o.flow != nil {
 		status.Queue = string(o.flow.Spec.Queue.Type)
+		if loss := o.flow.Status.LastLoss; loss != nil {
+			status.LastLoss = fmt.Sprintf("%s (accepted with spec.recoverNonce %d)", loss.Message, loss.RecoverNonce)
+		}
 	}
 	if o.report != nil {
 		status.Live = &o.report.Live

@@ -15,6 +15,8 @@ type Status struct {
 	Diagnosis Diagnosis `json:"diagnosis"`
 	// OtherProblems also need a person, but are less urgent than Diagnosis.
 	OtherProblems []Diagnosis `json:"otherProblems,omitempty"`
+	// LastLoss says what was missing when the flow was last resumed on a queue that had lost writes.
+	LastLoss string `json:"lastLoss,omitempty"`
 	// Counts come from the producer, or without Live from the operator's last report. They are nil if
 	// neither is known, as before the queue is loaded.
 	Counts *Counts `json:"counts,omitempty"`

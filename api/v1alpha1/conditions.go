@@ -235,6 +235,9 @@ const (
 	// ReasonVolumeLargerThanSpec: queue.local.size is below the size of the volume,
 	// which cannot shrink. The queue works. Set the size that the message names.
 	ReasonVolumeLargerThanSpec = "VolumeLargerThanSpec"
+	// ReasonOldSnapshot: a transaction or replication slot keeps the database from
+	// removing dead rows, which slows the queue. The message names it and its age.
+	ReasonOldSnapshot = "OldSnapshot"
 	// ReasonQueueFull: the queue has no room for new jobs, because its volume or
 	// its database is full or read-only. They are refused with 503 and
 	// Retry-After, while stored ones are worked off, which makes room. Raise

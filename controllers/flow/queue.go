@@ -58,6 +58,8 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 			"the store did not hold queue "+o.queueID()+", so it was created empty", "if you expected jobs, check the id and restore the volume or database"))
 	case s.ConnectionMessage != "":
 		return conditions.True(kind, v1alpha1.ReasonQueueReady, "").Showing(o.state().Connection(s))
+	case s.OldSnapshot != nil:
+		return conditions.TrueWith(kind, flowstate.OldSnapshot(s.OldSnapshot))
 	case o.oversized().Found():
 		return conditions.TrueWith(kind, o.oversized())
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // drainCoversJobs names the setting that ends a drain before the handler timeout, if there is one.
@@ -45,7 +46,7 @@ func (o *observation) contradiction() string {
 	if short > 0 {
 		return fmt.Sprintf("%s a grace period of %d s or a little more, and spec.drain.timeoutSeconds is %d: an eviction would end such a worker before "+
 			"its jobs; `workpulling rollout restart %s` replaces the workers, unless something else than the pool sets that period",
-			plural(short, "worker has", "workers have"), shortest, drain, o.pool.Name)
+			flowstate.Count(short, "worker has", "workers have"), shortest, drain, o.pool.Name)
 	}
 	return o.sleeps(drain)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -51,7 +52,7 @@ func (o *observation) flapping() string {
 	slices.Sort(names)
 	const most = 5
 	return fmt.Sprintf("%s processes die again and again: %s",
-		plural(len(names), "worker is kept away from jobs, because its", "workers are kept away from jobs, because their"),
+		flowstate.Count(len(names), "worker is kept away from jobs, because its", "workers are kept away from jobs, because their"),
 		strings.Join(names[:min(most, len(names))], ", "))
 }
 

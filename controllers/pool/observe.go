@@ -58,6 +58,8 @@ type observation struct {
 	certificateTrouble string
 	// dedicated is the condition ServiceAccountDedicated; it has no type if it is not known.
 	dedicated conditions.Condition
+	// accountMissing is set if the ServiceAccount of a live worker does not exist.
+	accountMissing flowstate.Problem
 	// reachable is the condition WorkersReachable; it has no type if it stays as it is.
 	reachable conditions.Condition
 	// probeAgain is when to look at the results of probes; 0 if there are none.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // Verb is what is done to one worker.
@@ -182,7 +184,7 @@ func planScaleDown(s Snapshot, p *Plan, live []Worker, excess int) []Worker {
 	if excess <= 0 {
 		return nil
 	}
-	why := plural(s.desired(), "worker is wanted", "workers are wanted")
+	why := flowstate.Count(s.desired(), "worker is wanted", "workers are wanted")
 	if s.Deleting {
 		why = "the pool is being deleted"
 	}

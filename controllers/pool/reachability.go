@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -183,10 +184,10 @@ func workersReachable(workers []Worker, mayClear bool) conditions.Condition {
 	workers = filter(workers, func(w Worker) bool { return w.askable() && w.Ready })
 	if failing := filter(workers, func(w Worker) bool { return w.calls.unreachable() }); len(failing) > 0 {
 		cause := fmt.Sprintf("the operator cannot reach %s (pod %s: %.300s)",
-			plural(len(failing), "worker", "workers"), failing[0].Name, failing[0].calls.cause)
+			flowstate.Count(len(failing), "worker", "workers"), failing[0].Name, failing[0].calls.cause)
 		remedy := fmt.Sprintf("allow the operator to connect to the workers' port %d in your NetworkPolicies, "+
 			"and exclude that port from any service mesh", runtimeconfig.PortTransport)
-		return conditions.False(kind, v1alpha1.ReasonWorkersUnreachable, cause+"; "+remedy)
+		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonWorkersUnreachable, cause, remedy))
 	}
 	if mayClear && len(workers) > 0 && !slices.ContainsFunc(workers, func(w Worker) bool { return !w.calls.answered }) {
 		return conditions.True(kind, v1alpha1.ReasonWorkersAnswer, "")

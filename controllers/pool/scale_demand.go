@@ -61,7 +61,7 @@ func (v scaleView) planResize() scalePlan {
 		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(scaleRetry)
 	default:
 		why := fmt.Sprintf("it was %d; the jobs need %s now and needed at most %d within the delay, and spec.autoscaling allows %d to %d",
-			v.Replicas, plural(d.Current, "worker", "workers"), max(d.Peak, d.Current), d.Min, d.Max)
+			v.Replicas, flowstate.Count(d.Current, "worker", "workers"), max(d.Peak, d.Current), d.Min, d.Max)
 		return scalePlan{Move: resize, To: to, Why: why}
 	}
 }

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,15 +61,7 @@ func (s Snapshot) tally() tally {
 }
 
 func (t tally) oldWorkers() string {
-	return plural(t.outdated, "worker is", "workers are") + " of an old revision"
-}
-
-// plural returns n followed by the words that agree with it.
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
+	return flowstate.Count(t.outdated, "worker is", "workers are") + " of an old revision"
 }
 
 // makeStatus computes the whole status from what was observed. refusal is why the last creation failed.
@@ -91,7 +84,8 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
 	scaling, draining := o.scalingActive(), drained(s, t)
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, drainCoversJobs(o.pool))
-	status.Problems = conditions.Problems(ready, scaling, draining)
+	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
+	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
 	}
@@ -130,7 +124,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 		return conditions.False(kind, v1alpha1.ReasonDeleting, o.hold.message())
 	case s.Deleting:
 		return conditions.False(kind, v1alpha1.ReasonDeleting, fmt.Sprintf(
-			"waiting for %s for at most %s", plural(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
+			"waiting for %s for at most %s", flowstate.Count(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
 	case o.unreadable():
 		return conditions.FalseBecause(kind, o.unable)
 	case !o.served():
@@ -146,6 +140,9 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 		if obstacle := o.obstacle(refusal); s.rolling() && obstacle.Reason != "" {
 			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").
 				Showing(obstacle.Causing("older workers serve, and the rollout does not go on").AsWarning())
+		}
+		if o.accountMissing.Found() {
+			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").Showing(o.accountMissing)
 		}
 		if flapping.Cause != "" {
 			return conditions.TrueWith(kind, flapping.AsWarning())
@@ -253,7 +250,7 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 	case t.live < s.desired():
 		return conditions.True(kind, v1alpha1.ReasonScalingUp, fmt.Sprintf("%d of %d workers exist", t.live, s.desired()))
 	case t.live > s.desired() || t.leaving > 0:
-		return conditions.True(kind, v1alpha1.ReasonScalingDown, plural(s.desired(), "worker is wanted", "workers are wanted"))
+		return conditions.True(kind, v1alpha1.ReasonScalingDown, flowstate.Count(s.desired(), "worker is wanted", "workers are wanted"))
 	}
 	if obstacle.Reason != "" {
 		return conditions.FalseBecause(kind, obstacle)
@@ -281,10 +278,10 @@ func drained(s Snapshot, t tally) conditions.Condition {
 	switch {
 	case t.late > 0:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonDrainTimedOut,
-			fmt.Sprintf("%s deleted after a drain of %s", plural(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout),
+			fmt.Sprintf("%s deleted after a drain of %s", flowstate.Count(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout),
 			"raise spec.drain.timeoutSeconds above the longest job"))
 	case t.leaving > 0:
-		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, plural(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
+		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, flowstate.Count(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
 	}
 	return conditions.True(kind, v1alpha1.ReasonNothingDraining, "")
 }

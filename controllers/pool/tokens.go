@@ -5,7 +5,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
 // observeTokens marks the workers whose ServiceAccount was recreated, so that a rollout replaces
@@ -19,6 +21,10 @@ func (r *Reconciler) observeTokens(ctx context.Context, o *observation) (err err
 			if accounts[name], err = children.AccountOf(ctx, r.Client, w.pod); err != nil {
 				return err
 			}
+		}
+		if accounts[name] == nil && name != "" && w.live() {
+			o.accountMissing = flowstate.Warning(v1alpha1.ReasonServiceAccountNotFound,
+				"ServiceAccount "+name+" was deleted, so no new worker can start", "create it again")
 		}
 		w.revoked = children.TokenRevoked(w.pod, accounts[name], o.now)
 		if w.revoked && w.Unbound {

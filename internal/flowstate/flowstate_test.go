@@ -55,6 +55,7 @@ func TestProblemsOfAReport(t *testing.T) {
 		"a standby without its database":  {&stats{State: "Standby"}, []string{"Error StoreUnavailable"}},
 		"a code of a later release":       {&stats{State: "Running", QueueAvailable: true, QueueCode: "new"}, []string{"Error StoreUnavailable"}},
 		"one confirmation fails":          {&stats{State: "Running", QueueAvailable: true, FailureStage: "Confirm"}, []string{"Error ConfirmFailed"}},
+		"an old snapshot":                 {&stats{State: "Running", QueueAvailable: true, OldSnapshot: &protocolv1.OldSnapshot{}}, []string{"Warning OldSnapshot"}},
 		"a wrong new password":            {&stats{State: "Running", QueueAvailable: true, ConnectionMessage: "refused"}, []string{"Warning StoreUnavailable"}},
 		"one problem hides no other": {
 			&stats{State: "Running", QueueCode: "full", StallMessage: "x", Jobs: blocked, BacklogFull: true, BacklogJobs: 1, CallbackMessage: "x", DeadLetters: 1},

@@ -54,6 +54,15 @@ func (f Flow) Connection(s *protocolv1.FlowStats) Problem {
 	return Warning(v1alpha1.ReasonStoreUnavailable, s.GetConnectionMessage(), f.repairStore())
 }
 
+// OldSnapshot says that a database snapshot, which may be nil, slows the queue.
+func OldSnapshot(s *protocolv1.OldSnapshot) Problem {
+	if s == nil {
+		return Problem{}
+	}
+	cause := fmt.Sprintf("%s has held a database snapshot for at least %d min, which makes writes slower and slower", s.GetHolder(), s.GetMinutes())
+	return Warning(v1alpha1.ReasonOldSnapshot, cause, "end that transaction or let it finish")
+}
+
 func (f Flow) repairStore() string {
 	if f.Queue != v1alpha1.QueuePostgreSQL {
 		return "check the queue's volume"

@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/internal/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -37,7 +38,7 @@ type lazyQueue struct {
 	importing atomic.Bool
 	// stale says that the back-end has lost its tables or its row, and is to be opened again.
 	stale       atomic.Bool
-	oldSnapshot atomic.Pointer[oldSnapshot] // nil if there is none
+	oldSnapshot atomic.Pointer[protocolv1.OldSnapshot] // nil if there is none
 
 	loading sync.Mutex // one opens at a time
 	mu      sync.Mutex
@@ -234,17 +235,14 @@ func (q *lazyQueue) refuse(r refusal) {
 	q.refused = r
 }
 
-// caution says what is wrong with a queue that works, or is empty.
+// caution says why the newest version is not the one in use. Empty means that it is.
 func (q *lazyQueue) caution() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.refused.cause != nil {
-		return "the changed connection does not work, and the one before is still in use: " + q.refused.cause.Error()
+	if q.refused.cause == nil {
+		return ""
 	}
-	if old := q.oldSnapshot.Load(); old != nil {
-		return old.cause() + "; " + oldSnapshotRemedy
-	}
-	return ""
+	return "the changed connection does not work, and the one before is still in use: " + q.refused.cause.Error()
 }
 
 // Load implements queue.WorkQueue.

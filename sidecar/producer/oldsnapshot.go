@@ -3,21 +3,11 @@ package producer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/flowstate"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
-
-// oldSnapshot is a database snapshot that slows the queue.
-type oldSnapshot struct {
-	holder  string
-	minutes int
-}
-
-const oldSnapshotRemedy = "end that transaction or let it finish"
-
-func (s *oldSnapshot) cause() string {
-	return fmt.Sprintf("%s has held a database snapshot for at least %d min, which makes writes slower and slower", s.holder, s.minutes)
-}
 
 type snapshotWatcher interface {
 	OldSnapshot(context.Context) (holder string, age time.Duration, err error)
@@ -33,10 +23,11 @@ func (q *lazyQueue) checkSnapshot(ctx context.Context) {
 	if err != nil {
 		q.identity.log.V(1).Info("Cannot look for old database snapshots", "cause", err.Error())
 	}
-	found := &oldSnapshot{holder: holder, minutes: int(age.Minutes())}
-	if found.minutes < 1 {
+	found := &protocolv1.OldSnapshot{Holder: holder, Minutes: int64(age.Minutes())}
+	if found.Minutes < 1 {
 		q.oldSnapshot.Store(nil)
 	} else if q.oldSnapshot.Swap(found) == nil {
-		q.identity.log.Error(errors.New(found.cause()), "The queue slows down", "remedy", oldSnapshotRemedy)
+		problem := flowstate.OldSnapshot(found)
+		q.identity.log.Error(errors.New(problem.Cause), "The queue slows down", "remedy", problem.Remedy)
 	}
 }

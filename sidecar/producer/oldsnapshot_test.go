@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 )
@@ -31,7 +32,7 @@ func TestSnapshotIsReportedFromItsFirstMinuteToItsEnd(t *testing.T) {
 	}{{59 * time.Second, ""}, {150 * time.Second, "process 7 has held a database snapshot for at least 2 min"}, {0, ""}} {
 		q.back = behindSnapshot{age: step.age}
 		_, err := q.Owner(t.Context())
-		if got := q.caution(); err != nil || !strings.Contains(got, step.want) || step.want == "" && got != "" {
+		if got := flowstate.OldSnapshot(q.oldSnapshot.Load()).Cause; err != nil || !strings.Contains(got, step.want) || step.want == "" && got != "" {
 			t.Errorf("at %v: %q, error %v; want %q", step.age, got, err, step.want)
 		}
 	}

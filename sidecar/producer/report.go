@@ -49,7 +49,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	}
 	m.view.Load().addFailedLoad(out)
 	if out.QueueAvailable {
-		out.ConnectionMessage = m.queue.caution()
+		out.ConnectionMessage, out.OldSnapshot = m.queue.caution(), m.queue.oldSnapshot.Load()
 		notes := append([]string{out.ConnectionMessage}, m.lowered().list()...)
 		out.QueueMessage = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 	}

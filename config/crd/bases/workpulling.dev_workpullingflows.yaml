@@ -3650,7 +3650,8 @@ spec:
                         default: 10Gi
                         description: |-
                           size is the size of the volume, at least 64Mi. It may grow where the
-                          StorageClass allows expansion. It can shrink only while the claim is refused.
+                          StorageClass allows expansion. It can be lowered, for example after a refused
+                          expansion, but a volume that exists keeps its size.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -4421,13 +4422,6 @@ spec:
         - message: 'metadata.name must start with a letter and hold only lower-case
             letters, digits and ''-'': it becomes the name of a Service'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec.queue
-          message: queue.local.size cannot shrink
-          rule: 'quantity(has(self.spec.queue.local) ? string(self.spec.queue.local.size)
-            : ''10Gi'').compareTo(quantity(has(oldSelf.spec.queue.local) ? string(oldSelf.spec.queue.local.size)
-            : ''10Gi'')) >= 0 || has(oldSelf.status) && has(oldSelf.status.conditions)
-            && oldSelf.status.conditions.exists(c, c.type == ''QueueAvailable'' &&
-            c.reason == ''VolumeRefused'')'
     served: true
     storage: true
     subresources:

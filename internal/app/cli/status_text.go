@@ -40,6 +40,7 @@ func describeFlow(s flowStatus, diagnosis string) string {
 func summarizeFlow(s flowStatus) (t table) {
 	t.addField("Flow", s.Name+unlessZero(" in namespace %s", s.Namespace))
 	t.addField("State", s.State+unlessZero(", %s queue", s.Queue))
+	t.addField("Last loss", s.LastLoss)
 	if c := s.Counts; c != nil {
 		t.addField("Jobs", fmt.Sprintf("%d running, %d runnable, %d blocked, %d scheduled", c.Running, c.Runnable, c.Blocked, c.Scheduled))
 		t.addField("Dead letters", fmt.Sprint(c.DeadLetters))

@@ -35,8 +35,12 @@ func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 		var flow v1alpha1.WorkPullingFlow
 		flow.Name, flow.Spec.Queue.Type = planned.Name, planned.Spec.Queue.Type
 		flow.Spec.Suspend = cmp.Or(c.suspend[flow.Name], planned.Spec.Suspend)
+		report, _ := c.run.producers[flow.Name].Report(r.Context())
+		if loss := report.GetLastLoss(); loss != nil {
+			flow.Status.LastLoss = &v1alpha1.LossStatus{RecoverNonce: loss.RecoverNonce, Jobs: loss.Jobs, Message: loss.Message}
+		}
 		// A standby does not answer the status route.
-		if report, _ := c.run.producers[flow.Name].Report(r.Context()); report.GetState() == runtimeconfig.StateStandby {
+		if report.GetState() == runtimeconfig.StateStandby {
 			for _, problem := range flowstate.FlowOf("", planned.WorkPullingFlow).Problems(report) {
 				flow.Status.Conditions, flow.Status.Problems = notReady(problem)
 			}

@@ -3826,6 +3826,45 @@ spec:
                 format: int64
                 minimum: -1
                 type: integer
+              problems:
+                description: problems are what the conditions report as wrong, the
+                  most urgent first.
+                items:
+                  description: Problem holds the parts of a condition's message, so
+                    that programs need not parse it.
+                  properties:
+                    cause:
+                      description: cause says what is wrong.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    reason:
+                      description: reason is one of the reasons of conditions.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    remedy:
+                      description: remedy says what to do, if that is known.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    severity:
+                      description: |-
+                        severity is Error if the object does not work until a person acts, Warning if
+                        it works but needs a person, and Transient if the problem should end by itself.
+                      enum:
+                      - Error
+                      - Warning
+                      - Transient
+                      type: string
+                  required:
+                  - cause
+                  - reason
+                  - severity
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               ready:
                 description: ready is the number of workers, of those in replicas,
                   whose app answers.

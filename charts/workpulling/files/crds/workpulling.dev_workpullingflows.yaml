@@ -3650,7 +3650,8 @@ spec:
                         default: 10Gi
                         description: |-
                           size is the size of the volume, at least 64Mi. It may grow where the
-                          StorageClass allows expansion. It can shrink only while the claim is refused.
+                          StorageClass allows expansion. It can be lowered, for example after a refused
+                          expansion, but a volume that exists keeps its size.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -4211,11 +4212,36 @@ spec:
                     format: date-time
                     type: string
                 type: object
+              lastLoss:
+                description: |-
+                  lastLoss is what was still missing when a change of spec.recoverNonce last
+                  resumed the flow on a queue that had lost writes.
+                properties:
+                  jobs:
+                    description: |-
+                      jobs is a lower bound of the number of missing jobs. It is absent if only
+                      changes to jobs are known to be missing.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  message:
+                    description: message names what is missing.
+                    maxLength: 1024
+                    minLength: 1
+                    type: string
+                  recoverNonce:
+                    description: recoverNonce is the spec.recoverNonce that accepted
+                      the loss.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                type: object
               lostJobs:
                 description: |-
                   lostJobs is the number of jobs, dead letters included, that a Memory queue
                   lost with its producer's restarts and replacements, by its last reports. It
-                  never falls. A Local queue loses none. Absent means not reported yet.
+                  never falls. For other queues it is the sum of the losses that lastLoss has
+                  recorded. Absent means not reported yet.
                 format: int64
                 minimum: 0
                 type: integer
@@ -4256,6 +4282,69 @@ spec:
                 format: int64
                 minimum: 0
                 type: integer
+              position:
+                description: |-
+                  position is how far the queue is known to have come. A recovery is checked
+                  against it.
+                properties:
+                  lastSequence:
+                    description: |-
+                      lastSequence is the sequence of the newest job. It is updated only together
+                      with other fields, so it can be behind.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  queueID:
+                    description: queueID identifies the queue.
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                  recoverNonce:
+                    description: recoverNonce is the spec.recoverNonce under which
+                      the queue last ran.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                type: object
+              problems:
+                description: problems are what the conditions report as wrong, the
+                  most urgent first.
+                items:
+                  description: Problem holds the parts of a condition's message, so
+                    that programs need not parse it.
+                  properties:
+                    cause:
+                      description: cause says what is wrong.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    reason:
+                      description: reason is one of the reasons of conditions.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    remedy:
+                      description: remedy says what to do, if that is known.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    severity:
+                      description: |-
+                        severity is Error if the object does not work until a person acts, Warning if
+                        it works but needs a person, and Transient if the problem should end by itself.
+                      enum:
+                      - Error
+                      - Warning
+                      - Transient
+                      type: string
+                  required:
+                  - cause
+                  - reason
+                  - severity
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
               producer:
                 description: producer says which producer pods do what, where the
                   queue is shared.
@@ -4333,13 +4422,6 @@ spec:
         - message: 'metadata.name must start with a letter and hold only lower-case
             letters, digits and ''-'': it becomes the name of a Service'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec.queue
-          message: queue.local.size cannot shrink
-          rule: 'quantity(has(self.spec.queue.local) ? string(self.spec.queue.local.size)
-            : ''10Gi'').compareTo(quantity(has(oldSelf.spec.queue.local) ? string(oldSelf.spec.queue.local.size)
-            : ''10Gi'')) >= 0 || has(oldSelf.status) && has(oldSelf.status.conditions)
-            && oldSelf.status.conditions.exists(c, c.type == ''QueueAvailable'' &&
-            c.reason == ''VolumeRefused'')'
     served: true
     storage: true
     subresources:
