@@ -293,7 +293,7 @@ type existing struct{ client dynamic.Interface }
 
 func (e existing) GetClientFor(version, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
 	group, _, _ := strings.Cut(version, "/")
-	return e.client.Resource(schema.GroupVersionResource{Group: group, Version: "v1", Resource: strings.ToLower(kind) + "s"}), false, nil
+	return e.client.Resource(schema.GroupVersionResource{Group: group, Version: "v1", Resource: strings.ToLower(kind) + "s"}), kind == "Deployment", nil
 }
 
 // Helm deletes by name what the release had made, so an upgrade is refused while somebody else's object would go.
