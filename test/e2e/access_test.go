@@ -28,6 +28,7 @@ var _ = Describe("The roles of people", Label("access"), func() {
 		b := newBed(ctx)
 		b.beside(ctx)
 		b.bad(ctx, "failing-handler.yaml")
+		b.change(ctx, "workpullingflow/bad-failing", `{"spec":{"results":{}}}`)
 		Expect(kubectl.Apply(ctx, flowWithApp(b.namespace))).To(Succeed())
 		for _, object := range []string{"workpullingflow/bad-failing", "workerpool/bad-failing", "workpullingflow/with-app"} {
 			b.wait(ctx, object, "Ready")
@@ -122,7 +123,10 @@ var _ = Describe("The roles of people", Label("access"), func() {
 		Expect(sam.Submit(ctx, job("admin"), shared)).To(known)
 		for _, id := range []string{"team|admin", foreign} {
 			Expect(sam.Cancel(ctx, id, "")).Error().To(forbidden("--clusterrole=workpulling-admin"))
-			Expect(sam.Result(ctx, id)).Error().To(forbidden("--clusterrole=workpulling-admin"))
+			Eventually(ctx, func() error { // spec.results may still be on its way to the producer
+				_, err := sam.Result(ctx, id)
+				return err
+			}).Should(forbidden("--clusterrole=workpulling-admin"))
 			Expect(admin.Cancel(ctx, id, "")).To(Equal(wpclient.Cancellation{Cancelled: 1}))
 		}
 
