@@ -148,10 +148,12 @@ func (g *Guard) compare(p queue.Position) (lost *queue.RegressedError, accepted 
 }
 
 // AdmitAbsent returns a *queue.RegressedError if a queue that does not exist must not be created.
+// That includes one that was seen without jobs: its new tables would spoil the restore of other flows.
 func (g *Guard) AdmitAbsent() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.record.Used && g.record.RecoverNonce == g.nonce {
+	existed := g.record.Used || g.record.Position != queue.Position{}
+	if existed && g.record.RecoverNonce == g.nonce {
 		return &queue.RegressedError{SeenCursor: g.record.Position.Cursor, Absent: true}
 	}
 	return nil

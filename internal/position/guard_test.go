@@ -90,6 +90,14 @@ func TestNonceOfAHealthyFlowAcceptsNoLaterLoss(t *testing.T) {
 	}
 }
 
+func TestQueueWithoutJobsIsNotCreatedAgain(t *testing.T) {
+	var g Guard
+	g.Observe(queue.Position{Origin: 1})
+	if g.AdmitAbsent() == nil {
+		t.Error("the queue may be created")
+	}
+}
+
 func TestLoadThatNeverCommitsRaisesNoPosition(t *testing.T) {
 	var g Guard
 	for _, cursor := range []int64{5, 4} {

@@ -36,7 +36,7 @@ func (e *RegressedError) Missing() string {
 	case e.Lost() > 0:
 		return fmt.Sprintf("at least the jobs with sequences %d to %d (%d in all) are missing", e.Cursor+1, e.SeenCursor, e.Lost())
 	case e.Absent:
-		return "all jobs are missing"
+		return "any jobs that it held are missing"
 	case e.SeenEpoch > 0:
 		return fmt.Sprintf("it issued epoch %d after epoch %d; any job stored after sequence %d is missing, and finished jobs may run again",
 			e.Epoch, e.SeenEpoch, e.Cursor)
@@ -49,7 +49,7 @@ func (e *RegressedError) Error() string {
 	switch {
 	case e.Absent:
 		return "the database does not hold the flow's queue, and nothing was created in it: " + e.Missing() +
-			"; restore the database, or correct the connection string"
+			"; restore the database with pg_restore --clean --if-exists, or correct the connection string"
 	case e.Lost() > 0:
 		return cause + e.Missing() + "; bring the newer data back, or submit them again"
 	}
