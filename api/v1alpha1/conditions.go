@@ -235,6 +235,12 @@ const (
 	// ReasonVolumeLargerThanSpec: queue.local.size is below the size of the volume,
 	// which cannot shrink. The queue works. Set the size that the message names.
 	ReasonVolumeLargerThanSpec = "VolumeLargerThanSpec"
+	// ReasonVolumeNearlyFull: the volume has less free space than the largest job
+	// and its result need. The message says what fills it.
+	ReasonVolumeNearlyFull = "VolumeNearlyFull"
+	// ReasonConnectionChangeFailed: the changed connection string does not work. The
+	// producer keeps its earlier connection until it restarts. Correct the Secret.
+	ReasonConnectionChangeFailed = "ConnectionChangeFailed"
 	// ReasonOldSnapshot: a transaction or replication slot keeps the database from
 	// removing dead rows, which slows the queue. The message names it and its age.
 	ReasonOldSnapshot = "OldSnapshot"

@@ -34,7 +34,7 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 	case !o.stats.Connected:
 		return conditions.Unknown(kind, producer.Reason, "not known before the producer reports")
 	}
-	switch problem, full := o.queueProblem(s), flowstate.BacklogFull(s); {
+	switch problem, warning, full := o.queueProblem(s), o.state().QueueWarning(s), flowstate.BacklogFull(s); {
 	case problem.Found():
 		if problem.Reason == v1alpha1.ReasonQueueFull && a.resizeRefused.Found() {
 			problem.Cause += ", and the volume cannot grow: " + a.resizeRefused.Cause
@@ -56,10 +56,8 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 	case o.startedEmpty():
 		return conditions.TrueWith(kind, flowstate.Warning(v1alpha1.ReasonQueueStartedEmpty,
 			"the store did not hold queue "+o.queueID()+", so it was created empty", "if you expected jobs, check the id and restore the volume or database"))
-	case s.ConnectionMessage != "":
-		return conditions.True(kind, v1alpha1.ReasonQueueReady, "").Showing(o.state().Connection(s))
-	case s.OldSnapshot != nil:
-		return conditions.TrueWith(kind, flowstate.OldSnapshot(s.OldSnapshot))
+	case warning.Found():
+		return conditions.TrueWith(kind, warning)
 	case o.oversized().Found():
 		return conditions.TrueWith(kind, o.oversized())
 	}

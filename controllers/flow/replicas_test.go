@@ -113,7 +113,7 @@ func TestCrew(t *testing.T) {
 					s.QueueAvailable, s.QueueMessage = false, "password authentication failed"
 				}
 			}, queue,
-			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, `password authentication failed; check the database, or correct Secret orders-db, key "dsn"`, v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
+			want{map[string]string{ready: "False/StoreUnavailable", queue: "False/StoreUnavailable"}, `password authentication failed; check the database for an outage, a lock or an unfinished restore, or correct Secret orders-db, key "dsn"`, v1alpha1.ProducerStatus{ReadyStandbys: ptr.To[int32](0)}},
 		},
 		"the owner has lost the database": {
 			replicated(), func(o *observation) {

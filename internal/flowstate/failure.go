@@ -25,6 +25,8 @@ func (f Flow) Failure(s *protocolv1.FlowStats) Problem {
 		p.Remedy = f.repairStore()
 	case s.GetFailureCode() == runtimeconfig.FailureRegressed:
 		p.Remedy = "recover the data or accept the loss, then " + f.resume(s)
+	case f.Queue == v1alpha1.QueuePostgreSQL && s.GetFailureStage() == "Load":
+		p.Remedy = "remove the cause, such as a restore of only some tables, then " + f.resume(s)
 	default:
 		p.Remedy = "remove the cause, then " + f.resume(s)
 	}

@@ -65,7 +65,7 @@ func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	for _, source := range s.GetSources() {
 		all = append(all, f.sourceFailure(source))
 	}
-	all = append(all, f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s), f.Connection(s), OldSnapshot(s.GetOldSnapshot()))
+	all = append(all, f.QueueWarning(s), f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s))
 	for _, source := range s.GetSources() {
 		all = append(all, setAside(source))
 	}
@@ -97,7 +97,7 @@ func InReport(reason string) bool {
 		v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonQueueFull, v1alpha1.ReasonStoreUnavailable, v1alpha1.ReasonQueueLoading,
 		v1alpha1.ReasonLoadFailed, v1alpha1.ReasonQueueFormatUnsupported, v1alpha1.ReasonQueueRegressed, v1alpha1.ReasonProtocolViolation,
 		v1alpha1.ReasonJobsStalled, v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed,
-		v1alpha1.ReasonJobsDeadLettered, v1alpha1.ReasonOldSnapshot:
+		v1alpha1.ReasonJobsDeadLettered, v1alpha1.ReasonOldSnapshot, v1alpha1.ReasonVolumeNearlyFull, v1alpha1.ReasonConnectionChangeFailed:
 		return true
 	}
 	_, found := failedWrites[reason]

@@ -55,8 +55,9 @@ func TestProblemsOfAReport(t *testing.T) {
 		"a standby without its database":  {&stats{State: "Standby"}, []string{"Error StoreUnavailable"}},
 		"a code of a later release":       {&stats{State: "Running", QueueAvailable: true, QueueCode: "new"}, []string{"Error StoreUnavailable"}},
 		"one confirmation fails":          {&stats{State: "Running", QueueAvailable: true, FailureStage: "Confirm"}, []string{"Error ConfirmFailed"}},
+		"a nearly full volume":            {&stats{State: "Running", QueueAvailable: true, Volume: &protocolv1.VolumeUsage{}}, []string{"Warning VolumeNearlyFull"}},
 		"an old snapshot":                 {&stats{State: "Running", QueueAvailable: true, OldSnapshot: &protocolv1.OldSnapshot{}}, []string{"Warning OldSnapshot"}},
-		"a wrong new password":            {&stats{State: "Running", QueueAvailable: true, ConnectionMessage: "refused"}, []string{"Warning StoreUnavailable"}},
+		"a wrong new password":            {&stats{State: "Running", QueueAvailable: true, ConnectionMessage: "refused"}, []string{"Warning ConnectionChangeFailed"}},
 		"one problem hides no other": {
 			&stats{State: "Running", QueueCode: "full", StallMessage: "x", Jobs: blocked, BacklogFull: true, BacklogJobs: 1, CallbackMessage: "x", DeadLetters: 1},
 			[]string{"Error QueueFull", "Error JobsStalled", "Warning KeysBlocked", "Warning BacklogFull", "Warning CallbackFailed", "Warning JobsDeadLettered"},

@@ -29,7 +29,7 @@ func (f Flow) QueueProblem(s *protocolv1.FlowStats) Problem {
 	case runtimeconfig.QueueNoMemory:
 		return f.lacksMemory(s)
 	case runtimeconfig.QueueFull:
-		return f.full(s)
+		return f.lackOfRoom(New(v1alpha1.ReasonQueueFull, s.GetQueueMessage(), ""), s).Causing(refusesJobs)
 	}
 	works := s.GetQueueAvailable() && s.GetQueueCode() == ""
 	what := "operations of the queue fail: "
@@ -46,12 +46,18 @@ func (f Flow) QueueProblem(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonStoreUnavailable, what+s.GetQueueMessage(), f.repairStore())
 }
 
-// Connection says that a changed connection string does not work. The next restart would use it.
-func (f Flow) Connection(s *protocolv1.FlowStats) Problem {
-	if s.GetConnectionMessage() == "" {
+// QueueWarning says what threatens a queue that works.
+func (f Flow) QueueWarning(s *protocolv1.FlowStats) Problem {
+	switch {
+	case !s.GetQueueAvailable():
 		return Problem{}
+	case s.GetVolume() != nil:
+		return f.lackOfRoom(Warning(v1alpha1.ReasonVolumeNearlyFull,
+			"large jobs may be refused and large results dropped, because the volume is nearly full", ""), s)
+	case s.GetConnectionMessage() != "": // the next restart would use that connection
+		return Warning(v1alpha1.ReasonConnectionChangeFailed, s.GetConnectionMessage(), f.repairStore())
 	}
-	return Warning(v1alpha1.ReasonStoreUnavailable, s.GetConnectionMessage(), f.repairStore())
+	return OldSnapshot(s.GetOldSnapshot())
 }
 
 // OldSnapshot says that a database snapshot, which may be nil, slows the queue.
@@ -67,7 +73,7 @@ func (f Flow) repairStore() string {
 	if f.Queue != v1alpha1.QueuePostgreSQL {
 		return "check the queue's volume"
 	}
-	return "check the database, or correct " + f.Either(
+	return "check the database for an outage, a lock or an unfinished restore, or correct " + f.Either(
 		fmt.Sprintf("Secret %s, key %q: producers keep trying, and read a changed Secret within a minute or two", f.Secret, f.SecretKey),
 		"the connection string and restart the run")
 }
@@ -83,8 +89,8 @@ func (f Flow) lacksMemory(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonInsufficientMemory, cause, "add workers, or "+runtimeconfig.MemoryRemedy).Causing(refusesJobs)
 }
 
-func (f Flow) full(s *protocolv1.FlowStats) Problem {
-	p := New(v1alpha1.ReasonQueueFull, s.GetQueueMessage(), "")
+// lackOfRoom adds to p what fills the queue, and how to make room.
+func (f Flow) lackOfRoom(p Problem, s *protocolv1.FlowStats) Problem {
 	enlarge := f.Either("raise spec.queue.local.size where the StorageClass lets volumes grow", "enlarge the file system of --data")
 	switch contents := f.volumeContents(s); {
 	case f.Queue == v1alpha1.QueuePostgreSQL:
@@ -101,7 +107,7 @@ func (f Flow) full(s *protocolv1.FlowStats) Problem {
 		p.Cause += fmt.Sprintf(" (of %s, it uses %s)", sizeText(s.GetVolume().GetSizeBytes()), strings.Join(parts, ", "))
 		p.Remedy = contents[0].remedy + ", or " + enlarge
 	}
-	return p.Causing(refusesJobs)
+	return p
 }
 
 // content is one kind of data on a volume, and the way to remove it.

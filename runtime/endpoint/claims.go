@@ -70,7 +70,7 @@ func (p *Producer) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsR
 	if len(found) > 0 {
 		batch := queue.Batch{Confirms: found, Results: results, Callbacks: a.Callbacks}
 		err := p.within(func(ctx context.Context) error {
-			_, err := p.options.Queue.Apply(ctx, a.Epoch, batch)
+			_, err := p.applyBatch(ctx, a.Epoch, batch)
 			return err
 		})
 		p.noteOutcomes(&batch)

@@ -101,19 +101,20 @@ func setDefault[T int | time.Duration](value *T, otherwise T) {
 
 // Producer hosts one Controller, its queue, the submissions of this process and the streams of its peers.
 type Producer struct {
-	options   ProducerOptions
-	log       logr.Logger
-	loop      *loop
-	executor  *queueExecutor
-	penalties *transport.Penalties
-	refused   transport.Refusals
-	lastConn  atomic.Uint64
-	epoch     atomic.Uint64 // of the newest load, for maintenance
-	orphans   atomic.Int64  // as last counted
-	silence   atomic.Int64  // time.Duration, see SetStreamTimeout
-	timeout   atomic.Int64  // time.Duration, see SetOperationTimeout
-	letters   letters
-	results   resultBudget
+	options        ProducerOptions
+	log            logr.Logger
+	loop           *loop
+	executor       *queueExecutor
+	penalties      *transport.Penalties
+	refused        transport.Refusals
+	lastConn       atomic.Uint64
+	epoch          atomic.Uint64 // of the newest load, for maintenance
+	orphans        atomic.Int64  // as last counted
+	omittedResults atomic.Uint64 // by the queue, for lack of room
+	silence        atomic.Int64  // time.Duration, see SetStreamTimeout
+	timeout        atomic.Int64  // time.Duration, see SetOperationTimeout
+	letters        letters
+	results        resultBudget
 
 	capabilities atomic.Uint32 // protocol.Capabilities of the newest load
 

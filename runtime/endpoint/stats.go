@@ -52,6 +52,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	}
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
+	stats.ResultsOmitted += p.omittedResults.Load()
 	stats.Orphans = max(0, p.orphans.Load())
 	return stats, nil
 }

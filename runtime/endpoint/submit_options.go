@@ -32,6 +32,7 @@ func (p *Producer) scheduleOf(job protocol.Job) (*protocol.Schedule, error) {
 // on repeats of jobs with options that the first release stored.
 func (p *Producer) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	result, err := p.options.Queue.Apply(ctx, epoch, batch)
+	p.omittedResults.Add(uint64(result.OmittedResults))
 	if err != nil || len(result.Stores) != len(batch.Stores) { // the Controller reports a wrong count
 		return result, err
 	}

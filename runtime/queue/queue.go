@@ -119,6 +119,8 @@ func (b Batch) Empty() bool {
 type Result struct {
 	Cursor int64
 	Stores []StoreResult
+	// OmittedResults counts the results whose bodies found no room.
+	OmittedResults int
 }
 
 // Row is one stored, unsettled job as Load reports it, without its payload.

@@ -119,6 +119,14 @@ type view struct {
 	failedLoad *failedLoad
 }
 
+// unreadableAlarm is how long a leader's reads may fail before its queue counts as unavailable.
+const unreadableAlarm = 5 * time.Second
+
+// troubledFor reports whether the queue has been unreadable for at least d.
+func (v *view) troubledFor(d time.Duration) bool {
+	return !v.troubledSince.IsZero() && time.Since(v.troubledSince) >= d //nolint:forbidigo // for a report
+}
+
 // failedLoad says why a readable queue could not be loaded. It holds until any member loads the
 // queue, which raises the epoch.
 type failedLoad struct {
@@ -430,6 +438,10 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	stats, err := p.Stats(ctx)
 	if err == nil && m.shared && stats.Failure != nil && errors.Is(stats.Failure.Cause, queue.ErrFenced) {
 		return endpoint.ProducerStats{}, errStandby // it is about to resign
+	}
+	// An idle flow writes nothing that could fail, but its leader keeps asking who owns the queue.
+	if v := m.view.Load(); stats.QueueAvailable && v.troubledFor(unreadableAlarm) {
+		stats.QueueAvailable, stats.QueueMessage = false, v.trouble
 	}
 	stats.WantedSlots = m.sources.wantedSlots(stats)
 	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())

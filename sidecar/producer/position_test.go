@@ -148,3 +148,14 @@ func TestLocalQueueThatLostACancellationHaltsTheFlow(t *testing.T) {
 	p.awaitRegression("recent changes")
 	p.resume(1, "recent changes")
 }
+
+func TestAnIdleLeaderReportsThatItsDatabaseIsDown(t *testing.T) {
+	server := postgrestest.Start(t)
+	c := newReplicas(t, 1)
+	c.connectAll(server.URL(server.Database(t)))
+	p := c.members[0]
+	p.start()
+	p.awaitBacklog(0)
+	must(t, server.Kill())
+	p.until("the queue is unavailable", func() bool { return !p.operator.stats().GetQueueAvailable() })
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/workpulling/workpulling/internal/posix"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -36,8 +37,8 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	default:
 		out = jobs.Report(stats)
 		out.RecoverNonce = document.RecoverNonce
-		if out.QueueCode == runtimeconfig.QueueFull && orElse(document.QueueType, queueLocal) == queueLocal {
-			out.Volume = volumeUsage(m.dataDir, stats.Results)
+		if orElse(document.QueueType, queueLocal) == queueLocal {
+			out.Volume = volumeUsage(m.dataDir, document, stats)
 		}
 		out.Sources = m.sources.statuses()
 		callbacks := m.callbackStatus()
@@ -93,7 +94,7 @@ func standbyReport(v view) *protocolv1.FlowStats {
 	switch {
 	case errors.Is(v.cause, queue.ErrUnsupportedFormat):
 		out.FailureStage, out.FailureCode, out.FailureReason = string(delivery.StageLoad), runtimeconfig.FailureFormat, v.trouble
-	case !v.troubledSince.IsZero() && time.Since(v.troubledSince) >= loadAlarm: //nolint:forbidigo // for a report
+	case v.troubledFor(loadAlarm):
 		out.FailureStage, out.FailureReason = string(delivery.StageLoad), v.trouble
 	}
 	return out
@@ -102,14 +103,16 @@ func standbyReport(v view) *protocolv1.FlowStats {
 // loadAlarm is how long the queue may be unreadable before that is called a failed load.
 const loadAlarm = time.Minute
 
-// volumeUsage measures the volume of the Local queue in dir. It returns nil if it cannot.
-func volumeUsage(dir string, results queue.ResultTotals) *protocolv1.VolumeUsage {
+// volumeUsage measures the volume of the Local queue in dir, if it is full or has no room for the
+// largest job and its result. Otherwise it returns nil.
+func volumeUsage(dir string, document runtimeconfig.Producer, stats endpoint.ProducerStats) *protocolv1.VolumeUsage {
 	size, available, err := posix.DiskSpace(dir)
-	if err != nil {
+	needed := uint64(maxPayload(document) + maxResult(document))
+	if err != nil || size == 0 || available >= needed+needed/4 && stats.RecentlyFull == nil { // a quarter for partly used pages
 		return nil
 	}
 	return &protocolv1.VolumeUsage{
 		SizeBytes: int64(size), UsedBytes: int64(size - available), QueueBytes: posix.DiskUsage(dir),
-		ResultBytes: results.Bytes, Results: results.Results,
+		ResultBytes: stats.Results.Bytes, Results: stats.Results.Results,
 	}
 }

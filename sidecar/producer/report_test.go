@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -133,5 +135,19 @@ func TestAReportKeepsTheCauseOfAFailedLoad(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestAVolumeIsMeasuredOnlyWhenItLacksRoom(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "queue.db"), []byte(strings.Repeat("job", 1<<12)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := volumeUsage(dir, runtimeconfig.Producer{}, endpoint.ProducerStats{}); got != nil {
+		t.Errorf("a volume with room: %v", got)
+	}
+	got := volumeUsage(dir, runtimeconfig.Producer{}, endpoint.ProducerStats{RecentlyFull: queue.ErrFull})
+	if got.GetQueueBytes() == 0 || got.GetUsedBytes() < got.GetQueueBytes() || got.GetSizeBytes() < got.GetUsedBytes() {
+		t.Errorf("a full volume: %v", got)
 	}
 }

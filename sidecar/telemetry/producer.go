@@ -94,7 +94,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		expired:        desc("expired_jobs_total", "Jobs that became dead letters because they had not started in time."),
 		results:        desc("results", "Stored results."),
 		resultBytes:    desc("result_bytes", "Size of the stored results, as spec.results.maxBytes counts it."),
-		resultsOmitted: desc("omitted_results_total", "Confirmed jobs whose result was too large or was not returned by the worker."),
+		resultsOmitted: desc("omitted_results_total", "Confirmed jobs whose result was too large, found no room in the queue or was not returned by the worker."),
 	}
 	p.all = all
 	return p
@@ -140,7 +140,7 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	gauge(p.memory, float64(s.MemoryBytes))
 	gauge(p.workers, float64(len(s.Bindings)))
 	gauge(p.awaited, float64(s.AwaitedWorkers))
-	gauge(p.queueUp, flag(s.QueueAvailable))
+	gauge(p.queueUp, flag(s.QueueAvailable && s.Failure == nil))
 	gauge(p.queueFull, flag(s.RecentlyFull != nil))
 	gauge(p.withheld, flag(s.CreditWithheld))
 	if s.Phase != delivery.PhaseLoading { // a 0 before the load would make old losses look new

@@ -85,17 +85,18 @@ func TestProducerReportsWhatAlertsRead(t *testing.T) {
 		metric string
 		want   []float64
 	}{
-		"suspended":             {endpoint.ProducerStats{}, "suspended", []float64{1}},
-		"draining":              {endpoint.ProducerStats{Intake: dispatching}, "suspended", []float64{0}},
-		"stalled":               {endpoint.ProducerStats{Stats: delivery.Stats{Stall: "why"}}, "stalled", []float64{1}},
-		"recently full":         {endpoint.ProducerStats{RecentlyFull: queue.ErrFull}, "queue_full", []float64{1}},
-		"regressed":             {endpoint.ProducerStats{Failure: regression}, "regressed_jobs", []float64{5}},
-		"another failure":       {endpoint.ProducerStats{Failure: &delivery.Failed{Cause: queue.ErrFenced}}, "regressed_jobs", []float64{0}},
-		"jobs before a load":    {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "backlog_jobs", nil},
-		"jobs during a reload":  {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading, Epoch: 1, BacklogJobs: 2}}, "backlog_jobs", []float64{2}},
-		"jobs of a halted flow": {endpoint.ProducerStats{Failure: regression, Stats: delivery.Stats{Epoch: 1, InFlight: 2}}, "in_flight_jobs", nil},
-		"losses before a load":  {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "lost_volatile_jobs", nil},
-		"losses after the load": {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseRunning}, LostVolatile: 2}, "lost_volatile_jobs", []float64{2}},
+		"suspended":              {endpoint.ProducerStats{}, "suspended", []float64{1}},
+		"draining":               {endpoint.ProducerStats{Intake: dispatching}, "suspended", []float64{0}},
+		"stalled":                {endpoint.ProducerStats{Stats: delivery.Stats{Stall: "why"}}, "stalled", []float64{1}},
+		"recently full":          {endpoint.ProducerStats{RecentlyFull: queue.ErrFull}, "queue_full", []float64{1}},
+		"regressed":              {endpoint.ProducerStats{Failure: regression}, "regressed_jobs", []float64{5}},
+		"another failure":        {endpoint.ProducerStats{Failure: &delivery.Failed{Cause: queue.ErrFenced}}, "regressed_jobs", []float64{0}},
+		"queue of a halted flow": {endpoint.ProducerStats{Failure: regression, QueueAvailable: true}, "queue_available", []float64{0}},
+		"jobs before a load":     {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "backlog_jobs", nil},
+		"jobs during a reload":   {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading, Epoch: 1, BacklogJobs: 2}}, "backlog_jobs", []float64{2}},
+		"jobs of a halted flow":  {endpoint.ProducerStats{Failure: regression, Stats: delivery.Stats{Epoch: 1, InFlight: 2}}, "in_flight_jobs", nil},
+		"losses before a load":   {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseLoading}}, "lost_volatile_jobs", nil},
+		"losses after the load":  {endpoint.ProducerStats{Stats: delivery.Stats{Phase: delivery.PhaseRunning}, LostVolatile: 2}, "lost_volatile_jobs", []float64{2}},
 	} {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(producer(c.stats, nil))

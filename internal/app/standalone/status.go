@@ -102,7 +102,8 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 	}
 	s.Counted = runtimeconfig.HasCounts(s.State, uint64(stats.Epoch))
 	failure := flow.Failure(report)
-	if p := cmp.Or(flowstate.Blocking(flow.QueueProblem(report), failure), failure); p.Severity == v1alpha1.SeverityError {
+	p := cmp.Or(flowstate.Blocking(flow.QueueProblem(report), failure), failure, flow.QueueWarning(report))
+	if p.Severity != v1alpha1.SeverityTransient {
 		s.Message = p.Message()
 	}
 	if s.State == stateRunning {

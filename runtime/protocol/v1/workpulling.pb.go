@@ -3608,7 +3608,7 @@ type FlowStats struct {
 	Position *QueuePosition `protobuf:"bytes,56,opt,name=position,proto3" json:"position,omitempty"`
 	// last_loss is the latest regression that this pod has accepted.
 	LastLoss *QueueLoss `protobuf:"bytes,57,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`
-	// volume is present while a Local queue is full.
+	// volume is present while a Local queue is full or nearly full.
 	Volume *VolumeUsage `protobuf:"bytes,58,opt,name=volume,proto3" json:"volume,omitempty"`
 	// connection_message says why a changed connection string is not in use; empty otherwise.
 	ConnectionMessage string `protobuf:"bytes,59,opt,name=connection_message,json=connectionMessage,proto3" json:"connection_message,omitempty"`

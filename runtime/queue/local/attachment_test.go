@@ -298,6 +298,7 @@ func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
 	}
 	failure := queue.Attempt{Number: 1, Output: protocol.Output{Body: make([]byte, protocol.MaxFailureOutputBytes)}}
 	var confirmed []queue.JobRef
+	counted := 0
 	for chunk := range slices.Chunk(random.Perm(int(v.cursor)), 200) {
 		b := queue.Batch{Callbacks: true}
 		for n, i := range chunk {
@@ -309,7 +310,7 @@ func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
 				b.Confirms, b.Results = append(b.Confirms, ref), append(b.Results, resultOf(ref, 4000))
 			}
 		}
-		v.apply("ending jobs", b)
+		counted += v.apply("ending jobs", b).OmittedResults
 		confirmed = append(confirmed, b.Confirms...)
 	}
 	omitted := 0
@@ -320,6 +321,9 @@ func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
 		} else if !ok || len(result.Body) != 4000 {
 			t.Fatalf("the result of %v is found: %v, error %v", ref, ok, err)
 		}
+	}
+	if counted != omitted {
+		t.Errorf("%d omitted results are counted, want %d", counted, omitted)
 	}
 	callbacks, pending, err := v.q.ListCallbacks(t.Context(), 0, int(v.cursor))
 	if omitted == 0 || pending != v.cursor || len(callbacks) != int(pending) || err != nil {

@@ -83,6 +83,7 @@ func (d *draft) addResults(plan *ledger.Plan) error {
 				return err
 			} else if err != nil {
 				r.Body, r.Omitted = nil, queue.OmittedQueueFull
+				plan.Result.OmittedResults++
 			}
 		}
 		if err := d.removeResultOf(r.MessageID); err != nil {

@@ -97,11 +97,13 @@ func (v *volume) ref(seq int64) queue.JobRef {
 	return queue.JobRef{MessageID: fmt.Sprintf("%016x-%d", uint64(seq)*0x9e3779b97f4a7c15, seq), StoreSeq: seq}
 }
 
-func (v *volume) apply(what string, b queue.Batch) {
+func (v *volume) apply(what string, b queue.Batch) queue.Result {
 	v.t.Helper()
-	if _, err := v.q.Apply(v.t.Context(), v.epoch, b); err != nil {
+	result, err := v.q.Apply(v.t.Context(), v.epoch, b)
+	if err != nil {
 		v.t.Fatalf("%s on a full volume: %v", what, err)
 	}
+	return result
 }
 
 // workOff ends all jobs in an order, several hundred at a time, by way of everything that may happen to them: each is accepted,

@@ -145,7 +145,10 @@ func TestJobFinishesOnAFullDiskWithoutItsResult(t *testing.T) {
 	a, large := refTo(3, "a"), bytes.Repeat([]byte("x"), 1<<20)
 	_, err := q.Apply(t.Context(), epoch, queue.Batch{Checkpoints: []queue.Checkpoint{{JobRef: a, Data: large[:protocol.MaxCheckpointBytes]}}})
 	full(t, "a checkpoint", err, "No space left on device")
-	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{a}, Results: []queue.JobResult{{JobRef: a, Output: protocol.Output{Body: large}}}})
+	applied := apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{a}, Results: []queue.JobResult{{JobRef: a, Output: protocol.Output{Body: large}}}})
+	if applied.OmittedResults != 1 {
+		t.Errorf("%d omitted results are counted, want 1", applied.OmittedResults)
+	}
 	got, _, err := q.ReadResult(t.Context(), "a")
 	must(t, err)
 	want := queue.JobResult{JobRef: a, Output: protocol.Output{Size: 1 << 20}, Omitted: queue.OmittedQueueFull}

@@ -13,8 +13,12 @@ import (
 // Apply implements queue.WorkQueue. On a full disk it gives up history and then the bodies of results,
 // so that jobs can still finish. The caller gives up new jobs and checkpoints first.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	omitted := 0
 	for {
 		result, err := q.apply(ctx, epoch, batch)
+		if err == nil {
+			result.OmittedResults = omitted
+		}
 		switch {
 		case errors.As(err, new(*queue.RegressedError)):
 			q.regressionReported.Store(true)
@@ -24,21 +28,22 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		case len(batch.History) > 0:
 			batch.History = nil
 		case slices.ContainsFunc(batch.Results, func(r queue.JobResult) bool { return len(r.Body) > 0 }):
-			batch.Results = withoutBodies(batch.Results)
+			batch.Results, omitted = withoutBodies(batch.Results)
 		default:
 			return result, err
 		}
 	}
 }
 
-func withoutBodies(results []queue.JobResult) []queue.JobResult {
+func withoutBodies(results []queue.JobResult) (_ []queue.JobResult, omitted int) {
 	results = slices.Clone(results)
 	for i := range results {
 		if r := &results[i]; len(r.Body) > 0 {
 			r.Size, r.Body, r.Omitted = max(r.Size, int64(len(r.Body))), nil, queue.OmittedQueueFull
+			omitted++
 		}
 	}
-	return results
+	return results, omitted
 }
 
 // apply copies the jobs in the caller's time, so that the transaction owns its bytes.
