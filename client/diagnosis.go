@@ -41,12 +41,18 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 		deletion = []Diagnosis{o.finalizers("the flow", o.flow, v1alpha1.FinalizerFlow)}
 	}
 	paused, pools := o.poolProblems()
+	noWorkers := o.noWorkers()
+	// noWorkers may repeat the problem of a pool, as an error.
+	if i := slices.IndexFunc(pools, noWorkers.sameAdvice); i >= 0 {
+		pools = slices.Delete(pools, i, i+1)
+	} else if slices.ContainsFunc(paused, noWorkers.sameAdvice) {
+		noWorkers = Diagnosis{}
+	}
 	var found []Diagnosis
 	for _, d := range slices.Concat(deletion, stopping, []Diagnosis{o.noStatus(), o.suspended()}, paused,
-		[]Diagnosis{o.noWorkers()}, stalls, pools, warnings, []Diagnosis{o.producerUnreachable()}) {
+		[]Diagnosis{noWorkers}, stalls, pools, warnings, []Diagnosis{o.producerUnreachable()}) {
 		follows := len(found) > 0 && slices.Contains(consequences, d.Reason)
-		repeats := slices.ContainsFunc(found, func(other Diagnosis) bool { return other.Reason == d.Reason && other.Remedy == d.Remedy })
-		if d.Reason != "" && !follows && !repeats {
+		if d.Reason != "" && !follows {
 			found = append(found, d)
 		}
 	}
@@ -54,6 +60,10 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 		return o.activity(), nil
 	}
 	return found[0], found[1:]
+}
+
+func (d Diagnosis) sameAdvice(other Diagnosis) bool {
+	return d.Reason == other.Reason && d.Remedy == other.Remedy
 }
 
 const reasonUnreachable = "ProducerUnreachable"
@@ -95,7 +105,7 @@ func (o observation) flowProblems() []flowstate.Problem {
 			problems = append(problems, p.Causing("the flow's deletion is held up"))
 		case flowstate.InReport(p.Reason):
 			problems = append(problems, p)
-		case works, p.Severity == v1alpha1.SeverityWarning:
+		case p.Severity == v1alpha1.SeverityWarning, works && p.Severity == v1alpha1.SeverityTransient:
 			problems = append(problems, p.Causing("the flow needs attention").AsWarning())
 		default:
 			problems = append(problems, p.Causing("the flow is not ready"))
@@ -234,6 +244,10 @@ func (o observation) noWorkers() Diagnosis {
 	}
 	// Workers of a pool are bound before their app answers. Those of the Go API belong to no pool.
 	ready := slices.ContainsFunc(o.pools, func(p *v1alpha1.WorkerPool) bool { return ptr.Deref(p.Status.Ready, 0) > 0 })
+	noPool := flowstate.Warning(v1alpha1.ReasonNoPool, "no pool pulls from the flow", "create a WorkerPool with "+o.name+" in spec.flows")
+	if bound && len(o.pools) == 0 && o.namespace != "" { // the workers are left from an earlier revision
+		return o.ofFlow(noPool)
+	}
 	if bound && (ready || len(o.pools) == 0 || counts.Running > 0) {
 		return Diagnosis{}
 	}
@@ -250,7 +264,10 @@ func (o observation) noWorkers() Diagnosis {
 	}
 	switch {
 	case len(o.pools) == 0:
-		return finding(health, v1alpha1.ReasonNoPool, waiting+"no pool pulls from the flow", "create a WorkerPool with "+o.name+" in spec.flows")
+		return finding(health, noPool.Reason, waiting+noPool.Cause, noPool.Remedy)
+	case ready:
+		p := flowstate.FlowOf(o.namespace, o.flow).WorkersNotConnected()
+		return finding(HealthWarning, p.Reason, waiting+p.Cause, p.Remedy)
 	case slices.ContainsFunc(o.pools, func(p *v1alpha1.WorkerPool) bool { return p.DesiredReplicas() > 0 }):
 		return o.ofFlow(flowstate.New(v1alpha1.ReasonWorkersUnready, waiting+"no worker takes jobs yet: the workers are starting or connecting", ""))
 	case !slices.ContainsFunc(o.pools, wakes):

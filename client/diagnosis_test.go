@@ -245,6 +245,22 @@ var diagnoses = map[string]struct {
 		func(o *observation) { o.deleteFlow("example.com/backup") },
 		"Warning Deleting: The deletion of the flow waits for these finalizers: example.com/backup; if this lasts, check the controllers that set them.",
 	},
+	"a flow and a pool with the same fault": {
+		func(o *observation) {
+			o.record(v1alpha1.ConditionReady, metav1.ConditionFalse, flowstate.New(v1alpha1.ReasonSpecUnreadable, "cpu", "correct it"))
+			o.failPool(1, v1alpha1.ReasonSpecUnreadable, "port", "correct it")
+		},
+		"Error SpecUnreadable: The flow is not ready: cpu; correct it. Also SpecUnreadable.",
+	},
+	"ready workers that cannot connect": {
+		func(o *observation) { o.report.Workers = nil },
+		"Warning WorkersUnready: No ready worker is connected to the producer; if this lasts, check that no NetworkPolicy or service mesh " +
+			"keeps them from port 9443 of the producer, and read `workpulling logs f --sidecar -n shop`.",
+	},
+	"workers of a pool that names another flow now": {
+		func(o *observation) { o.pools = nil },
+		"Warning NoPool: No pool pulls from the flow; create a WorkerPool with f in spec.flows.",
+	},
 	"the deletion of a pool": {
 		func(o *observation) { o.failPool(1, v1alpha1.ReasonDeleting, "waiting for 1 worker", "") },
 		"Warning Deleting: Pool p is being deleted: waiting for 1 worker; wait, and if this lasts, see `kubectl describe workerpool p -n shop`.",

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -121,7 +122,7 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 	case o.flow.IsSuspended():
 		return stuck(text+", and the flow is suspended", "set spec.suspend to Disabled so that they are worked off")
 	case flowstate.Startable(s) > 0 && len(s.GetWorkers()) == 0:
-		return stuck(text+", and no worker is bound", "add one")
+		return o.lacksWorkers(text + ", and no worker is bound")
 	case s.GetJobs().GetBlockedKeys() > 0:
 		return stuck(text, "re-drive or drop the dead letters that block their keys")
 	case s.GetJobs().GetScheduled() == unconfirmed:
@@ -134,6 +135,21 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		return waiting(text, "wait until the workers have done the jobs, and re-drive or drop each dead letter")
 	}
 	return waiting(text, "wait until the workers have done them")
+}
+
+// lacksWorkers describes a deletion that waits for a worker, with the cause that a pool gives.
+func (o *observation) lacksWorkers(cause string) flowstate.Problem {
+	if len(o.pools) == 0 {
+		return stuck(cause, "add a pool")
+	}
+	for i := range o.pools {
+		for _, p := range o.pools[i].Status.Problems {
+			if p.Severity == v1alpha1.SeverityError {
+				return stuck(cause+": pool "+o.pools[i].Name+": "+p.Cause, cmp.Or(p.Remedy, "repair the pool"))
+			}
+		}
+	}
+	return waiting(cause, "wait for one or scale a pool up")
 }
 
 // deferredNote counts the jobs that more workers would not start. It is empty if there are none.

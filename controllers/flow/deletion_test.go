@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -247,5 +249,16 @@ func TestPlanHoldsTheProducer(t *testing.T) {
 	}
 	if got := ptr.Deref(p.set.Spec.Replicas, 1); got != 0 {
 		t.Errorf("%d producers would start on another volume", got)
+	}
+}
+
+func TestADeletionNamesWhatKeepsWorkersAway(t *testing.T) {
+	o := serving()
+	missing := flowstate.New(v1alpha1.ReasonServiceAccountNotFound, "no account", "create it")
+	o.pools = []v1alpha1.WorkerPool{{Status: v1alpha1.WorkerPoolStatus{Problems: []v1alpha1.Problem{missing.ToAPI()}}}}
+	o.pools[0].Name, o.stats.Stats = "packers", &protocolv1.FlowStats{BacklogJobs: 1}
+	want := stuck("1 job is not confirmed, and no worker is bound: pool packers: no account", "create it")
+	if diff := cmp.Diff(want, o.whatIsHeld()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -47,7 +47,7 @@ func (o *observation) workersBound(producer conditions.Condition) conditions.Con
 		}
 		return conditions.Unknown(kind, v1alpha1.ReasonProducerSilent, "not known before the producer reports")
 	}
-	return conditions.False(kind, v1alpha1.ReasonWorkersStarting, "no worker is bound yet")
+	return conditions.False(kind, v1alpha1.ReasonWorkersStarting, o.state().WorkersNotConnected().Message())
 }
 
 // saidOfWorkers are the reasons of ConditionWorkersBound that come from a report.

@@ -39,7 +39,8 @@ func (o *observation) producerAvailable(a applied) conditions.Condition {
 		return conditions.False(kind, v1alpha1.ReasonPodStarting, "the producer's pod is not ready yet")
 	case o.silent:
 		return conditions.Unknown(kind, v1alpha1.ReasonProducerSilent, "").Showing(flowstate.New(v1alpha1.ReasonProducerSilent,
-			"the producer's pod is ready and does not report to the operator, but delivery may go on", "see its log, and whether a NetworkPolicy closes the way"))
+			"the producer's pod is ready and does not report to the operator, so delivery may go on, but no pool is scaled or woken",
+			"see its log, and whether a NetworkPolicy keeps it from port 9443 of the operator"))
 	}
 	// What was known stays true for a moment; a silence does not end by the start of another operator.
 	if before, found := o.lastTold(kind); found && (before.Status == metav1.ConditionTrue || before.Reason == v1alpha1.ReasonProducerSilent) {

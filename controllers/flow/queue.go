@@ -42,7 +42,8 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 		return conditions.FalseBecause(kind, problem)
 	case a.resizeRefused.Found():
 		refused := a.resizeRefused.Causing("the volume cannot grow").AsWarning()
-		refused.Remedy = cmp.Or(refused.Remedy, "set spec.queue.local.size back, or allow expansion in the StorageClass")
+		refused.Remedy = cmp.Or(refused.Remedy,
+			"set spec.queue.local.size back to "+o.claim.Spec.Resources.Requests.Storage().String()+", or allow expansion in the StorageClass")
 		return conditions.TrueWith(kind, refused)
 	case full.Found():
 		return conditions.TrueWith(kind, full)

@@ -62,7 +62,7 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 		meta.RemoveStatusCondition(&status.Conditions, kind)
 	}
 	status.Problems = conditions.Problems(ready,
-		slices.Concat([]conditions.Condition{failed, stalled}, features, []conditions.Condition{queue, letters, stranded, producer})...)
+		slices.Concat([]conditions.Condition{failed, stalled, tokens}, features, []conditions.Condition{queue, letters, stranded, producer})...)
 	conditions.SetProgress(&status.Conditions, o.flow.Generation, o.progress(p, ready, failed))
 	o.rememberFailure(&status, changed)
 	o.rememberPosition(&status)

@@ -691,3 +691,12 @@ func checkProblems(t *testing.T, status v1alpha1.WorkPullingFlowStatus) {
 		t.Errorf("problems (-written +read):\n%s", diff)
 	}
 }
+
+func TestKeysThatCannotBeReadAgainAreAWarning(t *testing.T) {
+	o := serving()
+	o.stats.Stats.Verification, o.stats.Stats.VerificationMessage = runtimeconfig.VerifiedOffline, "no answer"
+	status, _ := makeStatus(o, plan{}, applied{})
+	if len(status.Problems) != 1 || !strings.Contains(status.Problems[0].Remedy, "egress") {
+		t.Errorf("the problems are %+v", status.Problems)
+	}
+}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -20,7 +21,12 @@ func (o *observation) tokensVerified(producer conditions.Condition) conditions.C
 	}
 	switch s := o.stats.Stats; s.GetVerification() {
 	case runtimeconfig.VerifiedOffline:
-		return conditions.True(kind, v1alpha1.ReasonVerifiedOffline, s.GetVerificationMessage())
+		if s.GetVerificationMessage() != "" { // keys verify a token, but only the API server knows its rights
+			return conditions.TrueWith(kind, flowstate.Warning(v1alpha1.ReasonVerifiedOffline, s.GetVerificationMessage(),
+				"check that the producer's pod has egress to the API server, and may read its keys").
+				Causing("new callers may be refused"))
+		}
+		return conditions.True(kind, v1alpha1.ReasonVerifiedOffline, "")
 	case runtimeconfig.VerifiedByReview:
 		return conditions.True(kind, v1alpha1.ReasonVerifiedByTokenReview, s.GetVerificationMessage())
 	case runtimeconfig.Unverified:

@@ -14,7 +14,7 @@ import (
 // calm are reasons for not being ready that are part of an ordinary life.
 var calm = []string{
 	v1alpha1.ReasonPodStarting, v1alpha1.ReasonWorkersUnready, v1alpha1.ReasonQueueLoading, v1alpha1.ReasonSuspended, v1alpha1.ReasonDeleting,
-	v1alpha1.ReasonConnecting, v1alpha1.ReasonConfigurationPending,
+	v1alpha1.ReasonConnecting, v1alpha1.ReasonConfigurationPending, v1alpha1.ReasonBacklogFull,
 }
 
 // Announce tells of the transitions of the given types, one Event each; of several with one reason, such as Ready and what is in its way,
@@ -30,7 +30,7 @@ func Announce(recorder events.EventRecorder, obj runtime.Object, transitions []T
 			continue
 		}
 		kind := corev1.EventTypeNormal
-		if !good && !slices.Contains(calm, t.Reason) {
+		if (!good || t.Problem.Severity == v1alpha1.SeverityWarning) && !slices.Contains(calm, t.Reason) {
 			kind = corev1.EventTypeWarning
 		}
 		message := t.Message

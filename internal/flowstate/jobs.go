@@ -30,6 +30,13 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
 }
 
+// WorkersNotConnected describes ready workers of which none is bound, as after a producer's restart.
+func (f Flow) WorkersNotConnected() Problem {
+	remedy := "if this lasts, " + f.Either("check that no NetworkPolicy or service mesh keeps them from port 9443 of the producer, and read "+
+		f.Command("workpulling logs "+f.Name+" --sidecar"), "see the output of the run")
+	return New(v1alpha1.ReasonWorkersUnready, "no ready worker is connected to the producer", remedy)
+}
+
 // ListDeadLetters returns the command that lists the flow's dead letters.
 func (f Flow) ListDeadLetters() string { return f.Command("workpulling dead-letters list " + f.Name) }
 
