@@ -18,7 +18,7 @@ const refusesJobs = "new jobs are refused, or were within the last minute"
 func (f Flow) QueueProblem(s *protocolv1.FlowStats) Problem {
 	switch s.GetQueueCode() {
 	case runtimeconfig.QueueConnectionMissing:
-		return New(v1alpha1.ReasonConnectionSecretMissing, fmt.Sprintf("the Secret %s does not exist or has no key %q", f.Secret, f.SecretKey),
+		return New(v1alpha1.ReasonConnectionSecretMissing, fmt.Sprintf("Secret %s does not exist or has no key %q", f.Secret, f.SecretKey),
 			fmt.Sprintf("the producer goes on by itself a minute after `kubectl create secret generic -n %s %s "+
 				"--from-literal=%s='postgres://USER:PASSWORD@HOST/DATABASE'`", f.Namespace, f.Secret, f.SecretKey))
 	case runtimeconfig.QueueForeign: // the operator adds a remedy from the volume claim
