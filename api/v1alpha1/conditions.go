@@ -277,7 +277,8 @@ const (
 const (
 	// ReasonVerifiedOffline: tokens are verified with the public keys of the
 	// cluster, also while the API server is away. A message tells that the keys
-	// could not be read again, and until when they count.
+	// could not be read again, and until when they count, or that the API server
+	// did not answer about a submitter.
 	ReasonVerifiedOffline = "VerifiedOffline"
 	// ReasonVerifiedByTokenReview: the API server does not give its keys away, so it
 	// reviews each token, and nobody new is let in while it is away. Bind the

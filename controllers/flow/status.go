@@ -40,9 +40,12 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 
 	producer := o.producerAvailable(a)
 	if producer.Status == metav1.ConditionTrue {
-		lag := o.replicaLag()
-		producer.Message = join(lag.Message(), o.runtimeLag(p), a.certificateTrouble)
-		producer.Problem = producer.Showing(lag).Problem
+		problem := o.replicaLag()
+		producer.Message = join(problem.Message(), o.runtimeLag(p), a.certificateTrouble)
+		if a.certificateTrouble != "" && problem.Severity != v1alpha1.SeverityWarning {
+			problem = flowstate.Warning(v1alpha1.ReasonCertificatePending, a.certificateTrouble, "")
+		}
+		producer.Problem = producer.Showing(problem).Problem
 	}
 	queue := o.queueAvailable(producer, a)
 	if queue.Reason == v1alpha1.ReasonInsufficientMemory && o.pod != nil && (o.stats.Connected || len(o.stats.Standbys) > 0) {

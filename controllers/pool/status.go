@@ -119,7 +119,9 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	flapping := flowstate.New(v1alpha1.ReasonWorkersFlapping, o.flapping(), "read the workers' logs and fix the cause")
 	switch {
 	case o.hold.active() && problem.Reason != "":
-		return conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(problem.Causing(o.hold.message() + "; " + short))
+		held := conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(problem)
+		held.Message += "; " + o.hold.message() + "; " + short
+		return held
 	case o.hold.active():
 		return conditions.False(kind, v1alpha1.ReasonDeleting, o.hold.message())
 	case s.Deleting:

@@ -24,7 +24,7 @@ func (f Flow) Failure(s *protocolv1.FlowStats) Problem {
 	case !halted:
 		p.Remedy = f.repairStore()
 	case s.GetFailureCode() == runtimeconfig.FailureRegressed:
-		p.Remedy = "recover the data or accept the loss, then " + f.resume(s)
+		p.Remedy = "recover the data or accept the loss, then " + f.resume(s) + ", which checks the queue again"
 	case f.Queue == v1alpha1.QueuePostgreSQL && s.GetFailureStage() == "Load":
 		p.Remedy = "remove the cause, such as a restore of only some tables, then " + f.resume(s)
 	default:

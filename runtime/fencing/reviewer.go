@@ -48,6 +48,7 @@ type reviewer struct {
 
 	mu     sync.Mutex
 	away   time.Time // when a question was last not answered; zero after an answer
+	failed bool      // the last question got no answer, not even a denial
 	denied time.Time // when the API server last refused to review tokens for us; zero after a review
 	asked  uint64    // token reviews that were answered
 }
@@ -153,6 +154,13 @@ func (r *reviewer) isRefused() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.denied.IsZero()
+}
+
+// unanswered reports whether the last question got no answer, and failed less than d ago.
+func (r *reviewer) unanswered(d time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failed && r.clock.Since(r.away) < d
 }
 
 // isDenied says whether the API server has just refused to review tokens for us.
@@ -267,7 +275,7 @@ func (r *reviewer) await(ctx context.Context, flight <-chan singleflight.Result,
 func (r *reviewer) noteAnswer(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.away = time.Time{}
+	r.away, r.failed = time.Time{}, err != nil && !denied(err)
 	if err != nil {
 		r.away = r.clock.Now()
 	}

@@ -109,3 +109,18 @@ func TestUnknownKeysCostOneReviewForEachReadingOfACompleteSet(t *testing.T) {
 		t.Errorf("verification is %+v, want it offline", v)
 	}
 }
+
+func TestAnUnansweredQuestionIsReportedForAWhile(t *testing.T) {
+	p := newProcess(t)
+	p.eventually("the keys are read", func() bool { return p.guard.Verification().KeysRead })
+	p.set(func(s *server) { s.cut = true })
+	if _, got := p.submit(p.token("worker")); got != transport.LabelUnavailable {
+		t.Fatalf("a new submitter in an outage: %q, want it undecided", got)
+	}
+	p.eventually("the outage is reported", func() bool { return p.guard.Verification().Message != "" })
+	p.set(func(s *server) { s.cut = false })
+	p.eventually("the report ends", func() bool {
+		p.pass(time.Minute)
+		return p.guard.Verification().Message == ""
+	})
+}

@@ -31,6 +31,9 @@ type Verification struct {
 	KeysRead bool
 }
 
+// unansweredShownFor ends the report of an unanswered review if no caller causes another one.
+const unansweredShownFor = 2 * time.Minute
+
 // Verification returns how tokens are verified now.
 func (g *Guard) Verification() Verification {
 	now, state := g.options.Clock.Now(), g.keys.look()
@@ -42,6 +45,9 @@ func (g *Guard) Verification() Verification {
 		v.KeysAge = now.Sub(state.read)
 	}
 	v.Way, v.Message = wayOf(state, now, g.workers.isRefused() || g.submitters.isRefused())
+	if v.Way == Offline && v.Message == "" && g.submitters.unanswered(unansweredShownFor) {
+		v.Message = "the API server did not answer the last question about a submitter"
+	}
 	return v
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
 // Report returns what the sidecar would now report to the operator.
@@ -37,8 +38,8 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	default:
 		out = jobs.Report(stats)
 		out.RecoverNonce = document.RecoverNonce
-		if orElse(document.QueueType, queueLocal) == queueLocal {
-			out.Volume = volumeUsage(m.dataDir, document, stats)
+		if back, err := backAs[*local.Queue](m.queue); err == nil {
+			out.Volume = volumeUsage(m.dataDir, back.UnusedBytes(), document, stats)
 		}
 		out.Sources = m.sources.statuses()
 		callbacks := m.callbackStatus()
@@ -104,15 +105,16 @@ func standbyReport(v view) *protocolv1.FlowStats {
 const loadAlarm = time.Minute
 
 // volumeUsage measures the volume of the Local queue in dir, if it is full or has no room for the
-// largest job and its result. Otherwise it returns nil.
-func volumeUsage(dir string, document runtimeconfig.Producer, stats endpoint.ProducerStats) *protocolv1.VolumeUsage {
+// largest job and its result. Otherwise it returns nil. unused is the free space in the queue's files.
+func volumeUsage(dir string, unused int64, document runtimeconfig.Producer, stats endpoint.ProducerStats) *protocolv1.VolumeUsage {
 	size, available, err := posix.DiskSpace(dir)
+	available += uint64(unused)
 	needed := uint64(maxPayload(document) + maxResult(document))
 	if err != nil || size == 0 || available >= needed+needed/4 && stats.RecentlyFull == nil { // a quarter for partly used pages
 		return nil
 	}
 	return &protocolv1.VolumeUsage{
-		SizeBytes: int64(size), UsedBytes: int64(size - available), QueueBytes: posix.DiskUsage(dir),
+		SizeBytes: int64(size), UsedBytes: int64(size - available), QueueBytes: posix.DiskUsage(dir) - unused,
 		ResultBytes: stats.Results.Bytes, Results: stats.Results.Results,
 	}
 }

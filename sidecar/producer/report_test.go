@@ -143,10 +143,10 @@ func TestAVolumeIsMeasuredOnlyWhenItLacksRoom(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "queue.db"), []byte(strings.Repeat("job", 1<<12)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := volumeUsage(dir, runtimeconfig.Producer{}, endpoint.ProducerStats{}); got != nil {
+	if got := volumeUsage(dir, 0, runtimeconfig.Producer{}, endpoint.ProducerStats{}); got != nil {
 		t.Errorf("a volume with room: %v", got)
 	}
-	got := volumeUsage(dir, runtimeconfig.Producer{}, endpoint.ProducerStats{RecentlyFull: queue.ErrFull})
+	got := volumeUsage(dir, 0, runtimeconfig.Producer{}, endpoint.ProducerStats{RecentlyFull: queue.ErrFull})
 	if got.GetQueueBytes() == 0 || got.GetUsedBytes() < got.GetQueueBytes() || got.GetSizeBytes() < got.GetUsedBytes() {
 		t.Errorf("a full volume: %v", got)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/manifest"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -77,13 +78,17 @@ const (
 // status asks the producer of a flow.
 func (r *run) status(ctx context.Context, flow manifest.Flow, now time.Time) Status {
 	sidecar := r.producers[flow.Name]
-	stats, statsErr := sidecar.Stats(ctx)
-	report, err := sidecar.Report(ctx) // after Stats, so that it counts the callbacks of finished jobs
-	// The two differ if the queue was loaded in between, and a standby has only a report.
-	if err != nil || (statsErr != nil || uint64(stats.Epoch) != report.Epoch) && report.State != runtimeconfig.StateStandby {
-		return Status{Time: now, Flow: flow.Name, State: stateLoading}
+	for {
+		stats, statsErr := sidecar.Stats(ctx)
+		report, err := sidecar.Report(ctx) // after Stats, so that it counts the callbacks of finished jobs
+		if err != nil {
+			return Status{Time: now, Flow: flow.Name, State: stateLoading}
+		}
+		// A standby has only a report. If the state has changed between the two calls, ask again.
+		if report.State == runtimeconfig.StateStandby || statsErr == nil && jobs.FlowState(stats) == report.State {
+			return statusOf(flowstate.FlowOf("", flow.WorkPullingFlow), now, stats, report)
+		}
 	}
-	return statusOf(flowstate.FlowOf("", flow.WorkPullingFlow), now, stats, report)
 }
 
 // statusOf translates the figures of a producer.

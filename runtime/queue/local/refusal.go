@@ -17,6 +17,13 @@ func (q *Queue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 	return q.write(ctx, epoch, 0, func(d *draft, _ time.Time) error { return q.refuse(d.makeRoom(probeCost, 1), probeCost) })
 }
 
+// UnusedBytes returns the space that the queue has taken from its volume and can give to new jobs.
+func (q *Queue) UnusedBytes() int64 {
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	return max(q.room()-reserve(q.active.state), 0)
+}
+
 // refusalError is a queue.ErrFull about a new job. A producer rechecks it, so that it does not call
 // a volume healthy that has room for small jobs only.
 type refusalError struct {
