@@ -60,7 +60,7 @@ func TestAFullVolume(t *testing.T) {
 	if stored < 10 {
 		t.Fatalf("%d jobs filled the volume", stored)
 	}
-	refusals := regexp.MustCompile(`the volume has no room.*; new jobs (are|were) refused`) // smaller jobs may still fit
+	refusals := regexp.MustCompile(`new jobs are refused.*the volume has no room.*it uses [0-9.]+ MiB for`)
 	transporttest.Eventually(t, "the run says so", func() bool { return refusals.MatchString(b.said()) })
 	if err := os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
