@@ -114,9 +114,13 @@ func writeRelease(ctx context.Context, o options) error {
 	return nil
 }
 
-// canonicalName also resolves the name under which Helm users know Docker Hub.
+// canonicalName gives all hosts in Docker Hub's domain one name, because Helm users know another.
 func canonicalName(repository name.Repository) string {
-	return strings.Replace(repository.Name(), "registry-1.docker.io/", name.DefaultRegistry+"/", 1)
+	_, hub, _ := strings.Cut(name.DefaultRegistry, ".")
+	if strings.HasSuffix(repository.RegistryStr(), "."+hub) {
+		return name.DefaultRegistry + "/" + repository.RepositoryStr()
+	}
+	return repository.Name()
 }
 
 // chartRepositories returns where Helm puts the charts: it appends each one's name to chartRepo.
@@ -129,7 +133,7 @@ func chartRepositories(image name.Repository, chartRepo string) (charts []name.R
 		case canonicalName(chart) == canonicalName(image):
 			return nil, fmt.Errorf("a chart would overwrite the image in %s, because both have the version as their tag; change IMAGE or CHART_REPO", image)
 		case strings.HasPrefix(canonicalName(chart), name.DefaultRegistry+"/") && strings.Count(chart.RepositoryStr(), "/") > 1:
-			return nil, fmt.Errorf("cannot push to %s, because Docker Hub has no nested repositories; set CHART_REPO=docker.io/ACCOUNT", chart)
+			return nil, fmt.Errorf("cannot push to %s, because Docker Hub has no nested repositories; set CHART_REPO=%s/ACCOUNT", chart, chart.Registry)
 		}
 		charts = append(charts, chart)
 	}

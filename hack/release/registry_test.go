@@ -9,15 +9,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/google/go-containerregistry/pkg/name"
 )
 
 func TestChartRepositories(t *testing.T) {
+	_, hub, _ := strings.Cut(name.DefaultRegistry, ".")
 	for name, tc := range map[string]struct{ image, chartRepo, want string }{
 		"below the image":      {"r.invalid/a/b", "r.invalid/a/b/charts", "[r.invalid/a/b/charts/workpulling r.invalid/a/b/charts/workpulling-crds]"},
-		"nested on Docker Hub": {"docker.io/a/b", "docker.io/a/b/charts", "set CHART_REPO=docker.io/ACCOUNT"},
-		"flat on Docker Hub":   {"docker.io/a/b", "docker.io/a", "docker.io/a/workpulling-crds]"},
-		"the image's own name": {"docker.io/a/workpulling", "index.docker.io/a", "would overwrite the image"},
-		"under Hub's API host": {"docker.io/a/workpulling", "registry-1.docker.io/a", "would overwrite the image"},
+		"nested on Docker Hub": {hub + "/a/b", hub + "/a/b/charts", "no nested repositories; set CHART_REPO="},
+		"flat on Docker Hub":   {hub + "/a/b", hub + "/a", hub + "/a/workpulling-crds]"},
+		"the image's own name": {hub + "/a/workpulling", name.DefaultRegistry + "/a", "would overwrite the image"},
+		"under Hub's API host": {hub + "/a/workpulling", "api." + hub + "/a", "would overwrite the image"},
 		"no registry":          {"r.invalid/a/b", "charts", "set it to a registry and a path"},
 	} {
 		if got := fmt.Sprint(chartRepositories(must(parseRepository(tc.image)), tc.chartRepo)); !strings.Contains(got, tc.want) {
