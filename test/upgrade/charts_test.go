@@ -12,7 +12,9 @@ import (
 	"github.com/workpulling/workpulling/test/harness"
 )
 
-var _ = DescribeTable("This tree's chart installs, upgrades, rolls back and uninstalls", Label("charts"),
+// These specs run first. Once the kubelet has pulled an image with a pull secret, it refuses the
+// preloaded copy to pods without that secret.
+var _ = DescribeTable("This tree's chart installs, upgrades, rolls back and uninstalls", Label("charts"), SpecPriority(1),
 	func(ctx context.Context, withCRDChart bool) {
 		const apiService = "apiservice/v1beta1.external.metrics.k8s.io"
 		DeferCleanup(removeInstallation, NodeTimeout(10*time.Minute))
