@@ -102,6 +102,11 @@ func spoil(t testing.TB, q *postgres.Queue, database string, damage queuetest.Da
 				EXECUTE format('DELETE FROM %1$s WHERE chunk_seq = 3 AND chunk_id = (SELECT max(chunk_id) FROM %1$s)', chunks);
 				UPDATE pg_class SET relkind = 't' WHERE oid = chunks;
 			END $$`))
+		// A deleted chunk stays readable until it is pruned, which any older transaction delays.
+		transporttest.Eventually(t, "the chunk is gone", func() bool {
+			must(t, postgrestest.Shared(t).Exec(t.Context(), database, "VACUUM workpulling.jobs"))
+			return postgres.Exec(t.Context(), q, `SELECT md5(payload) FROM workpulling.jobs WHERE flow = $1 AND seq = 2`, postgres.Key(q)) != nil
+		})
 		return true
 	case queuetest.DuplicateID:
 		return false // the ids have a table of their own, with a unique index
