@@ -145,7 +145,11 @@ func TestAVolumeIsFullUntilTheRefusedJobWouldFit(t *testing.T) {
 		}
 		return err
 	}
-	eventually(t, "a large job is refused", func() bool { return errors.As(submit(1<<20), new(*endpoint.QueueFullError)) })
+	for !errors.As(submit(1<<20), new(*endpoint.QueueFullError)) {
+		if ids > 400 {
+			t.Fatal("no large job was refused")
+		}
+	}
 	eventually(t, "a small job is stored", func() bool { return submit(10) == nil })
 
 	skipping.ahead.Add(int64(5 * time.Minute))
