@@ -92,6 +92,20 @@ type JobSourceSpec struct {
 	// +optional
 	PostgreSQL *PostgreSQLSourceSpec `json:"postgreSQL,omitempty"`
 
+	// readAhead limits how much of the broker's backlog the flow holds.
+	//
+	// +optional
+	ReadAhead ReadAheadSpec `json:"readAhead,omitzero"`
+
+	// defaultContentType is the content type of jobs whose messages have none, such
+	// as application/json. It does not change a job's id.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=3
+	// +kubebuilder:validation:MaxLength=255
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[-+._a-zA-Z0-9]+/[-+._a-zA-Z0-9]+( *;[ -~]*)?$')",message="defaultContentType must be a media type, such as application/json"
+	DefaultContentType string `json:"defaultContentType,omitempty"`
+
 	// credentialsSecretRef names the Secret with the broker's address or credentials.
 	// Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for sqs; url, username
 	// and password for rabbitMQ; those, token or nats.creds for jetStream; and url for
@@ -147,6 +161,17 @@ type JobSourceSpec struct {
 	Runtime SourceRuntimeSpec `json:"runtime,omitzero"`
 }
 
+// ReadAheadSpec limits what a source takes from its broker.
+type ReadAheadSpec struct {
+	// maxJobs is the most unfinished jobs and dead letters of this source that the
+	// flow holds. Further messages stay at the broker. Set it well above the slots of
+	// the flow's pools. Absent means no limit.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	MaxJobs int32 `json:"maxJobs,omitempty"`
+}
+
 // SQSSourceSpec names an Amazon SQS queue.
 type SQSSourceSpec struct {
 	// queueURL is the URL of the queue. That of a FIFO queue ends in .fifo, and its
@@ -192,7 +217,27 @@ type RabbitMQSourceSpec struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=255
 	Queue string `json:"queue,omitempty"`
+
+	// repeatedIDs decides about a message with the id, body and attributes of an
+	// earlier one within the flow's deduplication window. Skip acknowledges and counts
+	// it. Run makes another job of it, so a redelivery can also run twice. Absent
+	// means Skip.
+	//
+	// +optional
+	RepeatedIDs RepeatedIDPolicy `json:"repeatedIDs,omitempty"`
 }
+
+// RepeatedIDPolicy says what becomes of a message that repeats an earlier one.
+//
+// +kubebuilder:validation:Enum=Skip;Run
+type RepeatedIDPolicy string
+
+const (
+	// RepeatedIDsSkip takes the message for a publisher's retry.
+	RepeatedIDsSkip RepeatedIDPolicy = "Skip"
+	// RepeatedIDsRun takes the message for a new request.
+	RepeatedIDsRun RepeatedIDPolicy = "Run"
+)
 
 // JetStreamSourceSpec names a NATS JetStream stream.
 type JetStreamSourceSpec struct {
@@ -214,8 +259,9 @@ type JetStreamSourceSpec struct {
 	// +kubebuilder:validation:Pattern=`^[^\s.*>/\\]+$`
 	Stream string `json:"stream,omitempty"`
 
-	// consumer is the name of a durable pull consumer of the stream, which is
-	// created if it does not exist. Absent means workpulling-<namespace>-<name>.
+	// consumer is the name of a durable pull consumer of the stream. The source
+	// creates it if it does not exist, unless it has used it before. Absent means
+	// workpulling-<namespace>-<name>.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -232,7 +278,26 @@ type JetStreamSourceSpec struct {
 	// +kubebuilder:validation:items:MaxLength=255
 	// +kubebuilder:validation:items:Pattern=`^\S+$`
 	Subjects []string `json:"subjects,omitempty"`
+
+	// start is where a consumer that the source creates begins. All delivers every
+	// message of the stream, and New only those that are published later. Absent
+	// means All.
+	//
+	// +optional
+	Start JetStreamStart `json:"start,omitempty"`
 }
+
+// JetStreamStart is the position of a new consumer.
+//
+// +kubebuilder:validation:Enum=All;New
+type JetStreamStart string
+
+const (
+	// JetStreamStartAll begins with the stream's oldest message.
+	JetStreamStartAll JetStreamStart = "All"
+	// JetStreamStartNew begins after the stream's newest message.
+	JetStreamStartNew JetStreamStart = "New"
+)
 
 // PostgreSQLSourceSpec names an outbox table.
 type PostgreSQLSourceSpec struct {
@@ -330,8 +395,8 @@ const (
 
 // JobSourceStatus is what the operator last observed of a source.
 type JobSourceStatus struct {
-	// conditions are Ready, FlowAccepted, SourceAvailable, BrokerConnected and
-	// HasSetAsideMessages.
+	// conditions are Ready, FlowAccepted, SourceAvailable, BrokerConnected,
+	// SettingsApplied, ReadAheadBlocked and HasSetAsideMessages.
 	//
 	// +optional
 	// +listType=map
@@ -365,6 +430,28 @@ type JobSourceStatus struct {
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	SetAside *int64 `json:"setAside,omitempty"`
+
+	// jobs is the number of the source's unfinished jobs and dead letters, which exist
+	// only in the flow. Absent means not reported.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	Jobs *int64 `json:"jobs,omitempty"`
+
+	// skippedRepeats is the number of RabbitMQ messages that did not run because they
+	// repeated an earlier one, since the source last started or was edited.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	SkippedRepeats int64 `json:"skippedRepeats,omitempty"`
+
+	// consumer is the JetStream consumer that the source last used, as
+	// <stream>/<consumer>. The source does not create it again if it is gone.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Consumer string `json:"consumer,omitempty"`
 }
 
 // Type is the kind of broker that the spec names.

@@ -18,19 +18,23 @@ func SourceDocument(source *v1alpha1.JobSource) runtimeconfig.Source {
 	doc := runtimeconfig.Source{
 		Namespace: source.Namespace, Name: source.Name, Flow: spec.Flow,
 		ProducerAddress: fmt.Sprintf("%s:%d", host, runtimeconfig.PortTransport), ProducerHost: host,
-		Suspended:         source.IsSuspended(),
-		CredentialsSecret: spec.CredentialsSecretRef.Name,
-		CASecret:          spec.CASecretRef.Name,
-		ClientSecret:      spec.ClientCertificateSecretRef.Name,
+		Suspended:          source.IsSuspended(),
+		CredentialsSecret:  spec.CredentialsSecretRef.Name,
+		CASecret:           spec.CASecretRef.Name,
+		ClientSecret:       spec.ClientCertificateSecretRef.Name,
+		DefaultContentType: spec.DefaultContentType,
 	}
 	switch source.Type() {
 	case v1alpha1.SourceSQS:
 		doc.SQS = &runtimeconfig.SQSSource{QueueURL: spec.SQS.QueueURL, Region: spec.SQS.Region, Endpoint: spec.SQS.Endpoint}
 	case v1alpha1.SourceRabbitMQ:
-		doc.RabbitMQ = &runtimeconfig.RabbitMQSource{URL: spec.RabbitMQ.URL, Queue: spec.RabbitMQ.Queue}
+		doc.RabbitMQ = &runtimeconfig.RabbitMQSource{
+			URL: spec.RabbitMQ.URL, Queue: spec.RabbitMQ.Queue, RunRepeatedIDs: spec.RabbitMQ.RepeatedIDs == v1alpha1.RepeatedIDsRun,
+		}
 	case v1alpha1.SourceJetStream:
 		doc.JetStream = &runtimeconfig.JetStreamSource{
 			URL: spec.JetStream.URL, Stream: spec.JetStream.Stream, Consumer: spec.JetStream.Consumer, Subjects: spec.JetStream.Subjects,
+			Start: string(spec.JetStream.Start),
 		}
 	case v1alpha1.SourcePostgreSQL:
 		table := ptr.Deref(spec.PostgreSQL, v1alpha1.PostgreSQLSourceSpec{})
@@ -56,7 +60,9 @@ func ProducerSources(flow *v1alpha1.WorkPullingFlow, sources []v1alpha1.JobSourc
 	var admitted []runtimeconfig.ProducerSource
 	for i := range sources {
 		if s := &sources[i]; s.Namespace == flow.Namespace && s.Spec.Flow == flow.Name {
-			admitted = append(admitted, runtimeconfig.ProducerSource{Name: s.Name, ServiceAccount: SourceServiceAccount(s), Suspended: s.IsSuspended()})
+			admitted = append(admitted, runtimeconfig.ProducerSource{
+				Name: s.Name, ServiceAccount: SourceServiceAccount(s), Suspended: s.IsSuspended(), MaxJobs: int(s.Spec.ReadAhead.MaxJobs),
+			})
 		}
 	}
 	slices.SortFunc(admitted, func(a, b runtimeconfig.ProducerSource) int { return cmp.Compare(a.Name, b.Name) })

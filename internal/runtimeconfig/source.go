@@ -24,6 +24,8 @@ type ProducerSource struct {
 	// Suspended makes the producer report the source as SourcePaused even without a pod or a broker,
 	// so that its unknown depth holds no worker.
 	Suspended bool `json:"suspended,omitempty"`
+	// MaxJobs bounds the source's unfinished jobs and dead letters together. 0 means no limit.
+	MaxJobs int `json:"maxJobs,omitempty"`
 }
 
 // Source is the document of a JobSource's pod. Exactly one broker is set. A change is applied
@@ -43,6 +45,10 @@ type Source struct {
 	CredentialsSecret string `json:"credentialsSecret,omitempty"`
 	CASecret          string `json:"caSecret,omitempty"`
 	ClientSecret      string `json:"clientSecret,omitempty"`
+	// DefaultContentType is that of jobs whose messages have none.
+	DefaultContentType string `json:"defaultContentType,omitempty"`
+	// UsedConsumer is the JobSource's status.consumer, which outlasts the pod.
+	UsedConsumer string `json:"usedConsumer,omitempty"`
 
 	SQS        *SQSSource        `json:"sqs,omitempty"`
 	RabbitMQ   *RabbitMQSource   `json:"rabbitMQ,omitempty"`
@@ -62,6 +68,8 @@ type SQSSource struct {
 type RabbitMQSource struct {
 	URL   string `json:"url,omitempty"`
 	Queue string `json:"queue"`
+	// RunRepeatedIDs makes a job of each message, even if an earlier one had its id and content.
+	RunRepeatedIDs bool `json:"runRepeatedIDs,omitempty"`
 }
 
 // JetStreamSource is a durable pull consumer. URL is used if the Secret has no key url, and may
@@ -73,6 +81,8 @@ type JetStreamSource struct {
 	Consumer string `json:"consumer,omitempty"`
 	// Subjects filter a consumer that the source creates.
 	Subjects []string `json:"subjects,omitempty"`
+	// Start is "All", "New" or empty, which means "All" for a consumer that the source creates.
+	Start string `json:"start,omitempty"`
 }
 
 // PostgreSQLSource is an outbox table. The Secret's key url holds the connection string.
@@ -100,6 +110,9 @@ const (
 	SourceMisconfigured      = "Misconfigured"
 	SourceNeedsStrictKeys    = "NeedsStrictOrdering"
 	SourceFlowNotDurable     = "FlowNotDurable"
+	SourceConsumerLost       = "ConsumerLost"
+	// SourceBlocked says that the broker has messages and withholds them.
+	SourceBlocked = "ReadingBlocked"
 
 	// SourceProducerUnreachable and SourceProducerTooOld cannot be passed on by the producer, so they
 	// appear only in the pod's log and metrics.

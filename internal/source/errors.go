@@ -15,6 +15,7 @@ var (
 	// ErrMisconfigured needs a text that says what to change.
 	ErrMisconfigured = errors.New("the source cannot work as configured")
 	ErrNeedsStrict   = errors.New("the queue has ordered groups")
+	ErrConsumerLost  = errors.New("a consumer that the source has used is gone")
 )
 
 var errSecretMissing = errors.New("a Secret or its key is missing")
@@ -26,6 +27,9 @@ func Diagnose(err error) (reason, cause, remedy string) {
 		return runtimeconfig.SourceCredentialsRefused, text, "correct the source's Secret or grant its user the missing right"
 	case errors.Is(err, errSecretMissing):
 		return runtimeconfig.SourceSecretMissing, text, "create it in the source's namespace"
+	case errors.Is(err, ErrConsumerLost):
+		return runtimeconfig.SourceConsumerLost, text,
+			"create it again at the position to resume from, or name another in spec.jetStream.consumer and choose spec.jetStream.start"
 	case errors.Is(err, ErrNotFound):
 		return runtimeconfig.SourceQueueNotFound, text, "create it, or correct its name in the JobSource"
 	case errors.Is(err, ErrMisconfigured):

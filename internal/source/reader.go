@@ -22,6 +22,24 @@ type Settings struct {
 	Strict bool
 	// MaxPayload is the largest body that can become a job.
 	MaxPayload int
+	// Standby says that only Depth and Close will be called, because the producer cannot be reached.
+	// Another pod may be reading, so the Reader must create nothing and must not disturb that pod.
+	Standby bool
+
+	// UsedConsumer is the Consumer.Name that the source last noted, also before a restart. An adapter
+	// fails with ErrConsumerLost instead of creating that consumer again.
+	UsedConsumer string
+	// NoteConsumer, if set, is called by an Open that has found or created a consumer.
+	NoteConsumer func(Consumer)
+}
+
+// Consumer is an object at the broker that holds the source's position.
+type Consumer struct {
+	// Name is <stream>/<consumer>.
+	Name string
+	// Created says that Open has made the consumer, and Pending how many messages it then had.
+	Created bool
+	Pending int64
 }
 
 // Timing of the calls of a Reader.
@@ -55,7 +73,7 @@ type Reader interface {
 	// must not be received again for RetryAsideAfter, and must hold up only its own ordered group.
 	SetAside(ctx context.Context, message Message, reason string) error
 	// Depth counts the messages at the broker. It is called about once a second, also while nothing
-	// is received.
+	// is received, so it also renews whatever the broker deletes after a time without a reader.
 	Depth(ctx context.Context) (Depth, error)
 	// Close releases the messages that are neither acknowledged nor set aside, so that the broker
 	// delivers them again. It returns within a few seconds.
@@ -77,6 +95,9 @@ type Message struct {
 	ID string
 	// Generation tells queues apart whose ids could be equal: another queue, or a recreated one.
 	Generation string
+	// FirstDelivery is set by a broker whose publishers can repeat an id, unless the message may have
+	// been delivered before. If the flow already has its job, it counts as a skipped repeat.
+	FirstDelivery bool
 	// Key is the broker's ordered group. It replaces a key among the attributes.
 	Key         string
 	ContentType string
@@ -100,4 +121,11 @@ type Depth struct {
 	// CountsAside says that this is all of them, the loop also counts those that it has seen lately.
 	SetAside    int64
 	CountsAside bool
+	// Blocked says why the broker withholds messages that it has. The Reader stays open.
+	Blocked Trouble
+	// Unapplied names a setting of the JobSource that is not in effect. The reading goes on.
+	Unapplied Trouble
 }
+
+// Trouble is a problem that does not end a Reader. The zero value means none.
+type Trouble struct{ Cause, Remedy string }

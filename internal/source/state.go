@@ -197,6 +197,8 @@ func (s *state) status(withProducer bool) *pb.SourceStatus {
 		now = paused
 	case reading && s.options.Suspended:
 		now = condition{reason: runtimeconfig.SourcePaused, cause: "the source is suspended"}
+	case reading && s.depth.Blocked.Cause != "":
+		now = condition{runtimeconfig.SourceBlocked, s.depth.Blocked.Cause, s.depth.Blocked.Remedy}
 	}
 	status := &pb.SourceStatus{
 		Name: s.options.Name, PodName: s.options.Pod, ConfigHash: s.options.ConfigHash,

@@ -128,6 +128,16 @@ spec:
                 required:
                 - name
                 type: object
+              defaultContentType:
+                description: |-
+                  defaultContentType is the content type of jobs whose messages have none, such
+                  as application/json. It does not change a job's id.
+                maxLength: 255
+                minLength: 3
+                type: string
+                x-kubernetes-validations:
+                - message: defaultContentType must be a media type, such as application/json
+                  rule: self.matches('^[-+._a-zA-Z0-9]+/[-+._a-zA-Z0-9]+( *;[ -~]*)?$')
               flow:
                 description: |-
                   flow is the name of the WorkPullingFlow, in the same namespace, that stores
@@ -141,11 +151,21 @@ spec:
                 properties:
                   consumer:
                     description: |-
-                      consumer is the name of a durable pull consumer of the stream, which is
-                      created if it does not exist. Absent means workpulling-<namespace>-<name>.
+                      consumer is the name of a durable pull consumer of the stream. The source
+                      creates it if it does not exist, unless it has used it before. Absent means
+                      workpulling-<namespace>-<name>.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[^\s.*>/\\]+$
+                    type: string
+                  start:
+                    description: |-
+                      start is where a consumer that the source creates begins. All delivers every
+                      message of the stream, and New only those that are published later. Absent
+                      means All.
+                    enum:
+                    - All
+                    - New
                     type: string
                   stream:
                     description: stream is the name of an existing stream.
@@ -205,6 +225,16 @@ spec:
                     maxLength: 255
                     minLength: 1
                     type: string
+                  repeatedIDs:
+                    description: |-
+                      repeatedIDs decides about a message with the id, body and attributes of an
+                      earlier one within the flow's deduplication window. Skip acknowledges and counts
+                      it. Run makes another job of it, so a redelivery can also run twice. Absent
+                      means Skip.
+                    enum:
+                    - Skip
+                    - Run
+                    type: string
                   url:
                     description: |-
                       url is the broker's address, such as amqps://rabbitmq/vhost. The key url of
@@ -218,6 +248,19 @@ spec:
                       rule: self.matches('^amqps?://[^@ ]+$')
                 required:
                 - queue
+                type: object
+              readAhead:
+                description: readAhead limits how much of the broker's backlog the
+                  flow holds.
+                properties:
+                  maxJobs:
+                    description: |-
+                      maxJobs is the most unfinished jobs and dead letters of this source that the
+                      flow holds. Further messages stay at the broker. Set it well above the slots of
+                      the flow's pools. Absent means no limit.
+                    format: int32
+                    minimum: 1
+                    type: integer
                 type: object
               runtime:
                 default: {}
@@ -3611,8 +3654,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  conditions are Ready, FlowAccepted, SourceAvailable, BrokerConnected and
-                  HasSetAsideMessages.
+                  conditions are Ready, FlowAccepted, SourceAvailable, BrokerConnected,
+                  SettingsApplied, ReadAheadBlocked and HasSetAsideMessages.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -3672,9 +3715,23 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              consumer:
+                description: |-
+                  consumer is the JetStream consumer that the source last used, as
+                  <stream>/<consumer>. The source does not create it again if it is gone.
+                maxLength: 1024
+                minLength: 1
+                type: string
               depth:
                 description: depth is the number of messages that wait at the broker.
                   Absent means unknown.
+                format: int64
+                minimum: 0
+                type: integer
+              jobs:
+                description: |-
+                  jobs is the number of the source's unfinished jobs and dead letters, which exist
+                  only in the flow. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
@@ -3691,6 +3748,13 @@ spec:
                   broker. Absent means not reported.
                 format: int64
                 minimum: 0
+                type: integer
+              skippedRepeats:
+                description: |-
+                  skippedRepeats is the number of RabbitMQ messages that did not run because they
+                  repeated an earlier one, since the source last started or was edited.
+                format: int64
+                minimum: 1
                 type: integer
               type:
                 description: type is the kind of broker.
