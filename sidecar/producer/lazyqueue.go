@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 
 // errClosed and errNotOpen are retriable, as everything is that is not one of the queue's own errors.
@@ -39,6 +40,9 @@ type lazyQueue struct {
 	// stale says that the back-end has lost its tables or its row, and is to be opened again.
 	stale       atomic.Bool
 	oldSnapshot atomic.Pointer[protocolv1.OldSnapshot] // nil if there is none
+	// tally belongs to the latest load, and isSource is passed on to it.
+	tally    atomic.Pointer[sourcejobs.Tally]
+	isSource func(name string) bool
 
 	loading sync.Mutex // one opens at a time
 	mu      sync.Mutex
@@ -252,7 +256,7 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 		return queue.State{}, 0, err
 	}
 	if !q.shared {
-		return back.Load(ctx, owner, visit)
+		return q.loadCounting(ctx, back, owner, visit)
 	}
 	// A writer that lost its connection for a while loads again when that is back. Another may have taken over by then, and must not be
 	// fenced by the one that it has replaced.
@@ -265,7 +269,7 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 			return queue.State{}, 0, fmt.Errorf("%w: epoch %d belongs to another member", queue.ErrFenced, last.Epoch)
 		}
 	}
-	state, epoch, err := back.Load(ctx, owner, visit)
+	state, epoch, err := q.loadCounting(ctx, back, owner, visit)
 	if err == nil {
 		q.loaded = owner
 		q.logMissingFeatures(back)
@@ -309,15 +313,6 @@ func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
 	return queue.Owner{}, errNotShared
 }
 
-// Apply implements queue.WorkQueue.
-func (q *lazyQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	back, err := q.current()
-	if err != nil {
-		return queue.Result{}, err
-	}
-	return back.Apply(ctx, epoch, batch)
-}
-
 // ReadJobs implements queue.WorkQueue.
 func (q *lazyQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
 	back, err := q.current()
@@ -343,24 +338,6 @@ func (q *lazyQueue) ListDeadLetters(ctx context.Context, after int64, limit int)
 		return nil, err
 	}
 	return back.ListDeadLetters(ctx, after, limit)
-}
-
-// Redrive implements queue.WorkQueue.
-func (q *lazyQueue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
-	back, err := q.current()
-	if err != nil {
-		return queue.Row{}, err
-	}
-	return back.Redrive(ctx, epoch, ref, audit)
-}
-
-// Drop implements queue.WorkQueue.
-func (q *lazyQueue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	back, err := q.current()
-	if err != nil {
-		return err
-	}
-	return back.Drop(ctx, epoch, ref, audit)
 }
 
 // Compact implements queue.WorkQueue.

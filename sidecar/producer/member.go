@@ -443,7 +443,7 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	if v := m.view.Load(); stats.QueueAvailable && v.troubledFor(unreadableAlarm) {
 		stats.QueueAvailable, stats.QueueMessage = false, v.trouble
 	}
-	stats.WantedSlots = m.sources.wantedSlots(stats)
+	stats.WantedSlots = m.sources.wantedSlots(stats, m.queue.currentTally())
 	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())
 	return stats, err
 }

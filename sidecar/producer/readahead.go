@@ -1,9 +1,12 @@
 package producer
 
 import (
+	"math"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 
 // A flow's sources keep slotsAhead jobs waiting for each slot, or timeAhead of work if jobs are
@@ -13,35 +16,90 @@ const (
 	timeAhead  = 250 * time.Millisecond
 )
 
-// roomForSources returns how many more jobs the sources may store. rate is jobs finished a second.
-func roomForSources(s endpoint.ProducerStats, rate float64) int {
-	if s.BacklogFull {
-		return 0
-	}
+// readAhead decides how much one source may read, and how many slots its backlog asks for.
+type readAhead struct {
+	flow *endpoint.ProducerStats
+	own  sourcejobs.Counts
+	// maxJobs is 0 for no limit. limitsKeys says that a key can use only some of the slots.
+	maxJobs    int
+	limitsKeys bool
+}
+
+// room returns how many more jobs the source may store, or else how many as far as it has credit.
+// rate is jobs finished a second.
+func (r readAhead) room(rate float64) (room, withCredit int) {
+	s := r.flow
 	target := max(1, slotsAhead*min(s.Slots, s.SlotLimit), int(rate*timeAhead.Seconds()))
-	if room := target - s.Jobs.Scheduled - s.Jobs.Blocked - s.Jobs.Runnable; room > 0 {
-		return room
+	waiting := s.Jobs.Scheduled + s.Jobs.Blocked + s.Jobs.Runnable
+	// Jobs from elsewhere must not keep the source's from the scheduler, which alone orders them.
+	share := max(0, target-r.own.Unfinished)
+	if share == 0 && r.heldBack() == r.own.Unfinished {
+		share = target
 	}
-	// The waiting jobs are all scheduled or behind others of their keys. The broker may have others.
-	if !hasRunnable(s) {
-		return target
+	switch {
+	case s.BacklogFull && r.hasRunnable() && waiting > r.own.Unfinished:
+		withCredit = share
+	case s.BacklogFull:
+	case waiting >= target && !r.hasRunnable(): // the broker may have jobs that can start
+		room = target
+	default:
+		room = max(target-waiting, share)
 	}
-	return 0
+	return min(room, r.headroom()), min(withCredit, r.headroom())
 }
 
 // hasRunnable reports whether a stored job waits only for a slot or for the flow's limits.
-func hasRunnable(s endpoint.ProducerStats) bool { return s.Jobs.Runnable > 0 || s.Startable > 0 }
+func (r readAhead) hasRunnable() bool { return r.flow.Jobs.Runnable > 0 || r.flow.Startable > 0 }
 
-// wantedWithDepth adds the messages that wait at the brokers to the flow's wanted slots.
-func wantedWithDepth(s endpoint.ProducerStats, depth int64) int {
-	if !hasRunnable(s) && s.Jobs.Scheduled+s.Jobs.Blocked > 0 {
-		// What was read cannot start, so the rest probably cannot either. One more slot finds out.
-		depth = min(depth, 1)
-		if s.BacklogFull {
-			depth = 0
-		}
+func (r readAhead) blockedByKeys() int {
+	return min(r.own.Keyed, max(0, r.flow.BacklogJobs-r.flow.Startable))
+}
+
+// heldBack counts the source's jobs that wait for their time or key. The flow does not tell whose
+// those jobs are, so it can be too high if jobs from elsewhere wait for the same reason.
+func (r readAhead) heldBack() int {
+	return min(r.own.Unfinished, min(r.own.Timed, r.flow.Jobs.Scheduled)+r.blockedByKeys())
+}
+
+// headroom returns how many more jobs the source's limit allows.
+func (r readAhead) headroom() int {
+	switch {
+	case r.maxJobs == 0:
+		return math.MaxInt32
+	case r.own.Incomplete:
+		return 0
 	}
-	return s.WantedSlots + int(min(depth, int64(max(s.SlotLimit-s.WantedSlots, 0))))
+	return max(0, r.maxJobs-r.own.Unfinished-r.own.DeadLetters)
+}
+
+// slotsFor returns how many more slots the messages at the broker could use. Their keys and times
+// are unknown, so the jobs that were read stand for them.
+func (r readAhead) slotsFor(depth int64) int {
+	s := r.flow
+	slots := int(min(max(depth, 0), int64(r.headroom())))
+	switch {
+	case r.backlogBlocked():
+		return 0
+	case !r.hasRunnable() && s.Jobs.Scheduled+s.Jobs.Blocked > 0:
+		return min(slots, 1) // one more slot finds out whether the rest can start
+	case r.limitsKeys && 2*r.own.Keyed >= r.own.Unfinished:
+		// The broker may have no further key. So the pool at most doubles what the keys seen so far can
+		// use, and less the more often they repeat.
+		usable := r.own.Unfinished - r.heldBack()
+		return min(slots, max(1, usable*usable/max(1, usable+r.blockedByKeys())))
+	}
+	return slots
+}
+
+func (r readAhead) backlogBlocked() bool {
+	return r.flow.BacklogFull && !r.hasRunnable() && r.flow.Jobs.Scheduled+r.flow.Jobs.Blocked > 0
+}
+
+func (r readAhead) jobs() *protocolv1.SourceJobs {
+	return &protocolv1.SourceJobs{
+		Unfinished: int64(r.own.Unfinished), DeadLetters: int64(r.own.DeadLetters), HeldBack: int64(r.heldBack()),
+		MaxJobs: int64(r.maxJobs), BacklogBlocked: r.backlogBlocked(),
+	}
 }
 
 // finishRate measures how many jobs a flow finishes in a second.

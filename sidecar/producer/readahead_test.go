@@ -12,6 +12,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/transport"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 
 func TestSourcesReadAheadAndAskForSlots(t *testing.T) {
@@ -33,9 +34,49 @@ func TestSourcesReadAheadAndAskForSlots(t *testing.T) {
 		"full of scheduled":  {stats: delivery.Stats{SlotLimit: none, Jobs: counts{Scheduled: 90}}, full: true},
 		"no backlog allowed": {stats: delivery.Stats{SlotLimit: none}, full: true, wanted: 1000},
 	} {
-		stats := endpoint.ProducerStats{Stats: c.stats, BacklogFull: c.full}
-		if room, wanted := roomForSources(stats, c.rate), wantedWithDepth(stats, depth); room != c.room || wanted != c.wanted {
+		n := c.stats.Jobs
+		r := readAhead{
+			flow: &endpoint.ProducerStats{Stats: c.stats, BacklogFull: c.full},
+			own:  sourcejobs.Counts{Unfinished: n.Scheduled + n.Blocked + n.Runnable + n.Running},
+		}
+		room, _ := r.room(c.rate)
+		if wanted := min(c.stats.WantedSlots+r.slotsFor(depth), c.stats.SlotLimit); room != c.room || wanted != c.wanted {
 			t.Errorf("%s: room for %d jobs and %d wanted slots, want %d and %d", name, room, wanted, c.room, c.wanted)
+		}
+	}
+}
+
+func TestASourceGetsItsOwnShare(t *testing.T) {
+	type (
+		counts = delivery.JobCounts
+		own    = sourcejobs.Counts
+	)
+	direct := counts{Running: 2, Runnable: 200}
+	for name, c := range map[string]struct {
+		flow             counts
+		own              own
+		maxJobs          int
+		full, limitsKeys bool
+		want             [3]int // room, room with credit, and slots for 1000 messages
+	}{
+		"behind direct jobs":           {flow: direct, own: own{Unfinished: 1}, want: [3]int{3, 0, 1000}},
+		"its share is stored":          {flow: direct, own: own{Unfinished: 4}, want: [3]int{0, 0, 1000}},
+		"direct jobs fill the backlog": {flow: direct, full: true, want: [3]int{0, 4, 1000}},
+		"its own jobs are delayed":     {flow: counts{Runnable: 200, Scheduled: 9}, own: own{Unfinished: 9, Timed: 9}, want: [3]int{4, 0, 1000}},
+		"direct jobs are delayed":      {flow: counts{Runnable: 9, Scheduled: 900}, own: own{Unfinished: 9, Keyed: 9}, want: [3]int{0, 0, 1000}},
+		"near its limit":               {own: own{DeadLetters: 48}, maxJobs: 50, want: [3]int{2, 0, 2}},
+		"above a lowered limit":        {flow: counts{Scheduled: 90}, own: own{Unfinished: 90, Timed: 90}, maxJobs: 50},
+		"dead letters are uncounted":   {own: own{Incomplete: true}, maxJobs: 50},
+
+		"six keys seen once": {flow: counts{Running: 2, Runnable: 4}, own: own{Unfinished: 6, Keyed: 6}, limitsKeys: true, want: [3]int{0, 0, 6}},
+		"three keys repeat":  {flow: counts{Running: 2, Runnable: 1, Blocked: 3}, own: own{Unfinished: 6, Keyed: 6}, limitsKeys: true, want: [3]int{0, 0, 1}},
+		"jobs without keys":  {flow: counts{Running: 2, Runnable: 4}, own: own{Unfinished: 6}, limitsKeys: true, want: [3]int{0, 0, 1000}},
+	} {
+		stats := delivery.Stats{Slots: 2, SlotLimit: math.MaxInt32, Jobs: c.flow, Startable: c.flow.Runnable, BacklogJobs: c.flow.Runnable + c.flow.Blocked}
+		r := readAhead{flow: &endpoint.ProducerStats{Stats: stats, BacklogFull: c.full}, own: c.own, maxJobs: c.maxJobs, limitsKeys: c.limitsKeys}
+		room, withCredit := r.room(0)
+		if got := [3]int{room, withCredit, r.slotsFor(1000)}; got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

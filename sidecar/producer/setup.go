@@ -27,6 +27,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 	m.openPosition(s.Options, document)
 	m.sources.document = func() runtimeconfig.Producer { return s.document.Load().Value }
 	m.sources.volatile = document.QueueType == queueMemory
+	s.queue.isSource = func(name string) bool { return m.sources.configOf(name).Name != "" }
 	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
 	m.nonce = func() int64 { return s.wanted.Load().Value.RecoverNonce }
 	m.take = func(owner, word string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -19,12 +19,16 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
+	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 
 const (
 	// grantWait bounds the wait of a report for room, which is checked every grantPoll.
 	grantWait = time.Second
 	grantPoll = 20 * time.Millisecond
+	// countTimeout bounds the counting of dead letters before one grant, so that the last grant does
+	// not expire meanwhile.
+	countTimeout = 4 * time.Second
 )
 
 // sourceRegistry has the latest report of the active pod of each source.
@@ -38,10 +42,13 @@ type sourceRegistry struct {
 }
 
 // sourcePod is one report stream.
-type sourcePod struct{ status *protocolv1.SourceStatus }
+type sourcePod struct {
+	status *protocolv1.SourceStatus
+	jobs   *protocolv1.SourceJobs // of the latest grant
+}
 
 // note records a report, and returns whether its pod is the active one of its source.
-func (r *sourceRegistry) note(pod *sourcePod, report *protocolv1.SourceStatus) bool {
+func (r *sourceRegistry) note(pod *sourcePod, report *protocolv1.SourceStatus, jobs *protocolv1.SourceJobs) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.active == nil {
@@ -50,7 +57,7 @@ func (r *sourceRegistry) note(pod *sourcePod, report *protocolv1.SourceStatus) b
 	if r.active[report.GetName()] == nil {
 		r.active[report.GetName()] = pod
 	}
-	pod.status = report
+	pod.status, pod.jobs = report, jobs
 	return r.active[report.GetName()] == pod
 }
 
@@ -62,7 +69,7 @@ func (r *sourceRegistry) leave(pod *sourcePod) {
 	}
 }
 
-// statuses returns one status for each source of the document. The caller must not change them.
+// statuses returns one status for each source of the document.
 func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 	if r.document == nil {
 		return nil
@@ -76,10 +83,10 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 			Name: source.Name, Reason: silent.Reason, Message: silent.Message(), Cause: silent.Cause, Remedy: silent.Remedy,
 		}
 		if pod := r.active[source.Name]; pod != nil {
-			current = pod.status
+			current = proto.CloneOf(pod.status)
+			current.Jobs = pod.jobs
 		}
 		if source.Suspended {
-			current = clipStatus(current) // a copy
 			current.Reason, current.Message = runtimeconfig.SourcePaused, "the source is suspended"
 			current.Cause, current.Remedy = current.Message, ""
 		}
@@ -89,17 +96,35 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 }
 
 // wantedSlots returns the flow's wanted slots with the known depths of the sources that read.
-func (r *sourceRegistry) wantedSlots(stats endpoint.ProducerStats) int {
-	var depth int64
+func (r *sourceRegistry) wantedSlots(stats endpoint.ProducerStats, tally *sourcejobs.Tally) int {
+	wanted := stats.WantedSlots
+	if reason, _ := r.paused(stats); reason != "" {
+		return wanted
+	}
 	for _, source := range r.statuses() {
 		if source.GetReason() == runtimeconfig.SourceReading {
-			depth += min(max(source.GetDepth(), 0), math.MaxInt32)
+			slots := r.readAheadOf(source.GetName(), &stats, tally).slotsFor(source.GetDepth())
+			wanted += min(slots, max(stats.SlotLimit-wanted, 0))
 		}
 	}
-	if reason, _ := r.paused(stats); reason != "" {
-		return stats.WantedSlots
+	return wanted
+}
+
+func (r *sourceRegistry) readAheadOf(name string, stats *endpoint.ProducerStats, tally *sourcejobs.Tally) readAhead {
+	document := r.document()
+	return readAhead{
+		flow: stats, own: tally.Of(name), maxJobs: r.configOf(name).MaxJobs, limitsKeys: document.StrictKeys || document.KeyConcurrency > 0,
 	}
-	return wantedWithDepth(stats, depth)
+}
+
+// configOf returns the zero value for a source that the flow does not have.
+func (r *sourceRegistry) configOf(name string) runtimeconfig.ProducerSource {
+	for _, source := range r.document().Sources {
+		if source.Name == name {
+			return source
+		}
+	}
+	return runtimeconfig.ProducerSource{}
 }
 
 // paused says why the flow takes no jobs from sources, or returns empty strings.
@@ -125,26 +150,32 @@ func (r *sourceRegistry) paused(stats endpoint.ProducerStats) (reason, message s
 }
 
 // grant answers a report.
-func (r *sourceRegistry) grant(active bool, stats endpoint.ProducerStats, now time.Time) *protocolv1.SourceGrant {
-	document := r.document()
-	grant := &protocolv1.SourceGrant{Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys}
-	if grant.PausedReason, grant.PausedMessage = r.paused(stats); active && grant.GetPausedReason() == "" {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		grant.Room = int64(roomForSources(stats, r.rate.update(now, stats.Confirmed+stats.DeadLettered)))
+func (r *sourceRegistry) grant(active bool, ahead readAhead, now time.Time) *protocolv1.SourceGrant {
+	document, stats := r.document(), ahead.flow
+	grant := &protocolv1.SourceGrant{
+		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: ahead.jobs(),
+	}
+	grant.PausedReason, grant.PausedMessage = r.paused(*stats)
+	if grant.GetPausedReason() == "" && ahead.own.Incomplete && ahead.maxJobs > 0 {
+		grant.PausedReason, grant.PausedMessage = runtimeconfig.SourcePaused, "the flow is counting the source's dead letters"
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if active && grant.GetPausedReason() == "" {
+		room, withCredit := ahead.room(r.rate.update(now, stats.Confirmed+stats.DeadLettered))
+		grant.Room, grant.RoomWithCredit = int64(room), int64(withCredit)
 	}
 	return grant
 }
 
 // admit returns an error unless a caller may report for the named source.
 func (r *sourceRegistry) admit(caller transport.Submitter, name string) error {
-	document := r.document()
-	i := slices.IndexFunc(document.Sources, func(s runtimeconfig.ProducerSource) bool { return s.Name == name })
-	if i < 0 {
+	source := r.configOf(name)
+	if source.Name == "" {
 		return status.Errorf(codes.NotFound, "the flow has no source %.253q; a new one is known within about a minute", name)
 	}
-	account := document.Sources[i].ServiceAccount
-	if account != "" && caller.Subject != "system:serviceaccount:"+document.Namespace+":"+account {
+	account := source.ServiceAccount
+	if account != "" && caller.Subject != "system:serviceaccount:"+r.document().Namespace+":"+account {
 		return status.Errorf(codes.PermissionDenied, "only the ServiceAccount %s may report for the source %s", account, name)
 	}
 	return nil
@@ -190,6 +221,9 @@ func (s *services) Report(stream protocolv1.Sources_ReportServer) error {
 
 func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *protocolv1.SourceStatus, wait bool) (*protocolv1.SourceGrant, error) {
 	sources := &s.member.sources
+	if err := s.member.queue.countDeadLetters(ctx); err != nil {
+		s.member.log.V(1).Info("The dead letters of sources are not all counted yet", "cause", err.Error())
+	}
 	for waited := time.Duration(0); ; waited += grantPoll {
 		producer := s.member.producer()
 		if producer == nil {
@@ -199,8 +233,10 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 		if err != nil {
 			return nil, err
 		}
-		grant := sources.grant(sources.note(pod, report), stats, time.Now()) //nolint:forbidigo // pacing of sources
-		if !wait || grant.GetRoom() > 0 || waited >= grantWait {
+		ahead := sources.readAheadOf(report.GetName(), &stats, s.member.queue.currentTally())
+		grant := sources.grant(sources.note(pod, report, ahead.jobs()), ahead, time.Now()) //nolint:forbidigo // pacing of sources
+		// A released source ignores RoomWithCredit and asks again at once, so that answer is paced.
+		if !wait || grant.GetRoom() > 0 || grant.GetRoomWithCredit() > 0 && waited > 0 || waited >= grantWait {
 			return grant, nil
 		}
 		select {
@@ -217,7 +253,11 @@ func clipStatus(s *protocolv1.SourceStatus) *protocolv1.SourceStatus {
 		Name: s.GetName(), PodName: protocol.ClipReason(s.GetPodName()), ConfigHash: protocol.ClipReason(s.GetConfigHash()),
 		Reason: protocol.ClipReason(s.GetReason()), Message: protocol.ClipReason(s.GetMessage()), StoredTotal: s.GetStoredTotal(),
 		Cause: protocol.ClipReason(s.GetCause()), Remedy: protocol.ClipReason(s.GetRemedy()),
-		SetAside: s.GetSetAside(), SetAsideMessage: protocol.ClipReason(s.GetSetAsideMessage()),
+		SetAside: s.GetSetAside(), SetAsideMessage: protocol.ClipReason(s.GetSetAsideMessage()), SkippedRepeats: s.GetSkippedRepeats(),
+		UnappliedCause: protocol.ClipReason(s.GetUnappliedCause()), UnappliedRemedy: protocol.ClipReason(s.GetUnappliedRemedy()),
+	}
+	if c := s.GetConsumer(); c != nil {
+		clipped.Consumer = &protocolv1.SourceConsumer{Name: protocol.ClipReason(c.GetName()), InitialMessages: c.InitialMessages}
 	}
 	if s != nil {
 		clipped.Depth = s.Depth

@@ -12,7 +12,7 @@ func TestASuspendedSourceIsPausedWithoutAPodOrABroker(t *testing.T) {
 		return runtimeconfig.Producer{Sources: []runtimeconfig.ProducerSource{{Name: "no-pod", Suspended: true}, {Name: "no-broker", Suspended: true}}}
 	}}
 	report := &protocolv1.SourceStatus{Name: "no-broker", Reason: runtimeconfig.SourceBrokerUnreachable}
-	r.note(&sourcePod{}, report)
+	r.note(&sourcePod{}, report, nil)
 	got := r.statuses()
 	if len(got) != 2 || got[0].GetReason() != runtimeconfig.SourcePaused || got[1].GetReason() != runtimeconfig.SourcePaused {
 		t.Errorf("statuses are %v, want both paused", got)

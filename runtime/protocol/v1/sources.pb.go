@@ -86,9 +86,13 @@ type SourceGrant struct {
 	PausedMessage   string `protobuf:"bytes,4,opt,name=paused_message,json=pausedMessage,proto3" json:"paused_message,omitempty"`
 	MaxPayloadBytes int64  `protobuf:"varint,5,opt,name=max_payload_bytes,json=maxPayloadBytes,proto3" json:"max_payload_bytes,omitempty"`
 	// strict is true if the flow runs the jobs of a key in store order.
-	Strict        bool `protobuf:"varint,6,opt,name=strict,proto3" json:"strict,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Strict bool `protobuf:"varint,6,opt,name=strict,proto3" json:"strict,omitempty"`
+	// room_with_credit replaces room while other jobs fill the backlog. The source then takes only
+	// the messages that it has credit for, and so shares the backlog like any other submitter.
+	RoomWithCredit int64       `protobuf:"varint,7,opt,name=room_with_credit,json=roomWithCredit,proto3" json:"room_with_credit,omitempty"`
+	Jobs           *SourceJobs `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SourceGrant) Reset() {
@@ -163,6 +167,20 @@ func (x *SourceGrant) GetStrict() bool {
 	return false
 }
 
+func (x *SourceGrant) GetRoomWithCredit() int64 {
+	if x != nil {
+		return x.RoomWithCredit
+	}
+	return 0
+}
+
+func (x *SourceGrant) GetJobs() *SourceJobs {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
 var File_protocol_v1_sources_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_sources_proto_rawDesc = "" +
@@ -170,14 +188,16 @@ const file_protocol_v1_sources_proto_rawDesc = "" +
 	"\x19protocol/v1/sources.proto\x12\x0eworkpulling.v1\x1a\x1dprotocol/v1/workpulling.proto\"X\n" +
 	"\fSourceReport\x124\n" +
 	"\x06status\x18\x01 \x01(\v2\x1c.workpulling.v1.SourceStatusR\x06status\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xc9\x01\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"\xa3\x02\n" +
 	"\vSourceGrant\x12\x16\n" +
 	"\x06active\x18\x01 \x01(\bR\x06active\x12\x12\n" +
 	"\x04room\x18\x02 \x01(\x03R\x04room\x12#\n" +
 	"\rpaused_reason\x18\x03 \x01(\tR\fpausedReason\x12%\n" +
 	"\x0epaused_message\x18\x04 \x01(\tR\rpausedMessage\x12*\n" +
 	"\x11max_payload_bytes\x18\x05 \x01(\x03R\x0fmaxPayloadBytes\x12\x16\n" +
-	"\x06strict\x18\x06 \x01(\bR\x06strict2R\n" +
+	"\x06strict\x18\x06 \x01(\bR\x06strict\x12(\n" +
+	"\x10room_with_credit\x18\a \x01(\x03R\x0eroomWithCredit\x12.\n" +
+	"\x04jobs\x18\b \x01(\v2\x1a.workpulling.v1.SourceJobsR\x04jobs2R\n" +
 	"\aSources\x12G\n" +
 	"\x06Report\x12\x1c.workpulling.v1.SourceReport\x1a\x1b.workpulling.v1.SourceGrant(\x010\x01BCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
@@ -198,16 +218,18 @@ var file_protocol_v1_sources_proto_goTypes = []any{
 	(*SourceReport)(nil), // 0: workpulling.v1.SourceReport
 	(*SourceGrant)(nil),  // 1: workpulling.v1.SourceGrant
 	(*SourceStatus)(nil), // 2: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),   // 3: workpulling.v1.SourceJobs
 }
 var file_protocol_v1_sources_proto_depIdxs = []int32{
 	2, // 0: workpulling.v1.SourceReport.status:type_name -> workpulling.v1.SourceStatus
-	0, // 1: workpulling.v1.Sources.Report:input_type -> workpulling.v1.SourceReport
-	1, // 2: workpulling.v1.Sources.Report:output_type -> workpulling.v1.SourceGrant
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: workpulling.v1.SourceGrant.jobs:type_name -> workpulling.v1.SourceJobs
+	0, // 2: workpulling.v1.Sources.Report:input_type -> workpulling.v1.SourceReport
+	1, // 3: workpulling.v1.Sources.Report:output_type -> workpulling.v1.SourceGrant
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_sources_proto_init() }

@@ -4280,10 +4280,19 @@ type SourceStatus struct {
 	// config_hash is the hash of the source's document.
 	ConfigHash string `protobuf:"bytes,9,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
 	// cause and remedy are the parts of message. Earlier releases leave them empty.
-	Cause         string `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
-	Remedy        string `protobuf:"bytes,11,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cause  string `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
+	Remedy string `protobuf:"bytes,11,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// jobs is set by the producer. Earlier releases leave it out.
+	Jobs *SourceJobs `protobuf:"bytes,12,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// skipped_repeats counts the messages that did not run because they repeated an earlier one.
+	SkippedRepeats uint64 `protobuf:"varint,13,opt,name=skipped_repeats,json=skippedRepeats,proto3" json:"skipped_repeats,omitempty"`
+	// consumer is the one that the source last used, if its broker has consumers.
+	Consumer *SourceConsumer `protobuf:"bytes,14,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	// unapplied_cause and unapplied_remedy describe a setting that is not in effect.
+	UnappliedCause  string `protobuf:"bytes,15,opt,name=unapplied_cause,json=unappliedCause,proto3" json:"unapplied_cause,omitempty"`
+	UnappliedRemedy string `protobuf:"bytes,16,opt,name=unapplied_remedy,json=unappliedRemedy,proto3" json:"unapplied_remedy,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SourceStatus) Reset() {
@@ -4393,6 +4402,175 @@ func (x *SourceStatus) GetRemedy() string {
 	return ""
 }
 
+func (x *SourceStatus) GetJobs() *SourceJobs {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *SourceStatus) GetSkippedRepeats() uint64 {
+	if x != nil {
+		return x.SkippedRepeats
+	}
+	return 0
+}
+
+func (x *SourceStatus) GetConsumer() *SourceConsumer {
+	if x != nil {
+		return x.Consumer
+	}
+	return nil
+}
+
+func (x *SourceStatus) GetUnappliedCause() string {
+	if x != nil {
+		return x.UnappliedCause
+	}
+	return ""
+}
+
+func (x *SourceStatus) GetUnappliedRemedy() string {
+	if x != nil {
+		return x.UnappliedRemedy
+	}
+	return ""
+}
+
+// SourceJobs count what the flow holds of one source.
+type SourceJobs struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Unfinished  int64                  `protobuf:"varint,1,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	DeadLetters int64                  `protobuf:"varint,2,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// held_back is at least the number of unfinished jobs that wait for their time or their key.
+	HeldBack int64 `protobuf:"varint,3,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	// max_jobs bounds unfinished and dead_letters together. 0 means no limit.
+	MaxJobs int64 `protobuf:"varint,4,opt,name=max_jobs,json=maxJobs,proto3" json:"max_jobs,omitempty"`
+	// backlog_blocked says that the flow's backlog is full, and that none of its jobs can start.
+	BacklogBlocked bool `protobuf:"varint,5,opt,name=backlog_blocked,json=backlogBlocked,proto3" json:"backlog_blocked,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SourceJobs) Reset() {
+	*x = SourceJobs{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceJobs) ProtoMessage() {}
+
+func (x *SourceJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
+func (*SourceJobs) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *SourceJobs) GetUnfinished() int64 {
+	if x != nil {
+		return x.Unfinished
+	}
+	return 0
+}
+
+func (x *SourceJobs) GetDeadLetters() int64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
+func (x *SourceJobs) GetHeldBack() int64 {
+	if x != nil {
+		return x.HeldBack
+	}
+	return 0
+}
+
+func (x *SourceJobs) GetMaxJobs() int64 {
+	if x != nil {
+		return x.MaxJobs
+	}
+	return 0
+}
+
+func (x *SourceJobs) GetBacklogBlocked() bool {
+	if x != nil {
+		return x.BacklogBlocked
+	}
+	return false
+}
+
+// SourceConsumer holds a source's position at its broker.
+type SourceConsumer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// initial_messages is set if this process has created the consumer.
+	InitialMessages *int64 `protobuf:"varint,2,opt,name=initial_messages,json=initialMessages,proto3,oneof" json:"initial_messages,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *SourceConsumer) Reset() {
+	*x = SourceConsumer{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceConsumer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceConsumer) ProtoMessage() {}
+
+func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
+func (*SourceConsumer) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *SourceConsumer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SourceConsumer) GetInitialMessages() int64 {
+	if x != nil && x.InitialMessages != nil {
+		return *x.InitialMessages
+	}
+	return 0
+}
+
 // JobCounts count each stored job once.
 type JobCounts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4410,7 +4588,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4600,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4613,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -4492,7 +4670,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4504,7 +4682,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4517,7 +4695,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -4555,7 +4733,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4745,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4758,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -4617,7 +4795,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4629,7 +4807,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4642,7 +4820,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -4686,7 +4864,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4876,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4889,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -4760,7 +4938,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +4950,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +4963,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -4861,7 +5039,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +5051,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +5064,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -4904,7 +5082,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4916,7 +5094,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4929,7 +5107,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 type MemberStatus struct {
@@ -4946,7 +5124,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +5136,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4971,7 +5149,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -5010,7 +5188,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5022,7 +5200,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5035,7 +5213,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 type ScaleMetricsUpdate struct {
@@ -5054,7 +5232,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5066,7 +5244,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5079,7 +5257,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -5137,7 +5315,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5149,7 +5327,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5162,7 +5340,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -5617,7 +5795,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\tQueueLoss\x12#\n" +
 	"\rrecover_nonce\x18\x01 \x01(\x03R\frecoverNonce\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"\xcf\x02\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"\xb8\x04\n" +
 	"\fSourceStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x16\n" +
@@ -5631,8 +5809,26 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"configHash\x12\x14\n" +
 	"\x05cause\x18\n" +
 	" \x01(\tR\x05cause\x12\x16\n" +
-	"\x06remedy\x18\v \x01(\tR\x06remedyB\b\n" +
-	"\x06_depth\"\xbf\x01\n" +
+	"\x06remedy\x18\v \x01(\tR\x06remedy\x12.\n" +
+	"\x04jobs\x18\f \x01(\v2\x1a.workpulling.v1.SourceJobsR\x04jobs\x12'\n" +
+	"\x0fskipped_repeats\x18\r \x01(\x04R\x0eskippedRepeats\x12:\n" +
+	"\bconsumer\x18\x0e \x01(\v2\x1e.workpulling.v1.SourceConsumerR\bconsumer\x12'\n" +
+	"\x0funapplied_cause\x18\x0f \x01(\tR\x0eunappliedCause\x12)\n" +
+	"\x10unapplied_remedy\x18\x10 \x01(\tR\x0funappliedRemedyB\b\n" +
+	"\x06_depth\"\xb0\x01\n" +
+	"\n" +
+	"SourceJobs\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x01 \x01(\x03R\n" +
+	"unfinished\x12!\n" +
+	"\fdead_letters\x18\x02 \x01(\x03R\vdeadLetters\x12\x1b\n" +
+	"\theld_back\x18\x03 \x01(\x03R\bheldBack\x12\x19\n" +
+	"\bmax_jobs\x18\x04 \x01(\x03R\amaxJobs\x12'\n" +
+	"\x0fbacklog_blocked\x18\x05 \x01(\bR\x0ebacklogBlocked\"i\n" +
+	"\x0eSourceConsumer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
+	"\x10initial_messages\x18\x02 \x01(\x03H\x00R\x0finitialMessages\x88\x01\x01B\x13\n" +
+	"\x11_initial_messages\"\xbf\x01\n" +
 	"\tJobCounts\x12\x1c\n" +
 	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
@@ -5747,7 +5943,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -5800,19 +5996,21 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*QueuePosition)(nil),            // 48: workpulling.v1.QueuePosition
 	(*QueueLoss)(nil),                // 49: workpulling.v1.QueueLoss
 	(*SourceStatus)(nil),             // 50: workpulling.v1.SourceStatus
-	(*JobCounts)(nil),                // 51: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 52: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 53: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 54: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 55: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 56: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 57: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 58: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 59: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 60: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 61: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 62: workpulling.v1.ScaleNumbers
-	nil,                              // 63: workpulling.v1.Job.HeadersEntry
+	(*SourceJobs)(nil),               // 51: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 52: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 53: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 54: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 55: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 56: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 57: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 58: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 59: workpulling.v1.FlowStatsAck
+	(*LookRequest)(nil),              // 60: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 61: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 62: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 63: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 64: workpulling.v1.ScaleNumbers
+	nil,                              // 65: workpulling.v1.Job.HeadersEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -5843,7 +6041,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	63, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	65, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -5861,42 +6059,44 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	33, // 43: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	56, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	54, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	55, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	53, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	52, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	51, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	58, // 46: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	56, // 47: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	57, // 48: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	55, // 49: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	54, // 50: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	53, // 51: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
 	50, // 52: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
 	48, // 53: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
 	49, // 54: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
 	47, // 55: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
 	46, // 56: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	62, // 57: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	62, // 58: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 59: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 60: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 61: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 62: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 63: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 64: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	58, // 65: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	45, // 66: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	60, // 67: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 68: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 69: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 70: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 71: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 72: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 73: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	59, // 74: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	57, // 75: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	61, // 76: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	68, // [68:77] is the sub-list for method output_type
-	59, // [59:68] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	51, // 57: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	52, // 58: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	64, // 59: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	64, // 60: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	3,  // 61: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 62: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 63: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 64: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 65: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 66: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	60, // 67: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	45, // 68: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	62, // 69: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 70: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 71: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 72: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 73: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 74: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 75: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	61, // 76: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	59, // 77: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	63, // 78: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	70, // [70:79] is the sub-list for method output_type
+	61, // [61:70] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -5937,13 +6137,14 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_Batch)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[47].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
