@@ -57,16 +57,36 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 		}
 	}
 	if len(found) == 0 {
-		return o.activity(), nil
+		return o.withBrokers(o.activity()), nil
 	}
-	return found[0], found[1:]
+	return o.withBrokers(found[0]), found[1:]
+}
+
+// withBrokers adds the messages that are not jobs yet, which are often most of the backlog.
+func (o observation) withBrokers(d Diagnosis) Diagnosis {
+	if o.report == nil || o.report.AtBrokers() == 0 {
+		return d
+	}
+	messages := flowstate.Count(o.report.AtBrokers(), "message waits", "messages wait") + " at the broker"
+	switch {
+	case d.Reason == reasonIdle:
+		d.Cause = "The flow has no job, and " + messages
+	case d.Health == HealthOK:
+		d.Cause += ", and " + messages
+	default:
+		d.Cause += " (" + messages + ")"
+	}
+	return d
 }
 
 func (d Diagnosis) sameAdvice(other Diagnosis) bool {
 	return d.Reason == other.Reason && d.Remedy == other.Remedy
 }
 
-const reasonUnreachable = "ProducerUnreachable"
+const (
+	reasonUnreachable = "ProducerUnreachable"
+	reasonIdle        = "Idle"
+)
 
 // consequences are the reasons that add nothing to a more urgent finding.
 var consequences = []string{
@@ -315,5 +335,5 @@ func (o observation) activity() Diagnosis {
 	case counts.Scheduled > 0:
 		return finding(HealthOK, "Scheduled", flowstate.Count(counts.Scheduled, "job waits", "jobs wait")+" for a start time or a retry", "")
 	}
-	return finding(HealthOK, "Idle", "No job is waiting", "")
+	return finding(HealthOK, reasonIdle, "No job is waiting", "")
 }

@@ -157,6 +157,25 @@ type Source struct {
 	SetAside int64 `json:"setAside,omitempty"`
 	// SetAsideMessage names the latest of them, and its cause.
 	SetAsideMessage string `json:"setAsideMessage,omitempty"`
+	// Jobs counts the source's unfinished jobs and dead letters, which exist only in the flow. It is nil
+	// if that is not known. MaxJobs is their limit, or 0.
+	Jobs    *int64 `json:"jobs,omitempty"`
+	MaxJobs int64  `json:"maxJobs,omitempty"`
+	// SkippedRepeats counts the messages that did not run because they repeated an earlier one.
+	SkippedRepeats uint64 `json:"skippedRepeats,omitempty"`
+}
+
+// AtBrokers counts the messages that wait at the brokers of all sources, as far as that is known.
+func (l *Live) AtBrokers() (messages int64) {
+	if l == nil {
+		return 0
+	}
+	for _, source := range l.Sources {
+		if source.Depth != nil {
+			messages += *source.Depth
+		}
+	}
+	return messages
 }
 
 // Rates are events per second between two statuses.
@@ -165,8 +184,8 @@ type Rates struct {
 	Confirmed float64 `json:"confirmed"`
 	// FailedAttempts includes those that are retried.
 	FailedAttempts float64 `json:"failedAttempts"`
-	// SecondsToEmpty is when the due jobs will be finished at this pace. It is 0 if there are none, or
-	// if their number is not falling.
+	// SecondsToEmpty is when the due jobs and the messages at brokers will be finished at this pace. It
+	// is 0 if there are none, or if their number is not falling.
 	SecondsToEmpty float64 `json:"secondsToEmpty,omitempty"`
 }
 
@@ -183,8 +202,9 @@ func (s Status) RatesSince(earlier Status) (Rates, bool) {
 		Stored: rate(now.Stored, then.Stored), Confirmed: rate(now.Confirmed, then.Confirmed),
 		FailedAttempts: rate(now.FailedAttempts, then.FailedAttempts),
 	}
-	if fall := rates.Confirmed + rate(now.DeadLettered, then.DeadLettered) - rates.Stored; fall > 0 && s.Counts != nil {
-		rates.SecondsToEmpty = float64(s.Counts.Blocked+s.Counts.Runnable+s.Counts.Running) / fall
+	arriving := max(0, rates.Stored+float64(s.Live.AtBrokers()-earlier.Live.AtBrokers())/seconds)
+	if fall := rates.Confirmed + rate(now.DeadLettered, then.DeadLettered) - arriving; fall > 0 && s.Counts != nil {
+		rates.SecondsToEmpty = float64(s.Counts.Blocked+s.Counts.Runnable+s.Counts.Running+s.Live.AtBrokers()) / fall
 	}
 	return rates, true
 }

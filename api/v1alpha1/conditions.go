@@ -103,6 +103,12 @@ const (
 	// ConditionHasSetAsideMessages is True when the broker holds messages that cannot
 	// become jobs. Ready does not follow.
 	ConditionHasSetAsideMessages = "HasSetAsideMessages"
+	// ConditionReadAheadBlocked is True when dead letters or jobs that cannot start keep
+	// the source from reading. Ready does not follow.
+	ConditionReadAheadBlocked = "ReadAheadBlocked"
+	// ConditionSettingsApplied is False when the source reads, but a field of its spec
+	// is not in effect. Ready does not follow.
+	ConditionSettingsApplied = "SettingsApplied"
 )
 
 // Reasons of Ready
@@ -574,7 +580,7 @@ const (
 	ReasonConfigurationPending = "ConfigurationPending"
 )
 
-// Reasons of SourceAvailable, BrokerConnected and HasSetAsideMessages
+// Reasons of the conditions of a source
 const (
 	// ReasonSourceReady: a pod of the source is ready.
 	ReasonSourceReady = "SourceReady"
@@ -608,6 +614,25 @@ const (
 	// ReasonMisconfigured: the spec, a Secret or a setting at the broker cannot be
 	// used. The message names it.
 	ReasonMisconfigured = "Misconfigured"
+	// ReasonConsumerLost: the JetStream consumer that the source has used is gone.
+	// Create it again, or name another in jetStream.consumer.
+	ReasonConsumerLost = "ConsumerLost"
+	// ReasonConsumerCreated: the source has created a JetStream consumer. This Event
+	// says how many messages of the stream it will deliver.
+	ReasonConsumerCreated = "ConsumerCreated"
+	// ReasonReadingBlocked: the broker has messages and does not deliver them. The
+	// message says why.
+	ReasonReadingBlocked = "ReadingBlocked"
+	// ReasonReadAheadClear: nothing but the pace of the workers holds the source back.
+	ReasonReadAheadClear = "ReadAheadClear"
+	// ReasonReadAheadBlocked: dead letters, or jobs that wait for their key or time,
+	// fill readAhead.maxJobs or the flow's backlog. Resolve them or raise the limit.
+	ReasonReadAheadBlocked = "ReadAheadBlocked"
+	// ReasonSettingsApplied: the whole spec is in effect.
+	ReasonSettingsApplied = "SettingsApplied"
+	// ReasonSettingNotApplied: a field has no effect, such as jetStream.subjects for a
+	// consumer that exists. The message names it.
+	ReasonSettingNotApplied = "SettingNotApplied"
 	// ReasonNothingSetAside: every message so far could become a job.
 	ReasonNothingSetAside = "NothingSetAside"
 	// ReasonMessagesSetAside: messages cannot become jobs, for example because they

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -65,6 +66,7 @@ func sourceRevision(spec *v1alpha1.JobSourceSpec) (string, error) {
 func (b Builder) sourceTemplate(source *v1alpha1.JobSource, rt Runtime) corev1.PodTemplateSpec {
 	template := templateFrom(source.Spec.Template, mesh.DefaultAnnotations(source.Spec.Template), SourceLabels(source))
 	template.Labels[v1alpha1.LabelFlow] = source.Spec.Flow
+	template.Annotations[runtimeconfig.AnnotationSourceVersion] = strconv.Itoa(runtimeconfig.SourceVersion)
 
 	spec := &template.Spec
 	spec.ServiceAccountName = SourceServiceAccount(source)

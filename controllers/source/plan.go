@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/usermetadata"
@@ -37,6 +39,7 @@ func makePlan(o *observation, builder podbuilder.Builder, network networkpolicy.
 	doc := podbuilder.SourceDocument(source)
 	// A flow with deletionPolicy Refuse keeps its intake open, and would never become empty.
 	doc.Suspended = doc.Suspended || o.flow != nil && o.flow.DeletionTimestamp != nil
+	doc.UsedConsumer = o.usedConsumer()
 	var text string
 	if text, p.configHash, err = runtimeconfig.Marshal(doc); err != nil {
 		return plan{}, err
@@ -44,7 +47,11 @@ func makePlan(o *observation, builder podbuilder.Builder, network networkpolicy.
 	metadata := func() metav1.ObjectMeta {
 		return metav1.ObjectMeta{Namespace: source.Namespace, Name: runtimeconfig.SourceName(source.Name), Labels: podbuilder.SourceLabels(source)}
 	}
-	p.objects = []client.Object{&corev1.ConfigMap{ObjectMeta: metadata(), Data: map[string]string{"config.json": text}}}
+	// An older pod would apply only a part of the edit, such as a new consumer without its start. It
+	// keeps its document until it is replaced.
+	if !slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool { return podhealth.IsReady(&pod) && !understands(&pod.ObjectMeta, doc) }) {
+		p.objects = append(p.objects, &corev1.ConfigMap{ObjectMeta: metadata(), Data: map[string]string{"config.json": text}})
+	}
 	if podbuilder.SourceServiceAccount(source) == runtimeconfig.SourceName(source.Name) {
 		account := &corev1.ServiceAccount{ObjectMeta: metadata(), AutomountServiceAccountToken: ptr.To(false)}
 		usermetadata.Set(account, source.Spec.ServiceAccountMetadata)
@@ -64,7 +71,7 @@ func makePlan(o *observation, builder podbuilder.Builder, network networkpolicy.
 	if p.deployment, err = builder.SourceDeployment(source); err != nil {
 		return plan{}, err
 	}
-	if o.keepsTemplate(&p.deployment.Spec.Template) {
+	if o.keepsTemplate(&p.deployment.Spec.Template) && understands(&o.deployment.Spec.Template.ObjectMeta, doc) {
 		o.deployment.Spec.Template.DeepCopyInto(&p.deployment.Spec.Template)
 	}
 	if !o.wantsPod() {
@@ -75,6 +82,24 @@ func makePlan(o *observation, builder podbuilder.Builder, network networkpolicy.
 	}
 	p.objects = append(p.objects, p.deployment)
 	return p, nil
+}
+
+// understands reports whether a pod's runtime knows every setting that a document uses.
+func understands(pod *metav1.ObjectMeta, doc runtimeconfig.Source) bool {
+	version, _ := strconv.Atoi(pod.Annotations[runtimeconfig.AnnotationSourceVersion]) // absent means 0
+	return version >= doc.Version()
+}
+
+// usedConsumer returns the consumer that the source last reported, in this reconcile or before.
+func (o *observation) usedConsumer() string {
+	report := flowstats.Source(o.stats, o.source.Name)
+	// The report may be left from a deleted source of the same name.
+	if !slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool {
+		return pod.Name == report.GetPodName() && !pod.CreationTimestamp.Before(&o.source.CreationTimestamp)
+	}) {
+		return o.source.Status.Consumer
+	}
+	return cmp.Or(report.GetConsumer().GetName(), o.source.Status.Consumer)
 }
 
 func (o *observation) wantsPod() bool {

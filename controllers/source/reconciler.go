@@ -149,11 +149,16 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, p plan, ob
 		r.Metrics.ForgetSource(after.Namespace, after.Name) // its flow may have changed
 	}
 	r.Metrics.Source(after.Namespace, after.Name, after.Spec.Flow, ready)
+	newConsumer := after.Status.Consumer != o.source.Status.Consumer
 	wrote, err := patch.Status(ctx, r.Keeper.Client, o.source, after)
 	if wrote {
 		r.Metrics.StatusWrite(v1alpha1.KindJobSource)
-		setAside := []string{v1alpha1.ConditionHasSetAsideMessages}
-		conditions.Announce(r.Recorder, o.source, changed, append(setAside, v1alpha1.ConditionReady), setAside)
+		troubles := []string{v1alpha1.ConditionHasSetAsideMessages, v1alpha1.ConditionReadAheadBlocked}
+		conditions.Announce(r.Recorder, o.source, changed, append(troubles, v1alpha1.ConditionReady, v1alpha1.ConditionSettingsApplied), troubles)
+		if c := flowstats.Source(o.stats, after.Name).GetConsumer(); newConsumer && c.InitialMessages != nil {
+			r.Recorder.Eventf(o.source, nil, corev1.EventTypeNormal, v1alpha1.ReasonConsumerCreated, "CreateConsumer",
+				"%s", conditions.Truncate(flowstate.ConsumerCreated(c.GetName(), c.GetInitialMessages())))
+		}
 	}
 	return ready, client.IgnoreNotFound(err)
 }

@@ -82,7 +82,7 @@ func edits(list ...func(*observation)) func(*observation) {
 func summary(status v1alpha1.JobSourceStatus) string {
 	ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionReady)
 	parts := []string{string(ready.Status) + "/" + ready.Reason}
-	for _, kind := range []string{v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled, v1alpha1.ConditionHasSetAsideMessages} {
+	for _, kind := range []string{v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled, v1alpha1.ConditionHasSetAsideMessages, v1alpha1.ConditionReadAheadBlocked} {
 		if meta.IsStatusConditionTrue(status.Conditions, kind) {
 			parts = append(parts, kind)
 		}
@@ -199,7 +199,7 @@ func TestANewRuntimeFollowsTheUpdatePolicy(t *testing.T) {
 func TestADeletedFlowSuspendsItsSource(t *testing.T) {
 	o := reading(t)
 	o.flow.DeletionTimestamp = ptr.To(metav1.Now())
-	if document := planFor(t, o, oldImage).objects[0].(*corev1.ConfigMap).Data["config.json"]; !strings.Contains(document, `"suspended": true`) {
+	if document := documentOf(planFor(t, o, oldImage)); !strings.Contains(document, `"suspended": true`) {
 		t.Errorf("the document is %s", document)
 	}
 }
@@ -208,5 +208,61 @@ func TestThePolicyIsWrittenBeforeThePod(t *testing.T) {
 	p, err := makePlan(reading(t), podbuilder.Builder{}, networkpolicy.Settings{Enabled: true})
 	if _, last := p.objects[len(p.objects)-1].(*appsv1.Deployment); err != nil || !last || len(p.objects) != 4 || len(p.unwanted) > 0 {
 		t.Errorf("objects %v, unwanted %v, error %v", p.objects, p.unwanted, err)
+	}
+}
+
+// documentOf returns the source's document, or "" if the plan leaves it as it is.
+func documentOf(p plan) string {
+	if document, ok := p.objects[0].(*corev1.ConfigMap); ok {
+		return document.Data["config.json"]
+	}
+	return ""
+}
+
+func TestAPodThatWouldIgnoreASettingIsReplacedFirst(t *testing.T) {
+	o := reading(t)
+	o.source.Spec.DefaultContentType = "text/plain"
+	check := func(when, image string, writes bool) {
+		p := planFor(t, o, newImage)
+		if got := p.deployment.Spec.Template.Spec.Containers[0].Image; got != image || (documentOf(p) != "") != writes {
+			t.Errorf("%s: the image is %s, and the document %q", when, got, documentOf(p))
+		}
+	}
+	check("a pod that knows it", oldImage, true)
+	delete(o.pods[0].Annotations, runtimeconfig.AnnotationSourceVersion)
+	delete(o.deployment.Spec.Template.Annotations, runtimeconfig.AnnotationSourceVersion)
+	check("a released pod", newImage, false)
+	o.source.Spec.DefaultContentType = ""
+	check("a released pod without the setting", oldImage, true)
+}
+
+func TestTheUsedConsumerOutlastsPodAndReport(t *testing.T) {
+	o := reading(t)
+	o.stats.Sources[0].Consumer = &protocolv1.SourceConsumer{Name: "ORDERS/mail"}
+	for range 2 {
+		p := planFor(t, o, oldImage)
+		o.source.Status, _ = makeStatus(o, p, flowstate.Problem{})
+		if o.source.Status.Consumer != "ORDERS/mail" || !strings.Contains(documentOf(p), "ORDERS/mail") {
+			t.Errorf("the status has %q, and the document is %s", o.source.Status.Consumer, documentOf(p))
+		}
+		o.stats, o.pods = nil, nil
+	}
+}
+
+func TestEveryEditTakesEffectOrIsReported(t *testing.T) {
+	for want, report := range map[string]*protocolv1.SourceStatus{
+		"SettingsApplied True/Reading":                  {Jobs: &protocolv1.SourceJobs{MaxJobs: 50}},
+		"SettingsApplied True/Reading ReadAheadBlocked": {Jobs: &protocolv1.SourceJobs{MaxJobs: 50, DeadLetters: 50}},
+		"ConfigurationPending True/Reading Reconciling": {Jobs: &protocolv1.SourceJobs{}},
+		"ProducerOutdated True/Reading Stalled":         {},
+		"SettingNotApplied True/Reading":                {Jobs: &protocolv1.SourceJobs{MaxJobs: 50}, UnappliedCause: "other subjects"},
+	} {
+		o := reading(t)
+		o.source.Spec.ReadAhead.MaxJobs = 50
+		o.stats.Sources[0].Jobs, o.stats.Sources[0].UnappliedCause = report.Jobs, report.UnappliedCause
+		status, _ := makeStatus(o, planFor(t, o, oldImage), flowstate.Problem{})
+		if got := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionSettingsApplied).Reason + " " + summary(status); got != want {
+			t.Errorf("status is %q, want %q", got, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -28,36 +29,51 @@ var failures = map[string]string{
 	runtimeconfig.SourceBrokerUnreachable:  v1alpha1.ReasonBrokerUnreachable,
 	runtimeconfig.SourceTLSFailed:          v1alpha1.ReasonTLSFailed,
 	runtimeconfig.SourceNeedsStrictKeys:    v1alpha1.ReasonNeedsStrictOrdering,
+	runtimeconfig.SourceConsumerLost:       v1alpha1.ReasonConsumerLost,
+	runtimeconfig.SourceBlocked:            v1alpha1.ReasonReadingBlocked,
+}
+
+// clearedBy maps a reason that says nothing is wrong to its opposite.
+var clearedBy = map[string]string{
+	v1alpha1.ReasonNothingSetAside: v1alpha1.ReasonMessagesSetAside,
+	v1alpha1.ReasonReadAheadClear:  v1alpha1.ReasonReadAheadBlocked,
+	v1alpha1.ReasonSettingsApplied: v1alpha1.ReasonSettingNotApplied,
 }
 
 // makeStatus computes the whole status. obstacle is what kept the plan from being applied.
 func makeStatus(o *observation, p plan, obstacle flowstate.Problem) (v1alpha1.JobSourceStatus, []conditions.Transition) {
 	status := *o.source.Status.DeepCopy()
 	status.ObservedGeneration, status.Type = o.source.Generation, o.source.Type()
+	status.Consumer = o.usedConsumer()
 
 	report := flowstats.Source(o.stats, o.source.Name)
 	accepted, available := o.flowAccepted(), o.sourceAvailable(p, obstacle)
 	broker := o.brokerConnected(report)
 	setAside := conditions.Unknown(v1alpha1.ConditionHasSetAsideMessages, broker.Reason, "")
+	blocked := conditions.Unknown(v1alpha1.ConditionReadAheadBlocked, broker.Reason, "")
+	applied := conditions.Unknown(v1alpha1.ConditionSettingsApplied, broker.Reason, "")
 	unchanged := o.source.Status.ObservedGeneration == o.source.Generation && o.previous(accepted) == accepted
 	switch {
 	case o.reconnecting && unchanged:
 		// The last report stays, so that an operator restart changes no condition.
-		broker, setAside = o.previous(broker), o.previous(setAside)
+		broker, setAside, blocked, applied = o.previous(broker), o.previous(setAside), o.previous(blocked), o.previous(applied)
 	case report == nil || report.Reason == runtimeconfig.SourceNotReporting:
-		status.Depth, status.SetAside = nil, nil
+		status.Depth, status.SetAside, status.Jobs = nil, nil, nil
 	default:
 		status.Depth, status.SetAside, setAside = nil, ptr.To(max(report.SetAside, 0)), hasSetAside(report)
+		status.Jobs, status.SkippedRepeats = flowstate.SourceJobs(report), int64(min(report.SkippedRepeats, math.MaxInt64))
+		blocked, applied = o.readAheadBlocked(report), o.settingsApplied(p, report)
 		if report.Depth != nil {
 			status.Depth = ptr.To(max(*report.Depth, 0))
 		}
 	}
 	ready := o.ready(accepted, available, broker)
-	changed := conditions.Set(&status.Conditions, o.source.Generation, ready, accepted, available, broker, setAside)
-	conditions.SetProgress(&status.Conditions, o.source.Generation, o.progress(p, ready, report))
-	// A new source's first report that nothing is set aside is worth no Event.
+	changed := conditions.Set(&status.Conditions, o.source.Generation, ready, accepted, available, broker, applied, blocked, setAside)
+	conditions.SetProgress(&status.Conditions, o.source.Generation, o.progress(p, ready, applied, report))
+	// That nothing is wrong is worth an Event only after something was.
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool {
-		return t.Reason == v1alpha1.ReasonNothingSetAside && t.FromReason != v1alpha1.ReasonMessagesSetAside
+		trouble, clears := clearedBy[t.Reason]
+		return clears && t.FromReason != trouble
 	})
 }
 
@@ -151,6 +167,32 @@ func hasSetAside(report *protocolv1.SourceStatus) conditions.Condition {
 		"messages that cannot become jobs stay at the broker; remove the cause, or remove them there. The latest: "+report.SetAsideMessage)
 }
 
+func (o *observation) readAheadBlocked(report *protocolv1.SourceStatus) conditions.Condition {
+	const kind = v1alpha1.ConditionReadAheadBlocked
+	if problem := flowstate.FlowOf(o.source.Namespace, o.flow).ReadAheadBlocked(report); problem.Found() {
+		return conditions.True(kind, problem.Reason, problem.Message())
+	}
+	return conditions.False(kind, v1alpha1.ReasonReadAheadClear, "")
+}
+
+func (o *observation) settingsApplied(p plan, report *protocolv1.SourceStatus) conditions.Condition {
+	const kind = v1alpha1.ConditionSettingsApplied
+	maxJobs := int64(o.source.Spec.ReadAhead.MaxJobs)
+	switch unapplied := flowstate.SettingNotApplied(report); {
+	case report.ConfigHash != p.configHash:
+		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
+	case maxJobs > 0 && report.Jobs == nil:
+		return conditions.False(kind, v1alpha1.ReasonProducerOutdated, fmt.Sprintf(
+			"the producer of flow %q runs an older runtime that ignores readAhead.maxJobs; to replace its pod, run: %s",
+			o.flow.Name, conditions.UpdateCommand(o.source.Namespace, "wpf", o.flow.Name)))
+	case report.GetJobs().GetMaxJobs() != maxJobs:
+		return conditions.Unknown(kind, v1alpha1.ReasonConfigurationPending, "the flow's producer has not taken the new readAhead.maxJobs yet")
+	case unapplied.Found():
+		return conditions.FalseBecause(kind, unapplied)
+	}
+	return conditions.True(kind, v1alpha1.ReasonSettingsApplied, "")
+}
+
 func (o *observation) ready(accepted, available, broker conditions.Condition) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
 	if o.unreadable.Found() {
@@ -174,7 +216,7 @@ func (o *observation) ready(accepted, available, broker conditions.Condition) co
 }
 
 // progress returns Reconciling or Stalled, or the zero Condition for a source that matches its spec.
-func (o *observation) progress(p plan, ready conditions.Condition, report *protocolv1.SourceStatus) conditions.Condition {
+func (o *observation) progress(p plan, ready, applied conditions.Condition, report *protocolv1.SourceStatus) conditions.Condition {
 	planned := templateHash(&p.deployment.Spec.Template.ObjectMeta)
 	outdated := func(pod corev1.Pod) bool { return templateHash(&pod.ObjectMeta) != planned }
 	configured := report.GetConfigHash() == p.configHash
@@ -187,8 +229,10 @@ func (o *observation) progress(p plan, ready conditions.Condition, report *proto
 		return conditions.Unfinished(problem)
 	case slices.ContainsFunc(o.pods, outdated):
 		return conditions.Reconciling(v1alpha1.ReasonRollingOut, "the source's pod is being replaced")
-	case report != nil && !configured:
-		return conditions.Reconciling(v1alpha1.ReasonConfigurationPending, "the source has not taken its new configuration yet")
+	case o.needsFlowEdit(applied.Reason, configured):
+		return conditions.True(v1alpha1.ConditionStalled, applied.Reason, applied.Message)
+	case report != nil && applied.Status != metav1.ConditionTrue && applied.Reason != v1alpha1.ReasonSettingNotApplied:
+		return conditions.Reconciling(applied.Reason, applied.Message)
 	}
 	return conditions.Condition{}
 }

@@ -422,6 +422,9 @@ paths:
                         depth: {type: integer, minimum: 0, description: 'Messages that wait at the broker. Absent if unknown.'}
                         setAside: {type: integer, minimum: 1, description: 'Messages that cannot become jobs.'}
                         setAsideMessage: {type: string, description: 'The latest of those messages, and its cause.'}
+                        jobs: {type: integer, minimum: 0, description: 'Unfinished jobs and dead letters of the source. Absent if unknown.'}
+                        maxJobs: {type: integer, minimum: 1, description: 'The limit on those jobs.'}
+                        skippedRepeats: {type: integer, minimum: 1, description: 'Messages that did not run because they repeated an earlier one.'}
                   workers:
                     type: array
                     items:

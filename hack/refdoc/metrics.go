@@ -84,7 +84,9 @@ func registerWorker(r registry) {
 }
 
 func registerSource(r registry) {
-	r.MustRegister(source.Collector(func() *protocolv1.SourceStatus { return &protocolv1.SourceStatus{Depth: new(int64)} }))
+	r.MustRegister(source.Collector(func() *protocolv1.SourceStatus {
+		return &protocolv1.SourceStatus{Depth: new(int64), Jobs: &protocolv1.SourceJobs{}}
+	}))
 }
 
 func registerOperator(r registry) {

@@ -63,11 +63,11 @@ func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	}
 	all := []Problem{blocking, failure, f.Stall(s)}
 	for _, source := range s.GetSources() {
-		all = append(all, f.sourceFailure(source))
+		all = append(all, f.sourceFailure(source), f.ReadAheadBlocked(source))
 	}
 	all = append(all, f.QueueWarning(s), f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s))
 	for _, source := range s.GetSources() {
-		all = append(all, setAside(source))
+		all = append(all, setAside(source), SettingNotApplied(source))
 	}
 	return List(all...)
 }

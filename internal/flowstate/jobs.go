@@ -1,10 +1,7 @@
 package flowstate
 
 import (
-	"fmt"
-
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -77,27 +74,4 @@ func Callback(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonCallbackFailed, s.GetCallbackMessage(), "repair the receiver, or correct spec.callback.url").
 		Causing("the callback fails, so outcomes are kept and sent again")
-}
-
-func (f Flow) sourceFailure(s *protocolv1.SourceStatus) Problem {
-	switch s.GetReason() {
-	case runtimeconfig.SourceReading, runtimeconfig.SourceConnecting, runtimeconfig.SourcePaused:
-		return Problem{}
-	}
-	p := New(s.GetReason(), s.GetCause(), s.GetRemedy())
-	if p.Cause == "" {
-		p = ofReleasedMessage(s.GetReason(), s.GetMessage())
-	}
-	if p.Remedy == "" && f.Namespace != "" {
-		p.Remedy = "see " + f.Command("kubectl describe jobsource "+s.GetName())
-	}
-	return p.Causing("source " + s.GetName() + " does not read")
-}
-
-func setAside(s *protocolv1.SourceStatus) Problem {
-	if s.GetSetAside() <= 0 {
-		return Problem{}
-	}
-	cause := fmt.Sprintf("source %s has set %s aside: %s", s.GetName(), Count(s.GetSetAside(), "message", "messages"), s.GetSetAsideMessage())
-	return Warning(v1alpha1.ReasonMessagesSetAside, cause, "remove the cause, or delete the message at the broker")
 }

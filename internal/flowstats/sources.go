@@ -43,6 +43,8 @@ func UnknownDepth(s *protocolv1.FlowStats) string {
 func sameSourceStates(x, y *protocolv1.FlowStats) bool {
 	return slices.EqualFunc(x.Sources, y.Sources, func(a, b *protocolv1.SourceStatus) bool {
 		return a.Name == b.Name && a.Reason == b.Reason && a.ConfigHash == b.ConfigHash &&
-			(a.Depth == nil) == (b.Depth == nil) && (a.SetAside == 0) == (b.SetAside == 0)
+			(a.Depth == nil) == (b.Depth == nil) && (a.SetAside == 0) == (b.SetAside == 0) &&
+			a.GetConsumer().GetName() == b.GetConsumer().GetName() && a.UnappliedCause == b.UnappliedCause &&
+			a.GetJobs().GetMaxJobs() == b.GetJobs().GetMaxJobs()
 	})
 }

@@ -56,6 +56,21 @@ type Source struct {
 	PostgreSQL *PostgreSQLSource `json:"postgreSQL,omitempty"`
 }
 
+// SourceVersion grows when Source gains a setting that an older pod would ignore. A pod has it in
+// AnnotationSourceVersion, except for version 0.
+const (
+	SourceVersion           = 1
+	AnnotationSourceVersion = "workpulling.dev/source-version"
+)
+
+// Version returns the lowest SourceVersion that knows all settings in use.
+func (s Source) Version() int {
+	if s.DefaultContentType != "" || s.RabbitMQ != nil && s.RabbitMQ.RunRepeatedIDs || s.JetStream != nil && s.JetStream.Start != "" {
+		return 1
+	}
+	return 0
+}
+
 // SQSSource is a standard or FIFO queue. Without a Secret it uses the pod's workload identity.
 type SQSSource struct {
 	QueueURL string `json:"queueURL"`

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -21,10 +22,17 @@ type Options struct {
 	Pod, ConfigHash string
 	// Suspended stops the reading, but not the reports.
 	Suspended bool
-	Open      Open
-	Files     Files
-	Producer  transport.Peer
-	Log       logr.Logger
+	// DefaultContentType is that of jobs whose messages have none.
+	DefaultContentType string
+	// Consumer is the one that the source used before this Loop. OnConsumer, if set, learns of each
+	// other one before a message is read from it.
+	Consumer   Consumer
+	OnConsumer func(Consumer)
+
+	Open     Open
+	Files    Files
+	Producer transport.Peer
+	Log      logr.Logger
 }
 
 // Loop reads one source into its flow.
@@ -40,6 +48,13 @@ func New(options Options) *Loop {
 
 // Status returns the source's state as this pod knows it.
 func (l *Loop) Status() *pb.SourceStatus { return l.state.status(true) }
+
+// UsedConsumer returns the consumer that the source last used.
+func (l *Loop) UsedConsumer() Consumer {
+	l.state.mu.Lock()
+	defer l.state.mu.Unlock()
+	return l.state.consumer
+}
 
 // Bounds of the wait after a failure of the broker.
 const (
@@ -60,13 +75,10 @@ func (l *Loop) Run(ctx context.Context) {
 		grant := l.state.grant()
 		if !grant.GetActive() {
 			l.state.noteBroker(runtimeconfig.SourceConnecting, "", "")
-			select {
-			case <-l.state.granted:
-			case <-ctx.Done():
-			}
+			l.awaitGrant(ctx, grant == nil)
 			continue
 		}
-		err := l.read(ctx, Settings{Files: l.Files, Log: l.Log, Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes())})
+		err := l.read(ctx, Settings{Strict: grant.GetStrict(), MaxPayload: int(grant.GetMaxPayloadBytes()), NoteConsumer: l.noteConsumer})
 		l.state.room(0)
 		if err == nil || errors.Is(err, ErrReopen) || ctx.Err() != nil {
 			continue
@@ -79,21 +91,73 @@ func (l *Loop) Run(ctx context.Context) {
 	}
 }
 
+// awaitGrant waits for the producer's next answer. Without a producer no pod reads, so this one
+// keeps the broker from deleting the queue or consumer as unused.
+func (l *Loop) awaitGrant(ctx context.Context, noProducer bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var standby sync.WaitGroup
+	if noProducer {
+		standby.Go(func() {
+			for wait := depthEvery; sleep(ctx, wait); wait = min(2*wait, lastRetry) {
+				l.Log.V(1).Info("The standby connection to the broker has ended", "cause", l.standBy(ctx).Error())
+			}
+		})
+	}
+	select {
+	case <-l.state.granted:
+	case <-ctx.Done():
+	}
+	cancel()
+	standby.Wait()
+}
+
+// standBy measures the depth until that fails or ctx ends.
+func (l *Loop) standBy(ctx context.Context) error {
+	reader, err := l.open(ctx, Settings{Standby: true})
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	defer l.state.noteStandbyDepth(Depth{})
+	for {
+		err := withTimeout(ctx, func(ctx context.Context) error {
+			depth, err := reader.Depth(ctx)
+			l.state.noteStandbyDepth(depth)
+			return err
+		})
+		if err != nil || !sleep(ctx, depthEvery) {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
 // read runs one session.
 func (l *Loop) read(ctx context.Context, settings Settings) error {
 	files := l.Files.version()
-	if err := l.Files.check(); err != nil {
-		return err
-	}
-	var reader Reader
-	err := withTimeout(ctx, func(ctx context.Context) (err error) {
-		reader, err = l.Open(ctx, settings)
-		return err
-	})
+	reader, err := l.open(ctx, settings)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
 	s := &session{Loop: l, reader: reader, settings: settings}
 	return s.run(ctx, files)
+}
+
+func (l *Loop) open(ctx context.Context, settings Settings) (Reader, error) {
+	if err := l.Files.check(); err != nil {
+		return nil, err
+	}
+	settings.Files, settings.Log, settings.UsedConsumer = l.Files, l.Log, l.UsedConsumer().Name
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return l.Open(ctx, settings)
+}
+
+func (l *Loop) noteConsumer(consumer Consumer) {
+	if consumer.Created {
+		l.Log.Info("Created a consumer", "consumer", consumer.Name, "messages", consumer.Pending)
+	}
+	if l.state.noteConsumer(consumer) && l.OnConsumer != nil {
+		l.OnConsumer(consumer)
+	}
 }

@@ -3,6 +3,7 @@ package source
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/workpulling/workpulling/internal/flowstate"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -15,6 +16,12 @@ var (
 		"Messages that were stored in the flow and acknowledged at the broker.", nil, nil)
 	asideMetric = prometheus.NewDesc("workpulling_source_set_aside",
 		"Messages at the broker that cannot become jobs.", nil, nil)
+	skippedMetric = prometheus.NewDesc("workpulling_source_skipped_repeats_total",
+		"RabbitMQ messages that did not run because they had the id and content of an earlier one.", nil, nil)
+	jobsMetric = prometheus.NewDesc("workpulling_source_jobs",
+		"Unfinished jobs and dead letters of the source, which exist only in the flow.", nil, nil)
+	blockedMetric = prometheus.NewDesc("workpulling_source_read_ahead_blocked",
+		"1 if dead letters or jobs that cannot start keep the source from reading, and otherwise 0.", nil, nil)
 )
 
 // Collector exports the status that it returns.
@@ -22,7 +29,7 @@ type Collector func() *pb.SourceStatus
 
 // Describe implements prometheus.Collector.
 func (Collector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{stateMetric, depthMetric, storedMetric, asideMetric} {
+	for _, desc := range []*prometheus.Desc{stateMetric, depthMetric, storedMetric, asideMetric, skippedMetric, jobsMetric, blockedMetric} {
 		out <- desc
 	}
 }
@@ -33,6 +40,15 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(stateMetric, prometheus.GaugeValue, 1, status.GetReason())
 	out <- prometheus.MustNewConstMetric(storedMetric, prometheus.CounterValue, float64(status.GetStoredTotal()))
 	out <- prometheus.MustNewConstMetric(asideMetric, prometheus.GaugeValue, float64(status.GetSetAside()))
+	out <- prometheus.MustNewConstMetric(skippedMetric, prometheus.CounterValue, float64(status.GetSkippedRepeats()))
+	if jobs := flowstate.SourceJobs(status); jobs != nil {
+		blocked := 0.0
+		if (flowstate.Flow{}).ReadAheadBlocked(status).Found() {
+			blocked = 1
+		}
+		out <- prometheus.MustNewConstMetric(jobsMetric, prometheus.GaugeValue, float64(*jobs))
+		out <- prometheus.MustNewConstMetric(blockedMetric, prometheus.GaugeValue, blocked)
+	}
 	if status.Depth != nil {
 		out <- prometheus.MustNewConstMetric(depthMetric, prometheus.GaugeValue, float64(status.GetDepth()))
 	}

@@ -66,7 +66,7 @@ func (l *Loop) exchange(ctx context.Context, producer transport.Peer, granted fu
 		}
 		granted()
 		l.state.noteGrant(grant, decided, address)
-		if report.GetWait() && grant.GetRoom() == 0 {
+		if report.GetWait() && roomOf(grant) == 0 {
 			continue // the producer has waited already
 		}
 		select {

@@ -16,6 +16,10 @@ import (
 // maxRemembered bounds how many set-aside messages a pod counts by itself.
 const maxRemembered = 10_000
 
+// maxEmptyMeasurements is how often in a row, about once a second, the broker may count messages
+// that the source asks for and does not get.
+const maxEmptyMeasurements = 60
+
 // state is what the sessions and the reports of a Loop share.
 type state struct {
 	options Options
@@ -29,9 +33,11 @@ type state struct {
 	// not part of the producer's counts yet.
 	received, limit, unstored int
 
-	broker, producer condition // producer is zero while the reports arrive
-	depth            Depth
-	stored           uint64
+	broker, producer  condition // producer is zero while the reports arrive
+	depth             Depth
+	emptyMeasurements int
+	stored, skipped   uint64
+	consumer          Consumer
 	// aside has the time at which each message was last set aside, by generation and id.
 	aside        map[[2]string]time.Time
 	asideMessage string
@@ -44,7 +50,7 @@ func (c condition) message() string { return strings.TrimSuffix(c.cause+"; "+c.r
 func newState(options Options) *state {
 	return &state{
 		options: options, granted: make(chan struct{}, 1), reportDue: make(chan struct{}, 1),
-		broker: condition{reason: runtimeconfig.SourceConnecting}, aside: map[[2]string]time.Time{},
+		broker: condition{reason: runtimeconfig.SourceConnecting}, aside: map[[2]string]time.Time{}, consumer: options.Consumer,
 	}
 }
 
@@ -80,14 +86,19 @@ func (s *state) room(unstored int) int {
 
 // wantsRoom reports whether half of the latest grant is used.
 func (s *state) wantsRoom() bool {
-	return !s.options.Suspended && s.limit-s.received <= int(s.latest.GetRoom()/2)
+	return !s.options.Suspended && s.limit-s.received <= roomOf(s.latest)/2
 }
+
+func roomOf(grant *pb.SourceGrant) int { return int(grant.GetRoom() + grant.GetRoomWithCredit()) }
 
 func (s *state) noteReceived(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.received += n
 	s.unstored += n
+	if n > 0 {
+		s.emptyMeasurements = 0
+	}
 }
 
 // report returns the next report, and how many messages the producer's answer will have counted.
@@ -106,8 +117,8 @@ func (s *state) noteGrant(grant *pb.SourceGrant, decided int, address string) {
 	}
 	s.latest, s.address, s.producer = grant, address, condition{}
 	if !s.options.Suspended {
-		s.limit = decided + int(grant.GetRoom())
-		if grant.GetRoom() > 0 && s.limit <= s.received && s.unstored == 0 {
+		s.limit = decided + roomOf(grant)
+		if roomOf(grant) > 0 && s.limit <= s.received && s.unstored == 0 {
 			signal(s.reportDue) // the grant was used up while it was under way
 		}
 	}
@@ -158,11 +169,51 @@ func (s *state) noteDepth(depth Depth, lasted bool) {
 		s.broker = condition{reason: runtimeconfig.SourceReading}
 		signal(s.reportDue)
 	}
+	s.emptyMeasurements++
+	asking := s.latest.GetRoom() > 0 && s.limit > s.received && s.unstored == 0
+	if !asking || depth.Waiting == 0 || depth.Blocked.Cause != "" {
+		s.emptyMeasurements = 0
+	}
+	if s.emptyMeasurements > maxEmptyMeasurements {
+		depth.Blocked = Trouble{
+			"the broker counts waiting messages, but has delivered none for over a minute",
+			"check the broker for other consumers of the queue, and for limits on this one",
+		}
+	}
 	s.depth = depth
 	// A message that has not come back was removed from the broker.
 	maps.DeleteFunc(s.aside, func(_ [2]string, at time.Time) bool {
 		return time.Since(at) > 2*RetryAsideAfter //nolint:forbidigo // for a report
 	})
+}
+
+// noteStandbyDepth records a measurement outside a session, for the metrics.
+func (s *state) noteStandbyDepth(depth Depth) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.depth.Known, s.depth.Waiting = depth.Known, depth.Waiting
+}
+
+// noteConsumer returns whether the consumer is another than before.
+func (s *state) noteConsumer(consumer Consumer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if consumer.Name == s.consumer.Name {
+		return false
+	}
+	s.consumer = consumer
+	signal(s.reportDue)
+	return true
+}
+
+func (s *state) noteSkipped(m Message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.skipped++
+	if s.skipped == 1 {
+		s.options.Log.Info("A message repeats the id and content of an earlier one and does not run; further ones are only counted",
+			"message", m.ID, "remedy", "to run such messages, set spec.rabbitMQ.repeatedIDs to Run")
+	}
 }
 
 func (s *state) noteStored(messages []Message) {
@@ -203,7 +254,14 @@ func (s *state) status(withProducer bool) *pb.SourceStatus {
 	status := &pb.SourceStatus{
 		Name: s.options.Name, PodName: s.options.Pod, ConfigHash: s.options.ConfigHash,
 		Reason: now.reason, Message: now.message(), Cause: now.cause, Remedy: now.remedy,
-		StoredTotal: s.stored, SetAside: s.depth.SetAside,
+		StoredTotal: s.stored, SetAside: s.depth.SetAside, SkippedRepeats: s.skipped, Jobs: s.latest.GetJobs(),
+		UnappliedCause: s.depth.Unapplied.Cause, UnappliedRemedy: s.depth.Unapplied.Remedy,
+	}
+	if s.consumer.Name != "" {
+		status.Consumer = &pb.SourceConsumer{Name: s.consumer.Name}
+		if s.consumer.Created {
+			status.Consumer.InitialMessages = new(s.consumer.Pending)
+		}
 	}
 	if !s.depth.CountsAside {
 		status.SetAside = max(status.GetSetAside(), int64(len(s.aside)))

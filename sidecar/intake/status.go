@@ -86,6 +86,9 @@ type sourceView struct {
 	SetAside int64  `json:"setAside,omitempty"`
 
 	SetAsideMessage string `json:"setAsideMessage,omitempty"`
+	Jobs            *int64 `json:"jobs,omitempty"`
+	MaxJobs         int64  `json:"maxJobs,omitempty"`
+	SkippedRepeats  uint64 `json:"skippedRepeats,omitempty"`
 }
 
 type runningJobView struct {
@@ -131,6 +134,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	for _, source := range report.Sources {
 		view.Sources = append(view.Sources, sourceView{
 			source.GetName(), source.GetReason(), source.GetMessage(), source.Depth, source.GetSetAside(), source.GetSetAsideMessage(),
+			flowstate.SourceJobs(source), source.GetJobs().GetMaxJobs(), source.GetSkippedRepeats(),
 		})
 	}
 	for n, worker := range workers {

@@ -32,8 +32,10 @@ func newMemoryBed(t *testing.T, strict bool) (*bed, *memoryQueue) {
 	t.Parallel()
 	q := &memoryQueue{}
 	b := newBed(t, sourcetest.Queue{Publish: q.publish}, strict)
-	b.open = func(context.Context, source.Settings) (source.Reader, error) {
-		q.locked(func() { q.opened++ })
+	b.open = func(_ context.Context, settings source.Settings) (source.Reader, error) {
+		if !settings.Standby {
+			q.locked(func() { q.opened++ })
+		}
 		return q, nil
 	}
 	return b, q
@@ -202,7 +204,7 @@ func TestSourceRefusesAProducerOfTheFirstRelease(t *testing.T) {
 	b.start(loop.Run)
 	b.until("the reason", func() bool { return loop.Status().GetReason() == runtimeconfig.SourceProducerTooOld })
 	if _, opened := q.counts(); opened > 0 {
-		t.Error("the source connected to the broker")
+		t.Error("the source connected to the broker in order to read")
 	}
 }
 

@@ -8,6 +8,8 @@ metadata:
   name: jetstream
 spec:
   flow: documents
+  readAhead:
+    maxJobs: 1000
   jetStream:
     url: tls://nats.nats.svc:4222
     stream: DOCUMENTS

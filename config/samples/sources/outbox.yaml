@@ -7,6 +7,8 @@ metadata:
   name: outbox
 spec:
   flow: documents
+  readAhead:
+    maxJobs: 1000
   postgreSQL:
     table: workpulling_outbox
   credentialsSecretRef:

@@ -7,6 +7,8 @@ metadata:
   name: rabbitmq
 spec:
   flow: documents
+  readAhead:
+    maxJobs: 1000
   rabbitMQ:
     queue: documents
   credentialsSecretRef:

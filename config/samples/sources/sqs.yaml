@@ -6,6 +6,8 @@ metadata:
   name: sqs
 spec:
   flow: documents
+  readAhead:
+    maxJobs: 1000
   sqs:
     queueURL: https://sqs.eu-west-1.amazonaws.com/123456789012/documents # a FIFO queue needs keys.ordering Strict on the flow
   serviceAccountMetadata:

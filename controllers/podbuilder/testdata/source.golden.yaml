@@ -19,7 +19,8 @@ spec:
         config.alpha.linkerd.io/proxy-wait-before-exit-seconds: "0"
         sidecar.istio.io/nativeSidecar: "true"
         workpulling.dev/runtime-revision: 5ffff44465
-        workpulling.dev/template-hash: 68fc8777f5
+        workpulling.dev/source-version: "1"
+        workpulling.dev/template-hash: 69d95d64b8
       labels:
         workpulling.dev/flow: thumbnails
         workpulling.dev/revision: 579884b4b7

@@ -77,6 +77,12 @@ var scenarios = map[string]struct {
 	"source restarts":   {series: series{"operator_source_ready": "1x9 0x2 1x170"}},
 	"no source pod":     {series: series{"operator_source_ready": "0x60 1x120"}, fires: "SourceFailing", ends: true},
 	"broker away":       {series: series{`source_state,reason="BrokerUnreachable"`: "1"}, fires: "SourceFailing"},
+	"read-ahead full":   {series: series{"source_read_ahead_blocked": "1x60 0x120"}, fires: "SourceBlocked", ends: true},
+	"briefly blocked":   {series: series{"source_read_ahead_blocked": "0x9 1x5 0x170"}},
+	"broker fills":      {series: series{"source_depth": "0+20x90 1800-20x90"}, fires: "SourceBacklogGrowing", ends: true},
+	"outbox uncounted":  {series: series{"source_depth": "100000"}, fires: "SourceBacklogGrowing"},
+	"one large batch":   {series: series{"source_depth": "0x30 50000-100x150"}},
+	"paused source":     {series: series{"source_depth": "0+20x180", `source_state,reason="Paused"`: "1"}},
 	"message too large": {series: series{"operator_source_ready": "1", "source_set_aside": "1"}, fires: "SourceFailing"},
 
 	"producer unreachable": {series: series{`up,job="workpulling-producer"`: "0"}, fires: "ProducerDown"},

@@ -124,17 +124,18 @@ func workerState(w client.Worker) string {
 }
 
 func listSources(sources []client.Source) table {
-	t := table{{"SOURCE", "STATE", "AT THE BROKER", "SET ASIDE", "MESSAGE"}}
+	t := table{{"SOURCE", "STATE", "AT THE BROKER", "ONLY IN THE FLOW", "SET ASIDE", "SKIPPED REPEATS", "MESSAGE"}}
 	for _, source := range sources {
 		depth := "unknown"
 		if source.Depth != nil {
 			depth = fmt.Sprint(*source.Depth)
 		}
-		setAside := ""
-		if source.SetAside > 0 {
-			setAside = fmt.Sprint(source.SetAside)
+		jobs := ""
+		if source.Jobs != nil {
+			jobs = fmt.Sprint(*source.Jobs) + unlessZero(" (limit %d)", source.MaxJobs)
 		}
-		t.add(source.Name, source.State, depth, setAside, cmp.Or(source.Message, source.SetAsideMessage))
+		t.add(source.Name, source.State, depth, jobs, unlessZero("%d", source.SetAside), unlessZero("%d", source.SkippedRepeats),
+			cmp.Or(source.Message, source.SetAsideMessage))
 	}
 	return t.compact()
 }

@@ -3,6 +3,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,9 @@ type Options struct {
 	Pod               string
 	SecretDir, TLSDir string
 	CAFile, TokenFile string
+	// Consumer, if set, is newer than the document's UsedConsumer. OnConsumer is source.Options'.
+	Consumer   source.Consumer
+	OnConsumer func(source.Consumer)
 }
 
 // NewLoop returns the loop for one version of a source's document.
@@ -36,6 +40,8 @@ func NewLoop(options Options, document config.Document[runtimeconfig.Source]) *s
 	d := document.Value
 	return source.New(source.Options{
 		Name: d.Name, Pod: options.Pod, ConfigHash: document.Hash, Suspended: d.Suspended, Open: adapterOf(d), Log: options.Log,
+		DefaultContentType: d.DefaultContentType,
+		Consumer:           cmp.Or(options.Consumer, source.Consumer{Name: d.UsedConsumer}), OnConsumer: options.OnConsumer,
 		Files: source.Files{
 			SecretDir: options.SecretDir, TLSDir: options.TLSDir,
 			CredentialsSecret: d.CredentialsSecret, CASecret: d.CASecret, ClientSecret: d.ClientSecret,
@@ -70,6 +76,7 @@ func Run(ctx context.Context, log logr.Logger, pod string, place runtimeconfig.P
 	stop := start(ctx, loop.Load())
 	config.Watch(ctx, log.WithName("config"), file, first, configPoll, func(next config.Document[runtimeconfig.Source]) {
 		stop()
+		options.Consumer = loop.Load().UsedConsumer()
 		loop.Store(NewLoop(options, next))
 		stop = start(ctx, loop.Load())
 	})

@@ -1,8 +1,10 @@
 package standalone
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	sourceapp "github.com/workpulling/workpulling/internal/app/source"
+	"github.com/workpulling/workpulling/internal/atomicfile"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/manifest"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	jobsource "github.com/workpulling/workpulling/internal/source"
@@ -78,7 +82,7 @@ func (p *plan) sourceFiles(s manifest.Source) (map[string][]byte, error) {
 func (p *plan) producerSources(flow manifest.Flow) (sources []runtimeconfig.ProducerSource) {
 	for _, s := range p.set.Sources {
 		if s.Spec.Flow == flow.Name {
-			sources = append(sources, runtimeconfig.ProducerSource{Name: s.Name})
+			sources = append(sources, runtimeconfig.ProducerSource{Name: s.Name, MaxJobs: int(s.Spec.ReadAhead.MaxJobs)})
 		}
 	}
 	return sources
@@ -100,11 +104,28 @@ func (r *run) newJobSource(s manifest.Source) (*jobsource.Loop, error) {
 	}
 	document := podbuilder.SourceDocument(s.JobSource)
 	document.ProducerAddress, document.ProducerHost = r.producers[s.Spec.Flow].Address(), sharedsecret.ServerName
+	consumerFile := filepath.Join(r.data.dir, "sources", s.Namespace, s.Name, "consumer")
+	used, err := os.ReadFile(consumerFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("reading which consumer the source %s has used: %w", s.Name, err)
+	}
+	document.UsedConsumer = strings.TrimSpace(string(used))
 	return sourceapp.NewLoop(sourceapp.Options{
-		Log: r.Log.WithValues("source", s.Name), Pod: runtimeconfig.SourceName(s.Name),
+		OnConsumer: func(c jobsource.Consumer) { r.keepConsumer(s.Name, consumerFile, c) },
+		Log:        r.Log.WithValues("source", s.Name), Pod: runtimeconfig.SourceName(s.Name),
 		SecretDir: filepath.Join(dir, "secret"), TLSDir: filepath.Join(dir, "tls"),
 		CAFile: r.secretFile(sharedsecret.CAFile), TokenFile: r.data.run("token"),
 	}, config.Document[runtimeconfig.Source]{Value: document}), nil
+}
+
+// keepConsumer records a source's consumer for later runs, as status.consumer does in a cluster.
+func (r *run) keepConsumer(source, file string, c jobsource.Consumer) {
+	if c.Created {
+		r.Screen.say("Source %s %s", source, printable(flowstate.ConsumerCreated(c.Name, c.Pending)))
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Write(file, []byte(c.Name+"\n"), 0o600)); err != nil {
+		r.Screen.warn("source %s: a later run cannot tell whether its consumer was lost: %v", source, err)
+	}
 }
 
 // SourceStatus is one JobSource of a flow.
@@ -116,35 +137,42 @@ type SourceStatus struct {
 	Depth           *int64 `json:"depth,omitempty"`
 	SetAside        int64  `json:"setAside"`
 	SetAsideMessage string `json:"setAsideMessage,omitempty"`
+	SkippedRepeats  uint64 `json:"skippedRepeats,omitempty"`
 
-	suspended bool
+	// stopped says that the source reads no more without a person, once the flow's jobs are done.
+	stopped bool
+	warning flowstate.Problem
 }
 
 func (r *run) sourceStatuses(flow string) (statuses []SourceStatus) {
 	for i, s := range r.plan.set.Sources {
 		if s.Spec.Flow == flow {
-			statuses = append(statuses, sourceStatusOf(r.jobSources[i].Status(), s.IsSuspended()))
+			statuses = append(statuses, sourceStatusOf(flow, r.jobSources[i].Status(), s.IsSuspended()))
 		}
 	}
 	return statuses
 }
 
-func sourceStatusOf(s *protocolv1.SourceStatus, suspended bool) SourceStatus {
+func sourceStatusOf(flow string, s *protocolv1.SourceStatus, suspended bool) SourceStatus {
+	jobs := s.GetJobs()
+	full := jobs.GetBacklogBlocked() || jobs.GetMaxJobs() > 0 && jobs.GetUnfinished()+jobs.GetDeadLetters() >= jobs.GetMaxJobs()
 	return SourceStatus{
 		Name: s.GetName(), Reason: s.GetReason(), Message: s.GetMessage(), Depth: s.Depth,
-		SetAside: s.GetSetAside(), SetAsideMessage: s.GetSetAsideMessage(), suspended: suspended,
+		SetAside: s.GetSetAside(), SetAsideMessage: s.GetSetAsideMessage(), SkippedRepeats: s.GetSkippedRepeats(),
+		stopped: suspended || full && jobs.GetDeadLetters() > 0,
+		warning: cmp.Or(flowstate.Flow{Name: flow}.ReadAheadBlocked(s), flowstate.SettingNotApplied(s)),
 	}
 }
 
 // pending reports whether the source may have messages for its flow.
-func (s SourceStatus) pending() bool { return !s.suspended && (s.Depth == nil || *s.Depth > 0) }
+func (s SourceStatus) pending() bool { return !s.stopped && (s.Depth == nil || *s.Depth > 0) }
 
 // trouble returns what a person has to do about the source, or "".
 func (s SourceStatus) trouble() string {
 	if s.Message != "" && s.Reason != runtimeconfig.SourcePaused {
 		return s.Message
 	}
-	return s.SetAsideMessage
+	return cmp.Or(s.warning.Message(), s.SetAsideMessage)
 }
 
 // String returns the source's part of a status line.
@@ -153,6 +181,7 @@ func (s SourceStatus) String() string {
 	if s.Depth != nil {
 		depth = fmt.Sprintf("%d waiting", *s.Depth)
 	}
-	text := fmt.Sprintf("source %s: %s, %s%s: %s", s.Name, s.Reason, depth, nonZero("%d set aside", s.SetAside), printable(s.trouble()))
+	text := fmt.Sprintf("source %s: %s, %s%s: %s", s.Name, s.Reason, depth,
+		nonZero("%d set aside", s.SetAside)+nonZero("%d skipped as repeats", int64(s.SkippedRepeats)), printable(s.trouble()))
 	return strings.TrimSuffix(text, ": ")
 }

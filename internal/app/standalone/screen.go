@@ -138,7 +138,8 @@ func (s *Screen) announce(statuses []Status) {
 	for _, status := range statuses {
 		for _, source := range status.Sources {
 			if name := status.Flow + "/" + source.Name; source.trouble() != "" {
-				if s.troubles[name] = source.Reason; before[name] != source.Reason {
+				s.troubles[name] = source.Reason + source.warning.Reason
+				if before[name] != s.troubles[name] {
 					s.write(s.erase() + status.Flow + ": " + source.String() + "\n" + s.draw())
 				}
 			}

@@ -40,6 +40,10 @@ func sourceCases() []Case {
 		spec("a token in the URL of NATS", secret+`jetStream: {stream: S, url: "nats://token@a.test"}`, "url must be nats://"),
 		spec("a subject for a stream", secret+`jetStream: {stream: orders.new}`, "should match"),
 
+		spec("a limit and a content type", `readAhead: {maxJobs: 50}, defaultContentType: "text/plain; charset=utf-8"`, ""),
+		spec("a limit of 0", `readAhead: {maxJobs: 0}`, "greater than or equal to 1"),
+		spec("a content type without a slash", `defaultContentType: json`, "must be a media type"),
+
 		spec("the default table", secret+`postgreSQL: {}`, ""),
 		spec("no connection string", `sqs: null, postgreSQL: {}`, noAddress),
 

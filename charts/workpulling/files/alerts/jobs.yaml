@@ -175,6 +175,34 @@ spec:
             summary: Source {{ $labels.namespace }}/{{ $labels.source }} leaves messages at its broker.
             description: The source is not reading, or messages cannot become jobs of flow {{ $labels.flow }}.
             runbook: docs/runbooks/WorkpullingSourceFailing.md
+        - alert: WorkpullingSourceBlocked
+          expr: max by (namespace, flow, source) (avg_over_time(workpulling_source_read_ahead_blocked[5m])) > 0.5
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: Dead letters or jobs that cannot start keep source {{ $labels.namespace }}/{{ $labels.source }} from reading.
+            description: >-
+              The broker's retention applies to the unread messages. Redrive or drop the dead letters of flow
+              {{ $labels.flow }}, or raise the limit that the source's condition ReadAheadBlocked names.
+            runbook: docs/runbooks/WorkpullingSourceBlocked.md
+        # One large batch raises the depth for a moment only, and does not fire. An outbox counts no further
+        # than 100,000 rows, so its growth would be invisible from there on.
+        - alert: WorkpullingSourceBacklogGrowing
+          expr: |
+            (
+              (max by (namespace, flow, source) (min_over_time(workpulling_source_depth[15m])) > 10)
+              > max by (namespace, flow, source) (min_over_time(workpulling_source_depth[15m] offset 15m))
+              or max by (namespace, flow, source) (workpulling_source_depth) >= 100000 < 101000
+            )
+            unless on (namespace, flow, source) workpulling_source_state{reason="Paused"}
+          for: 45m
+          labels:
+            severity: warning
+          annotations:
+            summary: The backlog at the broker of source {{ $labels.namespace }}/{{ $labels.source }} keeps growing.
+            description: 'At least {{ $value | humanize }} messages wait, and the broker''s retention applies to them. Add workers to flow {{ $labels.flow }}.'
+            runbook: docs/runbooks/WorkpullingSourceBacklogGrowing.md
         # A loss comes with a restart, so its series often begins above 0, which increase() does not see. The
         # operator's series is compared across its replicas, because a new leader repeats the total.
         - alert: WorkpullingJobsLost
