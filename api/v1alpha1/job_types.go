@@ -113,6 +113,35 @@ type CallbackSpec struct {
 	// +kubebuilder:validation:MaxLength=2048
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''",message="url must be an absolute http or https URL"
 	URL string `json:"url,omitempty"`
+
+	// signingSecretRef names the secret that signs each request as the Standard
+	// Webhooks specification says. While it is missing or invalid, outcomes wait.
+	// A change of the Secret's content needs no restart. A change of this field
+	// replaces the producer's pod, which loses the jobs of a Memory queue.
+	//
+	// +optional
+	SigningSecretRef SigningSecretRef `json:"signingSecretRef,omitzero"`
+}
+
+// SigningSecretRef names a key of a Secret in the namespace of the flow.
+type SigningSecretRef struct {
+	// name is the name of the Secret.
+	//
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	Name string `json:"name,omitempty"`
+
+	// key is the key whose value is whsec_ followed by 24 to 64 bytes in Base64.
+	// During a rotation it holds several such values, one on each line.
+	//
+	// +optional
+	// +kubebuilder:default=secret
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[-._a-zA-Z0-9]+$`
+	Key string `json:"key,omitempty"`
 }
 
 // JobsStatus counts each unfinished job of a flow once.

@@ -57,6 +57,7 @@ nameReference:
       - {group: workpulling.dev, kind: WorkerPool, path: spec/runtime/env/valueFrom/secretKeyRef/name}
       - {group: workpulling.dev, kind: JobSource, path: spec/runtime/env/valueFrom/secretKeyRef/name}
       - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/runtime/env/valueFrom/secretKeyRef/name}
+      - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/callback/signingSecretRef/name}
       - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/queue/postgreSQL/caSecretRef/name}
       - {group: workpulling.dev, kind: WorkPullingFlow, path: spec/queue/postgreSQL/connectionSecretRef/name}
       - {group: workpulling.dev, kind: JobSource, path: spec/credentialsSecretRef/name}

@@ -188,3 +188,26 @@ func TestOnlyAMemoryProducerBlocksNodeAutoscalers(t *testing.T) {
 		t.Errorf("the template's annotation became %q", got)
 	}
 }
+
+func TestOnlyTheRuntimeOfANewPodGetsTheSigningSecret(t *testing.T) {
+	flow := makeFlow()
+	flow.Spec.Producer.Template = &corev1.PodTemplateSpec{Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "app"}}}}
+	unsigned := producerOf(t, Builder{}, flow)
+	flow.Spec.Callback = v1alpha1.CallbackSpec{URL: "http://shop.test/", SigningSecretRef: v1alpha1.SigningSecretRef{Name: "hook", Key: "k"}}
+	signed := producerOf(t, Builder{}, flow)
+	if signed.Labels[v1alpha1.LabelRevision] == unsigned.Labels[v1alpha1.LabelRevision] {
+		t.Error("the revision is unchanged, so no pod would mount the Secret")
+	}
+	if diff := cmp.Diff(unsigned.Spec.Containers, signed.Spec.Containers); diff != "" {
+		t.Errorf("the app has changed:\n%s", diff)
+	}
+	mounts, volumes := signed.Spec.InitContainers[0].VolumeMounts, signed.Spec.Volumes
+	secret := volumes[len(volumes)-1].Projected.Sources[0].Secret
+	got := []string{
+		secret.Name, secret.Items[0].Key, mounts[len(mounts)-1].MountPath + "/" + secret.Items[0].Path,
+		ProducerDocument(flow, runtimeconfig.IntakeOpen).CallbackURL,
+	}
+	if diff := cmp.Diff([]string{"hook", "k", runtimeconfig.SigningSecretFile, "signed+http://shop.test/"}, got); diff != "" {
+		t.Errorf("Secret, key, file and the URL that an older runtime sees (-want +got):\n%s", diff)
+	}
+}

@@ -2,6 +2,7 @@ package podbuilder
 
 import (
 	"maps"
+	"path"
 	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -150,6 +151,11 @@ func (b Builder) producerTemplate(flow *v1alpha1.WorkPullingFlow, rt Runtime) co
 		rt.Env = mergeEnv(verifyServer(flow.Spec.Queue.PostgreSQL), rt.Env)
 		// It does not depend on their number: a change of that replaces no pod.
 		b.spread(spec, ProducerLabels(flow))
+	}
+	if ref := flow.Spec.Callback.SigningSecretRef; ref.Name != "" {
+		const file = runtimeconfig.SigningSecretFile
+		mounts = append(mounts, corev1.VolumeMount{Name: volumeSign, MountPath: path.Dir(file), ReadOnly: true})
+		spec.Volumes = append(spec.Volumes, secretsVolume(volumeSign, secretFiles(ref.Name, corev1.KeyToPath{Key: ref.Key, Path: path.Base(file)})))
 	}
 	ports := []port{portTransport, portIntake, portHealth, portMetrics}
 	if !flow.HasProducerApp() {

@@ -1,6 +1,7 @@
 package podbuilder
 
 import (
+	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -39,6 +40,10 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		AllowedServiceAccounts: allowed,
 		CallbackURL:            spec.Callback.URL,
 		WakeAheadSec:           int64(spec.WakeAheadSeconds),
+	}
+	if ref := spec.Callback.SigningSecretRef; ref.Name != "" {
+		doc.CallbackURL = runtimeconfig.SignedURLPrefix + doc.CallbackURL
+		doc.CallbackSecret = fmt.Sprintf("key %q of Secret %s", ref.Key, ref.Name)
 	}
 	if keys := spec.Keys; keys != nil {
 		doc.KeyConcurrency = int(keys.MaxConcurrency)

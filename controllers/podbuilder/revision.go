@@ -64,11 +64,12 @@ func History(pool *v1alpha1.WorkerPool, all []appsv1.ControllerRevision) []appsv
 func ProducerRevision(flow *v1alpha1.WorkPullingFlow) (string, error) {
 	database := flow.Spec.Queue.PostgreSQL
 	return revision(struct {
-		Template *corev1.PodTemplateSpec `json:"template"`
-		Secret   string                  `json:"secret,omitempty"`
-		Queue    string                  `json:"queue,omitempty"`
-		CA       v1alpha1.CASecretRef    `json:"ca,omitzero"`
-	}{flow.Spec.Producer.Template, database.ConnectionSecretRef.Name, adoptedQueueID(flow), database.CASecretRef})
+		Template *corev1.PodTemplateSpec   `json:"template"`
+		Secret   string                    `json:"secret,omitempty"`
+		Queue    string                    `json:"queue,omitempty"`
+		CA       v1alpha1.CASecretRef      `json:"ca,omitzero"`
+		Signing  v1alpha1.SigningSecretRef `json:"signing,omitzero"`
+	}{flow.Spec.Producer.Template, database.ConnectionSecretRef.Name, adoptedQueueID(flow), database.CASecretRef, flow.Spec.Callback.SigningSecretRef})
 }
 
 // Revision identifies the runtime part of a pod.

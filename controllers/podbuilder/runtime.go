@@ -27,6 +27,7 @@ const (
 	volumeBin    = runtimeconfig.ReservedPrefix + "bin"
 	volumeState  = runtimeconfig.ReservedPrefix + "state"
 	volumeQueue  = runtimeconfig.ReservedPrefix + "queue"
+	volumeSign   = runtimeconfig.ReservedPrefix + "signing"
 )
 
 // Runtime is the part of a pod that belongs to Workpulling and not to the user.

@@ -2,7 +2,9 @@
 //
 // Invariants:
 //   - An outcome leaves the queue only after the receiver has answered it with 2xx.
-//   - No job waits for the receiver, and an outcome that it refuses holds up no other.
-//   - Memory and the rate of retries do not depend on the number of pending outcomes.
+//   - No job waits for the receiver. First tries do not wait for retries, and keys take turns.
+//   - Every pending outcome is tried again and again, however many others fail.
+//   - Memory, concurrency and the rate of failing retries have fixed bounds.
+//   - If the flow names a signing secret, no request is unsigned.
 //   - No log line or status has the URL, which may hold a secret, or a response body.
 package callback

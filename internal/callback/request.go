@@ -3,12 +3,14 @@ package callback
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -19,14 +21,12 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
+	maxRetryAfter  = time.Hour
 	// maxInlineBytes keeps a request below the 100 kB that common frameworks accept by default.
 	maxInlineBytes = 64 << 10
 	// omittedNotInline marks a stored result that is too large for a request.
 	omittedNotInline queue.Omission = "not-inline"
 )
-
-// errUnavailable marks a failure that every outcome would meet, unlike the refusal of one.
-var errUnavailable = errors.New("unavailable")
 
 // outcome is the body of a request.
 type outcome struct {
@@ -72,6 +72,8 @@ func encode(ctx context.Context, flow Flow, options Options, c queue.Callback) (
 	return encoded.Bytes(), err
 }
 
+func queueError(err error) error { return fmt.Errorf("the queue is unavailable: %w", err) }
+
 func resultOf(stored queue.JobResult) *result {
 	r := &result{ContentType: stored.ContentType, Size: stored.Size, Omitted: stored.Omitted}
 	switch {
@@ -86,10 +88,10 @@ func resultOf(stored queue.JobResult) *result {
 }
 
 // post sends one outcome as a CloudEvent in binary mode.
-func (s *Sender) post(ctx context.Context, to string, c queue.Callback, body []byte) error {
+func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.Callback, body []byte) answer {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("the receiver is %w: spec.callback.url is not a valid URL", errUnavailable)
+		return answer{err: errors.New("spec.callback.url is not a valid URL"), outage: true}
 	}
 	header := request.Header
 	header.Set("Content-Type", "application/json")
@@ -104,22 +106,47 @@ func (s *Sender) post(ctx context.Context, to string, c queue.Callback, body []b
 	if s.options.Token != "" {
 		header.Set("Authorization", "Bearer "+s.options.Token)
 	}
+	if len(keys) > 0 {
+		// The id must differ between flows and have no full stop, which a queue's id may have.
+		origin := sha256.Sum256([]byte(s.options.Flow + "/" + s.options.QueueID))
+		keys.sign(header, fmt.Sprintf("msg_%x-%s", origin[:8], header.Get("Ce-Id")), s.clock.Now(), body)
+	}
 	response, err := s.client.Do(request)
 	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		return fmt.Errorf("the receiver is %w: %w", errUnavailable, withURL.Err)
+		// A timeout may be due to this outcome alone, and slows requests by itself.
+		return answer{err: fmt.Errorf("the receiver is unavailable: %w", withURL.Err), outage: !withURL.Timeout()}
 	} else if err != nil {
-		return err
+		return answer{err: err}
 	}
 	defer response.Body.Close()
 	_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // so that the connection can be reused
 	switch status := response.StatusCode; {
 	case status/100 == 2:
-		return nil
-	case status == http.StatusTooManyRequests || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
-		return fmt.Errorf("the receiver is %w: it answered %d", errUnavailable, status)
+		return answer{}
+	case status == http.StatusTooManyRequests:
+		return answer{err: errors.New("the receiver is unavailable: it answered 429"), pause: retryAfter(response.Header, s.clock.Now())}
+	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		return answer{err: fmt.Errorf("the receiver is unavailable: it answered %d", status), outage: true}
 	case status/100 == 3:
-		return fmt.Errorf("the receiver answered %d, and redirects are not followed", status)
+		return answer{err: fmt.Errorf("the receiver answered %d, and redirects are not followed", status)}
 	default:
-		return fmt.Errorf("the receiver answered %d to the outcome of the job with sequence %d", status, c.StoreSeq)
+		err := fmt.Errorf("the receiver answered %d to the outcome of the job with sequence %d", status, c.StoreSeq)
+		return answer{err: err, outage: status/100 == 5}
 	}
+}
+
+// retryAfter returns the pause that a response asks for, or 0.
+func retryAfter(header http.Header, now time.Time) time.Duration {
+	text := header.Get("Retry-After")
+	seconds, _ := strconv.ParseFloat(text, 64) // some rate limiters send fractions
+	if at, err := http.ParseTime(text); err == nil {
+		if sent, err := http.ParseTime(header.Get("Date")); err == nil {
+			now = sent // the receiver's clock may differ from ours
+		}
+		seconds = at.Sub(now).Seconds()
+	}
+	if seconds > 0 {
+		return time.Duration(min(max(seconds, 1), maxRetryAfter.Seconds()) * float64(time.Second))
+	}
+	return 0
 }

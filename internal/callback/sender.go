@@ -3,27 +3,19 @@ package callback
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
-	"golang.org/x/sync/errgroup"
+	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-const (
-	pageSize    = 64
-	concurrency = 8
-	// The pause after a failure doubles from minPause to maxPause.
-	minPause = time.Second
-	maxPause = 30 * time.Second
-	// loadPoll is the pause between checks of whether the queue is loaded.
-	loadPoll = 100 * time.Millisecond
-)
+// loadPoll is the pause between checks of whether the queue is loaded.
+const loadPoll = 100 * time.Millisecond
 
 // Flow is where outcomes come from; *endpoint.Producer is one.
 type Flow interface {
@@ -36,12 +28,21 @@ type Flow interface {
 
 // Options configure a Sender.
 type Options struct {
-	Namespace, Flow string
+	Namespace, Flow, QueueID string
+	// SecretFile holds the signing secret, if the Receiver has one. It may change at any time.
+	SecretFile string
 	// Token is sent as a bearer token unless it is empty.
 	Token string
 	Log   logr.Logger
 	// Transport defaults to a copy of http.DefaultTransport.
 	Transport http.RoundTripper
+}
+
+// Receiver says where outcomes go.
+type Receiver struct {
+	URL string
+	// Secret names the signing secret in messages. Requests are signed unless it is empty.
+	Secret string
 }
 
 // Status describes the outcomes that are not delivered yet.
@@ -51,18 +52,19 @@ type Status struct {
 	Pending int64
 	// Failure says why callbacks fail, or is empty.
 	Failure string
+	// Remedy is empty if the receiver or its URL needs repair.
+	Remedy string
 }
 
-// Sender delivers outcomes. One loop tries each new outcome once, and another retries the rest.
+// Sender delivers outcomes.
 type Sender struct {
 	options Options
 	client  *http.Client
-	// added and failed wake the two loops.
-	added, failed chan struct{}
+	clock   clock.PassiveClock
+	woken   chan struct{}
 
 	mu      sync.Mutex
-	url     string
-	tried   int64 // the highest number that had its first try
+	to      Receiver
 	status  Status
 	wakes   uint64 // calls of Wake
 	counted uint64 // wakes when status.Pending was read
@@ -72,11 +74,11 @@ type Sender struct {
 func New(options Options) *Sender {
 	if options.Transport == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
-		transport.MaxIdleConnsPerHost = 2 * concurrency
+		transport.MaxIdleConnsPerHost = 2 * maxRequests
 		options.Transport = transport
 	}
 	return &Sender{
-		options: options, added: make(chan struct{}, 1), failed: make(chan struct{}, 1),
+		options: options, clock: clock.RealClock{}, woken: make(chan struct{}, 1),
 		client: &http.Client{
 			Transport: options.Transport, Timeout: requestTimeout,
 			// A redirect would turn the POST into a GET, whose 200 would count as a delivery.
@@ -85,16 +87,17 @@ func New(options Options) *Sender {
 	}
 }
 
-// SetURL changes the receiver. Without one, pending outcomes stay in the queue.
-func (s *Sender) SetURL(url string) {
+// SetReceiver changes the receiver. Without a URL, pending outcomes stay in the queue.
+func (s *Sender) SetReceiver(to Receiver) {
 	s.mu.Lock()
-	changed := url != s.url
+	changed := to != s.to
 	if changed {
-		s.url, s.tried, s.status = url, 0, Status{}
+		s.to, s.status = to, Status{}
+		s.wakes++
 	}
 	s.mu.Unlock()
 	if changed {
-		s.Wake()
+		signal(s.woken)
 	}
 }
 
@@ -103,14 +106,14 @@ func (s *Sender) Wake() {
 	s.mu.Lock()
 	s.wakes++
 	s.mu.Unlock()
-	signal(s.added)
+	signal(s.woken)
 }
 
 // Status returns the zero value while there is no URL.
 func (s *Sender) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.url == "" {
+	if s.to.URL == "" {
 		return Status{}
 	}
 	status := s.status
@@ -124,196 +127,47 @@ func (s *Sender) Status() Status {
 func (s *Sender) Run(ctx context.Context, flow Flow) {
 	defer s.client.CloseIdleConnections()
 	// A queue that is still loading is no failure of the callback.
-	for pause := time.Duration(0); sleep(ctx, pause); pause = loadPoll {
+	for ctx.Err() == nil {
 		if _, err := flow.Capabilities(ctx); err == nil {
 			break
 		}
+		wait(ctx, nil, loadPoll)
 	}
-	var loops sync.WaitGroup
-	loops.Go(func() { s.sendNew(ctx, flow) })
-	loops.Go(func() { s.retryFailed(ctx, flow) })
-	loops.Wait()
-}
-
-// sendNew gives each outcome its first try. It slows down only while the receiver is unavailable.
-func (s *Sender) sendNew(ctx context.Context, flow Flow) {
-	for pause := time.Duration(0); sleep(ctx, pause); {
-		url, tried := s.position()
-		page := s.sendPage(ctx, flow, url, tried, func(int64) bool { return true })
-		s.advance(url, page.last)
-		if page.failure != nil {
-			signal(s.failed)
-		}
-		switch {
-		case page.delivered == 0 && errors.Is(page.failure, errUnavailable):
-			pause = longer(pause)
-		case page.last == 0:
-			pause = 0
-			wait(ctx, s.added, maxPause)
-		default:
-			pause = 0
-		}
-	}
-}
-
-// retryFailed cycles through the outcomes whose first try failed. It pauses after each page without
-// a success, and after each cycle.
-func (s *Sender) retryFailed(ctx context.Context, flow Flow) {
-	var after int64
-	for pause := minPause; sleep(ctx, pause); {
-		url, tried := s.position()
-		page := s.sendPage(ctx, flow, url, after, func(number int64) bool { return number <= tried })
-		switch {
-		case page.delivered > 0:
-			pause = 0
-		case page.failure != nil:
-			pause = longer(pause)
-		case after == 0:
-			// The time limit also finds outcomes whose numbers a restored queue has issued again.
-			s.noteRecovery(url, tried)
-			pause = minPause
-			wait(ctx, s.failed, maxPause)
-		}
-		after = 0
-		if page.full {
-			after = page.last
-		}
-	}
-}
-
-// pageResult is what became of one page of outcomes.
-type pageResult struct {
-	last      int64 // the highest number that was tried, or 0
-	full      bool
-	delivered int
-	failure   error // the last one
-}
-
-// sendPage posts the selected outcomes of the page that follows after, and removes the delivered ones.
-func (s *Sender) sendPage(ctx context.Context, flow Flow, url string, after int64, selected func(int64) bool) (page pageResult) {
-	if url == "" {
-		return page
-	}
-	defer func() {
-		if page.failure != nil && ctx.Err() == nil {
-			s.noteFailure(url, page.failure)
-		}
-	}()
-	callbacks, err := s.list(ctx, flow, after)
-	if err != nil {
-		return pageResult{failure: queueError(err)}
-	}
-	var posts errgroup.Group
-	posts.SetLimit(concurrency)
-	errs := make([]error, 0, len(callbacks))
-	for _, callback := range callbacks {
-		if !selected(callback.Number) {
-			break
-		}
-		// Results are read one at a time, because each may have several MiB.
-		body, err := encode(ctx, flow, s.options, callback)
-		errs = append(errs, err)
-		if result := &errs[len(errs)-1]; err == nil {
-			posts.Go(func() error {
-				*result = s.post(ctx, url, callback, body)
-				return nil
-			})
-		}
-	}
-	_ = posts.Wait() // errs has the errors
-
-	var delivered []int64
-	for i, err := range errs {
-		page.last = callbacks[i].Number
-		if err == nil {
-			delivered = append(delivered, page.last)
+	for ctx.Err() == nil {
+		if to, _ := s.state(); to.URL != "" {
+			runSession(ctx, s, flow, to)
 		} else {
-			page.failure = err
+			wait(ctx, s.woken, time.Hour)
 		}
 	}
-	page.full = len(errs) == pageSize
-	if len(delivered) == 0 {
-		return page
-	}
-	if err := flow.RemoveCallbacks(ctx, delivered); err != nil {
-		page.failure = queueError(err)
-		return page
-	}
-	page.delivered = len(delivered)
-	return page
 }
 
-// list reads a page and notes how many outcomes are pending.
-func (s *Sender) list(ctx context.Context, flow Flow, after int64) ([]queue.Callback, error) {
-	s.mu.Lock()
-	wakes := s.wakes
-	s.mu.Unlock()
-	callbacks, pending, err := flow.ListCallbacks(ctx, after, pageSize)
+func (s *Sender) state() (to Receiver, wakes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil && wakes >= s.counted {
-		s.status.Pending, s.counted = pending, wakes
-	}
-	return callbacks, err
+	return s.to, s.wakes
 }
 
-func (s *Sender) position() (url string, tried int64) {
+// publish sets the status, unless the receiver has changed since.
+func (s *Sender) publish(to Receiver, status Status, counted uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.url, s.tried
-}
-
-// advance notes first tries, unless the URL has changed since.
-func (s *Sender) advance(url string, tried int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if url == s.url {
-		s.tried = max(s.tried, tried)
-	}
-}
-
-func (s *Sender) noteFailure(url string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if url != s.url {
+	switch {
+	case to != s.to:
 		return
-	}
-	if s.status.Failure == "" {
-		s.options.Log.Error(err, "callbacks fail; the outcomes stay in the queue and are retried")
-	}
-	s.status.Failure = err.Error()
-}
-
-// noteRecovery clears the failure once no outcome up to tried is left. A first try that has failed
-// since wakes the retry loop, which notes that failure again.
-func (s *Sender) noteRecovery(url string, tried int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if url == s.url && s.status.Failure != "" && (tried > 0 || s.status.Pending == 0) {
+	case status.Failure != "" && s.status.Failure == "":
+		s.options.Log.Error(errors.New(status.Failure), "callbacks fail; the outcomes stay in the queue and are retried")
+	case status.Failure == "" && s.status.Failure != "":
 		s.options.Log.Info("callbacks are delivered again")
-		s.status.Failure = ""
 	}
+	s.status, s.counted = status, counted
 }
-
-func queueError(err error) error {
-	return fmt.Errorf("the queue is %w: %w", errUnavailable, err)
-}
-
-func longer(pause time.Duration) time.Duration { return min(max(2*pause, minPause), maxPause) }
 
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// sleep reports whether ctx is still running after d.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d > 0 {
-		wait(ctx, nil, d)
-	}
-	return ctx.Err() == nil
 }
 
 func wait(ctx context.Context, woken <-chan struct{}, limit time.Duration) {

@@ -36,6 +36,11 @@ type fixture struct {
 	answer    func(host, id string) (int, error)
 	requests  int
 	delivered map[string]int
+
+	secretFile string
+	retryAfter string
+	lastHeader http.Header
+	lastBody   []byte
 }
 
 func start(t *testing.T, answer func(host, id string) (int, error)) *fixture {
@@ -44,8 +49,8 @@ func start(t *testing.T, answer func(host, id string) (int, error)) *fixture {
 
 func startFixture(t *testing.T, f *fixture) *fixture {
 	f.delivered = map[string]int{}
-	f.Sender = New(Options{Transport: f})
-	f.SetURL("http://receiver/hook?secret=hunter2")
+	f.Sender = New(Options{Transport: f, QueueID: "a.b", SecretFile: f.secretFile})
+	f.SetReceiver(Receiver{URL: "http://receiver/hook?secret=hunter2"})
 	var running sync.WaitGroup
 	running.Go(func() { f.Run(t.Context(), f) })
 	t.Cleanup(running.Wait)
@@ -64,7 +69,7 @@ func (f *fixture) finish(prefix string, n int) {
 		for i := range n {
 			f.last++
 			ref := queue.JobRef{MessageID: fmt.Sprint(prefix, "-", i), StoreSeq: f.last}
-			f.pending = append(f.pending, queue.Callback{Number: f.last, JobRef: ref, Status: queue.StatusConfirmed})
+			f.pending = append(f.pending, queue.Callback{Number: f.last, JobRef: ref, At: time.Now(), Status: queue.StatusConfirmed})
 		}
 	})
 	f.Wake()
@@ -109,6 +114,8 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.requests++
+	f.lastHeader = r.Header
+	f.lastBody, _ = io.ReadAll(r.Body)
 	id := r.Header.Get("Ce-Subject")
 	status, err := f.answer(r.Host, id)
 	if err != nil {
@@ -117,7 +124,7 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	if status == http.StatusOK {
 		f.delivered[id]++
 	}
-	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+	return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {f.retryAfter}}, Body: http.NoBody}, nil
 }
 
 func accept(_, _ string) (int, error) { return http.StatusOK, nil }
@@ -165,12 +172,12 @@ func TestAnUnavailableReceiverIsSparedAndLaterGetsEverything(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := start(t, answer)
 			f.finish("job", 2000)
-			if requests, _ := f.after(2 * time.Minute); requests > 20*pageSize {
-				t.Errorf("%d requests in two minutes, want at most %d", requests, 20*pageSize)
+			if requests, _ := f.after(2 * time.Minute); requests > 1200 {
+				t.Errorf("%d requests in two minutes, want at most %d", requests, 1200)
 			}
-			wantStatus(t, f, Status{Pending: 2000, Failure: failure})
+			wantStatus(t, f, Status{Pending: 2000, Failure: failure + ", and requests are slowed after 48 failures in a row"})
 			f.change(func() { f.answer = accept })
-			if _, delivered := f.after(2*maxPause + 2*minPause); delivered != 2000 {
+			if _, delivered := f.after(30 * time.Second); delivered != 2000 {
 				t.Errorf("%d outcomes were delivered after the outage, want 2000", delivered)
 			}
 			wantStatus(t, f, Status{})
@@ -187,7 +194,7 @@ func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
 			return http.StatusOK, nil
 		})
 		f.finish("bad", 3*pageSize)
-		f.after(time.Hour)
+		f.after(2 * time.Minute)
 		f.finish("good", 5)
 		if _, delivered := f.after(0); delivered != 5 {
 			t.Errorf("%d outcomes passed the refused ones, want 5", delivered)
@@ -208,13 +215,13 @@ func TestOutcomesWaitForANewURL(t *testing.T) {
 		})
 		f.finish("job", 100)
 		f.after(time.Minute)
-		f.SetURL("")
+		f.SetReceiver(Receiver{URL: ""})
 		before, _ := f.after(0)
 		if requests, _ := f.after(time.Hour); requests != before {
 			t.Errorf("%d requests without a URL", requests-before)
 		}
 		wantStatus(t, f, Status{})
-		f.SetURL("http://other")
+		f.SetReceiver(Receiver{URL: "http://other"})
 		if _, delivered := f.after(0); delivered != 100 {
 			t.Errorf("%d outcomes reached the new URL, want 100", delivered)
 		}
@@ -228,7 +235,7 @@ func TestOutcomesThatCannotBeCountedArePending(t *testing.T) {
 		f.change(func() { f.queueErr = errors.New("timeout") })
 		f.finish("job", 3)
 		f.after(time.Minute)
-		wantStatus(t, f, Status{Pending: 1, Failure: "the queue is unavailable: timeout"})
+		wantStatus(t, f, Status{Pending: 1, Failure: "the queue is unavailable: timeout", Remedy: "check the flow's volume or database"})
 		f.change(func() { f.queueErr = nil })
 		if _, delivered := f.after(2 * time.Minute); delivered != 3 {
 			t.Errorf("%d outcomes were delivered, want 3", delivered)
@@ -246,6 +253,82 @@ func TestNumbersThatARestoredQueueReusesAreDelivered(t *testing.T) {
 		f.finish("after", 3)
 		if _, delivered := f.after(time.Minute); delivered != 13 {
 			t.Errorf("%d outcomes were delivered, want 13", delivered)
+		}
+	})
+}
+
+func TestARestoreDuringAPauseLosesNoOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFixture(t, &fixture{retryAfter: "60", answer: func(_, _ string) (int, error) { return http.StatusTooManyRequests, nil }})
+		f.finish("before", 100)
+		f.after(time.Second)
+		f.change(func() { f.pending, f.last, f.answer = nil, 0, accept })
+		f.finish("after", 100)
+		f.after(3 * time.Minute)
+		for i := range 100 {
+			if n := f.delivered[fmt.Sprint("after-", i)]; n != 1 {
+				t.Fatalf("outcome %d was delivered %d times", i, n)
+			}
+		}
+		wantStatus(t, f, Status{})
+	})
+}
+
+func TestAFailureEndsIfARestoreLosesItsOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t, func(_, _ string) (int, error) { return http.StatusBadRequest, nil })
+		f.finish("job", 1)
+		f.after(time.Minute)
+		f.change(func() { f.pending = nil })
+		f.after(time.Minute)
+		wantStatus(t, f, Status{})
+	})
+}
+
+func TestOnlyA429WithRetryAfterPausesAllRequests(t *testing.T) {
+	for _, c := range []struct {
+		status     int
+		retryAfter string
+		pause      time.Duration
+	}{
+		{429, "60", time.Minute},
+		{429, "1.5", 1500 * time.Millisecond},
+		{429, "Sat, 01 Jan 2000 00:02:00 GMT", 2 * time.Minute},
+		{429, "99999999999999999999", time.Hour},
+		{429, "Fri, 31 Dec 1999 00:00:00 GMT", 0},
+		{429, "-1", 0},
+		{429, "", 0},
+		{503, "60", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startFixture(t, &fixture{retryAfter: c.retryAfter, answer: func(_, _ string) (int, error) { return c.status, nil }})
+			f.finish("first", 1)
+			f.after(0)
+			f.change(func() { f.answer = accept })
+			f.finish("next", 5)
+			if c.pause == 0 {
+				if _, delivered := f.after(0); delivered != 5 {
+					t.Errorf("%+v: %d new outcomes were delivered at once, want 5", c, delivered)
+				}
+				return
+			}
+			until := time.Now().Add(c.pause).UTC().Format(time.RFC3339)
+			requests, _ := f.after(c.pause - 1)
+			if status := f.Status(); requests != 1 || status.Pending != 6 || !strings.HasSuffix(status.Failure, "paused until "+until) {
+				t.Errorf("%+v: %d requests and the status %+v during the pause", c, requests, status)
+			}
+			f.after(1)
+			wantStatus(t, f, Status{})
+		})
+	}
+}
+
+func FuzzRetryAfter(f *testing.F) {
+	f.Add("NaN", "")
+	f.Add("Fri, 31 Dec 9999 00:00:00 GMT", "Sat, 01 Jan 2000 00:00:00 GMT")
+	f.Fuzz(func(t *testing.T, value, date string) {
+		if pause := retryAfter(http.Header{"Retry-After": {value}, "Date": {date}}, time.Unix(0, 0)); pause < 0 || pause > time.Hour {
+			t.Errorf("a pause of %v", pause)
 		}
 	})
 }
@@ -303,7 +386,7 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.post(t.Context(), server.URL, callback, body); err == nil || len(requests) != 1 {
+	if err := s.post(t.Context(), server.URL, nil, callback, body).err; err == nil || len(requests) != 1 {
 		t.Errorf("a redirect gave the error %v after %d requests, want an error after one", err, len(requests))
 	}
 	want := []string{

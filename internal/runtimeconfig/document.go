@@ -64,6 +64,9 @@ type Producer struct {
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
 	// CallbackURL receives the outcome of each job; empty for none.
 	CallbackURL string `json:"callbackURL,omitempty"`
+	// CallbackSecret says, for messages, where SigningSecretFile comes from. If it is set, callbacks
+	// are signed and CallbackURL starts with SignedURLPrefix.
+	CallbackSecret string `json:"callbackSecret,omitempty"`
 	// Sources are the flow's JobSources.
 	Sources []ProducerSource `json:"sources,omitempty"`
 
@@ -81,6 +84,13 @@ type Producer struct {
 	ResultsMaxBytes    int64 `json:"resultsMaxBytes,omitempty"`
 	MaxResultBytes     int64 `json:"maxResultBytes,omitempty"`
 }
+
+// SignedURLPrefix makes a callback's URL unusable for an older runtime, which then keeps the
+// outcomes and reports a failure instead of sending them unsigned.
+const SignedURLPrefix = "signed+"
+
+// SigningSecretFile holds spec.callback.signingSecretRef, in the producer's runtime only.
+const SigningSecretFile = "/etc/workpulling/callback/secret"
 
 // Halt is a terminal failure that a restart does not heal.
 type Halt struct {

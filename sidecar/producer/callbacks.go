@@ -24,11 +24,16 @@ func (s *Sidecar) Callbacks() (pending int64, failure string) {
 func (s *sidecar) newSender(document runtimeconfig.Producer) *callback.Sender {
 	sender := callback.New(callback.Options{
 		Namespace: document.Namespace, Flow: document.Flow, Log: s.Log.WithName("callback"),
+		QueueID: orElse(document.QueueID, document.FlowUID), SecretFile: s.SigningFile,
 		Token: strings.TrimSpace(os.Getenv(envCallbackToken)), // a Secret made from a file ends with a newline
 	})
-	sender.SetURL(document.CallbackURL)
+	sender.SetReceiver(receiverOf(document))
 	s.member.sender.Store(sender)
 	return sender
+}
+
+func receiverOf(document runtimeconfig.Producer) callback.Receiver {
+	return callback.Receiver{URL: strings.TrimPrefix(document.CallbackURL, runtimeconfig.SignedURLPrefix), Secret: document.CallbackSecret}
 }
 
 // sendCallbacks delivers the outcomes of a term until ctx ends.

@@ -1,11 +1,16 @@
 package producer_test
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -52,4 +57,35 @@ func TestCallbackAndResultsAreConfiguredWithoutARestart(t *testing.T) {
 		s := p.operator.stats()
 		return delivered.Load() > 0 && s.GetPendingCallbacks() == 0 && s.GetCallbackMessage() == ""
 	})
+}
+
+func TestCallbacksWaitForTheirSigningSecret(t *testing.T) {
+	secret := "whsec_" + strings.Repeat("a", 32)
+	webhook, err := standardwebhooks.NewWebhook(secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var delivered atomic.Bool
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if err := webhook.Verify(body, r.Header); err != nil {
+			t.Error(err)
+		}
+		delivered.Store(true)
+	}))
+	defer receiver.Close()
+	p := newPod(t)
+	p.options.SigningFile = filepath.Join(t.TempDir(), "secret")
+	p.document.CallbackURL, p.document.CallbackSecret = runtimeconfig.SignedURLPrefix+receiver.URL, "Secret hook"
+	p.configure(nil)
+	p.start()
+	p.work()
+	if status, body := p.submit("a", "?wait=confirmed"); status >= http.StatusMultipleChoices {
+		t.Fatalf("%d: %s", status, body)
+	}
+	p.until("the operator sees the cause", func() bool { return strings.Contains(p.operator.stats().GetCallbackMessage(), "Secret hook") })
+	if err := os.WriteFile(p.options.SigningFile, []byte(secret), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.until("the outcome is delivered", func() bool { return delivered.Load() && p.operator.stats().GetCallbackMessage() == "" })
 }

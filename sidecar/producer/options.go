@@ -49,6 +49,8 @@ type Options struct {
 	NodeName string
 	// QueueDir holds the connection string of a PostgreSQL queue.
 	QueueDir string
+	// SigningFile holds the secret that signs callbacks, if the flow names one.
+	SigningFile string
 	// Authenticator replaces the checks against the API server where there is none, and Lease then the flow's Lease.
 	Authenticator transport.Authenticator
 	Lease         Lease
@@ -86,6 +88,7 @@ func DefaultOptions(log logr.Logger, incarnation protocol.Incarnation, place run
 		TransportAddress: place.Address(runtimeconfig.PortTransport),
 		IntakeAddress:    place.Address(runtimeconfig.PortIntake),
 		QueueDir:         place.Path(runtimeconfig.QueueDir),
+		SigningFile:      place.Path(runtimeconfig.SigningSecretFile),
 		PodName:          os.Getenv(runtimeconfig.EnvPodName),
 		NodeName:         os.Getenv(runtimeconfig.EnvNodeName),
 		Host:             cmp.Or(place.Host, os.Getenv(runtimeconfig.EnvPodIP)),

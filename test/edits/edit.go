@@ -12,9 +12,9 @@ type Edit struct {
 	Refused bool
 }
 
-// Replacing are the fields whose edit replaces workers, or the producer: what the user's own containers are made of, and which flows they
-// pull from. Below them there is no edit here.
-var Replacing = []string{"template", "flows", "handler.command", "producer.template"}
+// Replacing are the fields whose edit replaces workers, or the producer: what the user's own containers are made of, which flows they
+// pull from, and the Secrets to mount. Below them there is no edit here.
+var Replacing = []string{"template", "flows", "handler.command", "producer.template", "callback.signingSecretRef"}
 
 // Pool are the edits of a WorkerPool.
 var Pool = []Edit{

@@ -135,7 +135,8 @@ labels: [{pairs: {team: shop}, includeTemplates: true}]
 		`{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}`,
 		`{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: fast}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkPullingFlow, metadata: {name: orders}, spec: {runtime: `+runtime+`, queue: {
-			local: {storageClassName: fast}, postgreSQL: {connectionSecretRef: {name: database}, caSecretRef: {name: database}}}}}`,
+			local: {storageClassName: fast}, postgreSQL: {connectionSecretRef: {name: database}, caSecretRef: {name: database}}},
+			callback: {signingSecretRef: {name: database}}}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: WorkerPool, metadata: {name: p}, spec: {runtime: `+runtime+`, flows: [orders, elsewhere]}}`,
 		`{apiVersion: workpulling.dev/v1alpha1, kind: JobSource, metadata: {name: s}, spec: {runtime: `+runtime+`, flow: orders,
 			credentialsSecretRef: {name: database}, caSecretRef: {name: database}, clientCertificateSecretRef: {name: database}}}`,
@@ -147,6 +148,7 @@ labels: [{pairs: {team: shop}, includeTemplates: true}]
 		"WorkPullingFlow spec queue local storageClassName":                                "fast-eu",
 		"WorkPullingFlow spec queue postgreSQL connectionSecretRef name":                   "database-eu",
 		"WorkPullingFlow spec queue postgreSQL caSecretRef name":                           "database-eu",
+		"WorkPullingFlow spec callback signingSecretRef name":                              "database-eu",
 		"WorkPullingFlow spec runtime env":                                                 renamed,
 		"JobSource spec flow":                                                              "orders-eu",
 		"JobSource spec runtime env":                                                       renamed,

@@ -77,7 +77,12 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 		}
 		stored.markPostgreSQL()
 	}
-	err = errors.Join(os.MkdirAll(options.DataDir, 0o700), writeDocument(options.ConfigFile, document))
+	secret, err := r.plan.signingSecret(flow)
+	if secret != nil {
+		options.SigningFile = filepath.Join(dir, "signing-secret")
+		err = os.WriteFile(options.SigningFile, secret, 0o600)
+	}
+	err = errors.Join(err, os.MkdirAll(options.DataDir, 0o700), writeDocument(options.ConfigFile, document))
 	if err != nil {
 		return nil, err
 	}

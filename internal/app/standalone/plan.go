@@ -55,7 +55,8 @@ func newPlan(set *manifest.Set, o Options) (plan, error) {
 			continue
 		}
 		flows[flow.Name] = flow
-		errs = append(errs, p.checkConnection(flow, o), p.addSource(flow, o))
+		_, signingErr := p.signingSecret(flow)
+		errs = append(errs, signingErr, p.checkConnection(flow, o), p.addSource(flow, o))
 	}
 	pools := map[string]manifest.Pool{}
 	for _, pool := range set.Pools {

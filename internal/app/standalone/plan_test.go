@@ -121,6 +121,8 @@ func TestPlanOfAShellCommand(t *testing.T) {
 func TestPlanRefuses(t *testing.T) {
 	memory, runs := fmt.Sprintf(testFlow, "Memory"), pool("packers", "command: [sh]")
 	postgres := strings.Replace(fmt.Sprintf(testFlow, "PostgreSQL"), "---\n", "    postgreSQL: {connectionSecretRef: {name: db}}\n---\n", 1)
+	signed := strings.Replace(memory, "---\n", "  callback: {url: 'http://shop.test/', signingSecretRef: {name: hook}}\n---\n", 1)
+	const password = "apiVersion: v1\nkind: Secret\nmetadata: {name: hook}\nstringData: {secret: hunter2}\n"
 	for name, c := range map[string]struct {
 		text    string
 		options Options
@@ -137,6 +139,8 @@ func TestPlanRefuses(t *testing.T) {
 		"a connection string":     {postgres + runs, Options{Connections: map[string]string{"orders": "postgres://u:p@h/d"}}, "everybody on this machine can read"},
 		"a variable that is not":  {postgres + runs, Options{Connections: map[string]string{"orders": "env:NOT_SET"}}, "this variable is not set"},
 		"a connection to memory":  {memory + runs, Options{Connections: map[string]string{"orders": "env:X"}}, "the queue of this flow is Memory"},
+		"no signing secret":       {signed, Options{}, "the Secret hook is not in the manifests"},
+		"a bad signing secret":    {signed + password, Options{}, `key "secret" of Secret hook is unusable: it does not start with whsec_`},
 		"a source without flow":   {outboxSource, Options{}, "source inbox: its flow orders is not in the manifests"},
 		"a source into memory":    {memory + outboxSource, Options{}, "would lose acknowledged messages"},
 		"a source without Secret": {fmt.Sprintf(testFlow, "Local") + outboxSource, Options{}, "the Secret db is not in the manifests"},
