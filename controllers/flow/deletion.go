@@ -114,7 +114,7 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 	text := strings.Join(parts, " and ")
 	switch {
 	case unconfirmed == 0 && s.GetCallbackMessage() != "":
-		return stuck(text+"; "+s.GetCallbackMessage(), "repair the receiver, or remove spec.callback")
+		return stuck(text+"; "+s.GetCallbackMessage(), cmp.Or(s.GetCallbackRemedy(), "repair the receiver")+", or remove spec.callback")
 	case unconfirmed == 0 && s.GetDeadLetters() == 0:
 		return waiting(text, "wait until the receiver has accepted them")
 	case unconfirmed == 0:

@@ -87,6 +87,13 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "True/CallbackFailed", "CallbackFailing": "True/CallbackFailed"},
 			text: []string{"answered 503", "spec.callback.url"},
 		},
+		"a callback with a remedy of its own": {
+			edit: func(o *observation) {
+				o.stats.Stats.CallbackMessage, o.stats.Stats.CallbackRemedy = "no secret", "store one"
+			},
+			want: map[string]string{"CallbackFailing": "True/CallbackFailed"},
+			text: []string{"no secret", "store one"},
+		},
 		"features that were removed again": {
 			edit: func(o *observation) {
 				firstRelease(o)

@@ -1,6 +1,8 @@
 package flowstate
 
 import (
+	"cmp"
+
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -72,6 +74,7 @@ func Callback(s *protocolv1.FlowStats) Problem {
 	if s.GetCallbackMessage() == "" {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonCallbackFailed, s.GetCallbackMessage(), "repair the receiver, or correct spec.callback.url").
+	remedy := cmp.Or(s.GetCallbackRemedy(), "repair the receiver, or correct spec.callback.url")
+	return Warning(v1alpha1.ReasonCallbackFailed, s.GetCallbackMessage(), remedy).
 		Causing("the callback fails, so outcomes are kept and sent again")
 }

@@ -43,7 +43,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		}
 		out.Sources = m.sources.statuses()
 		callbacks := m.callbackStatus()
-		out.PendingCallbacks, out.CallbackMessage = callbacks.Pending, callbacks.Failure
+		out.PendingCallbacks, out.CallbackMessage, out.CallbackRemedy = callbacks.Pending, callbacks.Failure, callbacks.Remedy
 		if document.CallbackURL != "" {
 			// An outcome that is being written has left the other counts, and must delay a deletion too.
 			out.PendingCallbacks += int64(stats.DirtyConfirms)

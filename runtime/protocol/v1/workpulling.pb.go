@@ -3613,9 +3613,11 @@ type FlowStats struct {
 	// connection_message says why a changed connection string is not in use; empty otherwise.
 	ConnectionMessage string `protobuf:"bytes,59,opt,name=connection_message,json=connectionMessage,proto3" json:"connection_message,omitempty"`
 	// old_snapshot is present while a database snapshot slows a PostgreSQL queue.
-	OldSnapshot   *OldSnapshot `protobuf:"bytes,60,opt,name=old_snapshot,json=oldSnapshot,proto3" json:"old_snapshot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OldSnapshot *OldSnapshot `protobuf:"bytes,60,opt,name=old_snapshot,json=oldSnapshot,proto3" json:"old_snapshot,omitempty"`
+	// callback_remedy goes with callback_message. If it is empty, the receiver needs repair.
+	CallbackRemedy string `protobuf:"bytes,61,opt,name=callback_remedy,json=callbackRemedy,proto3" json:"callback_remedy,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4010,6 +4012,13 @@ func (x *FlowStats) GetOldSnapshot() *OldSnapshot {
 		return x.OldSnapshot
 	}
 	return nil
+}
+
+func (x *FlowStats) GetCallbackRemedy() string {
+	if x != nil {
+		return x.CallbackRemedy
+	}
+	return ""
 }
 
 // OldSnapshot keeps a database from removing dead rows.
@@ -5719,7 +5728,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	" \x01(\x03R\vidleSeconds\x12\x1b\n" +
 	"\tapp_ready\x18\v \x01(\bR\bappReady\x12\x1f\n" +
 	"\vconfig_hash\x18\f \x01(\tR\n" +
-	"configHash\"\xde\x10\n" +
+	"configHash\"\x87\x11\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -5776,7 +5785,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\tlast_loss\x189 \x01(\v2\x19.workpulling.v1.QueueLossR\blastLoss\x123\n" +
 	"\x06volume\x18: \x01(\v2\x1b.workpulling.v1.VolumeUsageR\x06volume\x12-\n" +
 	"\x12connection_message\x18; \x01(\tR\x11connectionMessage\x12>\n" +
-	"\fold_snapshot\x18< \x01(\v2\x1b.workpulling.v1.OldSnapshotR\voldSnapshot\"?\n" +
+	"\fold_snapshot\x18< \x01(\v2\x1b.workpulling.v1.OldSnapshotR\voldSnapshot\x12'\n" +
+	"\x0fcallback_remedy\x18= \x01(\tR\x0ecallbackRemedy\"?\n" +
 	"\vOldSnapshot\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
 	"\aminutes\x18\x02 \x01(\x03R\aminutes\"\xa9\x01\n" +

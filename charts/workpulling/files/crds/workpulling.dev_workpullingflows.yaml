@@ -153,6 +153,31 @@ spec:
                   callback receives the outcome of each job at least once. Outcomes are stored
                   until it has accepted them, and no job waits for it.
                 properties:
+                  signingSecretRef:
+                    description: |-
+                      signingSecretRef names the secret that signs each request as the Standard
+                      Webhooks specification says. While it is missing or invalid, outcomes wait.
+                      A change of the Secret's content needs no restart. A change of this field
+                      replaces the producer's pod, which loses the jobs of a Memory queue.
+                    properties:
+                      key:
+                        default: secret
+                        description: |-
+                          key is the key whose value is whsec_ followed by 24 to 64 bytes in Base64.
+                          During a rotation it holds several such values, one on each line.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+$
+                        type: string
+                      name:
+                        description: name is the name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
                   url:
                     description: url is an http or https URL, to which the producer
                       posts each outcome.
