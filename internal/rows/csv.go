@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -15,24 +16,27 @@ import (
 // CSV returns each row below the header as a JSON object of strings, in the order of the columns.
 func CSV(r io.Reader, options Options) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
-		lines, options := newLineReader(r, options.Encoding), options
-		if err := detectLayout(lines, &options); err != nil {
-			yieldEnd(yield, options.HeaderLine, err)
+		lines := newLineReader(r, options.Encoding)
+		detected, err := detectLayout(lines, options)
+		if err != nil {
+			yieldEnd(yield, detected.line, err)
 			return
 		}
-		records := newRecordReader(lines, options.Delimiter)
-		records.parser.TrimLeadingSpace = len(lines.unread) > 0 && isSpaced(lines.unread[0].text, options.Delimiter)
-		header, err := records.next()
-		var columns []string
+		records := newRecordReader(lines, detected)
+		first, err := records.next()
+		var columns header
 		if err == nil {
-			columns, err = columnsOf(header, options)
+			columns, err = headerOf(first, options)
 		}
 		if err != nil {
-			yieldEnd(yield, header.line, err)
+			yieldEnd(yield, first.line, err)
 			return
 		}
-		if options.OnHeader != nil {
-			options.OnHeader(header.line, slices.DeleteFunc(slices.Clone(columns), isBlank))
+		records.columns = len(first.cells)
+		if options.NoHeader {
+			lines.putBack(records.taken...)
+		} else if options.OnHeader != nil {
+			options.OnHeader(first.line, slices.DeleteFunc(slices.Clone(columns.cells), isBlank))
 		}
 		for position := 1; ; position++ {
 			found, err := records.next()
@@ -41,52 +45,73 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 				return
 			}
 			row := Row{Position: position, Line: found.line, ContentType: jsonType, Err: found.err}
-			if row.Err == nil {
-				row.Payload, row.Err = object(columns, found)
+			if found.endUnknown {
+				row.Err = fmt.Errorf("%w. The rest of the file was not read, because it may be a part of this row", row.Err)
 			}
 			if row.Err == nil {
-				row.Err = row.takeFields(options, func(name string) string { return found.cells[slices.Index(columns, name)] })
+				row.Payload, row.Err = columns.object(found)
 			}
-			if !yield(row) {
+			if row.Err == nil {
+				row.Err = row.takeFields(options, func(name string) string { return found.cells[slices.Index(columns.names, name)] })
+			}
+			if !yield(row) || found.endUnknown {
 				return
 			}
 		}
 	}
 }
 
+var quotedText = regexp.MustCompile(`"[^"]*"?`)
+
 // isSpaced reports whether a header has a space after each delimiter. Such spaces are not data.
-func isSpaced(header []byte, delimiter rune) bool {
-	count := bytes.Count(header, []byte(string(delimiter)))
-	return !unicode.IsSpace(delimiter) && count > 0 && count == bytes.Count(header, []byte(string(delimiter)+" "))
+func isSpaced(text string, delimiter rune) bool {
+	text = quotedText.ReplaceAllString(text, `""`)
+	n := strings.Count(text, string(delimiter))
+	return !unicode.IsSpace(delimiter) && n > 0 && n == strings.Count(text, string(delimiter)+" ")
 }
 
-// columnsOf returns the names in a header, up to the last one that is not empty.
-func columnsOf(header record, options Options) ([]string, error) {
-	if header.err != nil {
-		return nil, header.err
+// header describes the columns of a file.
+type header struct {
+	// cells are the names in the file, up to the last one that is not empty. Without a header, it is nil.
+	cells []string
+	// names also has column1 and so on before the first name, where pandas and R write their index.
+	names []string
+}
+
+func headerOf(first record, options Options) (header, error) {
+	if first.err != nil {
+		return header{}, first.err
 	}
-	names, seen := header.cells[:header.width()], map[string]int{}
-	for i := range names {
-		names[i] = strings.TrimSpace(names[i])
-		if earlier := seen[names[i]]; earlier > 0 && names[i] != "" {
-			return nil, fmt.Errorf("columns %d and %d of the header are both named %q; rename one", earlier, i+1, names[i])
+	h, seen := header{names: make([]string, len(first.cells))}, map[string]int{}
+	if !options.NoHeader {
+		for i, name := range first.cells[:first.width()] {
+			name = strings.TrimSpace(name)
+			if earlier := seen[name]; earlier > 0 && name != "" {
+				return h, fmt.Errorf("columns %d and %d of the header are both named %q; rename one", earlier, i+1, name)
+			}
+			h.cells, seen[name] = append(h.cells, name), i+1
 		}
-		seen[names[i]] = i + 1
+		h.names = slices.Clone(h.cells)
+	}
+	for i := 0; i < len(h.names) && h.names[i] == ""; i++ {
+		if name := fmt.Sprint("column", i+1); seen[name] == 0 {
+			h.names[i] = name
+		}
 	}
 	for _, field := range []string{options.IDField, options.KeyField} {
-		if field != "" && seen[field] == 0 {
-			return nil, fmt.Errorf("the header has no column %q, only %q", field, names)
+		if field != "" && !slices.Contains(h.names, field) {
+			return h, fmt.Errorf("the header has no column %q, only %q", field, h.names)
 		}
 	}
-	return names, nil
+	return h, nil
 }
 
-// object encodes a record. A column without a name must be empty, and is left out.
-func object(columns []string, r record) ([]byte, error) {
+// object encodes a record. An empty cell that the header does not name is left out.
+func (h header) object(r record) ([]byte, error) {
 	switch {
-	case len(r.cells) < len(columns):
-		return nil, fmt.Errorf("the row has only %d of the header's %d cells", len(r.cells), len(columns))
-	case len(columns) > 1 && slices.Equal(columns, r.cells[:len(columns)]):
+	case len(r.cells) < len(h.names):
+		return nil, fmt.Errorf("the row has only %d of the table's %d cells", len(r.cells), len(h.names))
+	case len(h.cells) > 1 && slices.Equal(h.cells, r.cells[:len(h.cells)]):
 		return nil, errors.New("the row repeats the header")
 	}
 	var out bytes.Buffer
@@ -99,8 +124,9 @@ func object(columns []string, r record) ([]byte, error) {
 	out.WriteByte('{')
 	for i, cell := range r.cells {
 		switch {
-		case i < len(columns) && columns[i] != "":
-			write(columns[i], ':')
+		case i < len(h.cells) && h.cells[i] == "" && isBlank(cell):
+		case i < len(h.names) && h.names[i] != "":
+			write(h.names[i], ':')
 			write(cell, ',')
 		case !isBlank(cell):
 			return nil, fmt.Errorf("column %d has a value and no name; name it in the header, or quote a cell that has the delimiter", i+1)

@@ -1,130 +1,78 @@
 package rows
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
-	"io"
+	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 )
 
-// The delimiter and the header are detected in this much of a file.
 const (
-	sampleLines = 30
-	sampleBytes = 1 << 20
+	delimiters = "\t,;|" // tab is first, because .tsv prefers it
+	// noDelimiter is a Unicode noncharacter, with which encoding/csv reads a single column.
+	noDelimiter = '\uffff'
+	// The sample is short, because the jobs of a slow pipe wait for it. If it has one column, it is
+	// extended to rule out a long title.
+	sampleRecords, maxTitleRecords = 30, 1000
 )
 
 var (
 	// separatorLine is how a file tells Excel its delimiter.
 	separatorLine = regexp.MustCompile(`(?i)^"?sep=([,;:|\t ])"?[,;\t]*$`)
-	number        = regexp.MustCompile(`^\s*-?\d[\d.,]*\s*$`)
 
-	errUnclearHeader = errors.New("it is unclear whether this line has the names of the columns; " +
-		"say which line has them with --header-line, and if needed add --delimiter")
+	errUnclearHeader = errors.New("it is unclear which line has the names of the columns; " +
+		"name it with --header-line, or add --no-header")
 )
 
-// detectLayout completes the options' Delimiter and HeaderLine, and leaves the lines from the header
-// on unread. With an error, HeaderLine is the line that it is about.
-func detectLayout(lines *lineReader, options *Options) error {
-	wanted := sampleLines
-	if options.Delimiter != 0 && options.HeaderLine != 0 {
-		wanted = 1
-	}
-	var sample []line
-	for size := 0; len(sample) < wanted && size < sampleBytes; {
-		next := lines.next
-		if len(sample) == 0 {
-			next = lines.nextFilled
+// detectLayout returns the only layout that the options and the start of the file allow, and leaves
+// its lines unread. With an error, the layout's line is the one that the error is about.
+func detectLayout(lines *lineReader, options Options) (layout, error) {
+	for {
+		l, err := lines.nextFilled()
+		if err != nil {
+			return layout{line: l.number}, err
 		}
-		l, err := next()
-		if errors.Is(err, io.EOF) && len(sample) > 0 {
-			break
-		} else if err != nil {
-			options.HeaderLine = l.number
-			return err
-		}
-		if match := separatorLine.FindSubmatch(l.text); match != nil && len(sample) == 0 {
-			if options.Delimiter == 0 {
-				options.Delimiter = rune(match[1][0])
-			}
+		if match := separatorLine.FindSubmatch(l.text); match != nil {
+			options.Delimiter = cmp.Or(options.Delimiter, rune(match[1][0]))
 		} else if l.number >= options.HeaderLine {
-			sample, size = append(sample, l), size+len(l.text)
+			lines.putBack(l)
+			break
 		}
 	}
-	if options.Delimiter == 0 {
-		options.Delimiter = detectDelimiter(sample)
+	if options.Delimiter != 0 && options.knowsHeader() {
+		return sampleTable(lines, options.Delimiter, options, 1).result()
+	} else if options.Delimiter != 0 {
+		return sampleTable(lines, options.Delimiter, options, sampleRecords).result()
 	}
-	var err error
-	if options.HeaderLine == 0 {
-		options.HeaderLine, err = detectHeader(sample, options.Delimiter)
-	}
-	lines.unread = slices.DeleteFunc(sample, func(l line) bool { return l.number < options.HeaderLine })
-	return err
+	return chooseDelimiter(lines, options, sampleRecords)
 }
 
-// detectDelimiter returns the delimiter that splits the most records into the same number of cells.
-func detectDelimiter(sample []line) rune {
-	best, bestCount, bestCells := ',', 0, 0
-	for _, delimiter := range ",;\t|" {
-		records := slices.DeleteFunc(parseRecords(sample, delimiter), record.isMisquoted)
-		split := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return len(r.cells) < 2 })
-		// A few split records are values of a single column, unless they follow a long title.
-		if len(split) == 0 || 2*len(split) <= len(records) && len(records[len(records)-1].cells) < 2 {
-			continue
-		}
-		cells, count := mostCommon(split, func(r record) int { return len(r.cells) })
-		if count > bestCount || count == bestCount && cells > bestCells {
-			best, bestCount, bestCells = delimiter, count, cells
-		}
+// chooseDelimiter compares how the delimiters split the next limit records.
+func chooseDelimiter(lines *lineReader, options Options, limit int) (layout, error) {
+	var tables []table
+	for _, delimiter := range delimiters {
+		tables = append(tables, sampleTable(lines, delimiter, options, limit))
 	}
-	return best
-}
-
-func (r record) isMisquoted() bool {
-	return errors.Is(r.err, errBareQuote) || errors.Is(r.err, errOpenQuote)
-}
-
-// mostCommon returns the most common measure of the records, the largest of several, and its count.
-func mostCommon(records []record, measure func(record) int) (value, count int) {
-	counts := map[int]int{}
-	for _, r := range records {
-		m := measure(r)
-		if counts[m]++; counts[m] > count || counts[m] == count && m > value {
-			value, count = m, counts[m]
-		}
-	}
-	return value, count
-}
-
-// detectHeader returns the line of the first record that is not a title. A title has one cell with
-// text, or fewer than half as many as the table has columns.
-func detectHeader(sample []line, delimiter rune) (int, error) {
-	records := parseRecords(sample, delimiter)
-	if len(records) == 0 {
-		return 0, nil
-	}
-	table := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.width() < 2 || r.isMisquoted() })
-	if len(table) == 0 || 2*len(table) <= len(records) && records[len(records)-1].width() < 2 {
-		// Only a gap sets a title apart from a single column.
-		first := records[0]
-		gap := len(records) > 2 && records[1].line > first.line+1 && records[2].line == records[1].line+1
-		if gap && first.width() == 1 || first.err == nil && number.MatchString(first.cells[0]) {
-			return first.line, errUnclearHeader
-		}
-		return first.line, nil
-	}
-	width, _ := mostCommon(table, record.width)
-	at := slices.IndexFunc(records, func(r record) bool {
-		filled := len(slices.DeleteFunc(slices.Clone(r.cells), isBlank))
-		return r.isMisquoted() && bytes.ContainsRune(sample[r.line-sample[0].number].text, delimiter) ||
-			r.width() >= width || filled > 1 && 2*filled >= width
+	candidates := slices.DeleteFunc(slices.Clone(tables), func(t table) bool {
+		return !t.isCandidate() || slices.ContainsFunc(tables, t.isExplainedBy)
 	})
-	header := records[at]
-	isData := func(cell string) bool { return number.MatchString(cell) || strings.HasPrefix(cell, " ") }
-	if header.err == nil && (header.width() < width || number.MatchString(header.cells[0]) ||
-		at > 0 && (at == len(records)-1 || slices.ContainsFunc(header.cells[:width], isData))) {
-		return header.line, errUnclearHeader
+	ragged := slices.DeleteFunc(tables, func(t table) bool { return !t.isRagged() })
+	switch {
+	case len(candidates) == 1, len(candidates) > 1 && options.TSV && candidates[0].delimiter == '\t':
+		return candidates[0].result()
+	case len(candidates) > 1:
+		return candidates[0].layout, fmt.Errorf("both %q and %q split the rows into columns; choose one with --delimiter",
+			candidates[0].delimiter, candidates[1].delimiter)
+	case len(ragged) == 1 && ragged[0].delimiter == ',' && len(ragged[0].titles) == 0 && !options.TSV && !options.NoHeader:
+		return ragged[0].result() // a single column would have quoted its commas, so the rows are bad
+	case len(ragged) > 0:
+		return ragged[0].layout, fmt.Errorf("%q splits this line and the rows into different numbers of cells; "+
+			"correct the rows, or add --delimiter and --header-line", ragged[0].delimiter)
+	case limit < maxTitleRecords && !options.knowsHeader():
+		return chooseDelimiter(lines, options, maxTitleRecords)
+	case options.TSV:
+		return sampleTable(lines, '\t', options, limit).result()
 	}
-	return header.line, nil
+	return sampleTable(lines, noDelimiter, options, limit).result()
 }

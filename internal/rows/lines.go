@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
@@ -34,6 +35,10 @@ type lineReader struct {
 	number int
 	// afterCR is set if the last line ended with CR, and skipping if it was too long and goes on.
 	afterCR, skipping bool
+
+	// origin is the reader that this one is a preview of, or nil.
+	origin                         *lineReader
+	previewedLines, previewedBytes int
 }
 
 func newLineReader(r io.Reader, fallback encoding.Encoding) *lineReader {
@@ -43,16 +48,40 @@ func newLineReader(r io.Reader, fallback encoding.Encoding) *lineReader {
 	return &lineReader{in: bufio.NewReader(transform.NewReader(r, unicode.BOMOverride(fallback.NewDecoder())))}
 }
 
+// preview returns a reader of the next lines that leaves them unread in r. It ends early
+// instead of holding much more than two of the largest records.
+func (r *lineReader) preview() *lineReader { return &lineReader{origin: r} }
+
+func (r *lineReader) putBack(lines ...line) {
+	if len(lines) > 0 {
+		r.unread = slices.Concat(lines, r.unread)
+	}
+}
+
 // next returns the next line, or the error that ends the file.
 func (r *lineReader) next() (line, error) {
-	if len(r.unread) > 0 {
+	switch {
+	case len(r.unread) > 0:
 		l := r.unread[0]
 		r.unread = r.unread[1:]
 		return l, nil
-	}
-	if r.in == nil {
+	case r.in != nil:
+		return r.decodeLine()
+	case r.origin == nil || r.previewedLines > 2*maxRecordLines || r.previewedBytes > 2*protocol.MaxPayloadBytes:
 		return line{}, io.EOF
+	case r.previewedLines == len(r.origin.unread):
+		l, err := r.origin.decodeLine()
+		if err != nil {
+			return l, err
+		}
+		r.origin.unread = append(r.origin.unread, l)
 	}
+	l := r.origin.unread[r.previewedLines]
+	r.previewedLines, r.previewedBytes = r.previewedLines+1, r.previewedBytes+len(l.text)
+	return l, nil
+}
+
+func (r *lineReader) decodeLine() (line, error) {
 	text, err := r.readLine()
 	if err != nil {
 		return line{}, err

@@ -3,7 +3,8 @@
 // Invariants:
 //   - Memory is bounded by the size of a row, not by that of the file.
 //   - Encoding, line ends, delimiter, blank rows and a title change no payload and no position.
-//   - A bad row keeps its position, and the rows after it are read.
+//   - A bad row keeps its position, and the rows after it are read if it is clear where they start.
+//   - A file that can be split in several ways is refused.
 package rows
 
 import (
@@ -23,6 +24,14 @@ const (
 	textType = "text/plain; charset=utf-8"
 )
 
+// Quotes says what a quote in a CSV file means. The zero value is QuotesCSV, but detects plain TSV.
+type Quotes string
+
+const (
+	QuotesCSV  Quotes = "csv"  // quotes enclose cells, as in RFC 4180
+	QuotesNone Quotes = "none" // quotes are text
+)
+
 // Options say how to read a file. The zero value detects what it can.
 type Options struct {
 	// IDField and KeyField name the columns or JSON members that become Row.ID and Row.Key.
@@ -31,12 +40,18 @@ type Options struct {
 	Encoding encoding.Encoding
 	// ContentType tells Lines whether the lines are JSON.
 	ContentType string
-	// Delimiter and HeaderLine are for CSV.
+	// The remaining options are for CSV.
 	Delimiter  rune
 	HeaderLine int
+	NoHeader   bool
+	Quotes     Quotes
+	// TSV is set if the file's name ends in .tsv.
+	TSV bool
 	// OnHeader, which may be nil, receives the line and the names of a CSV file's header.
 	OnHeader func(line int, names []string)
 }
+
+func (o Options) knowsHeader() bool { return o.HeaderLine != 0 || o.NoHeader }
 
 // Row is a job, or with Err the reason why a row is none.
 type Row struct {

@@ -2,7 +2,6 @@ package rows
 
 import (
 	"bytes"
-	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -110,11 +109,36 @@ func TestRows(t *testing.T) {
 		{"one column", CSV, "name\nx;y\nz\nw", Options{}, []string{`1 {"name":"x;y"}`, `2 {"name":"z"}`, `3 {"name":"w"}`}},
 		{"one column with commas", CSV, "price\n1,5\n2,5", Options{}, []string{"0 line 2: it is unclear"}},
 		{"title above one column", CSV, "Names\n\nname\nx", Options{}, []string{"0 line 1: it is unclear"}},
-		{"bad rows", CSV, "a,b\n1,\"open\n2,x\n3\n4,5\" disk\n5,x,y\na,b\n6,x\n7,\"open\n8,x\n", Options{}, []string{
+		{"bad rows", CSV, "a,b\n1,\"open\n2,\"x\"\n3\n4,5\" disk\n5,x,y\na,b\n6,x\n7,\"open\n8,x\n", Options{}, []string{
 			"1 line 2: a quoted cell", `2 {"a":"2","b":"x"}`, "3 line 4: the row has only 1", "4 line 5: a cell has a quote",
 			"5 line 6: column 3", "6 line 7: the row repeats", `7 {"a":"6","b":"x"}`, "8 line 9: a quoted cell", `9 {"a":"8","b":"x"}`,
 		}},
-		{"long row", CSV, "a,b\n1,2\n1,\"x\n" + long + "\n3,4", Options{}, []string{`1 {`, "2 line 3: a quoted cell", "3 line 4: it is larger", `4 {"a":"3","b":"4"}`}},
+		{"two delimiters", CSV, "a;b,c\nx;y,z", Options{}, []string{"0 line 1: both ',' and ';'"}},
+		{"two delimiters in .tsv", CSV, "a\tb,c,d\nx\ty,z,w", Options{TSV: true}, []string{`1 {"a":"x","b,c,d":"y,z,w"}`}},
+		{"given delimiter", CSV, "a;b,c\nx;y,z", Options{Delimiter: ';'}, []string{`1 {"a":"x","b,c":"y,z"}`}},
+		{"lists in a column", CSV, "a,b\nx,p;q;r\ny,1;2;3", Options{}, []string{`1 {"a":"x","b":"p;q;r"}`, "2 {"}},
+		{"table in a cell", CSV, "a,b\nx,\"\n\nc;d\n" + strings.Repeat("1;2\n", 20_000) + `"`, Options{}, []string{`1 {"a":"x","b":"\n\nc;d\n1;2`}},
+		{"title or one column", CSV, "tags\na;b\nc;d\ne;f", Options{}, []string{"0 line 2: it is unclear"}},
+		{"given single column", CSV, "tags\na,b\nc,d", Options{HeaderLine: 1}, []string{`1 {"tags":"a,b"}`, `2 {"tags":"c,d"}`}},
+		{"prose", CSV, "text\nHi, Al\nb\nc", Options{}, []string{`1 {"text":"Hi, Al"}`, "2 {", "3 {"}},
+		{"title above numbers", CSV, "Orders\nid;item\n1;tea\n2;rice", Options{}, []string{`1 {"id":"1","item":"tea"}`, "2 {"}},
+		{"title as wide as the table", CSV, "Prices, March\n\na,b\nx,y", Options{}, []string{"0 line 1: it is unclear"}},
+		{"long title", CSV, strings.Repeat("# note\n", 2*sampleRecords) + "a,b\nx,y", Options{}, []string{`1 {"a":"x","b":"y"}`}},
+		{"title above quoted cells", CSV, "Orders\na;b\nx;\"y;z\"", Options{}, []string{`1 {"a":"x","b":"y;z"}`}},
+		{"title above a sparse table", CSV, "List\na,b\n\"x,y\",1\nz,\nz,", Options{}, []string{`1 {"a":"x,y","b":"1"}`, `2 {"a":"z","b":""}`, "3 {"}},
+		{"ragged", CSV, "a;b;c\n1;2\n3;4", Options{}, []string{"0 line 1: ';' splits"}},
+		{"pandas", CSV, ",a\n0,x", Options{IDField: "column1"}, []string{`1 {"column1":"0","a":"x"} 0`}},
+		{"R", CSV, "\"\";\"a\"\n\"Fiat\";1,5", Options{}, []string{`1 {"column1":"Fiat","a":"1,5"}`}},
+		{"without header", CSV, "1,\n1,\n", Options{NoHeader: true}, []string{`1 {"column1":"1","column2":""}`, "2 {"}},
+		{"list of URLs", CSV, "http://a.invalid\nhttp://b.invalid", Options{}, []string{"0 line 1: it is unclear"}},
+		{"plain TSV", CSV, "a\tb\n1\t\"x\"\n2\t5\" y\n3\t\"z", Options{}, []string{`1 {"a":"1","b":"\"x\""}`, `2 {"a":"2","b":"5\" y"}`, `3 {"a":"3","b":"\"z"}`}},
+		{"plain TSV after the sample", CSV, "a\tb\n1\t5\"\n2\t\"x\"", Options{Delimiter: '\t', HeaderLine: 1}, []string{`1 {"a":"1","b":"5\""}`, "2 line 3: it is unclear whether the quotes"}},
+		{"one TSV row or two", CSV, "a\tb\n1\t\"x\n2\t5\"", Options{}, []string{"1 line 2: it is unclear whether the quotes"}},
+		{"quotes as text", CSV, "a,b\n1,\"x\"", Options{Quotes: QuotesNone}, []string{`1 {"a":"1","b":"\"x\""}`}},
+		{"broken cell with lines", CSV, "a,b\n1,x\n2,\"Hi\nyou, there\nsay \"x\"\nbye, me\"", Options{}, []string{"1 {", "2 line 3: a quoted cell"}},
+		{"broken first line of a cell", CSV, "a,b\n1,x\n2,\"say \"x\" to\nyou, there\nbye\"", Options{}, []string{"1 {", "2 line 3: a quoted cell"}},
+		{"cell with too many lines", CSV, "a,b\n1,\"" + strings.Repeat("x,y\n", maxRecordLines) + `"`, Options{}, []string{"1 line 2: a quoted cell does not end within"}},
+		{"long row", CSV, "a,b\n1,2\n1,\"x\n" + long + "\n3,4", Options{}, []string{`1 {`, "2 line 3: a quoted cell"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := describe(c.read(strings.NewReader(c.text), c.options))
@@ -134,7 +158,7 @@ func TestReadErrorEndsTheRowsAndIsReported(t *testing.T) {
 	broken := errors.New("broken")
 	for _, read := range []format{Lines, CSV} {
 		var last Row
-		for last = range read(io.MultiReader(strings.NewReader("a,b\n"+strings.Repeat("1,2\n", sampleLines)+"3,cut"), iotest.ErrReader(broken)), Options{}) {
+		for last = range read(io.MultiReader(strings.NewReader("a,b\n"+strings.Repeat("1,2\n", sampleRecords)+"3,cut"), iotest.ErrReader(broken)), Options{}) {
 			if bytes.Contains(last.Payload, []byte("cut")) {
 				t.Errorf("half a row became the job %s", last.Payload)
 			}
@@ -146,13 +170,17 @@ func TestReadErrorEndsTheRowsAndIsReported(t *testing.T) {
 }
 
 func FuzzRows(f *testing.F) {
-	for _, seed := range []string{"a,b\n1,\"2\n3\"\n", "sep=;\rT;\ra;b\r1;2", "{\"a\":1}\n[", "\xff\xfea\x00", "T\n\"a,b\n,\n1,\xe9"} {
+	for _, seed := range []string{"a,b\n1,\"2\n3\"\n", "sep=;\rT;\ra;b\r1;2", "{\"a\":1}\n[", "\xff\xfea\x00", "T\n\"a,b\n,\n1,\xe9", "\ta\n0\t5\"\n1\t\"x"} {
 		f.Add(seed, "", uint8(0))
 	}
-	f.Fuzz(func(t *testing.T, text, field string, headerLine uint8) {
+	f.Fuzz(func(t *testing.T, text, field string, flags uint8) {
+		options := Options{
+			IDField: field, HeaderLine: int(flags % 4), NoHeader: flags%8 == 4, TSV: flags&8 != 0,
+			Quotes: []Quotes{"", QuotesCSV, QuotesNone}[flags/16%3],
+		}
 		for _, read := range []format{Lines, CSV} {
 			var before Row
-			for row := range read(strings.NewReader(text), Options{IDField: field, HeaderLine: int(headerLine % 4)}) {
+			for row := range read(strings.NewReader(text), options) {
 				if row.Position > 0 && (row.Position != before.Position+1 || row.Line <= before.Line) {
 					t.Fatalf("%+v follows %+v", row, before)
 				}
@@ -161,32 +189,6 @@ func FuzzRows(f *testing.F) {
 					t.Fatalf("invalid job %+v", row)
 				}
 			}
-		}
-	})
-}
-
-func FuzzCSVReadsWhatWasWritten(f *testing.F) {
-	f.Add("a;b", "\"c\"\n,", uint8(1))
-	f.Fuzz(func(t *testing.T, a, b string, delimiter uint8) {
-		if !utf8.ValidString(a) || !utf8.ValidString(b) || strings.ContainsAny(a+b, "\r\x00\x1a\ufeff") {
-			t.Skip()
-		}
-		var text bytes.Buffer
-		writer := csv.NewWriter(&text)
-		writer.Comma = rune(",;\t"[delimiter%3])
-		if err := writer.WriteAll([][]string{{"a", "b", "c"}, {a, b, "x"}}); err != nil {
-			t.Fatal(err)
-		}
-		var got []map[string]string
-		for row := range CSV(&text, Options{}) {
-			var object map[string]string
-			if err := errors.Join(row.Err, json.Unmarshal(row.Payload, &object)); err != nil {
-				t.Fatal(err)
-			}
-			got = append(got, object)
-		}
-		if diff := cmp.Diff([]map[string]string{{"a": a, "b": b, "c": "x"}}, got); diff != "" {
-			t.Errorf("rows (-written +read):\n%s", diff)
 		}
 	})
 }

@@ -74,6 +74,8 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 	flags.StringVar(&f.encoding, "encoding", "", "the rows' `encoding`, such as windows-1252 (default: UTF-8, or as the byte order mark says)")
 	flags.StringVar(&f.delimiter, "delimiter", "", "the `character` between CSV cells, or tab (default: detected)")
 	flags.IntVar(&f.read.HeaderLine, "header-line", 0, "the `number` of the line with the CSV header (default: detected)")
+	flags.BoolVar(&f.read.NoHeader, "no-header", false, "the first CSV row is a job too; the columns are column1, column2 and so on")
+	flags.StringVar((*string)(&f.read.Quotes), "quotes", "", "the `style` of quotes: csv if they enclose cells, none if they are text (default: csv, or detected with tabs)")
 	flags.StringVar(&f.job.Key, "key", "", "the `key` of all jobs, for fairness and order")
 	flags.StringVar(&f.read.KeyField, "key-field", "", "take each job's key from this `field`")
 	flags.StringVar(&f.job.Priority, "priority", "", "high, normal or low")
@@ -105,6 +107,12 @@ func (f *submitFlags) parse(cmd *cobra.Command) (err error) {
 		return usagef("--id-field, --key-field and --encoding need --lines or --csv")
 	case !f.csv && (given("delimiter") || given("header-line")):
 		return usagef("--delimiter and --header-line need --csv")
+	case !f.csv && (f.read.NoHeader || given("quotes")):
+		return usagef("--no-header and --quotes need --csv")
+	case f.read.NoHeader && given("header-line"):
+		return usagef("--no-header and --header-line exclude each other")
+	case given("quotes") && f.read.Quotes != rows.QuotesCSV && f.read.Quotes != rows.QuotesNone:
+		return usagef("--quotes %q: give csv or none", f.read.Quotes)
 	case given("header-line") && f.read.HeaderLine < 1:
 		return usagef("--header-line counts from 1")
 	}

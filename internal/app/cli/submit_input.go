@@ -158,9 +158,12 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 	}
 	hash := sha256.New()
 	// The whole file, its first line and its first row are different jobs, and need different ids.
-	if r.flags.csv {
+	switch {
+	case r.flags.read.NoHeader:
+		hash.Write([]byte("csv without header\x00"))
+	case r.flags.csv:
 		hash.Write([]byte("csv\x00"))
-	} else if r.flags.lines {
+	case r.flags.lines:
 		hash.Write([]byte("lines\x00"))
 	}
 	if _, err = io.Copy(hash, file); err == nil {
@@ -189,6 +192,7 @@ func (r *inputReader) split(in *input, content io.Reader) iter.Seq[rows.Row] {
 	isJSONLines := extension == ".jsonl" || extension == ".ndjson"
 	switch {
 	case r.flags.csv:
+		options.TSV = extension == ".tsv"
 		options.OnHeader = func(line int, names []string) {
 			r.report.notef("%s: the header in line %d has the columns %q.", in.name(), line, names)
 		}
@@ -198,7 +202,7 @@ func (r *inputReader) split(in *input, content io.Reader) iter.Seq[rows.Row] {
 			options.ContentType = cmp.Or(options.ContentType, "application/json")
 		}
 		return rows.Lines(content, options)
-	case len(r.inputs) == 1 && (isJSONLines || extension == ".csv"):
+	case len(r.inputs) == 1 && (isJSONLines || extension == ".csv" || extension == ".tsv"):
 		r.report.notef("%s becomes one job. For a job for each row, add --csv or --lines.", in.name())
 	}
 	return slices.Values([]rows.Row{wholeFile(content)})

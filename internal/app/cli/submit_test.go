@@ -47,6 +47,24 @@ func TestSubmit(t *testing.T) {
 		s.prints("submit jobs --lines "+file, 0, `3 new, 0 known\.`)
 		s.prints("submit jobs --csv "+file, 0, `2 new, 0 known\.`)
 	})
+	step("an ambiguous file stores nothing", func() {
+		const text = "a\tb,c\nx\ty,z\n"
+		s.prints("submit jobs --csv "+s.file("two.csv", text), exitFailed, `--delimiter`, `0 new, 0 known`)
+		s.prints("submit jobs --wait --csv "+s.file("two.TSV", text), 0, `\{"a":"x","b,c":"y,z"\}`)
+		s.prints("submit jobs --no-header --csv "+s.file("two.TSV", text), 0, `2 new, 0 known`)
+		s.prints("submit jobs --csv "+s.file("tags.csv", "tags\na;b\nc;d\n"), exitFailed, `--header-line`, `0 new, 0 known`)
+	})
+	step("ids and payloads are those of the last release", func() {
+		for _, c := range []struct{ flag, text, lastID, payload string }{
+			{"--csv", "id,note\n1,\"a, \"\"b\"\"\nc\"\n", "0cc15445c7fe6487-1", `{"id":"1","note":"a, \"b\"\nc"}`},
+			{"--csv", "Prices;\r\n;\r\nitem;price\r\ntea;1,5\r\n\r\nrice;2,5\r\n", "7005da8c60d61d32-2", `{"item":"rice","price":"2,5"}`},
+			{"--csv", "Orders\nid\titem\n1\t\"tea\"\n2\trice\n", "f0e31b7049a2d619-2", `{"id":"2","item":"rice"}`},
+			{"--csv", "name\nx;y\nz\nw\n", "a89b152f097d9bb6-3", `{"name":"w"}`},
+			{"--lines", "{\"a\": 1}\n\n{\"a\": 2}\n", "def5c1b985031827-2", `{"a": 2}`},
+		} {
+			s.prints("submit jobs --wait "+c.flag+" "+s.file("golden", c.text), 0, `local\|`+c.lastID+`\n`, regexp.QuoteMeta(c.payload))
+		}
+	})
 	step("a file is not taken for the flow", func() {
 		s.prints("submit --csv "+s.file("orders.csv", "a\n1\n"), exitUsage, `name the flow first`)
 	})
@@ -118,6 +136,8 @@ func TestSubmitRefusesWrongFlagsBeforeItReads(t *testing.T) {
 		"--not-before tomorrow":   "--not-before",
 		"--csv --delimiter ab":    "one character",
 		"--csv --encoding none":   "not known",
+		"--no-header":             "need --csv",
+		"--csv --quotes single":   "csv or none",
 		"missing.csv":             "cannot read missing.csv",
 		".":                       "is a directory",
 		"- -":                     "only once",
