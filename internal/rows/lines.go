@@ -3,6 +3,7 @@ package rows
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,8 @@ type line struct {
 	number int
 	text   []byte
 	err    error
+	// endAbove is the end of the line before.
+	endAbove string
 }
 
 // lineReader splits text at LF, CRLF and CR. It never waits for the byte after a line.
@@ -33,8 +36,12 @@ type lineReader struct {
 	in     *bufio.Reader
 	unread []line
 	number int
-	// afterCR is set if the last line ended with CR, and skipping if it was too long and goes on.
-	afterCR, skipping bool
+	// end is that of the last line, and endAbove that of the one before.
+	end, endAbove string
+	// skipping is set if the last line was too long and goes on.
+	skipping bool
+	// lossy is set if U+FFFD can only be the decoder's replacement for an invalid byte.
+	lossy bool
 
 	// origin is the reader that this one is a preview of, or nil.
 	origin                         *lineReader
@@ -42,10 +49,11 @@ type lineReader struct {
 }
 
 func newLineReader(r io.Reader, fallback encoding.Encoding) *lineReader {
-	if fallback == nil {
+	if fallback == nil || fallback == unicode.UTF8 { // whose decoder would hide invalid bytes
 		fallback = encoding.Nop
 	}
-	return &lineReader{in: bufio.NewReader(transform.NewReader(r, unicode.BOMOverride(fallback.NewDecoder())))}
+	_, err := fallback.NewEncoder().String("\ufffd")
+	return &lineReader{in: bufio.NewReader(transform.NewReader(r, unicode.BOMOverride(fallback.NewDecoder()))), lossy: err != nil}
 }
 
 // preview returns a reader of the next lines that leaves them unread in r. It ends early
@@ -97,7 +105,7 @@ func (r *lineReader) decodeLine() (line, error) {
 	}
 	// Files that were joined have a byte order mark in the middle, and DOS ends a file with Ctrl-Z.
 	text = bytes.TrimSuffix(bytes.TrimPrefix(text, []byte(textenc.BOM)), []byte("\x1a"))
-	return line{number: r.number, text: text, err: checkEncoding(text)}, nil
+	return line{number: r.number, text: text, err: r.checkEncoding(text), endAbove: r.endAbove}, nil
 }
 
 // nextFilled is next for the lines that are not blank.
@@ -124,11 +132,16 @@ func (r *lineReader) readLine() (text []byte, err error) {
 		if end >= 0 {
 			part, taken = buffered[:end], end+1
 		}
-		ignored := r.skipping || r.afterCR && buffered[0] == '\n'
+		endsCRLF := r.end == "\r" && buffered[0] == '\n'
+		ignored := r.skipping || endsCRLF
 		if !ignored {
 			text = append(text, part...)
 		}
-		r.afterCR = buffered[taken-1] == '\r'
+		if endsCRLF {
+			r.end = "\r\n"
+		} else {
+			r.endAbove, r.end = cmp.Or(r.end, r.endAbove), string(buffered[len(part):taken])
+		}
 		r.skipping = r.skipping && end < 0
 		if len(text) > protocol.MaxPayloadBytes {
 			r.skipping = true
@@ -154,10 +167,12 @@ func checkIsText(first []byte) error {
 	return nil
 }
 
-func checkEncoding(text []byte) error {
+func (r *lineReader) checkEncoding(text []byte) error {
 	switch {
 	case !utf8.Valid(text):
 		return errors.New("the text is not UTF-8; name the file's encoding, as in --encoding windows-1252")
+	case r.lossy && bytes.ContainsRune(text, utf8.RuneError):
+		return errors.New("the text has a byte that its encoding does not define; check --encoding")
 	case bytes.IndexByte(text, 0) >= 0:
 		return errors.New("the text has a NUL byte; remove it")
 	}

@@ -150,7 +150,7 @@ func (r *recordReader) parse(first line, found *record) error {
 	cells, err := r.parser.Read()
 	switch {
 	case err == nil:
-		found.cells = cells
+		found.cells = restoreLineEnds(cells, r.taken)
 	case errors.Is(err, csv.ErrBareQuote):
 		found.err = errBareQuote
 	case errors.Is(err, csv.ErrQuote):
@@ -193,6 +193,22 @@ func (r *recordReader) endsInFirstLine() bool {
 		open = (open || strings.HasPrefix(part, `"`) && strings.Count(part, `"`)%2 == 1) && !strings.HasSuffix(part, `"`) || part == `"` && !open
 	}
 	return !open
+}
+
+// restoreLineEnds puts back the line ends within cells that differ from the file's own, and are
+// therefore data. The parser has seen LF for each.
+func restoreLineEnds(cells []string, lines []line) []string {
+	own := lines[0].endAbove
+	for i := 0; own != "" && len(lines) > 1 && i < len(cells); i++ {
+		parts := strings.SplitAfter(cells[i], "\n")
+		for j, l := range lines[1:len(parts)] {
+			if l.endAbove != own {
+				parts[j] = strings.TrimSuffix(parts[j], "\n") + l.endAbove
+			}
+		}
+		cells[i], lines = strings.Join(parts, ""), lines[len(parts)-1:]
+	}
+	return cells
 }
 
 // take returns a sample of the next records. An error of the file recurs when the rows are read.

@@ -78,7 +78,7 @@ func randomTable(random *rand.Rand) [][]string {
 			if row == 1 || random.IntN(8) >= repeats {
 				cell = ""
 				for range random.IntN(6) {
-					cell += pick("a", "é", "7", " ", ",", ";", "\t", "|", `"`, "\n", "\na;b\n1;2\n", "\n\tx\n\ty")
+					cell += pick("a", "é", "7", " ", ",", ";", "\t", "|", `"`, "\n", "\rb", "\na;b\n1;2\n", "\n\tx\n\ty")
 				}
 				if column == 0 && isBlank(cell) { // blank rows are skipped
 					cell += "x"

@@ -138,6 +138,9 @@ func TestRows(t *testing.T) {
 		{"broken cell with lines", CSV, "a,b\n1,x\n2,\"Hi\nyou, there\nsay \"x\"\nbye, me\"", Options{}, []string{"1 {", "2 line 3: a quoted cell"}},
 		{"broken first line of a cell", CSV, "a,b\n1,x\n2,\"say \"x\" to\nyou, there\nbye\"", Options{}, []string{"1 {", "2 line 3: a quoted cell"}},
 		{"cell with too many lines", CSV, "a,b\n1,\"" + strings.Repeat("x,y\n", maxRecordLines) + `"`, Options{}, []string{"1 line 2: a quoted cell does not end within"}},
+		{"other line ends in a cell", CSV, "a,b\n\"x\ry\",\"\r\n\n\"", Options{}, []string{`1 {"a":"x\ry","b":"\r\n\n"}`}},
+		{"wrongly named UTF-8", Lines, "\xe9", Options{Encoding: unicode.UTF8}, []string{"1 line 1: the text is not UTF-8"}},
+		{"undefined byte", Lines, "\x81", Options{Encoding: charmap.Windows1252}, []string{"1 line 1: the text has a byte"}},
 		{"long row", CSV, "a,b\n1,2\n1,\"x\n" + long + "\n3,4", Options{}, []string{`1 {`, "2 line 3: a quoted cell"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
