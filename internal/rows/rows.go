@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding"
@@ -74,12 +75,12 @@ func Lines(r io.Reader, options Options) iter.Seq[Row] {
 		for position := 1; ; position++ {
 			l, err := lines.nextFilled()
 			trimmed := bytes.TrimSpace(l.text)
-			if first && len(trimmed) > 0 && (detect || isJSON) {
-				first = false
+			if len(trimmed) > 0 && (first && detect || isJSON) {
 				isJSON = isJSON || trimmed[0] == '{' || trimmed[0] == '[' && json.Valid(trimmed)
-				if text := string(trimmed); text == "{" || text == "[" || text == "[{" {
-					err = errors.New("this JSON spans lines; put each job on one line, as `jq -c` does")
+				if first && slices.Contains([]string{"{", "[", "[{"}, string(trimmed)) || jsonContinues(trimmed, lines) {
+					err = errors.New("this JSON spans lines, so the rest of the file was not read; put each job on one line, as `jq -c` does")
 				}
+				first = false
 			}
 			if err != nil {
 				yieldEnd(yield, l.number, err)
@@ -94,6 +95,27 @@ func Lines(r io.Reader, options Options) iter.Seq[Row] {
 				return
 			}
 		}
+	}
+}
+
+// jsonContinues reports whether a line starts a JSON value that goes on in the next lines. A row
+// that was cut short can absorb one whole row, but not two.
+func jsonContinues(text []byte, lines *lineReader) bool {
+	if json.Valid(text) {
+		return false
+	}
+	for ahead, added := lines.preview(), 0; ; added++ {
+		if err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage)); !errors.Is(err, io.ErrUnexpectedEOF) {
+			return err == nil && added > 0
+		}
+		if added == 2 {
+			return true
+		}
+		l, err := ahead.nextFilled()
+		if err != nil || l.err != nil {
+			return false
+		}
+		text = slices.Concat(text, []byte("\n"), l.text)
 	}
 }
 

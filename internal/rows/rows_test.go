@@ -139,6 +139,8 @@ func TestRows(t *testing.T) {
 		{"broken first line of a cell", CSV, "a,b\n1,x\n2,\"say \"x\" to\nyou, there\nbye\"", Options{}, []string{"1 {", "2 line 3: a quoted cell"}},
 		{"cell with too many lines", CSV, "a,b\n1,\"" + strings.Repeat("x,y\n", maxRecordLines) + `"`, Options{}, []string{"1 line 2: a quoted cell does not end within"}},
 		{"other line ends in a cell", CSV, "a,b\n\"x\ry\",\"\r\n\n\"", Options{}, []string{`1 {"a":"x\ry","b":"\r\n\n"}`}},
+		{"array over lines", Lines, "[{\"a\":1},\n{\"a\":2}]", Options{}, []string{"0 line 1: this JSON spans lines"}},
+		{"later JSON over lines", Lines, "{}\n{\"a\":[\n1,\n2\n]}", Options{}, []string{"1 {}", "0 line 2: this JSON spans lines"}},
 		{"wrongly named UTF-8", Lines, "\xe9", Options{Encoding: unicode.UTF8}, []string{"1 line 1: the text is not UTF-8"}},
 		{"undefined byte", Lines, "\x81", Options{Encoding: charmap.Windows1252}, []string{"1 line 1: the text has a byte"}},
 		{"long row", CSV, "a,b\n1,2\n1,\"x\n" + long + "\n3,4", Options{}, []string{`1 {`, "2 line 3: a quoted cell"}},
