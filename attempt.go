@@ -1,6 +1,7 @@
 package workpulling
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,9 @@ var (
 
 // SetResult sets the answer of the handler whose context ctx is. If the handler succeeds and the
 // flow keeps results, it is stored with the confirmation; of an oversized one only the size is. If
-// the handler fails, the first KiB is kept with the attempt. body must not be changed afterwards.
+// the handler fails, the first KiB is kept with the attempt. It copies body.
 func SetResult(ctx context.Context, contentType string, body []byte) {
-	endpoint.AttemptOf(ctx).SetOutput(protocol.Output{ContentType: contentType, Body: body})
+	endpoint.AttemptOf(ctx).SetOutput(protocol.Output{ContentType: contentType, Body: bytes.Clone(body)})
 }
 
 // ReportProgress sets what a look-up shows of the job whose handler has ctx: a percentage from 0 to

@@ -17,8 +17,7 @@ type Job struct {
 	// Payload has at least one byte, and at most what the flow allows (1 MiB by default).
 	// A handler receives an empty one only for a CloudEvent that was submitted without data.
 	//
-	// Headers and Payload belong to the flow once the job was submitted, and are shared with the handler in the same process: nobody may
-	// change them any more.
+	// A submission copies Headers and Payload before it returns. A handler gets its own copies.
 	Payload []byte
 	// Options say when the job runs. They are not set in a Delivery, whose Headers have them.
 	Options JobOptions

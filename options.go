@@ -42,10 +42,10 @@ const (
 	PriorityLow    Priority = "low"
 )
 
-// addTo returns the headers with the options, without changing the caller's map.
+// addTo returns a copy of the headers with the options.
 func (o JobOptions) addTo(headers map[string]string) map[string]string {
 	if o == (JobOptions{}) {
-		return headers
+		return maps.Clone(headers)
 	}
 	all := make(map[string]string, len(headers)+2)
 	maps.Copy(all, headers)

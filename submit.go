@@ -1,6 +1,7 @@
 package workpulling
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -219,8 +220,9 @@ type Result struct {
 	Err     error
 }
 
+// submission copies the job, because the endpoint keeps it after the call has returned.
 func (s *submitter) submission(ctx context.Context, job Job, reply endpoint.Reply) endpoint.Submission {
-	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: job.Payload}
+	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: bytes.Clone(job.Payload)}
 	if s.tracer != nil {
 		traced := tracedReply{next: reply}
 		wire, traced.span = s.tracer.Submit(ctx, wire)

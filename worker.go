@@ -1,9 +1,11 @@
 package workpulling
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"time"
 
@@ -42,10 +44,11 @@ type Delivery struct {
 	Checkpoint []byte
 }
 
+// deliveryOf copies the job, so that a handler cannot change what a later attempt receives.
 func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
-		Job:  Job{ID: d.Job.MessageID, Headers: d.Job.Headers, Payload: d.Job.Data()},
-		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: d.Job.Checkpoint,
+		Job:  Job{ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: bytes.Clone(d.Job.Data())},
+		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
 	}
 }
 

@@ -71,7 +71,7 @@ type SubmitCounts struct {
 // an error, jobs without a receipt may or may not be stored, and submitting them again is safe.
 //
 // Submit reads ahead in jobs on another goroutine, and copies each Submission before it asks for the
-// next. After an error it returns without waiting for a sequence that is blocked.
+// next. After an error it leaves a blocked sequence behind, and reads nothing that it yields later.
 func (f *Flow) Submit(ctx context.Context, jobs iter.Seq[Submission], options SubmitOptions) (SubmitCounts, error) {
 	source, err := options.Source, f.checkName()
 	if source == "" && err == nil {
@@ -89,6 +89,8 @@ func (f *Flow) Submit(ctx context.Context, jobs iter.Seq[Submission], options Su
 	encoded := make(chan *line, chunkLines)
 	go s.encode(ctx, jobs, source, encoded)
 	err = s.run(ctx, encoded)
+	cancel()
+	s.awaitEncoder(encoded)
 	return s.counts, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -24,6 +25,8 @@ const (
 	readAheadBytes = 8 << 20
 	// slowAnswer is how long Submit waits for an answer before it tells OnWait.
 	slowAnswer = 3 * time.Second
+	// blockedAfter is how long a failed Submit waits for its sequence to return.
+	blockedAfter = 250 * time.Millisecond
 )
 
 // line is a job on its way to its receipt.
@@ -56,6 +59,9 @@ type submitter struct {
 	counts  SubmitCounts
 	// reached is set once a producer has answered.
 	reached bool
+
+	mu       sync.Mutex // held while encode reads a payload
+	returned bool       // the payloads are the caller's again
 }
 
 // encode runs on a goroutine of its own, and closes out.
@@ -63,13 +69,34 @@ func (s *submitter) encode(ctx context.Context, jobs iter.Seq[Submission], sourc
 	defer close(out)
 	index := 0
 	for job := range jobs {
+		s.mu.Lock()
+		if s.returned {
+			s.mu.Unlock()
+			return
+		}
 		l := newLine(index, source, job)
+		s.mu.Unlock()
 		if index++; s.memory.Acquire(ctx, l.weight()) != nil {
 			return
 		}
 		select {
 		case out <- l:
 		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitEncoder returns when encode, whose context has ended, can no longer read a payload.
+func (s *submitter) awaitEncoder(encoded <-chan *line) {
+	s.mu.Lock()
+	s.returned = true
+	s.mu.Unlock()
+	blocked := time.After(blockedAfter)
+	for open := true; open; {
+		select {
+		case _, open = <-encoded:
+		case <-blocked:
 			return
 		}
 	}
