@@ -64,6 +64,7 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if options.MaxPending <= 0 {
 		options.MaxPending = 1024
 	}
+	options.CreditWait = durationOr(options.CreditWait, 30*time.Second)
 	if options.Logger.GetSink() == nil {
 		options.Logger = logr.Discard()
 	}

@@ -35,7 +35,7 @@ func (o *WorkerOptions) fromPod(place runtimeconfig.Place) error {
 	for _, flow := range document.AllFlows() {
 		o.Flows = append(o.Flows, Flow{Name: flow.Name, Address: flow.ProducerAddress, ServerName: flow.ProducerHost})
 	}
-	if o.Window == 0 {
+	if o.Window == 0 && o.Concurrency <= document.Window {
 		o.Window = document.Window
 	}
 	if o.Concurrency == 0 {

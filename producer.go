@@ -61,9 +61,11 @@ type ProducerOptions struct {
 	// MaxAttempts is how many attempts a job has before it is a dead letter (20; below zero without end).
 	MaxAttempts int
 	// BackoffInitial and BackoffMax bound the growing wait after a failed attempt (1 s, 5 min).
+	// If only one is set, the default of the other gives way to it.
 	BackoffInitial, BackoffMax time.Duration
 	// Heartbeat is how often workers and producer tell each other that they live, Deadline the silence after which a worker is lost and its
-	// jobs go to others (2 s, 10 s).
+	// jobs go to others (2 s, 10 s). A Heartbeat above 5 s or a Deadline below 4 s, set alone, moves
+	// the other to a ratio of 1 to 5. Heartbeat is at least 1 ms, and Deadline must be longer.
 	Heartbeat, Deadline time.Duration
 	// StopGrace is how long Run goes on, at most, when its context has ended, to let running handlers confirm (5 s).
 	StopGrace time.Duration
@@ -105,6 +107,10 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if err := options.checkJobOptions(); err != nil {
 		return nil, err
 	}
+	config, err := options.config()
+	if err != nil {
+		return nil, err
+	}
 	if err := options.makeIdentity(); err != nil {
 		return nil, err
 	}
@@ -120,7 +126,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		return nil, errors.Join(err, opened.Close())
 	}
 	p.endpoint = endpoint.NewProducer(endpoint.ProducerOptions{
-		Config: options.config(), Queue: opened, Owner: p.Address(), Log: options.Logger,
+		Config: config, Queue: opened, Owner: p.Address(), Log: options.Logger,
 		Intake:  delivery.SetIntake{Open: true, Dispatch: true},
 		Credits: options.MaxPending, CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnFailed:       func(f delivery.Failed) { p.failed <- f },
@@ -149,50 +155,13 @@ func (o *ProducerOptions) setDefaults() {
 	if o.MaxPending <= 0 {
 		o.MaxPending = endpoint.DefaultCredits
 	}
-	if o.CreditWait <= 0 {
-		o.CreditWait = 5 * time.Second
-	}
+	o.CreditWait = durationOr(o.CreditWait, 5*time.Second)
 	if o.DeduplicationWindow <= 0 {
 		o.DeduplicationWindow = 10 * time.Minute
 	}
 	if o.Logger.GetSink() == nil {
 		o.Logger = logr.Discard()
 	}
-}
-
-func (o ProducerOptions) config() delivery.ControllerConfig {
-	config := delivery.DefaultControllerConfig()
-	config.DeliveryConfirmation = true
-	if o.Dispatch != "" {
-		config.Dispatch = o.Dispatch
-	}
-	if o.BacklogJobs > 0 {
-		config.BacklogJobs = o.BacklogJobs
-	}
-	if o.BacklogBytes > 0 {
-		config.BacklogBytes = o.BacklogBytes
-	}
-	if o.MaxPayloadBytes > 0 {
-		config.MaxPayloadBytes = o.MaxPayloadBytes
-	}
-	if o.MaxAttempts != 0 {
-		config.MaxAttempts = max(o.MaxAttempts, 0)
-	}
-	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
-	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
-	config.MaxResultBytes = o.Results.maxResult()
-	for _, d := range []struct {
-		into  *time.Duration
-		value time.Duration
-	}{
-		{&config.BackoffInitial, o.BackoffInitial}, {&config.BackoffMax, o.BackoffMax},
-		{&config.Heartbeat, o.Heartbeat}, {&config.Deadline, o.Deadline},
-	} {
-		if d.value > 0 {
-			*d.into = d.value
-		}
-	}
-	return config
 }
 
 // makeIdentity sees to it that nothing listens without one.

@@ -74,7 +74,8 @@ type WorkerOptions struct {
 	Identity Identity
 	// Concurrency is the most handlers at a time, of all flows together (1).
 	Concurrency int
-	// Window is the most jobs that the worker holds of each flow, begun or not (50; 1…10,000).
+	// Window is the most jobs that the worker holds of each flow, begun or not (50, or twice a
+	// Concurrency above 50; at most 10,000). It also bounds the handlers of that flow.
 	Window int
 	// HandlerTimeout ends an attempt (5 min; below zero for never).
 	HandlerTimeout time.Duration
@@ -128,8 +129,13 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
+	config := options.config()
+	if held := len(sources) * config.Window; held < options.Concurrency {
+		options.Logger.Info("Window keeps the worker below its Concurrency; raise Window or add workers",
+			"concurrency", options.Concurrency, "maxHandlers", held)
+	}
 	w.endpoint = endpoint.NewWorker(endpoint.WorkerOptions{
-		Config:      options.config(),
+		Config:      config,
 		Incarnation: protocol.Incarnation{PodUID: options.Identity.Name, BootNonce: endpoint.CryptoRandom{}.ID()},
 		Flows:       sources,
 		Log:         options.Logger,
@@ -161,6 +167,9 @@ func (o *WorkerOptions) complete(place runtimeconfig.Place) error {
 	if o.Identity.Name == "" {
 		o.Identity.Name = madeUpName()
 	}
+	if err := protocol.CheckID("Identity.Name", o.Identity.Name); err != nil {
+		return fmt.Errorf("workpulling: %w", err)
+	}
 	if o.DrainTimeout <= 0 {
 		o.DrainTimeout = 20 * time.Second
 	}
@@ -168,20 +177,6 @@ func (o *WorkerOptions) complete(place runtimeconfig.Place) error {
 		o.Logger = logr.Discard()
 	}
 	return nil
-}
-
-func (o *WorkerOptions) config() delivery.ConsumerConfig {
-	config := delivery.DefaultConsumerConfig()
-	if o.Concurrency > 0 {
-		config.Concurrency = o.Concurrency
-	}
-	if o.Window > 0 {
-		config.Window = o.Window
-	}
-	if o.HandlerTimeout != 0 {
-		config.HandlerTimeout = max(o.HandlerTimeout, 0)
-	}
-	return config
 }
 
 // sources are the flows with a way to each.

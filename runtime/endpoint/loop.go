@@ -33,6 +33,12 @@ type machine interface {
 	heartbeat() time.Duration
 }
 
+// pauseThreshold returns the gap above which a process counts as paused. A pause restarts all
+// deadlines, so with a short heartbeat alone, ordinary delays would keep a dead peer alive.
+func pauseThreshold(heartbeat, deadline time.Duration) time.Duration {
+	return max(heartbeat, min(deadline/5, time.Second), minSleep)
+}
+
 // loop runs closures one at a time and keeps a machine's timers. Who brings a closure to a machine that nobody drives may drive it
 // itself: that saves the hand-over to another goroutine, which costs more than most steps do. Order holds all the same, for everything goes
 // through one queue.

@@ -280,7 +280,9 @@ func (p *Producer) QueueAnswers() {
 	p.loop.post(func() { p.step(delivery.QueueAnswers{}) })
 }
 
-func (p *Producer) heartbeat() time.Duration { return max(p.config.Heartbeat, time.Millisecond) }
+func (p *Producer) heartbeat() time.Duration {
+	return pauseThreshold(p.config.Heartbeat, p.config.Deadline)
+}
 
 func (p *Producer) deadline() (delivery.Now, bool) {
 	if p.controller == nil || p.failure != nil {

@@ -154,7 +154,7 @@ func (l *link) refused(a delivery.DeliveryRefused) {
 
 func (l *link) received(id delivery.ConnID, message protocol.ToWorker) {
 	if ack, ok := message.(protocol.RegistrationAck); ok && ack.Heartbeat > 0 {
-		l.beat = ack.Heartbeat
+		l.beat = pauseThreshold(ack.Heartbeat, ack.Deadline)
 		l.worker.beat = l.worker.shortestBeat()
 	}
 	l.worker.step(delivery.FromController{Conn: id, Message: message})
