@@ -44,6 +44,7 @@ type ClientOptions struct {
 type Client struct {
 	submitter
 	jobClient
+	life     *lifecycle
 	endpoint *endpoint.Client
 }
 
@@ -74,10 +75,11 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: confirmations(options.OnConfirmed),
 	})}
-	c.jobClient = jobClient{jobs.Dial(peer)}
+	c.life = &lifecycle{startWait: options.CreditWait}
+	c.jobClient = jobClient{jobs: jobs.Dial(peer)}
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
-		tracer: tracing.New(options.TracerProvider, flow.Name),
+		tracer: tracing.New(options.TracerProvider, flow.Name), life: c.life,
 	}
 	return c, nil
 }
@@ -90,5 +92,10 @@ func confirmations(tell func(string, int64)) func(protocol.DeliveryConfirmed) {
 }
 
 // Run connects and works until ctx ends. Then it takes no more jobs, waits up to StopGrace for answers that are under way, and answers
-// ErrUnavailable to the rest. It returns nil.
-func (c *Client) Run(ctx context.Context) error { return c.endpoint.Run(ctx) }
+// ErrUnavailable to the rest. It returns nil, and a second Run an error.
+func (c *Client) Run(ctx context.Context) error {
+	if err := c.life.start(); err != nil {
+		return err
+	}
+	return c.endpoint.Run(ctx)
+}

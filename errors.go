@@ -114,7 +114,7 @@ func translated(err error) error {
 // callError is translated for an operation on stored jobs.
 func callError(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+		return interrupted(ctx)
 	}
 	if e, ok := errors.AsType[*jobs.Error](err); ok {
 		switch e.Problem {

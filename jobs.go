@@ -14,7 +14,10 @@ import (
 // jobClient has the operations on stored jobs that Producer and Client have in common. Besides the
 // errors that each method names, all can return ErrUnavailable, ErrUnsupported, ErrInvalid and, in a
 // Client, ErrForbidden. Those that take an ID can return ErrUnknown.
-type jobClient struct{ jobs pb.JobsClient }
+type jobClient struct {
+	jobs pb.JobsClient
+	life *lifecycle // nil in a Client
+}
 
 // Capabilities returns the optional features of the producer and its queue, such as "scheduling".
 func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
@@ -24,6 +27,8 @@ func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
 
 // Lookup describes a job. A finished one is known until the deduplication window has passed.
 func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.GetJob(ctx, &pb.GetJobRequest{MessageId: id})
 	return jobStatusOf(response), callError(ctx, err)
 }
@@ -51,6 +56,8 @@ func (c jobClient) ListKeys(ctx context.Context, limit int) ([]KeyStatus, error)
 
 // ReadJob returns an unfinished job or a dead letter with its payload, and otherwise ErrFinished.
 func (c jobClient) ReadJob(ctx context.Context, id string) (Job, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.GetPayload(ctx, &pb.GetPayloadRequest{MessageId: id})
 	if err != nil {
 		return Job{}, callError(ctx, err)
@@ -75,6 +82,8 @@ func (c jobClient) WaitResult(ctx context.Context, id string) (Output, error) {
 }
 
 func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (Output, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.GetResult(ctx, &pb.GetResultRequest{MessageId: id, Wait: durationpb.New(wait)})
 	return outputOf(response), callError(ctx, err)
 }
@@ -82,6 +91,8 @@ func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (O
 // Cancel cancels a job, and returns when the request is durable. It can be repeated, and returns
 // ErrFinished if the job had ended in another way. The reason is for the audit trail.
 func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: reason})
 	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
 }
@@ -97,6 +108,8 @@ func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason stri
 
 // RunNow ends a job's delay or back-off, or returns ErrFinished. Keys and limits still apply.
 func (c jobClient) RunNow(ctx context.Context, id, reason string) error {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	_, err := c.jobs.RunJob(ctx, &pb.RunJobRequest{MessageId: id, Reason: reason})
 	return callError(ctx, err)
 }

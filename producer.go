@@ -90,6 +90,7 @@ type ProducerOptions struct {
 type Producer struct {
 	submitter
 	jobClient
+	life     *lifecycle
 	options  ProducerOptions
 	queue    queue.WorkQueue
 	endpoint *endpoint.Producer
@@ -114,7 +115,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if err := options.makeIdentity(); err != nil {
 		return nil, err
 	}
-	p := &Producer{options: options, failed: make(chan delivery.Failed, 1)}
+	p := &Producer{life: &lifecycle{startWait: options.CreditWait}, options: options, failed: make(chan delivery.Failed, 1)}
 	ctx, cancel := context.WithTimeout(context.Background(), options.OpenTimeout)
 	defer cancel()
 	opened, err := options.Queue(ctx, options.Flow, options.DeduplicationWindow)
@@ -133,10 +134,10 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		Authenticator:  options.Authenticator,
 		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
-	p.jobClient = jobClient{p.jobServer(jobs.AsAdministrator("the producer's program")).Client()}
+	p.jobClient = jobClient{p.jobServer(jobs.AsAdministrator("the producer's program")).Client(), p.life}
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
-		tracer: tracing.New(options.TracerProvider, options.Flow),
+		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life,
 	}
 	return p, nil
 }
@@ -208,8 +209,11 @@ const closingTime = 2 * time.Second
 
 // Run works until ctx ends, and then stops in order: no new jobs, running handlers may confirm for StopGrace, what was written is durable, the
 // queue is closed; it returns nil. It returns a *FailedError where the queue failed for good: another producer has taken it, or its
-// data are damaged.
+// data are damaged. A second Run returns an error.
 func (p *Producer) Run(ctx context.Context) error {
+	if err := p.life.start(); err != nil {
+		return err
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	served, ended := make(chan error, 1), make(chan struct{})
@@ -248,9 +252,11 @@ func (p *Producer) Run(ctx context.Context) error {
 // WaitConfirmed returns nil when a handler has confirmed the job and that is as durable as the queue, or a *DeadLetterError or ErrCancelled. ErrUnknown: it was
 // settled so long ago that it is forgotten. ErrUnavailable: this producer ended first; the job is stored all the same.
 func (p *Producer) WaitConfirmed(ctx context.Context, receipt Receipt) error {
+	ctx, release := p.life.bound(ctx)
+	defer release()
 	settled, err := p.endpoint.Wait(ctx, queue.JobRef{MessageID: receipt.ID, StoreSeq: receipt.Sequence})
 	if err != nil {
-		return translated(err)
+		return orNotStarted(ctx, translated(err))
 	}
 	if settled.Cancelled {
 		return ErrCancelled
@@ -277,9 +283,11 @@ type ProducerStats struct {
 
 // Stats returns a snapshot; ErrUnavailable after Run has ended.
 func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
+	ctx, release := p.life.bound(ctx)
+	defer release()
 	s, err := p.endpoint.Stats(ctx)
 	if err != nil {
-		return ProducerStats{}, translated(err)
+		return ProducerStats{}, orNotStarted(ctx, translated(err))
 	}
 	return ProducerStats{
 		Backlog: s.BacklogJobs + s.DelayedJobs, InFlight: s.InFlight, DeadLetters: s.DeadLetters, Workers: len(s.Bindings),

@@ -3,7 +3,6 @@ package workpulling
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"sync"
 
 	"golang.org/x/sync/semaphore"
@@ -72,6 +71,8 @@ func (p *Pending) Done() <-chan struct{} {
 
 // Wait returns the answer, as Submit does. It may be called again.
 func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
+	ctx, release := p.from.life.bound(ctx)
+	defer release()
 	p.mu.Lock()
 	answered := p.answered
 	p.mu.Unlock()
@@ -84,7 +85,7 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.answered { // an answer beats the end of patience
-		return Receipt{}, fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+		return Receipt{}, interrupted(ctx)
 	}
 	return p.receipt, p.err
 }
@@ -130,6 +131,7 @@ type submitter struct {
 		Push(entry endpoint.Submission)
 		PushAll(entries []endpoint.Submission)
 	}
+	life   *lifecycle
 	slots  *semaphore.Weighted
 	manual bool
 	tracer *tracing.Tracer // nil without tracing
@@ -138,6 +140,8 @@ type submitter struct {
 // Submit stores one job and returns when it is stored, under the same ID at most once. Its errors wrap ErrUnavailable, ErrSuspended,
 // ErrConflict, ErrInvalid or ErrUnsupported, or are a *BackPressureError. When ctx ends first, that is ErrUnavailable too: the job may or may not be stored.
 func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
+	ctx, release := s.life.bound(ctx)
+	defer release()
 	if err := s.acquire(ctx); err != nil {
 		return Receipt{}, err
 	}
@@ -153,6 +157,8 @@ func (s *submitter) Submit(ctx context.Context, job Job) (Receipt, error) {
 // SubmitAsync hands a job over and returns at once, or as soon as fewer than MaxPending are without an answer; ctx bounds that wait alone. Jobs
 // that one goroutine submits are stored in that order, as long as no connection breaks and no job waits for credit in vain.
 func (s *submitter) SubmitAsync(ctx context.Context, job Job) (*Pending, error) {
+	ctx, release := s.life.bound(ctx)
+	defer release()
 	if err := s.acquire(ctx); err != nil {
 		return nil, err
 	}
@@ -164,13 +170,15 @@ func (s *submitter) SubmitAsync(ctx context.Context, job Job) (*Pending, error) 
 // acquire waits for one of MaxPending places.
 func (s *submitter) acquire(ctx context.Context) error {
 	if err := s.slots.Acquire(ctx, 1); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return interrupted(ctx)
 	}
 	return nil
 }
 
 // SubmitBatch stores jobs, each on its own merits, and returns the answers in their order.
 func (s *submitter) SubmitBatch(ctx context.Context, jobs ...Job) []Result {
+	ctx, release := s.life.bound(ctx)
+	defer release()
 	results := make([]Result, len(jobs))
 	pending := make([]Pending, len(jobs))
 	handed := s.handOver(ctx, jobs, pending, results)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -79,7 +80,7 @@ type WorkerOptions struct {
 	Window int
 	// HandlerTimeout ends an attempt (5 min; below zero for never).
 	HandlerTimeout time.Duration
-	// DrainTimeout is how long Run goes on, at most, when its context has ended (20 s).
+	// DrainTimeout is how long handlers may go on when the context of Run has ended (20 s).
 	DrainTimeout time.Duration
 	// Logger hears of connections and panics; the zero value is silent.
 	Logger logr.Logger
@@ -105,6 +106,8 @@ type Worker struct {
 	options  WorkerOptions
 	handler  Handler
 	endpoint *endpoint.Worker
+	life     *lifecycle
+	ended    atomic.Bool
 }
 
 // RunWorker is NewWorker and Run in one.
@@ -124,7 +127,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 	if err := options.complete(runtimeconfig.Place{}); err != nil {
 		return nil, err
 	}
-	w := &Worker{options: options, handler: handler}
+	w := &Worker{options: options, handler: handler, life: &lifecycle{}}
 	sources, err := w.sources()
 	if err != nil {
 		return nil, err
@@ -212,7 +215,12 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 
 // Run pulls jobs until ctx ends. Then it asks for no more, gives back what has not begun, and lets running handlers finish for up to
 // DrainTimeout; after that their contexts end too, it waits for them to return, and returns ErrNotDrained.
+// A second Run returns an error.
 func (w *Worker) Run(ctx context.Context) error {
+	if err := w.life.start(); err != nil {
+		return err
+	}
+	defer w.ended.Store(true)
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended := make(chan struct{})
@@ -250,7 +258,13 @@ type WorkerStats struct {
 
 // Stats returns a snapshot.
 func (w *Worker) Stats() WorkerStats {
-	s := w.endpoint.Status()
+	var s delivery.ConsumerStatus
+	if w.life.started.Load() {
+		s = w.endpoint.Status()
+	}
+	if w.ended.Load() {
+		s.Registered, s.Running, s.Buffered = false, 0, 0
+	}
 	return WorkerStats{
 		Registered: s.Registered, Running: s.Running, Held: s.Buffered,
 		Started: s.Started, Confirmed: s.Confirmed, Failed: s.Nacked + s.Abandoned, Refusal: s.LastRefusal,

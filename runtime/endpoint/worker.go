@@ -176,11 +176,13 @@ func (w *Worker) Run(ctx context.Context) error {
 	for _, l := range w.links {
 		background.Go(func() { l.connect(ctx) })
 	}
-	w.loop.run(ctx, w, func() bool { return true })
+	w.loop.run(ctx, w, func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.status = w.group.Status(w.loop.now()) // before Status can find the loop ended
+		return true
+	})
 	cancel()
-	w.mu.Lock()
-	w.status = w.group.Status(w.loop.now())
-	w.mu.Unlock()
 	background.Wait()
 	w.dismiss()
 	w.handlers.Wait()
