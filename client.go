@@ -31,7 +31,8 @@ type ClientOptions struct {
 	// StopGrace is how long Run goes on, at most, when its context has ended, for answers that are under way (5 s).
 	StopGrace time.Duration
 	// OnConfirmed, where it is set, is told that a job of the flow is confirmed, whoever submitted it: best effort, and from a flow in
-	// Kubernetes only where it has deliveryConfirmation. It must be quick, for the client does nothing else meanwhile.
+	// Kubernetes only where it has deliveryConfirmation. Calls come one at a time, and may use the
+	// client. A panic in it is logged.
 	OnConfirmed func(id string, sequence int64)
 	// Logger hears of connections; the zero value is silent.
 	Logger logr.Logger
@@ -44,8 +45,9 @@ type ClientOptions struct {
 type Client struct {
 	submitter
 	jobClient
-	life     *lifecycle
-	endpoint *endpoint.Client
+	life          *lifecycle
+	endpoint      *endpoint.Client
+	confirmations *confirmations // nil without OnConfirmed
 }
 
 // Dial returns a client of a flow's producer, which connects with Run and goes on trying until that ends: an address where nobody listens is
@@ -69,13 +71,18 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if options.Logger.GetSink() == nil {
 		options.Logger = logr.Discard()
 	}
-	c := &Client{endpoint: endpoint.NewClient(endpoint.ClientOptions{
+	c := &Client{life: &lifecycle{startWait: options.CreditWait}}
+	var onConfirmed func(protocol.DeliveryConfirmed)
+	if options.OnConfirmed != nil {
+		c.confirmations = newConfirmations(options.OnConfirmed, options.Logger)
+		onConfirmed = c.confirmations.add
+	}
+	c.endpoint = endpoint.NewClient(endpoint.ClientOptions{
 		Dial:       endpoint.DialProducerPeer(func() transport.Peer { return peer }),
 		Log:        options.Logger.WithValues("flow", flow.Name),
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
-		OnConfirmed: confirmations(options.OnConfirmed),
-	})}
-	c.life = &lifecycle{startWait: options.CreditWait}
+		OnConfirmed: onConfirmed,
+	})
 	c.jobClient = jobClient{jobs: jobs.Dial(peer)}
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
@@ -84,18 +91,15 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-func confirmations(tell func(string, int64)) func(protocol.DeliveryConfirmed) {
-	if tell == nil {
-		return nil
-	}
-	return func(c protocol.DeliveryConfirmed) { tell(c.MessageID, c.StoreSeq) }
-}
-
 // Run connects and works until ctx ends. Then it takes no more jobs, waits up to StopGrace for answers that are under way, and answers
 // ErrUnavailable to the rest. It returns nil, and a second Run an error.
 func (c *Client) Run(ctx context.Context) error {
 	if err := c.life.start(); err != nil {
 		return err
+	}
+	if c.confirmations != nil {
+		stop := c.confirmations.start()
+		defer stop()
 	}
 	return c.endpoint.Run(ctx)
 }

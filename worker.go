@@ -85,6 +85,7 @@ type WorkerOptions struct {
 	// Logger hears of connections and panics; the zero value is silent.
 	Logger logr.Logger
 	// Observe, where it is set, is called after each attempt, on the goroutine of its handler: the place for metrics.
+	// Its time counts against HandlerTimeout. A panic in it is logged, and does not affect the job.
 	Observe func(Attempt)
 	// TracerProvider records each job's wait and attempts; nil for none. The handler's context then
 	// holds the attempt's span.
@@ -96,7 +97,8 @@ type Attempt struct {
 	Flow, ID string
 	// Number counts the tries of the job, from 1.
 	Number int
-	// Outcome is confirmed, nacked, rejected or delayed: fit for a label.
+	// Outcome is confirmed, nacked, rejected or delayed, or abandoned if the handler returned after
+	// HandlerTimeout or DrainTimeout. It is fit for a label.
 	Outcome string
 	Took    time.Duration
 }
@@ -274,15 +276,21 @@ func (w *Worker) Stats() WorkerStats {
 // handlerOf is the handler for one flow's deliveries.
 func (w *Worker) handlerOf(flow string) endpoint.Handler {
 	return endpoint.HandlerFunc(func(ctx context.Context, d protocol.Delivery) endpoint.Result {
-		if w.options.Observe == nil {
-			return w.handle(ctx, flow, d)
+		outcome := protocol.Nacked // stands if the handler ends its goroutine
+		if w.options.Observe != nil {
+			began := time.Now() //nolint:forbidigo // a measurement, no decision
+			defer func() {
+				callHook(w.options.Logger, "Observe", w.options.Observe, Attempt{
+					Flow: flow, ID: d.Job.MessageID, Number: d.Attempt, Outcome: outcome.String(),
+					Took: time.Since(began), //nolint:forbidigo // a measurement, no decision
+				})
+			}()
 		}
-		began := time.Now() //nolint:forbidigo // a measurement, no decision
 		result := w.handle(ctx, flow, d)
-		w.options.Observe(Attempt{
-			Flow: flow, ID: d.Job.MessageID, Number: d.Attempt, Outcome: result.Outcome.String(),
-			Took: time.Since(began), //nolint:forbidigo // a measurement, no decision
-		})
+		if ctx.Err() != nil && endpoint.AfterCancel(ctx).Err() != nil { // past its timeout or the drain
+			result.Outcome = protocol.Abandoned
+		}
+		outcome = result.Outcome
 		return result
 	})
 }
@@ -290,9 +298,9 @@ func (w *Worker) handlerOf(flow string) endpoint.Handler {
 func (w *Worker) handle(ctx context.Context, flow string, d protocol.Delivery) (result endpoint.Result) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			w.options.Logger.Error(fmt.Errorf("handler panicked: %v", cause), "The attempt counts as failed",
-				"flow", flow, "id", d.Job.MessageID, "stack", string(debug.Stack()))
-			result = endpoint.Result{Outcome: protocol.Nacked, Reason: "handler panicked"}
+			err := fmt.Errorf("handler panicked: %v", cause)
+			w.options.Logger.Error(err, "The attempt counts as failed", "flow", flow, "id", d.Job.MessageID, "stack", string(debug.Stack()))
+			result = resultOf(err)
 		}
 	}()
 	return resultOf(w.handler(ctx, deliveryOf(flow, d)))

@@ -388,8 +388,9 @@ func (w *Worker) handled(r *runner) {
 func (w *Worker) handle(ctx context.Context, handler Handler, d *protocol.Delivery) (result Result) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			w.log.Error(fmt.Errorf("handler panicked: %v", cause), "the attempt counts as failed", "messageID", d.Job.MessageID)
-			result = Result{Outcome: protocol.Nacked, Reason: "handler panicked"}
+			err := fmt.Errorf("handler panicked: %v", cause)
+			w.log.Error(err, "the attempt counts as failed", "messageID", d.Job.MessageID)
+			result = Result{Outcome: protocol.Nacked, Reason: protocol.ClipReason(err.Error())}
 		}
 		result.Outcome = outcomeOf(result)
 	}()
