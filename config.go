@@ -30,6 +30,7 @@ func durationOr(option, otherwise time.Duration) time.Duration {
 func (o ProducerOptions) config() (delivery.ControllerConfig, error) {
 	config := delivery.DefaultControllerConfig()
 	config.DeliveryConfirmation = true
+	config.LastSlotAfter = 5 * time.Second
 	config.Dispatch = cmp.Or(o.Dispatch, config.Dispatch)
 	if o.BacklogJobs > 0 {
 		config.BacklogJobs = o.BacklogJobs

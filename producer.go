@@ -279,6 +279,8 @@ type ProducerStats struct {
 	Accepted, Confirmed, Redelivered uint64
 	// QueueError is why the queue does not work now, for people; "" while it does.
 	QueueError string
+	// Stall is why stored jobs do not move, such as handlers that ignore their timeout; "" otherwise.
+	Stall string
 }
 
 // Stats returns a snapshot; ErrUnavailable after Run has ended.
@@ -291,6 +293,6 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	}
 	return ProducerStats{
 		Backlog: s.BacklogJobs + s.DelayedJobs, InFlight: s.InFlight, DeadLetters: s.DeadLetters, Workers: len(s.Bindings),
-		Accepted: s.Accepted, Confirmed: s.Confirmed, Redelivered: s.Redelivered, QueueError: s.QueueMessage,
+		Accepted: s.Accepted, Confirmed: s.Confirmed, Redelivered: s.Redelivered, QueueError: s.QueueMessage, Stall: s.Stall,
 	}, nil
 }

@@ -64,6 +64,9 @@ type ControllerConfig struct {
 	MaxResultBytes int
 	// Callbacks stores a queue.Callback with each outcome (off).
 	Callbacks bool
+	// LastSlotAfter lets a job whose abandoned try still runs take the last slot of an idle flow, once
+	// no job was dispatched for this long (0 = never). It is for workers that nothing restarts.
+	LastSlotAfter time.Duration
 }
 
 // DefaultControllerConfig returns the defaults stated at the fields.

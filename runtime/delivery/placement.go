@@ -120,9 +120,15 @@ func (d *dispatcher) mayHang(b *binding, j *job) bool {
 	if held >= maxHungWorkers {
 		return false
 	}
-	return b.reported.Total-b.reported.Hung > 1 || slices.ContainsFunc(d.roster.ring, func(other *binding) bool {
+	return b.reported.Total-b.reported.Hung > 1 || d.sparesLastSlot() || slices.ContainsFunc(d.roster.ring, func(other *binding) bool {
 		return other != b && other.open() && !holds(other)
 	})
+}
+
+// sparesLastSlot reports whether no job needs a worker, apart from the one that is being placed.
+func (d *dispatcher) sparesLastSlot() bool {
+	return d.cfg.LastSlotAfter > 0 && d.now-d.lastStart >= d.cfg.LastSlotAfter &&
+		d.bindings.inFlight == 0 && d.jobs.backlog.Counts().Runnable <= 1
 }
 
 func (p *pod) hasHungHandler() bool { return p.binding != nil && p.binding.reported.Hung > 0 }
