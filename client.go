@@ -3,11 +3,13 @@ package workpulling
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/workpulling/workpulling/internal/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -26,7 +28,8 @@ type ClientOptions struct {
 	MaxPending int
 	// CreditWait is how long a submission waits for a connection and for credit before it is refused (30 s).
 	CreditWait time.Duration
-	// ManualAcknowledge makes every Receipt wait for Acknowledge, see ProducerOptions. An unacknowledged receipt takes a credit.
+	// ManualAcknowledge makes every Receipt wait for Acknowledge, see ProducerOptions. At most 256
+	// can be unacknowledged.
 	ManualAcknowledge bool
 	// StopGrace is how long Run goes on, at most, when its context has ended, for answers that are under way (5 s).
 	StopGrace time.Duration
@@ -87,6 +90,7 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, flow.Name), life: c.life,
+		maxReceipts: maxClientReceipts, batchTurn: semaphore.NewWeighted(1),
 	}
 	return c, nil
 }
@@ -100,6 +104,9 @@ func (c *Client) Run(ctx context.Context) error {
 	if c.confirmations != nil {
 		stop := c.confirmations.start()
 		defer stop()
+	}
+	if c.manual {
+		ctx = metadata.AppendToOutgoingContext(ctx, transport.CreditsKey, strconv.Itoa(c.maxReceipts))
 	}
 	return c.endpoint.Run(ctx)
 }

@@ -16,6 +16,12 @@ const (
 	maxAttempts = 1 << 28
 )
 
+// The most credit that a producer grants to its own process, and to a stream that asks for it.
+const (
+	maxProducerReceipts = 10_000
+	maxClientReceipts   = 256
+)
+
 // beatsPerDeadline is the ratio of the default Deadline to the default Heartbeat.
 const beatsPerDeadline = 5
 

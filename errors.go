@@ -24,6 +24,9 @@ var (
 	ErrConflict = errors.New("workpulling: another job has this ID")
 	// ErrInvalid: the job breaks a limit. Nothing was stored, and a repeat cannot help.
 	ErrInvalid = errors.New("workpulling: invalid job")
+	// ErrBatchLimit is the answer to the jobs of a batch for which no receipt is left, with
+	// ManualAcknowledge. They were not stored: acknowledge the others, and submit these again.
+	ErrBatchLimit = errors.New("workpulling: the batch is too large for ManualAcknowledge")
 	// ErrUnknown: no job is known under this ID, or it was settled so long ago that it is forgotten.
 	ErrUnknown = errors.New("workpulling: unknown job")
 	// ErrUnsupported means that the producer or its queue lacks a feature, as those of the first

@@ -138,6 +138,7 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life,
+		maxReceipts: min(options.MaxPending, maxProducerReceipts), batchTurn: semaphore.NewWeighted(1),
 	}
 	return p, nil
 }

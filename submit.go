@@ -3,6 +3,7 @@ package workpulling
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"sync"
 
 	"golang.org/x/sync/semaphore"
@@ -135,6 +136,11 @@ type submitter struct {
 	slots  *semaphore.Weighted
 	manual bool
 	tracer *tracing.Tracer // nil without tracing
+
+	// With manual, maxReceipts is how many receipts can be unacknowledged, and batchTurn lets one
+	// batch hand over at a time. Two that each held a part of the receipts would wait for each other.
+	maxReceipts int
+	batchTurn   *semaphore.Weighted
 }
 
 // Submit stores one job and returns when it is stored, under the same ID at most once. Its errors wrap ErrUnavailable, ErrSuspended,
@@ -176,12 +182,16 @@ func (s *submitter) acquire(ctx context.Context) error {
 }
 
 // SubmitBatch stores jobs, each on its own merits, and returns the answers in their order.
+// With ManualAcknowledge, the jobs beyond the limit of unacknowledged receipts get ErrBatchLimit.
 func (s *submitter) SubmitBatch(ctx context.Context, jobs ...Job) []Result {
 	ctx, release := s.life.bound(ctx)
 	defer release()
 	results := make([]Result, len(jobs))
 	pending := make([]Pending, len(jobs))
-	handed := s.handOver(ctx, jobs, pending, results)
+	handed, err := s.handOver(ctx, jobs, pending)
+	for i := handed; i < len(jobs); i++ {
+		results[i].Err = err
+	}
 	for i := range handed {
 		p := &pending[i]
 		if results[i].Receipt, results[i].Err = p.Wait(ctx); results[i].Err != nil {
@@ -191,8 +201,18 @@ func (s *submitter) SubmitBatch(ctx context.Context, jobs ...Job) []Result {
 	return results
 }
 
-// handOver hands over as many jobs at a time as there are places, and returns how many went; the others have their error.
-func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending, results []Result) (handed int) {
+// handOver hands over as many jobs at a time as there are places, and returns how many went; err is that of the others.
+func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending) (handed int, err error) {
+	if s.manual {
+		if s.batchTurn.Acquire(ctx, 1) != nil {
+			return 0, interrupted(ctx)
+		}
+		defer s.batchTurn.Release(1)
+		if len(jobs) > s.maxReceipts {
+			jobs = jobs[:s.maxReceipts]
+			err = fmt.Errorf("%w: acknowledge the first %d jobs, then submit the rest", ErrBatchLimit, len(jobs))
+		}
+	}
 	buffer := entryBuffers.Get().(*[]endpoint.Submission)
 	defer entryBuffers.Put(buffer)
 	entries := *buffer
@@ -205,10 +225,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending,
 		if !s.slots.TryAcquire(1) {
 			push()
 			if err := s.acquire(ctx); err != nil {
-				for ; i < len(jobs); i++ {
-					results[i].Err = err
-				}
-				return handed
+				return handed, err
 			}
 		}
 		pending[i].from = s
@@ -216,7 +233,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending,
 		handed++
 	}
 	push()
-	return handed
+	return handed, err
 }
 
 // entryBuffers holds empty slices for handOver. MaxPending bounds their size.

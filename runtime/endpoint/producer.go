@@ -144,7 +144,7 @@ type Producer struct {
 	podStreams    podStreams
 	inbox         mailbox[*submission] // not of the loop alone
 	take          func()               // takeSubmissions
-	producers     map[delivery.ConnID]*transport.Outbox[protocol.ToProducer]
+	producers     map[delivery.ConnID]attachedProducer
 	waiters       waiters
 	ages          ages
 	recentlyFull  recentFullness
@@ -170,7 +170,7 @@ func NewProducer(options ProducerOptions) *Producer {
 		intake:     options.Intake,
 		workers:    map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
 		podStreams: podStreams{},
-		producers:  map[delivery.ConnID]*transport.Outbox[protocol.ToProducer]{},
+		producers:  map[delivery.ConnID]attachedProducer{},
 		waiters:    waiters{},
 		failures:   stageCounter{},
 		failureLog: newFailureLog(options.Log, options.OnJobFailed),

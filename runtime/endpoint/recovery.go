@@ -50,7 +50,7 @@ func (p *Producer) begin() {
 	p.step(p.intake)
 	p.attachSubmitter()
 	for _, conn := range slices.Sorted(maps.Keys(p.producers)) {
-		p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: p.options.StreamCredits, Notify: true})
+		p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: p.producers[conn].credits, Notify: true})
 	}
 }
 

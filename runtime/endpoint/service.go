@@ -315,12 +315,18 @@ func (p *Producer) streamCredits(ctx context.Context) int {
 	return p.options.StreamCredits
 }
 
+// attachedProducer is a producer endpoint's stream. It keeps its credits across a recovery.
+type attachedProducer struct {
+	*transport.Outbox[protocol.ToProducer]
+	credits int
+}
+
 func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[protocol.ToProducer], credits int) {
 	if p.stopping || p.controller == nil || p.failure != nil {
 		out.Close()
 		return
 	}
-	p.producers[conn] = out
+	p.producers[conn] = attachedProducer{out, credits}
 	p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: credits, Notify: true})
 }
 

@@ -22,7 +22,7 @@ func RelayProduce(stream pb.WorkPulling_ProduceServer, active Peer) error {
 	if active.TokenFile == "" && active.Token == nil {
 		out.Set(authorization, metadata.ValueFromIncomingContext(in, authorization)...)
 	}
-	for _, key := range []string{protocol.HeaderTraceParent, protocol.HeaderTraceState} {
+	for _, key := range []string{protocol.HeaderTraceParent, protocol.HeaderTraceState, CreditsKey} {
 		out.Set(key, metadata.ValueFromIncomingContext(in, key)...)
 	}
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(in, out))
