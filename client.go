@@ -74,6 +74,7 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if options.Logger.GetSink() == nil {
 		options.Logger = logr.Discard()
 	}
+	peer.OnFlow = (&nameCheck{named: flow.Name, log: options.Logger}).reached
 	c := &Client{life: &lifecycle{startWait: options.CreditWait}}
 	var onConfirmed func(protocol.DeliveryConfirmed)
 	if options.OnConfirmed != nil {

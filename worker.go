@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -110,6 +111,7 @@ type Worker struct {
 	endpoint *endpoint.Worker
 	life     *lifecycle
 	ended    atomic.Bool
+	names    []*nameCheck
 }
 
 // RunWorker is NewWorker and Run in one.
@@ -197,8 +199,11 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 		}
 		names[flow.Name] = true
 		source := endpoint.Source{Flow: flow.Name, Handler: w.handlerOf(flow.Name)}
+		check := &nameCheck{named: flow.Name, log: w.options.Logger}
+		w.names = append(w.names, check)
 		switch {
 		case flow.Producer != nil:
+			check.reached(flow.Producer.options.Flow)
 			name := w.options.Identity.Name
 			source.Dial = flow.Producer.endpoint.Direct(delivery.Worker{PodUID: name, PodName: name})
 		case flow.Address != "":
@@ -206,6 +211,7 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 			if err != nil {
 				return nil, err
 			}
+			peer.OnFlow = check.reached
 			source.Dial = endpoint.DialPeer(func() transport.Peer { return peer })
 		default:
 			return nil, fmt.Errorf("workpulling: the flow %q has neither an address nor a producer", flow.Name)
@@ -256,6 +262,9 @@ type WorkerStats struct {
 	Started, Confirmed, Failed uint64
 	// Refusal is why a producer does not take the worker in, for people; "" where none refuses.
 	Refusal string
+	// WrongFlow says which producers serve another flow than Flow.Name; "" where none does. The worker
+	// runs their jobs all the same.
+	WrongFlow string
 }
 
 // Stats returns a snapshot.
@@ -267,8 +276,14 @@ func (w *Worker) Stats() WorkerStats {
 	if w.ended.Load() {
 		s.Registered, s.Running, s.Buffered = false, 0, 0
 	}
+	var wrong []string
+	for _, check := range w.names {
+		if mismatch := check.mismatch.Load(); mismatch != nil {
+			wrong = append(wrong, *mismatch)
+		}
+	}
 	return WorkerStats{
-		Registered: s.Registered, Running: s.Running, Held: s.Buffered,
+		Registered: s.Registered, Running: s.Running, Held: s.Buffered, WrongFlow: strings.Join(wrong, "; "),
 		Started: s.Started, Confirmed: s.Confirmed, Failed: s.Nacked + s.Abandoned, Refusal: s.LastRefusal,
 	}
 }

@@ -53,6 +53,7 @@ func (s service) Pull(stream pb.WorkPulling_PullServer) error {
 	if err != nil {
 		return s.refuseWorker(stream, transport.AsRefusal(err))
 	}
+	transport.AnnounceFlow(stream, p.options.Flow)
 	conn, out := p.nextConn(), transport.NewOutbox[protocol.ToWorker]()
 	writer := workerWriter{stream: stream}
 	out.Unhurried = writer.unhurried
@@ -238,6 +239,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 		p.NoteRefusal(refusal)
 		return refusal.Status()
 	}
+	transport.AnnounceFlow(stream, p.options.Flow)
 	conn, out, credits := p.nextConn(), transport.NewOutbox[protocol.ToProducer](), p.streamCredits(stream.Context())
 	if !p.loop.post(func() { p.attachProducer(conn, out, credits) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -25,6 +28,14 @@ const DefaultDialTimeout = 3 * time.Second
 // CreditsKey, in the metadata of a Produce stream, asks for another bound on its submissions without
 // a StoredAck. A producer may grant fewer.
 const CreditsKey = "workpulling-credits"
+
+// flowKey, in the header of a stream, is the name of the producer's flow.
+const flowKey = "workpulling-flow-bin"
+
+// AnnounceFlow tells the peer of a server's stream which flow it has reached; see Peer.OnFlow.
+func AnnounceFlow(stream grpc.ServerStream, flow string) {
+	_ = grpc.SetHeader(stream.Context(), metadata.Pairs(flowKey, flow)) // a broken stream fails later
+}
 
 // Peer says where a server is and how to talk to it.
 type Peer struct {
@@ -42,6 +53,18 @@ type Peer struct {
 	DialContext func(ctx context.Context, address string) (net.Conn, error)
 	// Route, where it is set, remembers the hints of producers that stand by, from one stream to the next.
 	Route *Route
+	// OnFlow, where it is set, receives the name of the producer's flow before the first message of
+	// each stream, or "" if the producer does not announce it.
+	OnFlow func(name string)
+}
+
+// flowReporter returns a function to call after each message. The first brings the stream's header.
+func (p Peer) flowReporter(stream grpc.ClientStream) func() {
+	return sync.OnceFunc(func() {
+		if header, err := stream.Header(); err == nil && p.OnFlow != nil {
+			p.OnFlow(strings.Join(header.Get(flowKey), ""))
+		}
+	})
 }
 
 // Connect prepares one connection; it is established by the first call on it and never re-established in the background
@@ -120,9 +143,10 @@ func open[S any](ctx context.Context, p Peer, call func(context.Context, pb.Work
 
 // WorkerStream is a worker's stream to a producer. Send and Recv may be used by one goroutine each.
 type WorkerStream struct {
-	stream pb.WorkPulling_PullClient
-	stop   func()
-	route  *Route
+	stream     pb.WorkPulling_PullClient
+	stop       func()
+	route      *Route
+	reportFlow func()
 }
 
 // DialWorker opens a worker's stream. It stays open after ctx ends only until then: ctx bounds its life.
@@ -133,7 +157,7 @@ func (p Peer) DialWorker(ctx context.Context) (*WorkerStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &WorkerStream{stream, stop, p.Route}, nil
+	return &WorkerStream{stream, stop, p.Route, p.flowReporter(stream)}, nil
 }
 
 // Send writes messages in order.
@@ -153,6 +177,7 @@ func (s *WorkerStream) Recv() (protocol.ToWorker, error) {
 		s.route.learn(ActiveOf(s.stream))
 		return nil, err
 	}
+	s.reportFlow()
 	defer wire.Recycle(frame)
 	return wire.DecodeToWorker(frame)
 }
@@ -162,9 +187,10 @@ func (s *WorkerStream) Close() { s.stop() }
 
 // ProducerStream is a producer endpoint's stream. Send and Recv may be used by one goroutine each.
 type ProducerStream struct {
-	stream  pb.WorkPulling_ProduceClient
-	stop    func()
-	batches atomic.Bool // the producer takes them
+	stream     pb.WorkPulling_ProduceClient
+	stop       func()
+	batches    atomic.Bool // the producer takes them
+	reportFlow func()
 }
 
 // DialProducer opens a producer endpoint's stream; ctx bounds its life.
@@ -175,7 +201,7 @@ func (p Peer) DialProducer(ctx context.Context) (*ProducerStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ProducerStream{stream: stream, stop: stop}, nil
+	return &ProducerStream{stream: stream, stop: stop, reportFlow: p.flowReporter(stream)}, nil
 }
 
 // Send writes messages in order, several a frame where the producer takes that.
@@ -189,6 +215,7 @@ func (s *ProducerStream) Recv() ([]protocol.ToProducer, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.reportFlow()
 	if wire.TakesBatches(frame) {
 		s.batches.Store(true)
 	}
