@@ -8,11 +8,18 @@
 //
 //	producer, err := workpulling.NewProducer(workpulling.ProducerOptions{Flow: "invoices", Queue: workpulling.Local("/var/lib/invoices")})
 //	…
-//	go producer.Run(ctx)
-//	go workpulling.RunWorker(ctx, handle, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}}})
+//	producing, stopProducer := context.WithCancel(context.WithoutCancel(ctx))
+//	group, ctx := errgroup.WithContext(ctx)
+//	group.Go(func() error { return producer.Run(producing) })
+//	group.Go(func() error {
+//		defer stopProducer() // after the worker, whose last jobs it must record
+//		return workpulling.RunWorker(ctx, handle, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}}})
+//	})
 //	receipt, err := producer.Submit(ctx, workpulling.Job{ID: "invoice-17", Payload: body})
 //	…
 //	err = producer.WaitConfirmed(ctx, receipt)
+//	…
+//	return group.Wait() // once ctx has ended
 //
 // Or in several: a producer with ProducerOptions.Listen serves workers of other processes, which name its address in a [Flow]; a [Client],
 // made by [Dial], submits jobs to a producer elsewhere, also to that of a flow in Kubernetes. What a process shows to prove who it is, is
@@ -35,5 +42,7 @@
 //   - A worker that ends takes nothing with it: what runs is finished, what has not begun goes back, and what was lost in a crash goes to
 //     another worker.
 //   - No connection between processes is without TLS and a token: an Identity that is missing is an error, never a default.
-//   - Every call ends: with its answer, its context, or [ErrUnavailable].
+//   - Every call ends: with its answer, its context, or [ErrUnavailable]. Only Run waits for handlers and hooks
+//     that do not return.
+//   - Once a call has returned, its buffers and maps are the caller's again.
 package workpulling

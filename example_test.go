@@ -20,9 +20,12 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	// The producer stops after the worker, so that it records the jobs that finish during the drain.
+	producing, stopProducer := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
-	running.Go(func() { _ = producer.Run(ctx) })
+	running.Go(func() { _ = producer.Run(producing) })
 	running.Go(func() {
+		defer stopProducer()
 		_ = workpulling.RunWorker(ctx, func(_ context.Context, d workpulling.Delivery) error {
 			fmt.Printf("%s of %s: %s\n", d.ID, d.Flow, d.Payload)
 			return nil
@@ -62,11 +65,13 @@ func Example_processes() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	running.Go(func() { _ = producer.Run(ctx) })
+	producing, stopProducer := context.WithCancel(context.WithoutCancel(ctx))
+	running.Go(func() { _ = producer.Run(producing) })
 
 	flow := workpulling.Flow{Name: "invoices", Address: producer.Address()}
 	done := make(chan string)
 	running.Go(func() {
+		defer stopProducer()
 		_ = workpulling.RunWorker(ctx, func(_ context.Context, d workpulling.Delivery) error {
 			done <- d.ID
 			return nil
