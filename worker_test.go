@@ -133,7 +133,7 @@ func TestSlowHandler(t *testing.T) {
 	newWorker(t, func(context.Context, workpulling.Delivery) error {
 		quickRuns.Add(1)
 		return nil
-	}, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}}, Concurrency: 2}) // a hung job never takes the last slot
+	}, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}}, Concurrency: 2}) // the last slot would be given only later
 	if err := producer.WaitConfirmed(t.Context(), receipt); err != nil {
 		t.Errorf("ended with %v", err)
 	}
@@ -264,6 +264,9 @@ func TestOptionsThatMakeNoWorker(t *testing.T) {
 		{"no handler", nil, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}}}, "needs a handler"},
 		{"no flow", succeed, workpulling.WorkerOptions{}, "needs flows"},
 		{"a flow twice", succeed, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Producer: producer}, {Producer: producer}}}, "twice"},
+		{"a name that no producer takes", succeed, workpulling.WorkerOptions{
+			Flows: flowsOf(producer), Identity: workpulling.Identity{Name: "worker\n"},
+		}, "Identity.Name"},
 		{"no identity", succeed, workpulling.WorkerOptions{Flows: []workpulling.Flow{{Address: "127.0.0.1:1"}}}, "no identity"},
 		{"nowhere to go", succeed, workpulling.WorkerOptions{
 			Flows: []workpulling.Flow{{Name: "x"}}, Identity: workpulling.SharedSecret(t.TempDir(), ""),
