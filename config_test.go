@@ -232,7 +232,7 @@ func TestAProducerOfAnotherFlowIsReported(t *testing.T) {
 			log, reported := watchLog("another flow")
 			client := l.dial(t, workpulling.ClientOptions{Logger: log})
 			start(t, client)
-			store(t, client, "a")
+			awaitConfirmed(t, l.Producer, submitOne(t, client, job("a")))
 			equal(t, "logged by the client", reported(), want != "")
 		})
 	}

@@ -153,6 +153,18 @@ func TestAStopWaitsForRunningJobs(t *testing.T) {
 	}
 }
 
+func TestADrainedWorkerLeavesAtOnceAndItsNameCanBeReused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := runProducer(t, workpulling.ProducerOptions{Deadline: longest})
+		for _, j := range numberedJobs("", 3) {
+			_, stop := newWorker(t, succeed, workpulling.WorkerOptions{Flows: flowsOf(p), Identity: workpulling.Identity{Name: "w"}})
+			awaitConfirmed(t, p, submitOne(t, p, j))
+			wantError(t, stop(), nil)
+			equal(t, "workers", stats(t, p).Workers, 0)
+		}
+	})
+}
+
 func TestJobsOfALostWorkerMoveAfterTheDeadline(t *testing.T) {
 	for _, heartbeat := range []time.Duration{0, 1} {
 		inBubble(t, heartbeat.String(), func(t *testing.T) {

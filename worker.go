@@ -106,12 +106,14 @@ type Attempt struct {
 
 // Worker pulls jobs and calls a handler for each.
 type Worker struct {
-	options  WorkerOptions
-	handler  Handler
-	endpoint *endpoint.Worker
-	life     *lifecycle
-	ended    atomic.Bool
-	names    []*nameCheck
+	options   WorkerOptions
+	handler   Handler
+	endpoint  *endpoint.Worker
+	life      *lifecycle
+	ended     atomic.Bool
+	names     []*nameCheck
+	bootNonce string
+	local     []*Producer // those of this process
 }
 
 // RunWorker is NewWorker and Run in one.
@@ -131,7 +133,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 	if err := options.complete(runtimeconfig.Place{}); err != nil {
 		return nil, err
 	}
-	w := &Worker{options: options, handler: handler, life: &lifecycle{}}
+	w := &Worker{options: options, handler: handler, life: &lifecycle{}, bootNonce: endpoint.CryptoRandom{}.ID()}
 	sources, err := w.sources()
 	if err != nil {
 		return nil, err
@@ -143,7 +145,7 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 	}
 	w.endpoint = endpoint.NewWorker(endpoint.WorkerOptions{
 		Config:      config,
-		Incarnation: protocol.Incarnation{PodUID: options.Identity.Name, BootNonce: endpoint.CryptoRandom{}.ID()},
+		Incarnation: protocol.Incarnation{PodUID: options.Identity.Name, BootNonce: w.bootNonce},
 		Flows:       sources,
 		Log:         options.Logger,
 
@@ -203,6 +205,7 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 		w.names = append(w.names, check)
 		switch {
 		case flow.Producer != nil:
+			w.local = append(w.local, flow.Producer)
 			check.reached(flow.Producer.options.Flow)
 			name := w.options.Identity.Name
 			source.Dial = flow.Producer.endpoint.Direct(delivery.Worker{PodUID: name, PodName: name})
@@ -249,6 +252,12 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	stop()
 	<-ended
+	for _, p := range w.local {
+		// Otherwise a job that was on its way here would wait for Deadline.
+		if err == nil && p.life.started.Load() {
+			p.endpoint.IncarnationOver(w.options.Identity.Name, w.bootNonce, "the worker has stopped")
+		}
+	}
 	return err
 }
 
