@@ -1,42 +1,23 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
-)
 
-const (
-	// connectPatience bounds the making of a connection where connect_timeout does not, and then, once more, the setting up of its session.
-	connectPatience = 10 * time.Second
-	// pingPatience bounds the question whether an idle connection still works.
-	pingPatience = 5 * time.Second
+	"github.com/workpulling/workpulling/internal/pgconfig"
 )
 
 // connect makes the pool; it does not wait for a connection.
 func connect(ctx context.Context, options Options) (*pgxpool.Pool, concealer, error) {
-	config, err := pgxpool.ParseConfig(options.ConnString)
-	if unreadable, ok := errors.AsType[*fs.PathError](err); ok {
-		// The path is left out: after a missing separator it holds the rest of the string.
-		return nil, concealer{}, fmt.Errorf("%w: a file that it names, such as sslrootcert, cannot be read: %w", ErrConnectionString, unreadable.Err)
-	}
-	if err != nil || options.ConnString == "" {
-		return nil, concealer{}, ErrConnectionString // the cause quotes the string
-	}
-	fsyncOptional, err := strconv.ParseBool(cmp.Or(config.ConnConfig.RuntimeParams[allowFsyncOff], "false"))
+	config, fsyncOptional, err := pgconfig.Parse(options.ConnString, ErrConnectionString)
 	if err != nil {
-		return nil, concealer{}, fmt.Errorf("%w: %s must be true or false", ErrConnectionString, allowFsyncOff)
+		return nil, concealer{}, err
 	}
-	delete(config.ConnConfig.RuntimeParams, allowFsyncOff) // the server would refuse it
 	if options.MaxConnections > 0 {
 		config.MaxConns = int32(min(options.MaxConnections, 1<<16))
 	}
@@ -45,9 +26,6 @@ func connect(ctx context.Context, options Options) (*pgxpool.Pool, concealer, er
 		config.ConnConfig.RuntimeParams["application_name"] = "workpulling"
 	}
 	config.ConnConfig.OnNotice = note
-	// The pool makes connections without the caller's context. Each takes up one of its few places until it is made or given up.
-	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, connectPatience)
-	config.PingTimeout = pingPatience
 	// Behind a pooler each transaction may get another session, which lacks named prepared statements.
 	// The first connection finds that out, and is replaced by one that does without them.
 	var pooled atomic.Bool

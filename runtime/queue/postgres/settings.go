@@ -5,11 +5,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/workpulling/workpulling/internal/pgconfig"
 )
 
 // allowFsyncOff is the connection string's parameter that accepts a server with fsync off, and the
 // key of its value in a connection's custom data.
-const allowFsyncOff = "allow_fsync_off"
+const allowFsyncOff = pgconfig.AllowFsyncOff
 
 // serverState are the columns that checkServer reads.
 const serverState = `current_setting('fsync'), pg_is_in_recovery()`

@@ -1,0 +1,43 @@
+// Package pgconfig parses PostgreSQL connection strings, so that a queue and an outbox can share one.
+package pgconfig
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// AllowFsyncOff is the parameter with which a queue accepts a server that has fsync off.
+const AllowFsyncOff = "allow_fsync_off"
+
+const (
+	connectTimeout = 10 * time.Second
+	pingTimeout    = 5 * time.Second
+)
+
+// Parse returns a pool's configuration and the value of AllowFsyncOff. An error is or wraps invalid,
+// and quotes nothing of the string, which may hold a password.
+func Parse(connString string, invalid error) (config *pgxpool.Config, allowFsyncOff bool, err error) {
+	config, err = pgxpool.ParseConfig(connString)
+	if unreadable, ok := errors.AsType[*fs.PathError](err); ok {
+		// The path is left out: after a missing separator it holds the rest of the string.
+		return nil, false, fmt.Errorf("%w: a file that it names, such as sslrootcert, cannot be read: %w", invalid, unreadable.Err)
+	}
+	if err != nil || connString == "" {
+		return nil, false, invalid
+	}
+	allowFsyncOff, err = strconv.ParseBool(cmp.Or(config.ConnConfig.RuntimeParams[AllowFsyncOff], "false"))
+	if err != nil {
+		return nil, false, fmt.Errorf("%w: %s must be true or false", invalid, AllowFsyncOff)
+	}
+	delete(config.ConnConfig.RuntimeParams, AllowFsyncOff) // the server would refuse it
+	// A pool connects without the caller's context, and each attempt takes one of its few places.
+	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, connectTimeout)
+	config.PingTimeout = pingTimeout
+	return config, allowFsyncOff, nil
+}
