@@ -20,8 +20,22 @@ var (
 
 var errSecretMissing = errors.New("a Secret or its key is missing")
 
+// WithRemedy returns err with a remedy that replaces the usual one for its reason.
+func WithRemedy(err error, remedy string) error { return remedyError{err, remedy} }
+
+type remedyError struct {
+	error
+	remedy string
+}
+
+func (e remedyError) Unwrap() error { return e.error }
+
 // Diagnose returns the reason, the cause and the remedy for an error of a Reader.
 func Diagnose(err error) (reason, cause, remedy string) {
+	if own, ok := errors.AsType[remedyError](err); ok {
+		reason, _, _ = Diagnose(own.error)
+		return reason, err.Error(), own.remedy
+	}
 	switch text := err.Error(); {
 	case errors.Is(err, ErrCredentials):
 		return runtimeconfig.SourceCredentialsRefused, text, "correct the source's Secret or grant its user the missing right"
@@ -44,5 +58,4 @@ func Diagnose(err error) (reason, cause, remedy string) {
 }
 
 // ErrReopen is no failure: it makes the loop forget its messages and open another Reader at once.
-// SetAside returns it if later messages of the same key must stay behind the message.
 var ErrReopen = errors.New("the source reconnects")

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // Open connects to a broker. It reads the credentials from settings.Files on each call, and checks
@@ -55,7 +57,8 @@ const (
 )
 
 // Reader is one connection to a broker. Each method has at most one call at a time, but different
-// methods run concurrently, except for Close. Every method returns promptly when ctx ends.
+// methods run concurrently, except for Close. Every method returns promptly when ctx ends, but
+// Receive may take a few seconds to finish a request that the broker would carry out anyway.
 //
 // After any error the loop closes the Reader and opens another, so an adapter neither reconnects nor
 // retries. Errors should wrap one of this package's, and must not contain credentials.
@@ -71,6 +74,8 @@ type Reader interface {
 	Keep(ctx context.Context, messages []Message) error
 	// SetAside gives up a message that cannot become a job. The message must stay at the broker,
 	// must not be received again for RetryAsideAfter, and must hold up only its own ordered group.
+	// If the message has HoldsKey, no Receive runs during the call, and SetAside also releases the other
+	// held messages with its JobKey, which the loop forgets.
 	SetAside(ctx context.Context, message Message, reason string) error
 	// Depth counts the messages at the broker. It is called about once a second, also while nothing
 	// is received, so it also renews whatever the broker deletes after a time without a reader.
@@ -95,6 +100,8 @@ type Message struct {
 	ID string
 	// Generation tells queues apart whose ids could be equal: another queue, or a recreated one.
 	Generation string
+	// HoldsKey says that the broker withholds the later messages of the key while this one is set aside.
+	HoldsKey bool
 	// FirstDelivery is set by a broker whose publishers can repeat an id, unless the message may have
 	// been delivered before. If the flow already has its job, it counts as a skipped repeat.
 	FirstDelivery bool
@@ -110,6 +117,9 @@ type Message struct {
 	// Handle is the adapter's own reference to this delivery, such as a receipt handle.
 	Handle string
 }
+
+// JobKey returns the key of the message's job, however the message gives it, or "".
+func (m Message) JobKey() string { return protocol.KeyOf(headersOf(m)) }
 
 // Depth is what a broker holds for a source.
 type Depth struct {

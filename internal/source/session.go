@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -46,9 +45,9 @@ type session struct {
 	// results has the continuation of each finished call.
 	results chan func()
 
-	stream                       *transport.ProducerStream // nil while there is none
-	receiving, settling, keeping bool
-	stalled                      time.Duration
+	stream            *transport.ProducerStream // nil while there is none
+	settling, keeping bool
+	stalled           time.Duration
 	// afterLarge belongs to the call of Receive, and says that the previous one got a large message.
 	afterLarge bool
 }
@@ -114,7 +113,7 @@ func (s *session) move(ctx, stop context.Context, files string) {
 			drain()
 		}
 		s.advance(ctx, receiveCtx)
-		if drained != nil && len(s.window.entries) == 0 && !s.receiving {
+		if drained != nil && len(s.window.entries) == 0 && !s.window.receiving {
 			return
 		}
 		if s.window.paused && resume == nil {
@@ -143,15 +142,15 @@ func (s *session) move(ctx, stop context.Context, files string) {
 
 // advance starts every call that the window allows.
 func (s *session) advance(ctx, receiveCtx context.Context) {
-	if !s.settling {
-		s.settle(ctx, s.window.takeDecided())
-	}
 	if out := s.window.send(); len(out) > 0 && s.stream.Send(out...) != nil {
 		s.stream.Close() // keepStream opens another
 	}
+	if !s.settling { // after send, which frees the key of an entry that was set aside
+		s.settle(ctx, s.window.takeDecided())
+	}
 	held := s.window.load()
 	limit := Limit{Messages: min(s.state.room(held.unstored), maxHeld-held.messages, MaxBatch), Bytes: maxBatchBytes}
-	if !s.receiving && limit.Messages > 0 && held.bytes < maxHeldBytes && receiveCtx.Err() == nil {
+	if s.window.mayReceive() && limit.Messages > 0 && held.bytes < maxHeldBytes && receiveCtx.Err() == nil {
 		s.receive(ctx, receiveCtx, limit)
 	}
 }
@@ -165,7 +164,7 @@ func (s *session) post(ctx context.Context, result func()) {
 }
 
 func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
-	s.receiving = true
+	s.window.receiving = true
 	s.calls.Go(func() error {
 		if s.afterLarge {
 			freeBuffers()
@@ -184,7 +183,7 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 			freeBuffers()
 		}
 		s.post(ctx, func() {
-			s.receiving = false
+			s.window.receiving = false
 			s.window.entries = append(s.window.entries, entries...)
 			s.state.noteReceived(len(entries))
 		})
@@ -239,13 +238,11 @@ func (s *session) tellBroker(ctx context.Context, decided []settlement) error {
 		}
 		m := d.entry.message
 		err := withTimeout(ctx, func(ctx context.Context) error { return s.reader.SetAside(ctx, m, d.reason) })
-		if err == nil || errors.Is(err, ErrReopen) {
-			s.Log.Info("A message cannot become a job and was set aside", "message", m.ID, "cause", d.reason)
-			s.state.noteAside(m, d.reason)
-		}
 		if err != nil {
 			return fmt.Errorf("setting a message aside: %w", err)
 		}
+		s.Log.Info("A message cannot become a job and was set aside", "message", m.ID, "cause", d.reason)
+		s.state.noteAside(m, d.reason)
 	}
 	return nil
 }

@@ -38,6 +38,9 @@ func newEntry(source string, m Message, maxPayload int) *entry {
 	return e
 }
 
+// holdsKey reports whether the entry, once decided, is set aside together with the rest of its key.
+func (e *entry) holdsKey() bool { return !e.stored && e.message.HoldsKey && e.key != "" }
+
 // window is the producer endpoint of one Reader. It does no I/O.
 type window struct {
 	strict  bool
@@ -49,6 +52,8 @@ type window struct {
 	byToken    map[uint64]*entry
 	// paused stops the submissions after a refusal that will pass.
 	paused bool
+	// receiving is true while a Receive is under way.
+	receiving bool
 	// conflicts are the acknowledgements of submissions whose id another job has.
 	conflicts []protocol.FromProducer
 }
@@ -155,20 +160,47 @@ func (w *window) takeToken() uint64 {
 	return w.used
 }
 
-// takeDecided returns the entries that the broker must now acknowledge or set aside. In a strict
-// key, an entry is set aside only after the ones before it are stored.
-func (w *window) takeDecided() (decided []settlement) {
+// decided yields the entries that are stored or can be set aside. In a strict key, an entry is set
+// aside only after the ones before it are stored.
+func (w *window) decided(yield func(*entry) bool) {
 	busy := map[string]bool{}
 	for _, e := range w.entries {
-		if !e.settling && (e.stored || e.invalid != "" && !busy[e.key]) {
-			e.settling = true
-			decided = append(decided, settlement{entry: e, aside: !e.stored, reason: e.invalid})
+		if (e.stored || e.invalid != "" && !busy[e.key]) && !yield(e) {
+			return
 		}
 		if w.strict && e.key != "" && !e.stored {
 			busy[e.key] = true
 		}
 	}
+}
+
+// takeDecided returns the entries that the broker must now acknowledge or set aside, and forgets
+// those that the broker will withhold behind the latter.
+func (w *window) takeDecided() (decided []settlement) {
+	withheld := map[string]bool{}
+	for e := range w.decided {
+		if e.settling || e.holdsKey() && w.receiving {
+			continue
+		}
+		e.settling = true
+		decided = append(decided, settlement{entry: e, aside: !e.stored, reason: e.invalid})
+		if e.holdsKey() {
+			withheld[e.key] = true
+		}
+	}
+	w.entries = slices.DeleteFunc(w.entries, func(e *entry) bool { return withheld[e.key] && !e.settling })
 	return decided
+}
+
+// mayReceive reports whether a Receive may start. One that overlapped the setting aside of a message
+// could return later messages of its key, which would then overtake it.
+func (w *window) mayReceive() bool {
+	for e := range w.decided {
+		if e.holdsKey() {
+			return false
+		}
+	}
+	return !w.receiving
 }
 
 // settlement is an entry on its way to the broker. Of the entry, only the message may be read.

@@ -85,6 +85,26 @@ func TestWindowKeepsOrderAndAcknowledgesInTurn(t *testing.T) {
 	})
 }
 
+func TestWindowSetsAKeyAsideBetweenReceives(t *testing.T) {
+	of := func(key, body string) *entry {
+		return newEntry("inbox", Message{Key: key, HoldsKey: true, Body: []byte(body)}, 1)
+	}
+	bad, healthy := of("a", "large"), of("b", "1")
+	w := &window{strict: true, receiving: true, entries: []*entry{bad, of("a", "2"), healthy}}
+	w.receive(protocol.RequestNext{Session: "s", UpTo: 9})
+	if len(w.takeDecided()) != 0 || len(w.send()) != 1 {
+		t.Fatal("during a Receive, only the healthy key may advance")
+	}
+	w.receiving, w.entries = false, append(w.entries, of("a", "3"))
+	if w.mayReceive() || len(w.takeDecided()) != 1 || w.mayReceive() {
+		t.Fatal("the message must be set aside before the next Receive")
+	}
+	bad.settled = true
+	if out := w.send(); len(out) != 0 || !slices.Equal(w.entries, []*entry{healthy}) || !w.mayReceive() {
+		t.Errorf("sent %v and kept %d entries, want to go on with only the healthy one", out, len(w.entries))
+	}
+}
+
 func TestWindowRenamesAJobWhoseIDIsTaken(t *testing.T) {
 	w := &window{entries: []*entry{newEntry("inbox", Message{ID: "1"}, 1)}}
 	w.receive(protocol.RequestNext{Session: "s", UpTo: 2})

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,6 +26,9 @@ func TestSQS(t *testing.T) {
 		runWith(t, broker, map[string]func(*testing.T, *sqsBroker){
 			"NeedsStrictKeysForFIFO":       sqsNeedsStrictKeysForFIFO,
 			"HoldsUpOnlyOneGroup":          sqsHoldsUpOnlyOneGroup,
+			"ReceivesHealthyGroupsOnce":    sqsReceivesHealthyGroupsOnce,
+			"FinishesItsPollAtAStop":       sqsFinishesItsPollAtAStop,
+			"ReportsWithheldMessages":      sqsReportsWithheldMessages,
 			"KeepsOrderAfterALostReply":    sqsKeepsOrderAfterALostReply,
 			"KeepsMessagesHidden":          sqsKeepsMessagesHidden,
 			"ReportsFailedEntries":         sqsReportsFailedEntries,
@@ -57,6 +61,73 @@ func sqsHoldsUpOnlyOneGroup(t *testing.T, broker *sqsBroker) {
 	checkNumbered(t, b.awaitJobs(20), 20, 2)
 	b.checkLeft(2)
 	b.awaitDepth(0) // a withheld message asks for no worker
+}
+
+func sqsReceivesHealthyGroupsOnce(t *testing.T, broker *sqsBroker) {
+	b := newBed(t, broker.NewQueue(t, true), true)
+	b.publish(numbered(0, 8, 1)...)
+	for group := range 8 {
+		key := strconv.Itoa(group)
+		b.publish(sourcetest.Outgoing{Key: key, Body: bytes.Repeat([]byte("x"), maxPayload+1)}, sourcetest.Outgoing{Key: key, Body: []byte("behind")})
+	}
+	var receives atomic.Int64
+	broker.inject(b, func(w http.ResponseWriter, _ string, _ sqsRequest, forward func(http.ResponseWriter)) bool {
+		reply := httptest.NewRecorder()
+		forward(reply)
+		receives.Add(int64(strings.Count(reply.Body.String(), `"key-0"`)))
+		w.WriteHeader(reply.Code)
+		_, _ = reply.Body.WriteTo(w)
+		return true
+	})
+	b.startProducer()
+	b.startWorker(16, nil)
+	b.until("the worker", func() bool { return b.stats().Slots == 16 }) // so that one request gets several groups
+	b.startSource("first")
+	b.until("eight messages set aside", func() bool { return b.status().GetSetAside() == 8 })
+	b.checkLeft(16)
+	checkNumbered(t, b.awaitJobs(8), 8, 1)
+	if n := receives.Load(); n != 8 {
+		t.Errorf("8 healthy messages were received %d times", n)
+	}
+}
+
+func sqsFinishesItsPollAtAStop(t *testing.T, broker *sqsBroker) {
+	b := newBed(t, broker.NewQueue(t, false), false)
+	b.publish(numbered(0, 1, 0)...)
+	reader, err := b.openReader()
+	must(t, err)
+	defer reader.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	broker.inject(b, func(w http.ResponseWriter, _ string, _ sqsRequest, forward func(http.ResponseWriter)) bool {
+		reply := httptest.NewRecorder()
+		forward(reply)
+		stop()
+		_, _ = reply.Body.WriteTo(w)
+		return true
+	})
+	if messages, err := reader.Receive(ctx, source.Limit{Messages: 1, Bytes: 1}); err != nil || len(messages) != 1 {
+		t.Errorf("received %d messages with the error %v, want the one that the service has given out", len(messages), err)
+	}
+}
+
+func sqsReportsWithheldMessages(t *testing.T, broker *sqsBroker) {
+	b := newBed(t, broker.NewQueue(t, true), true)
+	b.publish(numbered(0, 3, 1)...)
+	earlier, err := b.openReader()
+	must(t, err)
+	must(t, earlier.SetAside(t.Context(), b.receive(earlier, 1, 1)[0], "invalid"))
+	earlier.Close()
+	broker.inject(b, func(_ http.ResponseWriter, _ string, request sqsRequest, _ func(http.ResponseWriter)) bool {
+		delete(request, "WaitTimeSeconds") // the reader adds up the waits that it asks for
+		return false
+	})
+	b.startAll()
+	b.awaitReason(runtimeconfig.SourceBlocked)
+	b.publish(sourcetest.Outgoing{Key: "other", Body: []byte("free")})
+	if job := b.awaitJobs(1)[0]; string(job.Payload) != "free" {
+		t.Errorf("message %s ran", job.Payload)
+	}
 }
 
 func sqsKeepsOrderAfterALostReply(t *testing.T, broker *sqsBroker) {

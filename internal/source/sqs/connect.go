@@ -42,8 +42,8 @@ func New(config runtimeconfig.SQSSource) source.Open {
 			return nil, err
 		}
 		r := &reader{
-			queue: queue, maxPayload: settings.MaxPayload, held: map[string]*receipt{}, hangUp: client.CloseIdleConnections,
-			client: sqs.New(sqs.Options{Region: queue.region, BaseEndpoint: &queue.endpoint, Credentials: identity, HTTPClient: client}),
+			queue: queue, identity: identity, maxPayload: settings.MaxPayload, held: map[string]*receipt{}, hangUp: client.CloseIdleConnections,
+			client: sqs.New(sqs.Options{Region: queue.region, BaseEndpoint: &queue.endpoint, Credentials: identity.provider, HTTPClient: client}),
 		}
 		if _, err := r.Depth(ctx); err != nil {
 			r.Close()
@@ -85,32 +85,50 @@ func queueOf(config runtimeconfig.SQSSource) (queue, error) {
 	return q, nil
 }
 
+type identity struct {
+	provider aws.CredentialsProvider
+	// missing says that the source runs in a pod that was given no credentials. The SDK then tries the
+	// node's role.
+	missing bool
+}
+
+// explain adds the remedy for a missing identity to a refusal.
+func (i identity) explain(err error) error {
+	if !i.missing || !errors.Is(err, source.ErrCredentials) {
+		return err
+	}
+	return source.WithRemedy(fmt.Errorf("no workload identity was injected into the pod: %w", err),
+		"give the source's ServiceAccount a role and then delete the pod, because EKS injects an identity only into a new pod, or set spec.credentialsSecretRef")
+}
+
 // identityOf returns the keys of the Secret. Only a source without a Secret uses the pod's identity.
-func identityOf(ctx context.Context, region string, files source.Files) (aws.CredentialsProvider, error) {
+func identityOf(ctx context.Context, region string, files source.Files) (identity, error) {
 	id, idErr := files.Secret("AWS_ACCESS_KEY_ID")
 	key, keyErr := files.Secret("AWS_SECRET_ACCESS_KEY")
 	token, tokenErr := files.Secret("AWS_SESSION_TOKEN")
 	if err := errors.Join(idErr, keyErr, tokenErr); err != nil {
-		return nil, err
+		return identity{}, err
 	}
 	if id != "" && key != "" {
-		return credentials.NewStaticCredentialsProvider(id, key, token), nil
+		return identity{provider: credentials.NewStaticCredentialsProvider(id, key, token)}, nil
 	}
 	// The kubelet keeps entries that begin with two dots also in the volume of an absent Secret.
 	entries, _ := os.ReadDir(files.SecretDir)
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Name(), "..") {
-			return nil, fmt.Errorf("%w: the Secret needs the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", source.ErrMisconfigured)
+			return identity{}, fmt.Errorf("%w: the Secret needs the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", source.ErrMisconfigured)
 		}
 	}
 	config, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(region))
 	if err == nil {
 		_, err = config.Credentials.Retrieve(ctx)
 	}
+	given := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"), os.Getenv("AWS_ACCESS_KEY_ID"))
+	own := identity{provider: config.Credentials, missing: given == "" && os.Getenv("KUBERNETES_SERVICE_HOST") != ""}
 	if err != nil {
-		return nil, fmt.Errorf("%w: the source has neither a Secret nor a working workload identity: %w", source.ErrCredentials, err)
+		return identity{}, own.explain(fmt.Errorf("%w: the source has neither a Secret nor a working workload identity: %w", source.ErrCredentials, err))
 	}
-	return config.Credentials, nil
+	return own, nil
 }
 
 func httpClientOf(endpoint string, files source.Files) (*http.Client, error) {

@@ -28,6 +28,14 @@ const (
 	// shortWait is the least that a request can ask for: 0 means the queue's own setting.
 	shortWait      = time.Second
 	releaseTimeout = 4 * time.Second
+	// pollWait is short, because a source that stops waits for its poll, for up to pollGrace. The service
+	// can give messages to a poll whose client has left, which hides them and uses up a receive.
+	pollWait  = 2 * time.Second
+	pollGrace = 2 * pollWait
+	// drainedAfter is how long polls must find nothing to overrule the count. A single one can miss
+	// messages. blockedAfter exceeds the minute by which the count can lag.
+	drainedAfter = 20 * time.Second
+	blockedAfter = 90 * time.Second
 )
 
 // receipt is a message that the reader holds.
@@ -43,6 +51,7 @@ type reader struct {
 	client     *sqs.Client
 	hangUp     func()
 	maxPayload int
+	identity   identity
 	// hiding keeps an extension from shortening the time of a message that is being set aside.
 	hiding sync.Mutex
 
@@ -50,24 +59,37 @@ type reader struct {
 	held map[string]*receipt // by message id
 	// ready estimates the visible messages, or is -1 if the service does not tell.
 	ready int
-	// polling is true during Receive. drained is true if the last long poll found nothing although the
-	// reader held nothing.
-	polling, drained bool
+	// polling is true during Receive.
+	polling bool
+	// emptyFor is how long polls have found nothing although the reader held nothing, and withheldFor
+	// how long the service has also counted messages.
+	emptyFor, withheldFor time.Duration
+	// asideUntil is when the last message that this reader has set aside returns.
+	asideUntil time.Time
 }
 
 // Receive implements source.Reader. If a first request comes back full, more follow in parallel.
 // Those of a FIFO queue get different groups, because a group with a hidden message is locked.
 func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Message, error) {
+	poll, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(pollGrace, cancel) })
+	defer stop()
 	r.mu.Lock()
 	r.polling = true
 	idle := len(r.held) == 0
 	r.mu.Unlock()
-	messages, err := r.receive(ctx, min(limit.Messages, maxEntries), source.MaxReceiveWait)
+	messages, err := r.receive(poll, min(limit.Messages, maxEntries), pollWait)
 	r.mu.Lock()
-	r.polling, r.drained = false, err == nil && idle && len(messages) == 0
+	r.polling = false
+	if err == nil && idle && len(messages) == 0 {
+		r.emptyFor, r.withheldFor = r.emptyFor+pollWait, r.withheldFor+pollWait
+	} else {
+		r.emptyFor, r.withheldFor = 0, 0
+	}
 	ready := r.ready
 	r.mu.Unlock()
-	if len(messages) < maxEntries {
+	if len(messages) < maxEntries || ctx.Err() != nil {
 		return messages, err
 	}
 
@@ -83,7 +105,7 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 	var requests errgroup.Group
 	for i := range more {
 		requests.Go(func() (err error) {
-			more[i], err = r.receive(ctx, min(wanted-i*maxEntries, maxEntries), shortWait)
+			more[i], err = r.receive(poll, min(wanted-i*maxEntries, maxEntries), shortWait)
 			return err
 		})
 	}
@@ -106,7 +128,7 @@ func (r *reader) receive(ctx context.Context, count int, wait time.Duration) (me
 	}
 	reply, err := r.client.ReceiveMessage(ctx, request)
 	if err != nil {
-		return nil, classify(err)
+		return nil, r.identity.explain(classify(err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +154,7 @@ func (r *reader) messageOf(received types.Message) source.Message {
 	}
 	// On a standard queue a group only names a tenant, and has no order.
 	if group := received.Attributes[string(types.MessageSystemAttributeNameMessageGroupId)]; r.queue.fifo {
-		m.Key = group
+		m.Key, m.HoldsKey = group, true
 	} else if group != "" {
 		m.Attributes["message-group-id"] = group
 	}
@@ -237,17 +259,20 @@ func (r *reader) Keep(ctx context.Context, messages []source.Message) error {
 func (r *reader) SetAside(ctx context.Context, message source.Message, _ string) error {
 	r.hiding.Lock()
 	defer r.hiding.Unlock()
-	if err := r.hide(ctx, r.release(message), source.RetryAsideAfter, always); err != nil {
+	if err := r.hide(ctx, r.release(message), source.RetryAsideAfter, always); err != nil || !message.HoldsKey {
 		return err
 	}
+	var behind []*receipt
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, held := range r.held {
-		if r.queue.fifo && held.group == message.Key {
-			return source.ErrReopen
+	r.asideUntil = time.Now().Add(source.RetryAsideAfter) //nolint:forbidigo // for a report
+	for id, held := range r.held {
+		if held.group == message.Key {
+			behind = append(behind, held)
+			delete(r.held, id)
 		}
 	}
-	return nil
+	r.mu.Unlock()
+	return r.hide(ctx, behind, 0, func(*receipt) bool { return false }) // otherwise their timeout releases them
 }
 
 // Depth implements source.Reader.
@@ -255,7 +280,7 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 	const visible = types.QueueAttributeNameApproximateNumberOfMessages
 	reply, err := r.client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: &r.queue.url, AttributeNames: []types.QueueAttributeName{visible}})
 	if err != nil && !isDenied(err) {
-		return source.Depth{}, classify(err)
+		return source.Depth{}, r.identity.explain(classify(err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -265,9 +290,17 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 			r.ready = count
 		}
 	}
-	// The count lags, and includes the groups behind a message that is set aside. A long poll that
-	// finds nothing is exact.
-	if r.polling && r.drained {
+	if r.ready <= 0 || time.Now().Before(r.asideUntil) { //nolint:forbidigo // for a report
+		r.withheldFor = 0
+	}
+	if r.polling && r.withheldFor >= blockedAfter {
+		return source.Depth{Known: true, Blocked: source.Trouble{
+			Cause:  fmt.Sprintf("SQS counts %d messages but delivers none: an earlier message of their group is in flight, or too many messages are", r.ready),
+			Remedy: "stop the queue's other consumers, or wait five minutes for a message that was set aside before the source connected",
+		}}, nil
+	}
+	// The count lags, and includes the groups behind a message that is set aside.
+	if r.polling && r.emptyFor >= drainedAfter {
 		return source.Depth{Known: true}, nil
 	}
 	return source.Depth{Known: r.ready >= 0, Waiting: int64(max(r.ready, 0))}, nil
