@@ -4,6 +4,7 @@ package sources
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -107,6 +108,14 @@ func TestPostgreSQLStaysWithinMemory(t *testing.T) {
 	stayWithinMemory(t, server, 16<<20, 6)
 }
 
+// mustOpen returns a Reader that is closed with the test.
+func (b *bed) mustOpen() source.Reader {
+	reader, err := b.openReader()
+	must(b.t, err)
+	b.t.Cleanup(reader.Close)
+	return reader
+}
+
 func TestPostgreSQLOutbox(t *testing.T) {
 	server := startPostgreSQL(t)
 	const insert = "INSERT INTO " + quotedTable + " (payload) VALUES ($1)"
@@ -177,6 +186,126 @@ func TestPostgreSQLOutbox(t *testing.T) {
 		checkNumbered(t, b.awaitJobs(6), 6, 2)
 		b.until("nothing set aside", func() bool { return b.status().GetSetAside() == 0 })
 	})
+	for name, edit := range map[string]func(url string) string{
+		"Parameters": func(url string) string { return " " + url + "&allow_fsync_off=true&pool_min_conns=8 \n" },
+		"Files": func(url string) string {
+			address, _, _ := strings.Cut(url, "?")
+			return address + "?sslmode=verify-full&sslrootcert=" + runtimeconfig.QueueDir + "/ca.crt"
+		},
+	} {
+		run("AcceptsTheQueuesConnectionString/"+name, false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+			exec(insert, "0")
+			b.mount(runtimeconfig.SourceSecretDir, map[string]string{"url": edit(b.queue.Secret["url"]), "ca.crt": server.ca})
+			b.receive(b.mustOpen(), 1, 1)
+		})
+	}
+	run("ReadsThroughAPooler", true, func(t *testing.T, b *bed, _ func(string, ...any)) {
+		direct := strings.Replace(b.queue.Secret["url"], "localhost", "127.0.0.1", 1)
+		b.mount(runtimeconfig.SourceSecretDir, map[string]string{"url": strings.Replace(direct, server.Address(), server.Pooler(t, 2), 1)})
+		must(t, os.RemoveAll(b.pod.Path(runtimeconfig.SourceTLSDir)))
+		b.publish(numbered(0, 50, 3)...)
+		b.startAll()
+		checkNumbered(t, b.awaitJobs(50), 50, 3)
+		b.awaitDepth(0)
+	})
+	run("HoldsAKeyInEverySpelling", true, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		const add = "INSERT INTO " + quotedTable + " (payload, key, attributes) VALUES ($1, $2, $3::text::jsonb)"
+		spellings := []string{
+			`"workpulling-key": "%d"`, `"Workpulling_Key": %d`, `"ce-workpullingkey": "%d"`, `"CE_workpulling.key": "%d"`,
+			`"cloudEvents:workpullingKey": "%d"`, `"cloudevents_ workpull\u0130ngé\u212aey!": "%d"`,
+			`"WORKPULLINGKEY": null, "Workpulling-Key": "%d", "workpullingkey": "key-0"`,
+			`"-ce-workpullingkey": "key-0", "workpulling-key": "%d"`,
+		}
+		key := 0
+		for _, spelling := range spellings {
+			for _, bad := range []struct{ payload, more string }{
+				{strings.Repeat("x", maxPayload+1), ""}, {"x", `, "workpulling-delay": "soon"`}, {"x", `, "large": "` + strings.Repeat("x", 1<<20) + `"`},
+			} {
+				key++
+				member := fmt.Sprintf(spelling, key)
+				exec(add, bad.payload, "", "{"+member+bad.more+"}")
+				exec(add, "behind", fmt.Sprint(key), nil)
+				exec(add, "behind", nil, "{"+member+"}")
+			}
+		}
+		b.publish(numbered(0, 5, 1)...)
+		b.startAll()
+		b.until("all keys held", func() bool { return b.status().GetSetAside() == int64(key) })
+		b.awaitDepth(0)
+		checkNumbered(t, b.awaitJobs(5), 5, 1)
+		b.checkLeft(3 * key)
+		exec("DELETE FROM " + quotedTable + " WHERE error IS NOT NULL")
+		b.awaitJobs(5 + 2*key)
+	})
+	run("KeepsOrderBehindManyWithheldRows", true, func(t *testing.T, b *bed, exec func(string, ...any)) {
+		const add = "INSERT INTO " + quotedTable + " (payload, key) VALUES ($1, $2)"
+		exec("INSERT INTO " + quotedTable + ` (payload, key, retry_at)
+			SELECT i, 'held', CASE WHEN i = 0 THEN now() + interval '1 hour' END FROM generate_series(0, 50000) i`)
+		late, err := connect(t, b.queue.Secret["url"]).Begin(t.Context())
+		must(t, err)
+		defer func() { _ = late.Rollback(t.Context()) }()
+		reader := b.mustOpen()
+		// recount lets three counts pass, each of which sees one more row, and then takes those rows.
+		recount := func() {
+			for n := range int64(3) {
+				exec(insert, "other")
+				b.until("a count", func() bool {
+					depth, err := reader.Depth(t.Context())
+					must(t, err)
+					return depth.Waiting == n+1
+				})
+			}
+			must(t, reader.Ack(t.Context(), b.receive(reader, 3, 3)))
+		}
+		recount()
+		_, err = late.Exec(t.Context(), add, "0", "late")
+		must(t, err)
+		recount()
+		must(t, late.Commit(t.Context()))
+		exec(add, "1", "late")
+		checkInOrder(t, b.receive(reader, 2, 2))
+		exec(add, "newest", "held")
+		exec("UPDATE " + quotedTable + " SET retry_at = NULL WHERE retry_at IS NOT NULL")
+		checkInOrder(t, b.receive(reader, 3, 3))
+	})
+	for name, c := range map[string]struct {
+		policies []string
+		reason   string
+	}{
+		"None":          {nil, runtimeconfig.SourceMisconfigured},
+		"OtherRole":     {[]string{"TO pg_monitor USING (true)"}, runtimeconfig.SourceMisconfigured},
+		"OnlySelect":    {[]string{"FOR SELECT USING (true)"}, runtimeconfig.SourceMisconfigured},
+		"NoUpdate":      {[]string{"FOR SELECT USING (true)", "FOR DELETE USING (true)"}, runtimeconfig.SourceMisconfigured},
+		"SkippedDelete": {[]string{"USING (true)", "AS RESTRICTIVE FOR DELETE USING (false)"}, runtimeconfig.SourceMisconfigured},
+		"HiddenRows":    {[]string{"USING (key = 'mine')"}, runtimeconfig.SourceBlocked},
+		"AllRows":       {[]string{"TO current_user USING (true)"}, runtimeconfig.SourceReading},
+		"MatchingRows":  {[]string{"USING (key IS NULL)"}, runtimeconfig.SourceReading},
+	} {
+		run("RowSecurity/"+name, false, func(t *testing.T, b *bed, exec func(string, ...any)) {
+			b.startAll()
+			b.awaitReason(runtimeconfig.SourceReading)
+			script := []string{
+				"ALTER TABLE " + quotedTable + " ENABLE ROW LEVEL SECURITY",
+				"INSERT INTO " + quotedTable + " (payload) VALUES ('0'), (repeat('x', 5000))",
+				"ALTER TABLE " + quotedTable + " FORCE ROW LEVEL SECURITY", // the source's user is the owner
+			}
+			for i, policy := range c.policies {
+				script = append(script, fmt.Sprintf("CREATE POLICY p%d ON %s %s", i, quotedTable, policy))
+			}
+			exec(strings.Join(script, ";"))
+			if c.reason != runtimeconfig.SourceReading {
+				b.until("the report", func() bool {
+					status := b.status()
+					return status.GetReason() == c.reason && strings.Contains(status.GetRemedy(), "CREATE POLICY")
+				})
+				exec("ALTER TABLE " + quotedTable + " DISABLE ROW LEVEL SECURITY")
+			}
+			b.until("one row set aside", func() bool { return b.status().GetSetAside() == 1 })
+			b.checkLeft(1)
+			b.awaitReason(runtimeconfig.SourceReading)
+			checkNumbered(t, b.awaitJobs(1), 1, 0)
+		})
+	}
 	run("ReadsNothingWithoutTheRightToDelete", false, func(t *testing.T, b *bed, exec func(string, ...any)) {
 		exec(insert, "0")
 		exec("REVOKE DELETE ON " + quotedTable + " FROM current_user")

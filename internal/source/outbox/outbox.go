@@ -1,7 +1,8 @@
 // Package outbox reads jobs from a PostgreSQL table, and acknowledges them by deleting their rows.
 //
 // Invariants:
-//   - Each query starts at the oldest row. A cursor would skip a transaction that commits late.
+//   - No row is skipped. Each count starts at the oldest row, and Receive starts later only where a
+//     count has found nothing due and no open transaction can add a row.
 //   - A row is identified by its random id, because a truncated or restored table repeats positions.
 //   - No lock or transaction is held between calls. Two readers see the same rows in the same
 //     order, and the queue stores each row once.
@@ -15,6 +16,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +28,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/workpulling/workpulling/internal/pgconfig"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 )
@@ -45,27 +49,6 @@ const (
 	maxExtraBytes = 1 << 20
 )
 
-// due selects the rows o that may be read. $1 has the ids that the reader holds. If $2 is true, a row
-// stays behind an earlier one of its key that is set aside.
-const due = `FROM {table} o WHERE o.id NOT IN (SELECT unnest($1::text[])::uuid) AND (o.retry_at IS NULL OR o.retry_at <= now())
-	AND NOT ($2 AND EXISTS (SELECT FROM {table} a WHERE a.retry_at > now() AND a.position < o.position
-		AND coalesce(nullif(a.key, ''), a.attributes->>'workpulling-key') = coalesce(nullif(o.key, ''), o.attributes->>'workpulling-key')))`
-
-const (
-	// selectRows returns $3 rows or $4 bytes. It leaves out the content of rows above $5 or $6 bytes.
-	selectRows = `SELECT position, id::text, CASE WHEN fits THEN 0 WHEN size > $5 THEN size ELSE bytes END,
-		CASE WHEN fits THEN payload END, CASE WHEN fits THEN content_type END, left(key, 1024), CASE WHEN fits THEN attributes::text END
-	FROM (SELECT *, sum(CASE WHEN fits THEN bytes ELSE 0 END) OVER (ORDER BY position) AS total, row_number() OVER (ORDER BY position) AS number
-		FROM (SELECT *, size + extra AS bytes, size <= $5 AND extra <= $6 AS fits
-			FROM (SELECT position, id, payload, content_type, key, attributes, coalesce(octet_length(payload), 0)::bigint AS size,
-					octet_length(concat(content_type, key, attributes))::bigint AS extra
-				` + due + ` ORDER BY position LIMIT $3) batch) sized) summed
-	WHERE number = 1 OR total <= $4::bigint ORDER BY position`
-	countRows  = `SELECT (SELECT count(*) FROM (SELECT ` + due + ` LIMIT $3) waiting), (SELECT count(*) FROM {table} WHERE retry_at IS NOT NULL)`
-	deleteRows = `DELETE FROM {table} WHERE (position, id) IN (SELECT p, i::uuid FROM unnest($1::bigint[], $2::text[]) AS acked (p, i))`
-	setAside   = `UPDATE {table} SET retry_at = now() + $3 * interval '1 second', error = $4 WHERE position = $1 AND id = $2::text::uuid`
-)
-
 // New returns the adapter for a table.
 func New(config runtimeconfig.PostgreSQLSource) source.Open {
 	table := pgx.Identifier{cmp.Or(config.Table, "workpulling_outbox")}
@@ -81,14 +64,17 @@ func New(config runtimeconfig.PostgreSQLSource) source.Open {
 		if err != nil {
 			return nil, classify(err)
 		}
-		r := &reader{pool: pool, table: table.Sanitize(), settings: settings, held: map[string]bool{}}
+		r := &reader{pool: pool, table: table.Sanitize(), settings: settings, held: map[string]string{}, nextPoll: time.After(0), nextCount: time.After(0)}
 		// A missing right must show before a row is stored that cannot be deleted.
 		if _, err = pool.Exec(ctx, r.sql(deleteRows), nil, nil); err == nil {
 			_, err = pool.Exec(ctx, r.sql(setAside), nil, nil, 0, "")
 		}
+		if err = classify(err); err == nil {
+			_, _, err = r.checkPolicies(ctx)
+		}
 		if err != nil {
 			r.Close()
-			return nil, classify(err)
+			return nil, err
 		}
 		return r, nil
 	}
@@ -105,9 +91,15 @@ func configOf(files source.Files) (*pgxpool.Config, error) {
 	if url == "" {
 		return nil, fmt.Errorf("%w: put the connection string under the key url of the source's Secret", source.ErrMisconfigured)
 	}
-	config, err := pgxpool.ParseConfig(url)
-	if err != nil { // its text may quote the password
-		return nil, fmt.Errorf("%w: the Secret's key url is no PostgreSQL connection string, or names a missing file", source.ErrMisconfigured)
+	// A queue's string names the other keys of its Secret by their paths in the producer's pod.
+	if _, err := os.Stat(runtimeconfig.QueueDir); err != nil {
+		for _, slash := range []string{"/", "%2F", "%2f"} {
+			url = strings.ReplaceAll(url, strings.ReplaceAll(runtimeconfig.QueueDir+"/", "/", slash), files.SecretDir+"/")
+		}
+	}
+	config, _, err := pgconfig.Parse(strings.TrimSpace(url), fmt.Errorf("%w: the Secret's key url is no usable PostgreSQL connection string", source.ErrMisconfigured))
+	if err != nil {
+		return nil, err
 	}
 	conn := config.ConnConfig
 	conn.User, conn.Password = cmp.Or(user, conn.User), cmp.Or(password, conn.Password)
@@ -115,7 +107,7 @@ func configOf(files source.Files) (*pgxpool.Config, error) {
 	conn.RuntimeParams["client_encoding"] = "UTF8"
 	// Unnamed statements work through poolers, and are planned for the table's current size.
 	conn.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
-	config.MaxConns = 3
+	config.MaxConns, config.MinConns, config.MinIdleConns = 3, 0, 0
 	if secure != nil {
 		conn.TLSConfig = secure.Clone()
 		conn.TLSConfig.ServerName = conn.Host
@@ -132,12 +124,36 @@ type reader struct {
 	table    string // quoted
 	settings source.Settings
 
+	// These belong to Receive.
+	pollCost cost
+	nextPoll <-chan time.Time
+	// These belong to Depth.
+	countCost cost
+	nextCount <-chan time.Time
+	counted   count
+
 	mu   sync.Mutex
-	held map[string]bool // by id
+	held map[string]string // the strict key, by id
+	mark watermark
+	// missed counts the calls of Depth since the last row that suggest hidden rows.
+	missed int
 }
 
 func (r *reader) sql(statement string) string {
-	return strings.ReplaceAll(statement, "{table}", r.table)
+	return strings.ReplaceAll(strings.ReplaceAll(statement, "{key}", rowKey), "{table}", r.table)
+}
+
+// scan runs selectRows or countRows, and records the server's time, which leaves out the network's.
+func (r *reader) scan(ctx context.Context, query string, took *cost, read func(pgx.Rows) error, more ...any) error {
+	var batch pgx.Batch
+	// The planner overestimates rowKey, and would compile each query for longer than it runs.
+	batch.Queue(`SELECT set_config('jit', 'off', true)`)
+	batch.Queue(r.sql(query), append([]any{r.heldIDs(), r.settings.Strict, r.table}, more...)...).Query(read)
+	batch.Queue(`SELECT clock_timestamp() - now()`).QueryRow(func(row pgx.Row) error {
+		took[1] = took[0]
+		return row.Scan(&took[0])
+	})
+	return classify(r.pool.SendBatch(ctx, &batch).Close())
 }
 
 func (r *reader) heldIDs() []string {
@@ -146,44 +162,65 @@ func (r *reader) heldIDs() []string {
 	return slices.AppendSeq(make([]string, 0, len(r.held)), maps.Keys(r.held))
 }
 
-func (r *reader) hold(messages []source.Message, held bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, m := range messages {
-		if r.held[m.ID] = held; !held {
-			delete(r.held, m.ID)
-		}
-	}
-}
-
 // Receive implements source.Reader.
 func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Message, error) {
 	giveUp := time.After(time.Second) // the limit may have changed
 	for pause := firstPoll; ; pause = min(2*pause, lastPoll) {
-		rows, _ := r.pool.Query(ctx, r.sql(selectRows), // CollectRows returns the error
-			r.heldIDs(), r.settings.Strict, limit.Messages, limit.Bytes, r.settings.MaxPayload, maxExtraBytes)
-		messages, err := pgx.CollectRows(rows, scanMessage)
-		if err != nil || len(messages) > 0 {
-			r.hold(messages, true)
-			if len(messages) == 1 && len(messages[0].Body) > limit.Bytes {
-				r.pool.Reset() // a connection keeps the buffer of its last row
-			}
-			return messages, classify(err)
-		}
 		select {
-		case <-time.After(pause):
+		case <-r.nextPoll:
 		case <-giveUp:
 			return nil, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+		messages, err := r.poll(ctx, limit)
+		if err != nil || len(messages) > 0 {
+			r.nextPoll, r.pollCost = time.After(0), cost{} // only polls that find nothing back off
+			if len(messages) == 1 && len(messages[0].Body) > limit.Bytes {
+				r.pool.Reset() // a connection keeps the buffer of its last row
+			}
+			return messages, err
+		}
+		r.nextPoll = time.After(max(pause, min(r.pollCost.backoff(), maxPollBackoff)))
 	}
 }
 
-func scanMessage(row pgx.CollectableRow) (m source.Message, err error) {
+// poll returns the first rows that are due, and holds them.
+func (r *reader) poll(ctx context.Context, limit source.Limit) (messages []source.Message, err error) {
+	mark := r.watermark()
+	current := mark.version
+	err = r.scan(ctx, selectRows, &r.pollCost, func(rows pgx.Rows) (err error) {
+		messages, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (source.Message, error) { return scanMessage(row, &current) })
+		return err
+	}, limit.Messages, limit.Bytes, r.settings.MaxPayload, maxExtraBytes, cmp.Or(mark.start, math.MinInt64))
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if mark.start != 0 && current != mark.version { // earlier rows of their keys may be due
+		r.mark.start, r.pollCost = 0, cost{}
+		return nil, nil
+	}
+	for i, m := range messages {
+		r.held[m.ID], r.mark.seen, r.missed = "", max(r.mark.seen, positionOf(m)), 0
+		if r.settings.Strict {
+			r.held[m.ID], messages[i].HoldsKey = m.JobKey(), true
+		}
+	}
+	return messages, nil
+}
+
+func (r *reader) watermark() watermark {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mark
+}
+
+func scanMessage(row pgx.CollectableRow, version *string) (m source.Message, err error) {
 	var position int64
 	var contentType, key, attributes []byte
-	if err := row.Scan(&position, &m.ID, &m.OmittedBytes, &m.Body, &contentType, &key, &attributes); err != nil {
+	if err := row.Scan(version, &position, &m.ID, &m.OmittedBytes, &m.Body, &contentType, &key, &attributes); err != nil {
 		return m, fmt.Errorf("%w: give the table the documented columns: %w", source.ErrMisconfigured, err)
 	}
 	m.Handle, m.ContentType, m.Key, m.Attributes = strconv.FormatInt(position, 10), string(contentType), string(key), attributesOf(attributes)
@@ -213,14 +250,14 @@ func attributesOf(object []byte) map[string]string {
 
 // Ack implements source.Reader.
 func (r *reader) Ack(ctx context.Context, messages []source.Message) error {
-	positions, ids := make([]int64, len(messages)), make([]string, len(messages))
-	for i, m := range messages {
-		positions[i], ids[i] = positionOf(m), m.ID
+	if err := r.change(ctx, deleteRows, messages); err != nil {
+		return err
 	}
-	if _, err := r.pool.Exec(ctx, r.sql(deleteRows), positions, ids); err != nil {
-		return classify(err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range messages {
+		delete(r.held, m.ID)
 	}
-	r.hold(messages, false)
 	return nil
 }
 
@@ -234,21 +271,70 @@ func (*reader) Keep(context.Context, []source.Message) error { return nil }
 
 // SetAside implements source.Reader.
 func (r *reader) SetAside(ctx context.Context, m source.Message, reason string) error {
-	if _, err := r.pool.Exec(ctx, r.sql(setAside), positionOf(m), m.ID, source.RetryAsideAfter.Seconds(), reason); err != nil {
-		return classify(err)
+	if err := r.change(ctx, setAside, []source.Message{m}, source.RetryAsideAfter.Seconds(), reason); err != nil {
+		return err
 	}
-	r.hold([]source.Message{m}, false)
-	if r.settings.Strict && cmp.Or(m.Key, m.Attributes["workpulling-key"]) != "" {
-		return source.ErrReopen
-	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	withheld := r.held[m.ID]
+	maps.DeleteFunc(r.held, func(id, key string) bool { return id == m.ID || key != "" && key == withheld })
 	return nil
 }
 
-// Depth implements source.Reader.
+// Depth implements source.Reader. While a slow count backs off, it repeats the last result.
 func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
-	depth := source.Depth{Known: true, CountsAside: true}
-	err := r.pool.QueryRow(ctx, r.sql(countRows), r.heldIDs(), r.settings.Strict, maxDepth).Scan(&depth.Waiting, &depth.SetAside)
-	return depth, classify(err)
+	filtered, rows, err := r.checkPolicies(ctx)
+	if err != nil {
+		return source.Depth{}, err
+	}
+	select {
+	case <-r.nextCount:
+		err = r.count(ctx, filtered)
+		r.nextCount = time.After(min(r.countCost.backoff(), maxCountBackoff))
+	default:
+	}
+	depth := source.Depth{Known: true, CountsAside: true, Waiting: r.counted.waiting, SetAside: r.counted.aside}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.missed++
+	if !filtered || rows == 0 || depth.Waiting+depth.SetAside > 0 || len(r.held) > 0 {
+		r.missed = 0
+	}
+	if r.missed >= hiddenAfter {
+		depth.Blocked = source.Trouble{
+			Cause:  fmt.Sprintf("the table's statistics count %d rows, but row-level security shows the source none", rows),
+			Remedy: r.policyRemedy() + ", or run ANALYZE if the table is empty",
+		}
+	}
+	return depth, err
+}
+
+// count counts the rows, and advances the watermark if that is slow. A filtered table has no
+// watermark, because a policy can reveal an old row at any time.
+func (r *reader) count(ctx context.Context, filtered bool) error {
+	seen, advance := r.watermark().seen, r.countCost.backoff() > 0 && !filtered
+	var writers []string
+	if advance {
+		rows, _ := r.pool.Query(ctx, selectWriters, r.table) // CollectRows returns the error
+		listed, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		writers, advance = listed, err == nil // the user may have no right to pg_locks
+	}
+	c := &r.counted
+	if err := r.scan(ctx, countRows, &r.countCost, func(rows pgx.Rows) error {
+		_, err := pgx.ForEachRow(rows, []any{&c.version, &c.waiting, &c.aside, &c.first, &c.last}, func() error { return nil })
+		return err
+	}, maxDepth); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if advance {
+		r.mark.noteWriters(seen, writers)
+	} else {
+		r.mark.settled = 0
+	}
+	r.mark.noteCount(*c)
+	return nil
 }
 
 // Close implements source.Reader.
