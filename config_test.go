@@ -191,7 +191,8 @@ func TestManualBatchesDoNotWaitForTheirOwnReceipts(t *testing.T) {
 			batches.Go(func() {
 				for i, result := range to.SubmitBatch(t.Context(), numberedJobs(prefix, limit+2)...) {
 					result.Receipt.Acknowledge()
-					if i < limit && result.Err != nil || i >= limit && !errors.Is(result.Err, workpulling.ErrBatchLimit) {
+					limited := errors.Is(result.Err, workpulling.ErrBatchLimit) && errors.As(result.Err, new(*workpulling.BackPressureError))
+					if i < limit && result.Err != nil || i >= limit && !limited {
 						t.Errorf("job %d: %v", i, result.Err)
 						return
 					}

@@ -26,6 +26,7 @@ var (
 	ErrInvalid = errors.New("workpulling: invalid job")
 	// ErrBatchLimit is the answer to the jobs of a batch for which no receipt is left, with
 	// ManualAcknowledge. They were not stored: acknowledge the others, and submit these again.
+	// The answer also matches *BackPressureError, so that a loop that retries those covers it.
 	ErrBatchLimit = errors.New("workpulling: the batch is too large for ManualAcknowledge")
 	// ErrUnknown: no job is known under this ID, or it was settled so long ago that it is forgotten.
 	ErrUnknown = errors.New("workpulling: unknown job")
@@ -58,6 +59,15 @@ type BackPressureError struct {
 func (e *BackPressureError) Error() string {
 	return fmt.Sprintf("workpulling: the flow is full, retry after %s", e.RetryAfter)
 }
+
+// batchLimitError is ErrBatchLimit with the limit.
+type batchLimitError int
+
+func (e batchLimitError) Error() string {
+	return fmt.Sprintf("%v: acknowledge the first %d jobs, then submit the rest", ErrBatchLimit, int(e))
+}
+
+func (batchLimitError) Unwrap() []error { return []error{ErrBatchLimit, &BackPressureError{}} }
 
 // DeadLetterError says that a job ended among the dead letters: it was rejected, had all its attempts, or was dropped by a person.
 type DeadLetterError struct {

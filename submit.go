@@ -3,7 +3,6 @@ package workpulling
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"sync"
 
 	"golang.org/x/sync/semaphore"
@@ -210,7 +209,7 @@ func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending)
 		defer s.batchTurn.Release(1)
 		if len(jobs) > s.maxReceipts {
 			jobs = jobs[:s.maxReceipts]
-			err = fmt.Errorf("%w: acknowledge the first %d jobs, then submit the rest", ErrBatchLimit, len(jobs))
+			err = batchLimitError(len(jobs))
 		}
 	}
 	buffer := entryBuffers.Get().(*[]endpoint.Submission)
