@@ -150,6 +150,9 @@ func (s *session) advance(ctx, receiveCtx context.Context) {
 	}
 	held := s.window.load()
 	limit := Limit{Messages: min(s.state.room(held.unstored), maxHeld-held.messages, MaxBatch), Bytes: maxBatchBytes}
+	if s.state.grant().GetRoomWithCredit() > 0 {
+		limit.Messages = min(limit.Messages, s.window.spareTokens())
+	}
 	if s.window.mayReceive() && limit.Messages > 0 && held.bytes < maxHeldBytes && receiveCtx.Err() == nil {
 		s.receive(ctx, receiveCtx, limit)
 	}
@@ -178,6 +181,7 @@ func (s *session) receive(ctx, receiveCtx context.Context, limit Limit) {
 		entries := make([]*entry, len(messages))
 		for i, m := range messages {
 			entries[i] = newEntry(s.Name, m, s.settings.MaxPayload)
+			entries[i].defaultContentType(s.DefaultContentType)
 		}
 		if s.afterLarge = slices.ContainsFunc(messages, isLarge); s.afterLarge {
 			freeBuffers()
@@ -213,6 +217,9 @@ func (s *session) settle(ctx context.Context, decided []settlement) {
 			s.settling, s.stalled = false, 0
 			for _, d := range decided {
 				d.entry.settled = true
+				if d.entry.repeat {
+					s.state.noteSkipped(d.entry.message)
+				}
 			}
 		})
 		return nil

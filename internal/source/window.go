@@ -6,41 +6,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// entry is one message from its receipt until its StoredAck.
-type entry struct {
-	message Message
-	job     protocol.Job
-	key     string
-	bytes   int
-	// invalid says why the message cannot become a job.
-	invalid string
-
-	// token is 0 until the job is submitted in the current session, and answered is true once that
-	// session has said Stored.
-	token    uint64
-	answered bool
-	// stored is true once any session has said Stored.
-	stored bool
-	// settling is true once the entry was given to the broker's side, and settled once the broker has
-	// confirmed that it is acknowledged or set aside.
-	settling, settled bool
-}
-
-func newEntry(source string, m Message, maxPayload int) *entry {
-	job, err := jobOf(source, m, maxPayload)
-	e := &entry{message: m, job: job, key: protocol.KeyOf(job.Headers), bytes: len(m.Body)}
-	for name, value := range m.Attributes {
-		e.bytes += len(name) + len(value)
-	}
-	if err != nil {
-		e.invalid = err.Error()
-	}
-	return e
-}
-
-// holdsKey reports whether the entry, once decided, is set aside together with the rest of its key.
-func (e *entry) holdsKey() bool { return !e.stored && e.message.HoldsKey && e.key != "" }
-
 // window is the producer endpoint of one Reader. It does no I/O.
 type window struct {
 	strict  bool
@@ -64,6 +29,7 @@ func (w *window) restart(session string) {
 	w.session, w.used, w.upTo, w.free, w.conflicts = session, 0, 0, nil, nil
 	w.byToken = map[uint64]*entry{}
 	for _, e := range w.entries {
+		e.resubmitted = e.resubmitted || e.token != 0
 		e.token, e.answered = 0, false
 	}
 }
@@ -80,11 +46,14 @@ func (w *window) receive(message protocol.ToProducer) {
 		e := w.byToken[m.Token]
 		switch {
 		case e == nil || m.Session != w.session:
-		case m.Verdict == protocol.BodyMismatch: // another submitter has used the id
+		case m.Verdict == protocol.BodyMismatch:
 			w.conflicts = append(w.conflicts, w.storedAck(e))
 			w.withdraw(e)
-			e.job.MessageID += "+"
+			e.avoidConflict()
 		default:
+			if !e.stored {
+				e.repeat = m.Verdict != protocol.StoredNew && e.message.FirstDelivery && !e.resubmitted
+			}
 			e.answered, e.stored = true, true
 		}
 	case protocol.Refused:
@@ -144,6 +113,17 @@ func (w *window) send() []protocol.FromProducer {
 		}
 	}
 	return out
+}
+
+// spareTokens returns how many more messages could be submitted at once.
+func (w *window) spareTokens() int {
+	spare := int(w.upTo-w.used) + len(w.free)
+	for _, e := range w.entries {
+		if e.token == 0 && e.invalid == "" {
+			spare--
+		}
+	}
+	return spare
 }
 
 // takeToken returns an unused token, or 0.

@@ -3,8 +3,10 @@ package sources
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/internal/flowstate"
@@ -77,4 +79,28 @@ func TestEachConnectionKnowsTheConsumerOfThePrevious(t *testing.T) {
 	if c := b.status().GetConsumer(); !knewOld.Load() || c.GetName() != "S/new" || c.GetInitialMessages() != 7 {
 		t.Errorf("the consumer is %v; the first connection knew the document's: %t", c, knewOld.Load())
 	}
+}
+
+func TestASourceSharesAFullBacklogWithDirectJobs(t *testing.T) {
+	b, _ := newMemoryBed(t, false)
+	b.configure(func(d *runtimeconfig.Producer) { d.BacklogMaxJobs = 20 })
+	b.startProducer()
+	client, err := workpulling.Dial(workpulling.Flow{Address: b.address}, workpulling.ClientOptions{
+		Identity: workpulling.SharedSecret(identityDir(b.dir), "batch"), StopGrace: time.Millisecond,
+	})
+	must(t, err)
+	b.start(func(ctx context.Context) { _ = client.Run(ctx) })
+	b.start(func(ctx context.Context) {
+		for n := 0; ctx.Err() == nil; n++ {
+			_, _ = client.SubmitAsync(ctx, workpulling.Job{ID: strconv.Itoa(n), Payload: []byte("direct")})
+		}
+	})
+	b.until("a full backlog", func() bool { return b.stats().BacklogFull })
+	b.publish(numbered(0, 6, 0)...)
+	b.startSource("first")
+	b.startWorker(2, func(context.Context) error {
+		<-time.After(20 * time.Millisecond)
+		return nil
+	})
+	b.until("all messages stored", func() bool { return b.status().GetStoredTotal() == 6 })
 }

@@ -165,7 +165,9 @@ func sourceStatusOf(flow string, s *protocolv1.SourceStatus, suspended bool) Sou
 }
 
 // pending reports whether the source may have messages for its flow.
-func (s SourceStatus) pending() bool { return !s.stopped && (s.Depth == nil || *s.Depth > 0) }
+func (s SourceStatus) pending() bool {
+	return !s.stopped && (s.Depth == nil || *s.Depth > 0 || s.Reason == runtimeconfig.SourceBlocked)
+}
 
 // trouble returns what a person has to do about the source, or "".
 func (s SourceStatus) trouble() string {

@@ -1,0 +1,65 @@
+package source
+
+import "github.com/workpulling/workpulling/runtime/protocol"
+
+// entry is one message from its receipt until its StoredAck.
+type entry struct {
+	message Message
+	job     protocol.Job
+	key     string
+	bytes   int
+	// invalid says why the message cannot become a job.
+	invalid string
+	// contentType is the default that the job was given, and untyped the job without it.
+	contentType string
+	untyped     *protocol.Job
+	// resubmitted is true if an earlier session may have stored the job, and repeat if an earlier
+	// message has.
+	resubmitted, repeat bool
+
+	// token is 0 until the job is submitted in the current session, and answered is true once that
+	// session has said Stored.
+	token    uint64
+	answered bool
+	// stored is true once any session has said Stored.
+	stored bool
+	// settling is true once the entry was given to the broker's side, and settled once the broker has
+	// confirmed that it is acknowledged or set aside.
+	settling, settled bool
+}
+
+func newEntry(source string, m Message, maxPayload int) *entry {
+	job, err := jobOf(source, m, maxPayload)
+	e := &entry{message: m, job: job, key: protocol.KeyOf(job.Headers), bytes: len(m.Body)}
+	for name, value := range m.Attributes {
+		e.bytes += len(name) + len(value)
+	}
+	if err != nil {
+		e.invalid = err.Error()
+	}
+	return e
+}
+
+// defaultContentType gives a job without a content type that one, and keeps its id.
+func (e *entry) defaultContentType(contentType string) {
+	if contentType == "" || e.job.Headers[protocol.HeaderContentType] != "" {
+		return
+	}
+	typed := e.message
+	typed.ContentType = contentType
+	e.contentType, e.untyped = contentType, new(e.job)
+	e.job = protocol.NewEventJob(e.job.MessageID, headersOf(typed), typed.Body)
+}
+
+// avoidConflict changes a job whose id the flow has with other content.
+func (e *entry) avoidConflict() {
+	if e.untyped != nil { // the message may have been stored before the default was set
+		e.job, e.untyped = *e.untyped, nil
+		return
+	}
+	e.job.MessageID += "+" // another submitter has used the id
+	e.defaultContentType(e.contentType)
+}
+
+// holdsKey reports whether the entry, once decided, is set aside together with the rest of its key.
+func (e *entry) holdsKey() bool { return !e.stored && e.message.HoldsKey && e.key != "" }
