@@ -23,26 +23,29 @@ var errNotStream = errors.New("this worker posts its jobs over HTTP: set spec.ha
 // app is the worker's app as the sidecar sees it: how it is reached, whether it takes jobs, and how long it takes. It is reached over HTTP
 // or by the streams that it opens, as the newest configuration says; a job ends the way it began.
 type app struct {
-	http      *handler.HTTP
-	streams   *handler.Streams
-	probes    *appprobe.Monitor
-	host      string
-	target    atomic.Pointer[handler.Target]
-	streaming atomic.Bool
-	listens   atomic.Bool // the port was last seen to answer
-	poke      chan struct{}
-	seconds   *telemetry.HandlerSeconds
+	http       *handler.HTTP
+	streams    *handler.Streams
+	probes     *appprobe.Monitor
+	host       string
+	target     atomic.Pointer[handler.Target]
+	streaming  atomic.Bool
+	listens    atomic.Bool  // the port was last seen to answer
+	holds      atomic.Int32 // the app gets no jobs while this is above 0
+	lateAnswer func()
+	poke       chan struct{}
+	seconds    *telemetry.HandlerSeconds
 }
 
 // hooks are what the app is asked and told by its streams.
 type hooks struct {
 	changed, earlierEnded    func()
+	lateAnswer               func()
 	concurrency              func() int
 	timeout, disconnectAfter func() time.Duration
 }
 
 func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker, host string, seconds *telemetry.HandlerSeconds, hooks hooks) *app {
-	a := &app{host: host, poke: make(chan struct{}, 1), seconds: seconds}
+	a := &app{host: host, poke: make(chan struct{}, 1), seconds: seconds, lateAnswer: hooks.lateAnswer}
 	a.http = handler.New(lifetime, "/namespaces/"+doc.Namespace, a.where, a.suspect)
 	a.http.DisconnectAfter = hooks.disconnectAfter
 	a.streams = handler.NewStreams(handler.StreamsOptions{
@@ -79,6 +82,9 @@ func (a *app) suspect() {
 
 // ready is why the app takes no jobs, or nil.
 func (a *app) ready() error {
+	if a.holds.Load() > 0 {
+		return errors.New("a restart of the app was requested for a hung handler")
+	}
 	if err := a.reachable(); err != nil {
 		return err
 	}
@@ -141,7 +147,10 @@ func (h *appHandler) Handle(ctx context.Context, d protocol.Delivery) endpoint.R
 	}
 	began := uptime()
 	result := way.Handle(ctx, d)
-	h.app.seconds.Observe(result.Outcome, (uptime() - began).Seconds())
+	h.app.answered(ctx, result.Outcome, began)
+	if result.Interrupted {
+		<-time.After(exitPause)
+	}
 	return result
 }
 
@@ -152,9 +161,17 @@ func (h *appHandler) Start(ctx context.Context, d *protocol.Delivery, finish fun
 	}
 	began := uptime()
 	return h.stream.Start(ctx, d, func(result endpoint.Result) {
-		h.app.seconds.Observe(result.Outcome, (uptime() - began).Seconds())
+		h.app.answered(ctx, result.Outcome, began)
 		finish(result)
 	})
+}
+
+// answered is called before the worker learns the outcome of the attempt of ctx.
+func (a *app) answered(ctx context.Context, outcome protocol.Outcome, began time.Duration) {
+	a.seconds.Observe(outcome, (uptime() - began).Seconds())
+	if ctx.Err() != nil {
+		a.lateAnswer()
+	}
 }
 
 var processStart = time.Now() //nolint:forbidigo // a measurement, no decision

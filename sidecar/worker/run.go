@@ -294,7 +294,7 @@ func (s *sidecar) makeWorker(left []endpoint.LeftRun, probes []runtimeconfig.Con
 	document := s.first
 	s.document.Store(&document)
 	s.app = newApp(s.lifetime, s.Log.WithName("app"), document.Value, s.AppHost, telemetry.NewHandlerSeconds(s.registry), hooks{
-		changed: s.tell, earlierEnded: func() { s.worker.AppReplaced() },
+		changed: s.tell, earlierEnded: func() { s.worker.AppReplaced() }, lateAnswer: s.lateAnswer,
 		concurrency:     func() int { return consumerConfig(s.document.Load().Value).Concurrency },
 		timeout:         func() time.Duration { return handlerTimeout(&s.document.Load().Value) },
 		disconnectAfter: func() time.Duration { return disconnectAfter(&s.document.Load().Value) },

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -157,6 +158,7 @@ type rig struct {
 	server   *httptest.Server
 	stop     context.CancelFunc
 	ended    chan error
+	sidecar  atomic.Pointer[worker.Sidecar]
 }
 
 // start runs a sidecar; edit changes what the rig has prepared.
@@ -226,7 +228,14 @@ func start(t *testing.T, edit ...func(*rig, *transporttest.Authority)) *rig {
 func (r *rig) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	r.stop = cancel
-	go func() { r.ended <- worker.Run(ctx, r.Options) }()
+	go func() {
+		s, err := worker.New(r.Options)
+		if err == nil {
+			r.sidecar.Store(s)
+			err = s.Run(ctx)
+		}
+		r.ended <- err
+	}()
 }
 
 func (r *rig) end(t *testing.T) {
