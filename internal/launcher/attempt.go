@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
@@ -17,6 +19,8 @@ type attempt struct {
 	send  func(*appv1.AppFrame)
 	stop  context.CancelCauseFunc
 	ended chan struct{}
+	// retryAfter is nil unless the command has asked for a later try.
+	retryAfter atomic.Pointer[time.Duration]
 
 	// mu admits one checkpoint at a time, so that each reply belongs to the one that is waiting.
 	mu         sync.Mutex

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -45,17 +46,32 @@ func stopGrace(d *appv1.Delivery) time.Duration {
 }
 
 // execute runs the command for one delivery.
-func (l *launcher) execute(ctx context.Context, d *appv1.Delivery, environ []string) *appv1.Outcome {
+func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, environ []string) *appv1.Outcome {
 	prefix := "[" + printable(d.GetMessageId()) + "]"
+	logf := func(format string, args ...any) {
+		l.log.Printf("%s launcher: attempt %d: %s", prefix, d.GetAttempt(), printable(fmt.Sprintf(format, args...)))
+	}
+	outcome := &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_NACK}
+	stdin, err := openInput(filepath.Dir(l.Socket), d.GetPayload())
+	if err != nil {
+		outcome.Reason = "the payload cannot be stored for standard input: " + printable(err.Error())
+		logf("%s", outcome.Reason)
+		return outcome
+	}
+	defer stdin.Close()
+	d.Payload = nil // the file counts against the container's memory too
 	stdout := &resultBuffer{limit: int64(d.GetMaxResultBytes())}
 	stderr := &errorLog{emit: func(line []byte) { l.log.Printf("%s %s", prefix, line) }}
 	state, err := process{
-		argv: l.Argv, environ: environ, stdin: d.GetPayload(), stdout: stdout, stderr: stderr,
-		grace: stopGrace(d), trackGroup: l.TrackGroup,
+		argv: l.Argv, environ: environ, stdin: stdin, stdout: stdout, stderr: stderr,
+		grace: stopGrace(d), track: l.Track, logf: logf,
 	}.run(ctx)
 	stderr.flush()
 
-	outcome := &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_NACK}
+	retryAfter := a.retryAfter.Load()
+	if code := state.ExitCode(); retryAfter != nil && (code == 0 || code == exitReject) {
+		logf("%s has no effect, because the command exited with code %d; exit with %d for a later try", verbRetry, code, exitRetry)
+	}
 	var reason string
 	switch {
 	case err != nil:
@@ -71,9 +87,12 @@ func (l *launcher) execute(ctx context.Context, d *appv1.Delivery, environ []str
 		reason = describeExit(state)
 		if state.ExitCode() == exitReject {
 			outcome.Result = appv1.Result_RESULT_REJECT
+		} else if retryAfter != nil && state.Exited() {
+			outcome.Result, outcome.RetryAfterMilliseconds = appv1.Result_RESULT_DELAY, retryAfter.Milliseconds()
+			reason += " and asked for a later try"
 		}
 	}
-	l.log.Printf("%s launcher: attempt %d: %s", prefix, d.GetAttempt(), reason)
+	logf("%s", reason)
 	outcome.Reason = protocol.WithResponse(reason, stderr.lastLine())
 	stderr.fill(outcome)
 	return outcome

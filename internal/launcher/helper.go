@@ -26,13 +26,19 @@ const (
 const (
 	verbProgress = "progress"
 	verbExtend   = "extend"
+	verbRetry    = "retry-after"
 	verbSave     = "save-checkpoint"
 	verbLoad     = "load-checkpoint"
 )
 
+// exitRetry is EX_TEMPFAIL of sysexits.h, and the helper's exit code after verbRetry. With 0, a
+// script that ends with the request would confirm a job that it has not done.
+const exitRetry = 75
+
 var errUsage = errors.New(`expected one of:
   progress PERCENT [MESSAGE]   report progress, from 0 to 100
   extend DURATION              allow at least that long from now, such as 90 or 5m
+  retry-after DURATION         turn a failure into a later try; exits with 75
   save-checkpoint              store standard input for later attempts
   load-checkpoint              print the latest checkpoint, if there is one`)
 
@@ -41,7 +47,7 @@ type helperRequest struct {
 	Verb       string
 	Percent    float64
 	Message    string
-	Timeout    time.Duration
+	Duration   time.Duration
 	Checkpoint []byte
 }
 
@@ -50,8 +56,8 @@ type helperResponse struct {
 	Checkpoint []byte
 }
 
-// Helper lets a command report on its job. It returns the exit code: 2 for wrong arguments, and 1
-// for another failure.
+// Helper lets a command report on its job. It returns the exit code: 2 for wrong arguments, 1 for
+// another failure, and exitRetry after a request for a later try.
 func Helper(args []string) int {
 	request, err := parseHelperArgs(args, os.Stdin)
 	code := 2
@@ -61,6 +67,9 @@ func Helper(args []string) int {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", HelperName, err)
 		return code
+	}
+	if request.Verb == verbRetry {
+		return exitRetry
 	}
 	return 0
 }
@@ -78,11 +87,14 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		}
 		request.Message = fmt.Sprintf("%.*s", protocol.MaxProgressBytes, strings.Join(args[1:], " "))
 	case request.Verb == verbExtend && len(args) == 1:
-		if request.Timeout, err = time.ParseDuration(args[0]); err != nil {
-			request.Timeout, err = time.ParseDuration(args[0] + "s")
-		}
-		if err != nil || request.Timeout < time.Millisecond {
+		request.Duration, err = parseDuration(args[0])
+		if err != nil || request.Duration < time.Millisecond {
 			return request, fmt.Errorf("%q is not a positive duration such as 90 or 5m", args[0])
+		}
+	case request.Verb == verbRetry && len(args) == 1:
+		request.Duration, err = parseDuration(args[0])
+		if err != nil || request.Duration < 0 {
+			return request, fmt.Errorf("%q is not a duration such as 90 or 5m", args[0])
 		}
 	case request.Verb == verbSave && len(args) == 0:
 		if request.Checkpoint, err = io.ReadAll(io.LimitReader(stdin, protocol.MaxCheckpointBytes+1)); err != nil {
@@ -95,6 +107,14 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		return request, errUsage
 	}
 	return request, nil
+}
+
+// parseDuration reads a number without a unit as seconds.
+func parseDuration(text string) (time.Duration, error) {
+	if duration, err := time.ParseDuration(text); err == nil {
+		return duration, nil
+	}
+	return time.ParseDuration(text + "s")
 }
 
 func callLauncher(request helperRequest) error {

@@ -117,7 +117,9 @@ func (s *helperServer) apply(request helperRequest) (checkpoint []byte, err erro
 	case verbProgress:
 		a.report(&appv1.Report{Progress: &appv1.Progress{Percent: request.Percent, Message: request.Message}})
 	case verbExtend:
-		a.report(&appv1.Report{ExtendTimeoutMilliseconds: request.Timeout.Milliseconds()})
+		a.report(&appv1.Report{ExtendTimeoutMilliseconds: request.Duration.Milliseconds()})
+	case verbRetry:
+		a.retryAfter.Store(&request.Duration)
 	case verbSave:
 		return nil, a.saveCheckpoint(request.Checkpoint)
 	case verbLoad:

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/workpulling/workpulling/internal/proctree"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
 
@@ -34,9 +36,9 @@ type Options struct {
 	Environ []string
 	// Log receives the launcher's messages and the standard error of the commands.
 	Log io.Writer
-	// TrackGroup, if set, is told of each new process group, and its result is called when the
-	// group has ended. Outside a container it lets the caller kill what a killed launcher leaves.
-	TrackGroup func(group int) (untrack func())
+	// Track, if set, is told of each new command, and its result is called when the job has ended.
+	// Outside a container it lets the caller kill what a killed launcher leaves.
+	Track func(*proctree.Tree) (untrack func())
 }
 
 type launcher struct {
@@ -119,7 +121,9 @@ func (l *launcher) runStream(ctx context.Context) (welcomed bool, err error) {
 		return false, fmt.Errorf("opening a stream to the sidecar: %w", err)
 	}
 	s := &session{stream: stream, attempts: map[uint64]*attempt{}}
-	s.send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "launcher"}, EarlierEnded: true})
+	// Without the capability, the sidecar would discard a success that follows a cancellation.
+	hello := &appv1.Hello{Version: 1, App: "launcher", Capabilities: protocol.CanCancel.Names()}
+	s.send(&appv1.AppFrame{Hello: hello, EarlierEnded: true})
 	defer context.AfterFunc(ctx, func() { s.send(&appv1.AppFrame{Leaving: true}) })()
 	for {
 		frame, err := stream.Recv()
@@ -156,7 +160,7 @@ func (l *launcher) start(lifetime context.Context, s *session, delivery *appv1.D
 	running.Go(func() {
 		defer stop(nil)
 		variables, revoke := l.helpers.admit(a)
-		outcome := l.execute(ctx, delivery, environment(l.Environ, delivery, variables))
+		outcome := l.execute(ctx, a, delivery, environment(l.Environ, delivery, variables))
 		revoke()
 		close(a.ended)
 		s.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -89,7 +90,8 @@ func (s *sidecar) Work(wire appv1.Worker_WorkServer) error {
 
 func (s *sidecar) accept() *stream {
 	st := <-s.streams
-	if hello := st.receive(); hello.GetHello().GetVersion() != 1 || !hello.GetEarlierEnded() {
+	hello := st.receive()
+	if hello.GetHello().GetVersion() != 1 || !hello.GetEarlierEnded() || !slices.Contains(hello.GetHello().GetCapabilities(), "cancel") {
 		s.t.Fatalf("first frame: %v", hello)
 	}
 	return st
@@ -188,6 +190,15 @@ func TestExitAndOutputBecomeTheOutcome(t *testing.T) {
 		"failure":             {"echo out; exit 3", "", 10, failed(nack, "the command exited with code 3", "", 0)},
 		"signal":              {"kill -9 $$", "", 10, failed(nack, "the command was ended by signal 9 (killed)", "", 0)},
 		"rejection":           {"cat >&2; exit 65", "a\nb\x1b\xff\n", 0, failed(appv1.Result_RESULT_REJECT, "the command exited with code 65; response: b \uFFFD", "a\nb\x1b\xff\n", 6)},
+		"input is a file":     {"test -f /dev/stdin && cat /dev/stdin", "text", 10, confirmed(1, "text")},
+		"later try": {"workpulling-job retry-after 90", "", 0, outcome(&appv1.Outcome{
+			DeliveryId: 1, Result: appv1.Result_RESULT_DELAY, RetryAfterMilliseconds: 90_000,
+			Reason: "the command exited with code 75 and asked for a later try",
+		})},
+		"75 alone fails":     {"exit 75", "", 0, failed(nack, "the command exited with code 75", "", 0)},
+		"later, then 0":      {"workpulling-job retry-after 90; exit 0", "", 0, confirmed(1, "")},
+		"later, then 65":     {"workpulling-job retry-after 90; exit 65", "", 0, failed(appv1.Result_RESULT_REJECT, "the command exited with code 65", "", 0)},
+		"later, then signal": {"workpulling-job retry-after 90; kill -9 $$", "", 0, failed(nack, "the command was ended by signal 9 (killed)", "", 0)},
 		"long standard error": {
 			"cat >&2; exit 1", large + "\nend", 0,
 			failed(nack, "the command exited with code 1; response: end", large[:1020]+"\nend", len(large)+4),
@@ -222,6 +233,11 @@ func TestStopEndsTheProcessGroup(t *testing.T) {
 		"exit code 65 does not reject": {
 			"trap 'exit 65' TERM; " + started + "; while :; do sleep 0.01; done 2>/dev/null", appv1.CancelReason_CANCEL_REASON_TIMEOUT, 0,
 			failed(nack, "the job timed out, and the command exited with code 65", "", 0),
+		},
+		"a later try is not granted": {
+			"workpulling-job retry-after 1; trap 'exit 75' TERM; " + started + "; while :; do sleep 0.01; done 2>/dev/null",
+			appv1.CancelReason_CANCEL_REASON_TIMEOUT, 0,
+			failed(nack, "the job timed out, and the command exited with code 75", "", 0),
 		},
 		"success stands": {
 			"trap 'exit 0' TERM; " + started + "; while :; do sleep 0.01; done", appv1.CancelReason_CANCEL_REASON_REQUESTED, 0,

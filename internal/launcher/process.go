@@ -6,17 +6,19 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"syscall"
+	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/proctree"
 )
 
 const (
-	// maxLinger is how long children may keep writing after the command has exited.
+	// maxLinger is how long children may keep running after the command has exited.
 	maxLinger = time.Second
 	// maxPipeBytes is the most that an unprivileged process can make a pipe hold.
 	maxPipeBytes = 1 << 20
+	// maxNamesRunes limits a list of processes in the log.
+	maxNamesRunes = 500
 )
 
 // longAgo is a deadline that has passed.
@@ -25,15 +27,17 @@ var longAgo = time.Unix(1, 0)
 // process is one run of a command, in a process group of its own.
 type process struct {
 	argv, environ  []string
-	stdin          []byte
+	stdin          *os.File
 	stdout, stderr io.Writer
 	// grace is the time between SIGTERM and SIGKILL.
-	grace      time.Duration
-	trackGroup func(group int) (untrack func())
+	grace time.Duration
+	track func(*proctree.Tree) (untrack func())
+	logf  func(format string, args ...any)
 }
 
-// run returns when the command has exited, its group is killed and its output is read. The end of
-// ctx stops the group. An error means that the command could not be run.
+// run returns when the command has exited, its group has ended and its output is read. If ctx ends
+// first or a signal ends the command, all of its descendants are ended too. An error means that the
+// command could not be run.
 func (p process) run(ctx context.Context) (*os.ProcessState, error) {
 	// os/exec would either wait for every holder of a pipe, or drop unread output at a deadline.
 	stdout, err := newPipe(p.stdout)
@@ -47,62 +51,75 @@ func (p process) run(ctx context.Context) (*os.ProcessState, error) {
 	}
 	defer stderr.finish()
 	command := exec.Command(p.argv[0], p.argv[1:]...)
-	command.Env, command.Stdout, command.Stderr = p.environ, stdout.writer, stderr.writer
-	command.SysProcAttr = posix.NewGroup()
-	stdin, err := command.StdinPipe()
+	command.Env, command.Stdin, command.Stdout, command.Stderr = p.environ, p.stdin, stdout.writer, stderr.writer
+	tree, err := proctree.Start(command)
 	if err != nil {
 		return nil, err
 	}
-	if err := command.Start(); err != nil {
-		return nil, err
+	if p.track != nil {
+		defer p.track(tree)()
 	}
-	group := command.Process.Pid
-	if p.trackGroup != nil {
-		defer p.trackGroup(group)()
-	}
-	// The errors of signals mean that the group is gone already.
-	defer func() { _ = posix.SignalGroup(group, syscall.SIGKILL) }()
 	stdout.writer.Close()
 	stderr.writer.Close()
-	go func() {
-		_, _ = stdin.Write(p.stdin) // a command need not read; Wait closes the pipe
-		stdin.Close()
-	}()
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
 		err = command.Wait()
 	}()
 
-	var deadline <-chan time.Time
+	scope, grace := proctree.All, p.grace
 	select {
 	case <-exited:
-		deadline = time.After(min(p.grace, maxLinger))
+		grace = min(grace, maxLinger)
+		if command.ProcessState.ExitCode() >= 0 {
+			scope = proctree.Group // a command may leave a daemon for later jobs
+		}
 	case <-ctx.Done():
-		_ = posix.SignalGroup(group, syscall.SIGTERM)
-		deadline = time.After(p.grace)
 	}
-	if !allClosed(deadline, exited, stdout.done, stderr.done) {
-		_ = posix.SignalGroup(group, syscall.SIGKILL)
-		_ = command.Process.Kill() // in case it has moved to another group
-		<-exited
+	if scope == proctree.All {
+		if names := tree.Terminate(); len(names) > 0 {
+			p.logf("sent SIGTERM to %.*s", maxNamesRunes, strings.Join(names, ", "))
+		}
 	}
+	deadline, cancel := context.WithTimeout(context.Background(), grace)
+	defer cancel()
+	awaitClosed(deadline, exited)
+	tree.Wait(deadline, scope)
+	awaitClosed(deadline, stdout.done, stderr.done)
+	p.kill(tree, scope, grace)
+	_ = command.Process.Kill() // in case it has left its group and has no mark
+	<-exited
 	if command.ProcessState == nil {
 		return nil, err
 	}
 	return command.ProcessState, nil
 }
 
-// allClosed reports whether every channel is closed before the deadline.
-func allClosed(deadline <-chan time.Time, channels ...chan struct{}) bool {
+// kill ends the processes that have outlasted the grace period, and logs them.
+func (p process) kill(tree *proctree.Tree, scope proctree.Scope, grace time.Duration) {
+	killed, err := tree.Kill(scope)
+	if len(killed) > 0 {
+		since := "SIGTERM"
+		if scope == proctree.Group {
+			since = "the command exited; a command must wait for its background work"
+		}
+		p.logf("killed %.*s, still running %v after %s", maxNamesRunes, strings.Join(killed, ", "), grace, since)
+	}
+	if err != nil {
+		p.logf("processes of the job may still be running: %v", err)
+	} else if scope == proctree.All && tree.Mark == 0 {
+		p.logf("daemons of the job may still be running: this system cannot mark a job's processes")
+	}
+}
+
+// awaitClosed returns when every channel is closed, or when ctx ends.
+func awaitClosed(ctx context.Context, channels ...chan struct{}) {
 	for _, channel := range channels {
 		select {
 		case <-channel:
-		case <-deadline:
-			return false
+		case <-ctx.Done():
 		}
 	}
-	return true
 }
 
 // pipe copies one output of a command.

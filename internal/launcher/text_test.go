@@ -47,9 +47,12 @@ func TestContentType(t *testing.T) {
 
 func TestParseHelperArgs(t *testing.T) {
 	for args, want := range map[string]*helperRequest{
-		"progress 100": {Verb: verbProgress, Percent: 100},
-		"extend 90":    {Verb: verbExtend, Timeout: 90 * time.Second},
-		"":             nil, "progress": nil, "progress 101": nil, "progress NaN": nil, "extend 0": nil, "extend -1m": nil,
+		"progress 100":   {Verb: verbProgress, Percent: 100},
+		"extend 90":      {Verb: verbExtend, Duration: 90 * time.Second},
+		"retry-after 0":  {Verb: verbRetry},
+		"retry-after 5m": {Verb: verbRetry, Duration: 5 * time.Minute},
+		"retry-after":    nil, "retry-after -1": nil, "retry-after soon": nil,
+		"": nil, "progress": nil, "progress 101": nil, "progress NaN": nil, "extend 0": nil, "extend -1m": nil,
 		"extend soon": nil, "load-checkpoint x": nil, "other": nil, "save-checkpoint": nil,
 	} {
 		oversized := bytes.NewReader(make([]byte, protocol.MaxCheckpointBytes+1))
@@ -68,7 +71,7 @@ func FuzzParseHelperArgs(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if raw, err := json.Marshal(request); err != nil || len(raw) > 2*protocol.MaxCheckpointBytes || request.Timeout < 0 {
+		if raw, err := json.Marshal(request); err != nil || len(raw) > 2*protocol.MaxCheckpointBytes || request.Duration < 0 {
 			t.Errorf("the launcher cannot take %+v: %v", request, err)
 		}
 	})

@@ -21,7 +21,7 @@ func commandManifests() string {
         - |
           test "$(workpulling-job load-checkpoint)" = payload && exit
           workpulling-job save-checkpoint
-          sleep 600 &
+          $(command -v setsid) sleep 600 &
           printf %s $! >"$RESULTS/pid-child"
           wait
 `

@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/proctree"
 )
 
 // Waits between the end of an app and its next start. They double, with a jitter, and begin anew after an app that ran for steady.
@@ -42,8 +43,9 @@ type app struct {
 	say           func(format string, args ...any)
 	clock         clock.Clock
 	random        func() float64
-	exited        func()      // called before each restart; may be nil
-	hung          func() bool // reports whether the worker asks for a restart; may be nil
+	exited        func() // called before each restart; may be nil
+	// killIfHung is worker.Sidecar.KillAppIfHung; may be nil.
+	killIfHung func(kill func()) bool
 
 	since atomic.Pointer[time.Time] // nil while the app does not run
 	// lastExit says how the app ended last. It is nil before the first restart.
@@ -100,7 +102,7 @@ func (a *app) once(ctx context.Context) error {
 		return fmt.Errorf("could not be started: %w", err)
 	}
 	group := command.Process.Pid
-	a.guard.began(group) // first of all: until then nobody ends the app if this process is killed
+	a.guard.began(group, 0) // first of all: until then nobody ends the app if this process is killed
 	began := a.clock.Now()
 	a.since.Store(&began)
 	defer a.since.Store(nil)
@@ -108,15 +110,16 @@ func (a *app) once(ctx context.Context) error {
 	go func() { ended <- command.Wait() }()
 	defer a.guard.end(group)
 	defer kill(group, syscall.SIGKILL) // what the app has left behind
+	// The other jobs of a hung app are finished, and a graceful stop would wait for the hung one. The
+	// whole group is awaited, because a child of the app may hold its port or stream.
+	killGroup := func() { _, _ = (&proctree.Tree{Group: group}).Kill(proctree.Group) }
 	for ctx.Err() == nil {
 		select {
 		case err := <-ended:
 			return err
 		case <-ctx.Done():
 		case <-a.clock.After(hungPoll):
-			if a.hung != nil && a.hung() {
-				// Its other jobs are finished, and a graceful stop would wait for the hung one.
-				kill(group, syscall.SIGKILL)
+			if a.killIfHung != nil && a.killIfHung(killGroup) {
 				<-ended //nolint:errcheck // it reports the kill
 				return errHung
 			}

@@ -122,7 +122,13 @@ func TestAKilledGuardIsReplaced(t *testing.T) {
 
 func TestAHungAppIsRestarted(t *testing.T) {
 	a := shellApp(t, "echo x >> starts; exec sleep 1000")
-	a.hung = func() bool { return content(a, "starts") == "x" }
+	a.killIfHung = func(kill func()) bool {
+		hung := content(a, "starts") == "x"
+		if hung {
+			kill()
+		}
+		return hung
+	}
 	stop := start(t, a)
 	defer stop()
 	transporttest.Eventually(t, "the app starts again", func() bool { return content(a, "starts") == "x\nx" })

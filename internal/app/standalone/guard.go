@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -15,27 +14,38 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/proctree"
 )
 
-// Guard is the program that outlives a run by a moment. It reads process groups from in, "+4711" for one that began and "-4711" for one that
-// ended, and kills those that are left when in ends: also a run that was killed itself leaves no app behind.
+// Guard is the program that outlives a run by a moment, so that a killed run leaves no app behind.
+// It reads process groups and their marks from in, "+4711 0" for one that began and "-4711 0" for
+// one that ended. When in ends, it kills the groups that are left, and the trees of marked ones.
 func Guard(in io.Reader) error {
-	groups := map[int]bool{}
+	groups := map[int]uint64{}
 	lines := bufio.NewScanner(in)
 	for lines.Scan() {
-		group, err := strconv.Atoi(lines.Text())
+		var group int
+		var mark uint64
+		_, err := fmt.Sscan(lines.Text(), &group, &mark)
 		switch {
 		case err != nil:
 			return fmt.Errorf("reading process groups: %w", err)
 		case group > 1:
-			groups[group] = true
+			groups[group] = mark
 		default:
 			delete(groups, -group)
 		}
 	}
-	for group := range groups {
-		kill(group, syscall.SIGKILL)
+	var killing sync.WaitGroup
+	for group, mark := range groups {
+		if mark == 0 {
+			kill(group, syscall.SIGKILL)
+			continue
+		}
+		tree := proctree.Tree{Group: group, Mark: mark}
+		killing.Go(func() { _, _ = tree.Kill(proctree.All) }) // the guard has no log
 	}
+	killing.Wait()
 	return lines.Err()
 }
 
@@ -52,8 +62,8 @@ type guard struct {
 	once  sync.Once
 
 	mu     sync.Mutex
-	groups map[int]bool
-	pipe   *os.File // nil while there is no process
+	groups map[int]uint64 // to their marks
+	pipe   *os.File       // nil while there is no process
 	pid    int
 }
 
@@ -62,7 +72,7 @@ func startGuard(argv []string, clk clock.Clock, say func(format string, args ...
 	if len(argv) == 0 {
 		return nil, errors.New("no guard program is named")
 	}
-	g := &guard{argv: argv, say: say, clock: clk, ended: make(chan struct{}), stop: make(chan struct{}), groups: map[int]bool{}}
+	g := &guard{argv: argv, say: say, clock: clk, ended: make(chan struct{}), stop: make(chan struct{}), groups: map[int]uint64{}}
 	command, err := g.start()
 	if err != nil {
 		return nil, err
@@ -81,8 +91,8 @@ func (g *guard) start() (*exec.Cmd, error) {
 		return nil, fmt.Errorf("preparing the guard of the apps: %w", err)
 	}
 	defer read.Close()
-	for group := range g.groups {
-		_, err = fmt.Fprintf(write, "%+d\n", group)
+	for group, mark := range g.groups {
+		_, err = fmt.Fprintf(write, "%+d %d\n", group, mark)
 	}
 	command := exec.Command(g.argv[0], g.argv[1:]...)
 	command.Stdin = read
@@ -143,24 +153,24 @@ func (g *guard) stopped(pause bool) bool {
 const guardPause = 250 * time.Millisecond
 
 // began and end tell of a process group.
-func (g *guard) began(group int) {
+func (g *guard) began(group int, mark uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.groups[group] = true
-	g.tell(group)
+	g.groups[group] = mark
+	g.tell(group, mark)
 }
 
 func (g *guard) end(group int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.groups, group)
-	g.tell(-group)
+	g.tell(-group, 0)
 }
 
 // tell writes to the process that there is. One that is gone needs no word: the next is told everything.
-func (g *guard) tell(group int) {
+func (g *guard) tell(group int, mark uint64) {
 	if g.pipe != nil {
-		_, _ = fmt.Fprintf(g.pipe, "%+d\n", group)
+		_, _ = fmt.Fprintf(g.pipe, "%+d %d\n", group, mark)
 	}
 }
 

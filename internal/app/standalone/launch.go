@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/launcher"
+	"github.com/workpulling/workpulling/internal/proctree"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -21,9 +22,9 @@ func Launch(ctx context.Context, guardArgv, argv []string) error {
 	defer guard.close()
 	return launcher.Run(ctx, launcher.Options{
 		Socket: os.Getenv(runtimeconfig.EnvSocket), Argv: argv, Environ: os.Environ(), Log: os.Stderr,
-		TrackGroup: func(group int) func() {
-			guard.began(group)
-			return func() { guard.end(group) }
+		Track: func(tree *proctree.Tree) func() {
+			guard.began(tree.Group, tree.Mark)
+			return func() { guard.end(tree.Group) }
 		},
 	})
 }

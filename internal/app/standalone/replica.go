@@ -87,7 +87,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 		app: &app{
 			name: name, argv: pool.argv(environment), environ: environment.pairs(), dir: pool.dir, port: port, grace: pool.grace,
 			output: out, guard: r.guard, say: r.Screen.warn, clock: r.Clock, random: r.random, exited: made.AppExited,
-			hung: func() bool { return made.Status().RestartWanted },
+			killIfHung: made.KillAppIfHung,
 		},
 	}, nil
 }
