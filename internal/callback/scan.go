@@ -64,7 +64,7 @@ func (s *scan) restart(end int64) {
 // it serves the one furthest behind, so that keys catch up with each other and share pages.
 func (s *scan) cursors() (cursors []int64) {
 	for _, k := range s.turns {
-		if len(k.outcomes) == 0 && k.cursor < k.end && (cursors == nil || k.cursor < cursors[0]) {
+		if len(k.outcomes) == 0 && k.cursor < k.end && (len(cursors) == 0 || k.cursor < cursors[0]) {
 			cursors = append(cursors[:0], k.cursor)
 		}
 	}

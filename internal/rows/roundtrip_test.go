@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -88,7 +89,7 @@ func randomTable(random *rand.Rand) [][]string {
 		}
 	}
 	if columns == 1 { // without this row, "name0", "a;b", "7;7" would be a title above a table
-		cells = append(cells, []string{"last"})
+		return slices.Concat(cells, [][]string{{"last"}})
 	}
 	return cells
 }
