@@ -57,6 +57,9 @@ func idOf(source string, m Message) string {
 			fields = append(fields, name, m.Attributes[name])
 		}
 	}
+	if m.AlwaysRun {
+		fields = append(fields, rand.Text())
+	}
 	for _, field := range fields {
 		fmt.Fprintf(sum, "%d:%s", len(field), field)
 	}

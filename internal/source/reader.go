@@ -105,6 +105,8 @@ type Message struct {
 	// FirstDelivery is set by a broker whose publishers can repeat an id, unless the message may have
 	// been delivered before. If the flow already has its job, it counts as a skipped repeat.
 	FirstDelivery bool
+	// AlwaysRun makes a new job of this delivery, even if an earlier one had its id and content.
+	AlwaysRun bool
 	// Key is the broker's ordered group. It replaces a key among the attributes.
 	Key         string
 	ContentType string
