@@ -112,6 +112,11 @@ test-sources: ## Test each job source against its broker, and kill all parts und
 	@WORKPULLING_SOURCE_BIN=$(abspath bin/source) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "source tests" \
 		go test -v -tags sources -count=1 -timeout 40m -parallel 10 ./test/sources -run '$(or $(FOCUS),.)'
 
+.PHONY: test-rabbitmq4
+test-rabbitmq4: ## Run RabbitMQ's part of test-sources against RabbitMQ 4 (FOCUS=regexp; needs micromamba or conda)
+	@binaries=$$(hack/conda-tool.sh rabbitmq-server=4.2.5); \
+		WORKPULLING_RABBITMQ_BINARIES=$$binaries $(MAKE) test-sources FOCUS='$(or $(FOCUS),RabbitMQ)'
+
 .PHONY: test-memory
 test-memory: ## Run the sidecars at extreme settings under real memory limits, as root (FOCUS=regexp, such as Limit/128MiB/window)
 	@hack/setup.sh go postgres

@@ -70,6 +70,7 @@ once cluster make test-cluster
 hack/setup.sh nginx
 once e2e make test-e2e TIMEOUT=6h
 once sources make test-sources
+once rabbitmq4 make test-rabbitmq4
 once console make test-console
 once monitoring make test-monitoring
 once install make test-install

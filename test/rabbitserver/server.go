@@ -1,4 +1,4 @@
-// Package rabbitserver runs a private node of Debian's RabbitMQ for tests and benchmarks.
+// Package rabbitserver runs a private node of RabbitMQ for tests and benchmarks.
 package rabbitserver
 
 import (
@@ -24,6 +24,9 @@ const Username, Password = "app", "app-password"
 // NoSpinning keeps the Erlang scheduler from burning the cores that it shares with the clients.
 const NoSpinning = "+sbwt none +sbwtdcpu none +sbwtdio none"
 
+// envBinaries names a directory with the programs of RabbitMQ and Erlang to use instead of Debian's.
+const envBinaries = "WORKPULLING_RABBITMQ_BINARIES"
+
 // Options describe a node.
 type Options struct {
 	// Dir holds the node's data and its log, server.log.
@@ -46,6 +49,9 @@ type Server struct {
 
 // Program returns the script that runs as whoever starts it. That in Debian's PATH changes the user.
 func Program() (string, error) {
+	if dir := os.Getenv(envBinaries); dir != "" {
+		return exec.LookPath(filepath.Join(dir, "rabbitmq-server"))
+	}
 	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server")
 	if err != nil || len(found) == 0 {
 		return "", errors.New("RabbitMQ is not installed: hack/setup.sh brokers")
@@ -77,14 +83,14 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 		}
 	}
 	s.environment = append(os.Environ(),
-		"HOME="+options.Dir, "RABBITMQ_NODENAME=test@localhost",
+		"PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "HOME="+options.Dir, "RABBITMQ_NODENAME=test@localhost",
 		"RABBITMQ_DIST_PORT="+ports[2], "ERL_EPMD_PORT="+ports[3], "ERL_EPMD_ADDRESS=127.0.0.1",
 		"RABBITMQ_MNESIA_BASE="+path("mnesia"), "RABBITMQ_LOG_BASE="+path("log"), "RABBITMQ_LOGS=-", "RABBITMQ_LOG=warning",
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+path("plugins"), "RABBITMQ_CONFIG_FILE="+path("rabbitmq.conf"), "RABBITMQ_CONF_ENV_FILE="+path("none"),
 		"RABBITMQ_PID_FILE="+path("pid"), "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS="+NoSpinning+" -kernel inet_dist_use_interface {127,0,0,1}",
 		"RABBITMQ_CTL_ERL_ARGS=-kernel inet_dist_use_interface {127,0,0,1}")
 	// The node would start a daemon that outlives it.
-	if s.epmd, err = s.run("epmd", "-address", "127.0.0.1", "-port", ports[3]); err != nil {
+	if s.epmd, err = s.run(filepath.Join(os.Getenv(envBinaries), "epmd"), "-address", "127.0.0.1", "-port", ports[3]); err != nil {
 		return nil, err
 	}
 	if err := s.Restart(ctx); err != nil {
@@ -109,9 +115,9 @@ func (s *Server) Restart(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	for {
-		conn, err := amqp.Dial(s.URL())
+		err := s.probe()
 		if err == nil {
-			return conn.Close()
+			return nil
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -122,6 +128,20 @@ func (s *Server) Restart(ctx context.Context) (err error) {
 		log, _ := os.ReadFile(filepath.Join(s.dir, "server.log"))
 		return fmt.Errorf("RabbitMQ does not answer: %w\n%s", err, log)
 	}
+}
+
+// probe tries both listeners, because that with TLS starts later.
+func (s *Server) probe() error {
+	conn, err := amqp.Dial(s.URL())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	socket, err := net.Dial("tcp", cmp.Or(s.TLSAddress, s.Address))
+	if err != nil {
+		return err
+	}
+	return socket.Close()
 }
 
 // Stop ends all processes of the server.
