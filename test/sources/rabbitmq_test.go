@@ -5,6 +5,7 @@ package sources
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,13 @@ func TestRabbitMQ(t *testing.T) {
 			"ReadsAClassicQueueWithReusedIDs":  rabbitReadsAClassicQueueWithReusedIDs,
 			"TriesASetAsideMessageAgain":       rabbitTriesASetAsideMessageAgain,
 			"NeedsOnlyTheDocumentedPermission": rabbitNeedsOnlyTheDocumentedPermission,
+			"KeepsUnreadQueuesFromExpiring":    rabbitKeepsUnreadQueuesFromExpiring,
+			"ReportsAFailingRenewal":           rabbitReportsAFailingRenewal,
+			"StandsByWithoutDisturbing":        rabbitStandsByWithoutDisturbing,
+			"ReportsAPrivilegedConsumer":       rabbitReportsAPrivilegedConsumer,
+			"RunsRepeatedIDs":                  rabbitRunsRepeatedIDs,
+			"MarksOnlyFirstDeliveries":         rabbitMarksOnlyFirstDeliveries,
+			"ReportsAQueueWithoutALeader":      rabbitReportsAQueueWithoutALeader,
 		})
 	})
 	// These disturb the whole server.
@@ -45,7 +53,8 @@ func (b *bed) rabbitQueue() string { return b.queue.Document.RabbitMQ.Queue }
 func rabbitOutlastsADeliveryLimit(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.newQueue(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}), true)
 	b.publish(numbered(0, 60, 1)...)
-	for _, held := range []int{40, 24, 48, 2, 60, 60} {
+	// The queue of returned messages must also outlast RabbitMQ 4's default limit of 20.
+	for _, held := range slices.Repeat([]int{40, 24, 48, 2, 60, 60}, 4) {
 		reader, err := b.openReader()
 		must(t, err)
 		checkInOrder(t, b.receive(reader, held, 3))
@@ -159,6 +168,83 @@ func rabbitReadsAClassicQueueWithReusedIDs(t *testing.T, broker *rabbitBroker) {
 	checkNumbered(t, b.awaitJobs(30), 30, 0)
 }
 
+func rabbitRunsRepeatedIDs(t *testing.T, broker *rabbitBroker) {
+	b := newBed(t, broker.NewQueue(t, false), false)
+	b.queue.Document.RabbitMQ.RunRepeatedIDs = true
+	repeat := sourcetest.Outgoing{ID: "customer-17", Body: []byte("reindex")}
+	b.publish(repeat, repeat, repeat, repeat)
+	predecessor, err := b.openReader()
+	must(t, err)
+	b.receive(predecessor, 2, 2) // these are redelivered without having been stored
+	predecessor.Close()
+	b.startAll()
+	b.awaitJobs(4)
+	b.checkLeft(0)
+}
+
+func rabbitMarksOnlyFirstDeliveries(t *testing.T, broker *rabbitBroker) {
+	b := newBed(t, broker.NewQueue(t, true), true)
+	b.publish(sourcetest.Outgoing{ID: "customer-17"})
+	for _, delivery := range []string{"first", "requeued", "moved"} {
+		reader, err := b.openReader()
+		must(t, err)
+		if got := b.receive(reader, 1, 1)[0].FirstDelivery; got != (delivery == "first") {
+			t.Errorf("FirstDelivery of the %s message is %t", delivery, got)
+		}
+		reader.Close()
+	}
+}
+
+func rabbitReportsAPrivilegedConsumer(t *testing.T, broker *rabbitBroker) {
+	for name, c := range map[string]struct {
+		kind          string
+		exclusive     bool
+		reason, cause string
+	}{
+		"single active, quorum":  {"quorum", false, runtimeconfig.SourceBlocked, "single active consumer"},
+		"single active, classic": {"classic", false, runtimeconfig.SourceBlocked, "single active consumer"},
+		"exclusive":              {"classic", true, runtimeconfig.SourceMisconfigured, "exclusive consumer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBed(t, broker.newQueue(t, amqp.Table{"x-queue-type": c.kind, "x-single-active-consumer": !c.exclusive}), false)
+			b.publish(numbered(0, 50, 0)...)
+			must(t, broker.use(func(channel *amqp.Channel) error {
+				must(t, channel.Qos(1, 0, false))
+				_, err := channel.Consume(b.rabbitQueue(), "", false, c.exclusive, false, false, nil)
+				must(t, err)
+				b.startAll()
+				b.awaitRabbitTrouble(c.reason, c.cause)
+				return nil
+			}))
+			checkNumbered(t, b.awaitJobs(50), 50, 0)
+			b.awaitReason(runtimeconfig.SourceReading)
+		})
+	}
+}
+
+func rabbitReportsAQueueWithoutALeader(t *testing.T, broker *rabbitBroker) {
+	b := newBed(t, broker.NewQueue(t, false), false)
+	b.startAll()
+	b.publish(numbered(0, 1, 0)...)
+	b.awaitJobs(1)
+	b.awaitReason(runtimeconfig.SourceReading)
+	leader := "'%2F_" + b.rabbitQueue() + "'"
+	must(t, broker.Control(t.Context(), "eval", "sys:suspend("+leader+")."))
+	b.awaitRabbitTrouble(runtimeconfig.SourceBlocked, "does not answer")
+	must(t, broker.Control(t.Context(), "eval", "sys:resume("+leader+")."))
+	b.publish(numbered(1, 2, 0)...)
+	b.awaitJobs(2)
+	b.awaitReason(runtimeconfig.SourceReading)
+}
+
+func (b *bed) awaitRabbitTrouble(reason, cause string) {
+	b.t.Helper()
+	b.until(reason+": "+cause, func() bool {
+		status := b.status()
+		return status.GetReason() == reason && strings.Contains(status.GetMessage(), cause)
+	})
+}
+
 func rabbitTriesASetAsideMessageAgain(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.NewQueue(t, false), false)
 	copied := broker.NewQueue(t, false).Document.RabbitMQ.Queue
@@ -234,12 +320,21 @@ func rabbitAvoidsTheConsumerTimeout(t *testing.T, broker *rabbitBroker) {
 func rabbitReadsDuringAnAlarm(t *testing.T, broker *rabbitBroker) {
 	b := newBed(t, broker.NewQueue(t, false), false)
 	b.publish(append([]sourcetest.Outgoing{{Body: make([]byte, maxPayload+1)}}, numbered(0, 100, 0)...)...)
+	clogged := newBed(t, broker.NewQueue(t, false), false)
+	clogged.publish(append([]sourcetest.Outgoing{{Body: make([]byte, 9<<20)}}, numbered(0, 1000, 0)...)...)
+	expiring := newBed(t, broker.NewQueue(t, false), false)
 	must(t, broker.Control(t.Context(), "set_vm_memory_high_watermark", "0"))
+	clogged.startAll()
 	b.startAll()
 	checkNumbered(t, b.awaitJobs(100), 100, 0)
 	b.checkLeft(0) // the large message cannot move yet
+	clogged.awaitRabbitTrouble(runtimeconfig.SourceBlocked, "wait for their move")
+	must(t, expiring.queue.Delete())
+	broker.declareExpiring(t, expiring.rabbitQueue(), "quorum")
+	expiring.outlastExpiry(broker, expiring.openRabbit(false))
 	must(t, broker.Control(t.Context(), "set_vm_memory_high_watermark", "0.4"))
 	b.checkLeft(1)
+	clogged.awaitJobs(1000)
 }
 
 func rabbitHealsAfterAnOutage(t *testing.T, broker *rabbitBroker) {

@@ -11,5 +11,8 @@ spec:
     maxJobs: 1000
   rabbitMQ:
     queue: documents
+    repeatedIDs: Run
+  readAhead:
+    maxJobs: 1000
   credentialsSecretRef:
     name: rabbitmq

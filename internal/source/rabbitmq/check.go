@@ -44,6 +44,7 @@ func (r *reader) checkQueue() error {
 		return fmt.Errorf("%w: the source cannot check that the queue is not auto-delete, which would lose its messages; "+
 			"give the user the configure permission for the queue, or use a quorum queue", source.ErrMisconfigured)
 	}
+	r.main.classic = strings.HasSuffix(consumed.Reason, "rabbit_classic_queue")
 	return nil
 }
 

@@ -6,6 +6,7 @@
 //   - A quorum queue drops a message that was requeued more often than its delivery limit, which
 //     AMQP does not reveal. So no message is rejected, and Close requeues none a second time.
 //   - A message that moves to another queue is acknowledged only after its copy is confirmed.
+//   - No queue expires while a reader is open, whether or not it reads.
 package rabbitmq
 
 import (
@@ -16,8 +17,11 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"strconv"
+	"strings"
 	"time"
 
+	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -26,6 +30,8 @@ import (
 
 // closeTimeout bounds the closing of a connection whose broker does not answer.
 const closeTimeout = time.Second
+
+const connectionName = "workpulling-source"
 
 // New returns the adapter for a queue.
 func New(config runtimeconfig.RabbitMQSource) source.Open {
@@ -38,7 +44,7 @@ func New(config runtimeconfig.RabbitMQSource) source.Open {
 		if err != nil {
 			return nil, classify(err)
 		}
-		r := newReader(broker, conn, config.Queue, settings)
+		r := newReader(broker, conn, config, settings)
 		if err := r.open(ctx); err != nil {
 			hangUp(conn)
 			return nil, err
@@ -49,8 +55,9 @@ func New(config runtimeconfig.RabbitMQSource) source.Open {
 
 // broker is an address with its credentials.
 type broker struct {
-	url, vhost string
-	config     amqp.Config
+	url    string
+	uri    amqp.URI // with the credentials in effect
+	config amqp.Config
 }
 
 func brokerOf(config runtimeconfig.RabbitMQSource, files source.Files) (broker, error) {
@@ -70,9 +77,10 @@ func brokerOf(config runtimeconfig.RabbitMQSource, files source.Files) (broker, 
 	if tlsConfig != nil && uri.Scheme != "amqps" {
 		return broker{}, fmt.Errorf("%w: the source has TLS certificates, so its URL must begin with amqps://", source.ErrMisconfigured)
 	}
-	b := broker{url: url, vhost: uri.Vhost, config: amqp.Config{TLSClientConfig: tlsConfig}}
+	uri.Username, uri.Password = cmp.Or(username, uri.Username), cmp.Or(password, uri.Password)
+	b := broker{url: url, uri: uri, config: amqp.Config{TLSClientConfig: tlsConfig}}
 	if username != "" || password != "" {
-		b.config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: cmp.Or(username, uri.Username), Password: cmp.Or(password, uri.Password)}}
+		b.config.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: uri.Username, Password: uri.Password}}
 	}
 	return b, nil
 }
@@ -81,7 +89,7 @@ func (b broker) dial(ctx context.Context) (*amqp.Connection, error) {
 	config := b.config
 	config.TLSClientConfig = config.TLSClientConfig.Clone()
 	config.Properties = amqp.NewConnectionProperties()
-	config.Properties.SetClientConnectionName("workpulling-source")
+	config.Properties.SetClientConnectionName(connectionName)
 	stop := func() bool { return false }
 	defer func() { stop() }() //nolint:gocritic // Dial replaces stop
 	config.Dial = func(network, address string) (net.Conn, error) {
@@ -92,6 +100,18 @@ func (b broker) dial(ctx context.Context) (*amqp.Connection, error) {
 		return socket, err
 	}
 	return amqp.DialConfig(b.url, config)
+}
+
+// dial10 connects with AMQP 1.0, and with the TLS settings and the mechanism that dial arrived at.
+func (b broker) dial10(ctx context.Context, negotiated amqp.Config) (*amqp10.Conn, error) {
+	sasl := amqp10.SASLTypePlain(b.uri.Username, b.uri.Password)
+	if negotiated.SASL[0].Mechanism() == "EXTERNAL" {
+		sasl = amqp10.SASLTypeExternal("")
+	}
+	return amqp10.Dial(ctx, b.uri.Scheme+"://"+net.JoinHostPort(b.uri.Host, strconv.Itoa(b.uri.Port)), &amqp10.ConnOptions{
+		HostName: "vhost:" + b.uri.Vhost, SASLType: sasl, TLSConfig: negotiated.TLSClientConfig,
+		Properties: amqp.Table{"connection_name": connectionName},
+	})
 }
 
 func hangUp(conn *amqp.Connection) {
@@ -107,6 +127,8 @@ func classify(err error) error {
 	switch {
 	case errors.Is(err, amqp.ErrVhost):
 		return fmt.Errorf("%w: the virtual host does not exist, or the user has no access to it", source.ErrCredentials)
+	case reply.Code == amqp.AccessRefused && strings.HasSuffix(reply.Reason, "in exclusive use"):
+		return fmt.Errorf("%w: another client is the queue's exclusive consumer; stop that consumer", source.ErrMisconfigured)
 	case reply.Code == amqp.AccessRefused:
 		return fmt.Errorf("%w: %s", source.ErrCredentials, reply.Reason)
 	case reply.Code == amqp.NotFound:
@@ -145,6 +167,23 @@ func (r *reader) declareOwnQueues() error {
 			return fmt.Errorf("%w: %s; use RabbitMQ 3.10 or later, and let the source create the queue %s", source.ErrMisconfigured, reply.Reason, name)
 		}
 		if err != nil {
+			return err
+		}
+	}
+	r.queues = append(r.queues, &r.returned, &r.aside)
+	return nil
+}
+
+// findOwnQueues replaces declareOwnQueues on standby. A pod that creates them later also renews them.
+func (r *reader) findOwnQueues() error {
+	for _, q := range []*queue{&r.returned, &r.aside} {
+		_, err := r.refusalOf(func(channel *amqp.Channel) error {
+			_, err := channel.QueueDeclarePassive(q.name, true, false, false, false, nil)
+			return err
+		})
+		if err == nil {
+			r.queues = append(r.queues, q)
+		} else if !errors.Is(classify(err), source.ErrNotFound) {
 			return err
 		}
 	}

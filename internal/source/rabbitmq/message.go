@@ -37,8 +37,10 @@ func routingKeyOf(d *amqp.Delivery) string {
 	return d.RoutingKey
 }
 
-// messageOf gives the same result for a delivery and for that of its copyOf, but for the handle.
-func messageOf(d *amqp.Delivery, generation string) source.Message {
+// messageOf gives the same result for a delivery and for that of its copyOf, but for Handle and
+// FirstDelivery. With runRepeats, a redelivery becomes a new job too: the job with its id may be
+// that of an earlier message.
+func messageOf(d *amqp.Delivery, generation string, runRepeats bool) source.Message {
 	attributes := make(map[string]string, len(d.Headers)+1)
 	set := func(name, value string) {
 		if value != "" {
@@ -59,9 +61,11 @@ func messageOf(d *amqp.Delivery, generation string) source.Message {
 			attributes[name] = textOf(value)
 		}
 	}
+	_, moved := d.Headers[headerRoutingKey]
 	return source.Message{
 		ID: d.MessageId, Generation: generation, ContentType: d.ContentType, Attributes: attributes, Body: d.Body,
-		Handle: strconv.FormatUint(d.DeliveryTag, 10),
+		Handle: strconv.FormatUint(d.DeliveryTag, 10), AlwaysRun: runRepeats,
+		FirstDelivery: !runRepeats && d.MessageId != "" && !d.Redelivered && !moved,
 	}
 }
 

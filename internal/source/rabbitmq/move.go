@@ -87,7 +87,7 @@ func (r *reader) Close() {
 	defer hangUp(r.conn)
 	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
 	defer cancel()
-	r.stopMoving()
+	r.stopBackground()
 	if r.channel.IsClosed() {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 )
 
@@ -17,9 +18,6 @@ const (
 	// idleWait is how long Receive waits for a first message, and batchWait for the rest of a batch.
 	idleWait  = 5 * time.Second
 	batchWait = 50 * time.Millisecond
-	// maxStuck is how many calls of Depth in a row, about one a second, may find the reader stuck. It
-	// is far below any usual consumer timeout.
-	maxStuck = 15
 	// maxOrderedBatches bounds the unacknowledged batches of a strict flow. A quorum queue requeues
 	// the messages of a lost connection consumer by consumer, in their order only up to 32 consumers.
 	maxOrderedBatches = 24
@@ -27,10 +25,11 @@ const (
 	takeoverWait = 5 * time.Second
 )
 
-// queue is a queue's name and an estimate of its ready messages.
+// queue is a queue's name and an estimate of its ready messages and its consumers.
 type queue struct {
-	name  string
-	ready int
+	name             string
+	classic          bool
+	ready, consumers int
 }
 
 // batch is one AMQP consumer. A quorum queue fixes the prefetch when a consumer starts, and each
@@ -52,12 +51,15 @@ type delivery struct {
 }
 
 type reader struct {
-	broker   broker
-	settings source.Settings
-	conn     *amqp.Connection
+	broker     broker
+	settings   source.Settings
+	runRepeats bool
+	conn       *amqp.Connection
+	// queues are those of main, returned and aside that exist.
+	queues []*queue
 	// changed wakes Receive, and toMove the goroutine of moveAside.
 	changed, toMove chan struct{}
-	stopMoving      func()
+	stopBackground  func()
 
 	// calling is held during each use of channel, whose replies carry no reference to their request.
 	calling sync.Mutex
@@ -70,16 +72,18 @@ type reader struct {
 	consumer              *batch // nil if there is none
 	held                  map[uint64]*delivery
 	buffer                []*delivery // the held messages that Receive has not returned yet
-	stuck                 int
+	stuck, withheld       int         // calls of Depth in a row
+	notRenewed            source.Trouble
 	largest               int // the size to expect of the next bodies
 	failure               error
 }
 
-func newReader(broker broker, conn *amqp.Connection, name string, settings source.Settings) *reader {
+func newReader(broker broker, conn *amqp.Connection, config runtimeconfig.RabbitMQSource, settings source.Settings) *reader {
+	name := config.Queue
 	return &reader{
 		broker: broker, settings: settings, conn: conn, changed: make(chan struct{}, 1), toMove: make(chan struct{}, 1),
 		main: queue{name: name}, returned: queue{name: ownQueue("returned", name)}, aside: queue{name: ownQueue("set-aside", name)},
-		held: map[uint64]*delivery{}, largest: settings.MaxPayload,
+		held: map[uint64]*delivery{}, largest: settings.MaxPayload, runRepeats: config.RunRepeatedIDs,
 	}
 }
 
@@ -94,19 +98,24 @@ func (r *reader) open(ctx context.Context) error {
 		if err := r.checkQueue(); err != nil {
 			return err
 		}
+		r.queues = []*queue{&r.main}
+		if r.settings.Standby {
+			return r.findOwnQueues()
+		}
 		return r.declareOwnQueues()
 	})
-	if err == nil {
+	if err == nil && !r.settings.Standby {
 		err = r.awaitTurn(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	go r.watch(r.channel.NotifyClose(make(chan *amqp.Error, 1)), r.channel.NotifyCancel(make(chan string, 1)))
-	moving, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	go r.renewQueues(background) // not awaited, because a request may end only with the connection
 	var mover sync.WaitGroup
-	mover.Go(func() { r.moveAside(moving) })
-	r.stopMoving = func() {
+	mover.Go(func() { r.moveAside(background) })
+	r.stopBackground = func() {
 		cancel()
 		mover.Wait()
 	}
@@ -188,7 +197,7 @@ func (r *reader) count(q *queue) (amqp.Queue, error) {
 	state, err := r.channel.QueueDeclarePassive(q.name, true, false, false, false, nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	q.ready = state.Messages
+	q.ready, q.consumers = state.Messages, state.Consumers
 	return state, err
 }
 
@@ -227,14 +236,20 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 
 // hasRoom says whether another batch may start.
 func (r *reader) hasRoom() bool {
-	batches, asideBytes := map[*batch]bool{}, 0
+	batches := map[*batch]bool{}
 	for _, d := range r.held {
 		batches[d.batch] = true
+	}
+	return r.asideBytes() < maxAsideBytes && (!r.settings.Strict || len(batches) < maxOrderedBatches)
+}
+
+func (r *reader) asideBytes() (sum int) {
+	for _, d := range r.held {
 		if d.aside {
-			asideBytes += len(d.Body) + deliveryOverhead
+			sum += len(d.Body) + deliveryOverhead
 		}
 	}
-	return asideBytes < maxAsideBytes && (!r.settings.Strict || len(batches) < maxOrderedBatches)
+	return sum
 }
 
 // startBatch starts a consumer for no more messages than are ready, so that it uses up its credit.
@@ -303,6 +318,7 @@ func (r *reader) collect(b *batch, deliveries <-chan amqp.Delivery) {
 		r.mu.Lock()
 		r.held[d.DeliveryTag] = held
 		r.buffer = append(r.buffer, held)
+		r.withheld = 0
 		b.credit--
 		b.from.ready = max(b.from.ready-1, 0)
 		r.mu.Unlock()
@@ -320,7 +336,7 @@ func (r *reader) take(limit source.Limit) (messages []source.Message) {
 		}
 		largest = max(largest, len(d.Body))
 		r.largest, r.buffer[i] = largest, nil
-		messages = append(messages, messageOf(&d.Delivery, r.broker.vhost+"\x00"+r.main.name))
+		messages = append(messages, messageOf(&d.Delivery, r.broker.uri.Vhost+"\x00"+r.main.name, r.runRepeats))
 	}
 	if r.buffer = r.buffer[len(messages):]; len(r.buffer) == 0 && len(messages) > 0 {
 		r.stuck = 0
@@ -395,45 +411,4 @@ func (r *reader) Keep(context.Context, []source.Message) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failure
-}
-
-// Depth implements source.Reader.
-func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
-	var depth source.Depth
-	err := r.call(ctx, func() error {
-		var consumers int
-		for _, q := range []*queue{&r.main, &r.returned, &r.aside} {
-			state, err := r.count(q)
-			if err != nil {
-				return err
-			}
-			consumers += state.Consumers
-		}
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.stuck++; !r.isStuck() {
-			r.stuck = 0
-		}
-		if r.stuck > maxStuck {
-			return source.ErrReopen
-		}
-		depth = source.Depth{
-			// A quorum queue whose leader does not answer reports no messages and no consumers.
-			Known:   consumers > 0 || r.consumer == nil,
-			Waiting: int64(r.main.ready + r.returned.ready + len(r.buffer)),
-			// CountsAside is false, because the count misses messages that wait for their move.
-			SetAside: int64(r.aside.ready),
-		}
-		return r.failure
-	})
-	if err != nil {
-		return source.Depth{}, err
-	}
-	return depth, nil
-}
-
-// isStuck says whether a consumer that kept its credit has left deliveries that no Receive wants, or
-// waits at an empty queue while the other has messages. Both take a competing client.
-func (r *reader) isStuck() bool {
-	return len(r.buffer) > 0 || r.consumer != nil && r.consumer.credit > 0 && r.consumer.from.ready == 0 && r.main.ready+r.returned.ready > 0
 }
