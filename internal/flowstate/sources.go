@@ -75,7 +75,7 @@ func SettingNotApplied(s *protocolv1.SourceStatus) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonSettingNotApplied, s.GetUnappliedCause(), s.GetUnappliedRemedy()).
-		Causing("a setting of source " + s.GetName() + " is not in effect")
+		Causing("source " + s.GetName() + " reads, but not as intended")
 }
 
 // ConsumerCreated describes a consumer that a source has made.

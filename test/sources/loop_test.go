@@ -214,7 +214,7 @@ func TestOnlySourcesLinkBrokerClients(t *testing.T) {
 		module+"/cmd/sidecar", module+"/cmd/operator", module+"/cmd/scaler", module+"/cmd/prestop").Output()
 	must(t, err)
 	for linked := range strings.FieldsSeq(string(out)) {
-		for _, client := range []string{"github.com/nats-io/", "github.com/rabbitmq/", "github.com/aws/", module + "/internal/source/"} {
+		for _, client := range []string{"github.com/nats-io/", "github.com/rabbitmq/", "github.com/Azure/go-amqp", "github.com/aws/", module + "/internal/source/"} {
 			if strings.HasPrefix(linked, client) {
 				t.Errorf("%s is linked", linked)
 			}

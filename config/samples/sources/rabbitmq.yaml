@@ -7,8 +7,6 @@ metadata:
   name: rabbitmq
 spec:
   flow: documents
-  readAhead:
-    maxJobs: 1000
   rabbitMQ:
     queue: documents
     repeatedIDs: Run

@@ -92,6 +92,22 @@ var _ = Describe("A JobSource", func() {
 			g.Expect(condition(source.Status.Conditions, v1alpha1.ConditionReconciling)).To(Equal("absent"))
 		}).Should(Succeed())
 
+		By("announcing a new consumer, and remembering it for the next pod")
+		var pods corev1.PodList
+		Expect(env.Client.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{v1alpha1.LabelSource: "inbox"})).To(Succeed())
+		p.set(func(s *protocolv1.FlowStats) {
+			s.Sources[0].PodName = pods.Items[0].Name
+			s.Sources[0].Consumer = &protocolv1.SourceConsumer{Name: "ORDERS/mail", InitialMessages: ptr.To[int64](120)}
+		})
+		Eventually(func() ([]corev1.Event, error) {
+			var events corev1.EventList
+			err := env.Client.List(ctx, &events, client.InNamespace(namespace))
+			return events.Items, err
+		}).Should(ContainElement(And(HaveField("Reason", v1alpha1.ReasonConsumerCreated), HaveField("Message", ContainSubstring("120 messages")))))
+		report(runtimeconfig.SourceConsumerLost, nil)
+		Eventually(ready).Should(Equal("False/ConsumerLost"))
+		Expect(configText(ctx, namespace, "inbox-source")).To(ContainSubstring("ORDERS/mail"))
+
 		By("repairing its Deployment")
 		deployment := &appsv1.Deployment{ObjectMeta: named(namespace, "inbox-source")}
 		mergePatch(ctx, deployment, `{"metadata":{"ownerReferences":null},"spec":{"replicas":3,"template":{"spec":{"automountServiceAccountToken":true}}}}`)
