@@ -169,6 +169,7 @@ type ReadAheadSpec struct {
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=100000000
 	MaxJobs int32 `json:"maxJobs,omitempty"`
 }
 

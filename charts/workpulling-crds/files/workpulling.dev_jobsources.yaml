@@ -259,6 +259,7 @@ spec:
                       flow holds. Further messages stay at the broker. Set it well above the slots of
                       the flow's pools. Absent means no limit.
                     format: int32
+                    maximum: 100000000
                     minimum: 1
                     type: integer
                 type: object

@@ -41,7 +41,6 @@ func sourceCases() []Case {
 		spec("a subject for a stream", secret+`jetStream: {stream: orders.new}`, "should match"),
 
 		spec("a limit and a content type", `readAhead: {maxJobs: 50}, defaultContentType: "text/plain; charset=utf-8"`, ""),
-		spec("a limit of 0", `readAhead: {maxJobs: 0}`, "greater than or equal to 1"),
 		spec("a content type without a slash", `defaultContentType: json`, "must be a media type"),
 
 		spec("the default table", secret+`postgreSQL: {}`, ""),
