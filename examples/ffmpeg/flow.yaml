@@ -30,8 +30,8 @@ spec:
       # Add no playlist format (concat, dash, hls) to the list: a job could then read other files.
       argv: [
         ffmpeg, -nostdin, -loglevel, error, -xerror, -abort_on, empty_output,
-        -protocol_whitelist, file, -format_whitelist, "aac,ac3,aiff,amr,asf,au,caf,flac,matroska,mov,mp3,ogg,wav,wv",
-        -i, /dev/stdin, -vn, -c:a, libopus, -b:a, 32k, -f, ogg, "pipe:1"]
+        -protocol_whitelist, file, -format_whitelist, "aac,ac3,aiff,amr,asf,au,avi,caf,flac,flv,matroska,mov,mp3,mpeg,mpegts,ogg,wav,wv",
+        -i, /dev/stdin, -vn, -af, "aformat=channel_layouts=stereo|mono", -c:a, libopus, -b:a, 32k, -f, ogg, "pipe:1"]
       timeoutSeconds: 600
   template:
     spec:

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -103,25 +101,4 @@ func describeExit(state *os.ProcessState) string {
 		return fmt.Sprintf("the command was ended by signal %d (%v)", int(status.Signal()), status.Signal())
 	}
 	return fmt.Sprintf("the command exited with code %d", state.ExitCode())
-}
-
-// startFailure explains why a program could not be started.
-func startFailure(program string, err error) string {
-	var problem string
-	switch {
-	case errors.Is(err, exec.ErrNotFound):
-		problem = "is not an executable file in PATH"
-	case errors.Is(err, fs.ErrNotExist):
-		problem = "does not exist"
-		if _, err := exec.LookPath(program); err == nil {
-			problem = "needs an interpreter or a dynamic loader that does not exist"
-		}
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EISDIR):
-		problem = "is not executable"
-	case errors.Is(err, syscall.ENOEXEC):
-		problem = "is neither a binary for this machine nor a script that starts with #!"
-	default:
-		problem = "cannot be started: " + printable(err.Error())
-	}
-	return fmt.Sprintf("the program %q %s", program, problem)
 }

@@ -111,6 +111,7 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 
 // parseDuration reads a number without a unit as seconds.
 func parseDuration(text string) (time.Duration, error) {
+	text = strings.TrimSpace(text) // a value cut from an HTTP header ends with CR
 	if duration, err := time.ParseDuration(text); err == nil {
 		return duration, nil
 	}

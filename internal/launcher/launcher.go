@@ -9,7 +9,6 @@ import (
 	"math"
 	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"sync"
 	"syscall"
@@ -53,7 +52,7 @@ func Run(ctx context.Context, options Options) error {
 	if len(options.Argv) == 0 {
 		return errors.New("no program is named")
 	}
-	if _, err := exec.LookPath(options.Argv[0]); err != nil {
+	if err := checkProgram(options.Argv[0]); err != nil {
 		return fmt.Errorf("%s; check spec.handler.command.argv and the image", startFailure(options.Argv[0], err))
 	}
 	helpers, err := serveHelpers(options.Socket)

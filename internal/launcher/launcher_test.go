@@ -390,19 +390,15 @@ func TestAProgramThatCannotStartIsNamed(t *testing.T) {
 		filepath.Join(dir, "absent"): "does not exist",
 		dir:                          "is not executable",
 		write("plain", "", 0o600):    "is not executable",
+		write("script", "#!/no/such/shell\n", 0o700): "needs an interpreter or a dynamic loader that does not exist",
 	} {
 		if err := Run(t.Context(), Options{Argv: []string{program}}); err == nil || !strings.Contains(err.Error(), strconv.Quote(program)+" "+want) {
 			t.Errorf("%s: got %v, want %q", program, err, want)
 		}
 	}
-	for program, want := range map[string]string{
-		write("script", "#!/no/such/shell\n", 0o700): "needs an interpreter or a dynamic loader that does not exist",
-		write("text", "echo\n", 0o700):               "is neither a binary for this machine nor a script that starts with #!",
-	} {
-		s := newSidecar(t)
-		s.launch(program)
-		st := s.accept()
-		st.deliver(&appv1.Delivery{Id: 1})
-		st.expect(failed(nack, "the program "+strconv.Quote(program)+" "+want, "", 0))
-	}
+	program, s := write("text", "echo\n", 0o700), newSidecar(t)
+	s.launch(program)
+	st := s.accept()
+	st.deliver(&appv1.Delivery{Id: 1})
+	st.expect(failed(nack, "the program "+strconv.Quote(program)+" is neither a binary for this machine nor a script that starts with #!", "", 0))
 }

@@ -86,6 +86,13 @@ func (p process) run(ctx context.Context) (*os.ProcessState, error) {
 	awaitClosed(deadline, exited)
 	tree.Wait(deadline, scope)
 	awaitClosed(deadline, stdout.done, stderr.done)
+	select {
+	case <-stdout.done:
+	default:
+		if scope == proctree.Group {
+			p.logf("a background process still has standard output open, and what it writes from now on is not part of the result")
+		}
+	}
 	p.kill(tree, scope, grace)
 	_ = command.Process.Kill() // in case it has left its group and has no mark
 	<-exited

@@ -12,7 +12,6 @@ import (
 
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/posix"
 	"github.com/workpulling/workpulling/internal/proctree"
 )
 
@@ -97,8 +96,8 @@ func (a *app) once(ctx context.Context) error {
 	command.Dir, command.Env = a.dir, a.environ
 	command.Stdout, command.Stderr = a.output, a.output
 	command.WaitDelay = pipePatience
-	command.SysProcAttr = posix.NewGroup()
-	if err := command.Start(); err != nil {
+	tree, err := proctree.Start(command)
+	if err != nil {
 		return fmt.Errorf("could not be started: %w", err)
 	}
 	group := command.Process.Pid
@@ -110,16 +109,20 @@ func (a *app) once(ctx context.Context) error {
 	go func() { ended <- command.Wait() }()
 	defer a.guard.end(group)
 	defer kill(group, syscall.SIGKILL) // what the app has left behind
-	// The other jobs of a hung app are finished, and a graceful stop would wait for the hung one. The
-	// whole group is awaited, because a child of the app may hold its port or stream.
-	killGroup := func() { _, _ = (&proctree.Tree{Group: group}).Kill(proctree.Group) }
+	// The other jobs of a hung app are finished, and a graceful stop would wait for the hung one. All
+	// descendants end, as in a pod, because one may hold the port or still work on the hung job.
+	killAll := func() {
+		if _, err := tree.Kill(proctree.All); err != nil {
+			a.say("%s: processes of the app may still be running: %v", a.name, err)
+		}
+	}
 	for ctx.Err() == nil {
 		select {
 		case err := <-ended:
 			return err
 		case <-ctx.Done():
 		case <-a.clock.After(hungPoll):
-			if a.killIfHung != nil && a.killIfHung(killGroup) {
+			if a.killIfHung != nil && a.killIfHung(killAll) {
 				<-ended //nolint:errcheck // it reports the kill
 				return errHung
 			}

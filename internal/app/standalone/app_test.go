@@ -121,7 +121,7 @@ func TestAKilledGuardIsReplaced(t *testing.T) {
 }
 
 func TestAHungAppIsRestarted(t *testing.T) {
-	a := shellApp(t, "echo x >> starts; exec sleep 1000")
+	a := shellApp(t, `test -e starts || { $(command -v setsid) sleep 1000 & echo $! >child; }; echo x >> starts; exec sleep 1000`)
 	a.killIfHung = func(kill func()) bool {
 		hung := content(a, "starts") == "x"
 		if hung {
@@ -132,4 +132,7 @@ func TestAHungAppIsRestarted(t *testing.T) {
 	stop := start(t, a)
 	defer stop()
 	transporttest.Eventually(t, "the app starts again", func() bool { return content(a, "starts") == "x\nx" })
+	if commandLine, _ := os.ReadFile("/proc/" + content(a, "child") + "/cmdline"); len(commandLine) > 0 {
+		t.Errorf("the detached child %q still runs", commandLine)
+	}
 }

@@ -29,6 +29,8 @@ type replica struct {
 	port    int
 	// hinted says that the person knows what an app that does not listen may lack.
 	hinted bool
+	// lastReady keeps a moment without readiness, as during a restart, from causing that hint.
+	lastReady time.Time
 }
 
 func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
@@ -138,10 +140,11 @@ const deafFor = 10 * time.Second
 func (r *replica) ready(now time.Time) bool {
 	unready := r.sidecar.Ready()
 	if unready == nil {
-		r.hinted = false
+		r.hinted, r.lastReady = false, now
 		return true
 	}
-	if since := r.app.runningSince(); !r.hinted && !since.IsZero() && now.Sub(since) > deafFor && !r.sidecar.Status().Draining {
+	since := r.app.runningSince()
+	if !r.hinted && !since.IsZero() && min(now.Sub(since), now.Sub(r.lastReady)) > deafFor && !r.sidecar.Status().Draining {
 		r.hinted = true
 		r.app.say("%s: the app runs, and %s", r.name, r.lacks(unready))
 	}
