@@ -97,10 +97,15 @@ func (t Attempt) SaveCheckpoint(ctx context.Context, data []byte) error {
 	case code := <-answer:
 		return checkpointError(code)
 	case <-w.loop.done:
-		return checkpointError(protocol.RefusedUnavailable)
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		if t.a.worker.Err() == nil {
+			return context.Cause(ctx)
+		}
 	}
+	return errors.Join(context.Cause(ctx), &RefusedError{
+		Code:   protocol.RefusedUnavailable,
+		Reason: "the worker has stopped; save checkpoints earlier, or raise its drain timeout",
+	})
 }
 
 func checkpointError(code protocol.RefusalCode) error {

@@ -36,7 +36,7 @@ type ClientOptions struct {
 	CreditWait time.Duration
 	// AnswerWait is how long a submission waits beyond that for its answer before it is ErrUnavailable, whatever becomes of streams (1 min).
 	AnswerWait time.Duration
-	// StopGrace is how long Run goes on after its context ended, at most, for answers that are under way (5 s).
+	// StopGrace is how long Run goes on after its context ended, at most, to submit what it has taken (5 s).
 	StopGrace time.Duration
 	// OnConfirmed, where it is set, is told that a job of the flow is confirmed, whoever submitted it: best effort, and only where the flow
 	// has deliveryConfirmation. It is called between two events of the client and must be quick.
@@ -129,7 +129,7 @@ func (c *Client) hand(pending []*submission, to func(func()) bool) {
 
 func (c *Client) takeSubmissions() { c.submitter.submit(c.inbox.take()) }
 
-// Run connects and works until ctx ends. Then it takes nothing more, waits up to StopGrace for answers that are under way, and answers
+// Run connects and works until ctx ends. Then it takes nothing more, submits what it has taken for up to StopGrace, and answers
 // ErrUnavailable to the rest. It returns nil.
 func (c *Client) Run(ctx context.Context) error {
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -154,9 +154,9 @@ func (c *Client) Run(ctx context.Context) error {
 func (c *Client) stopped() bool {
 	now := c.options.Clock.Now()
 	if !c.stopping {
+		c.takeSubmissions() // those that were posted just before the stop
 		c.stopping = true
 		c.stopBy = now.Add(c.options.StopGrace)
-		c.submitter.refuseWaiting(ErrUnavailable)
 	}
 	if !c.submitter.idle() && now.Before(c.stopBy) {
 		return false
@@ -237,9 +237,6 @@ func (c *Client) visit(ctx context.Context) (granted bool, err error) {
 	c.loop.post(func() {
 		c.out = nil
 		c.submitter.renew("") // its credit ended with the stream
-		if c.stopping {
-			c.submitter.refuseWaiting(ErrUnavailable)
-		}
 	})
 	return granted, err
 }

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -19,10 +20,16 @@ var (
 	ErrSuspended = errors.New("endpoint: the flow is suspended")
 	// ErrAbandoned is the cause of a handler's context that ended because the attempt ran past its timeout: its outcome does not count any
 	// more, but its slot is taken until the handler returns. Any other cause means that the worker stops.
-	ErrAbandoned = errors.New("endpoint: the attempt was abandoned")
+	// It also matches context.DeadlineExceeded.
+	ErrAbandoned error = abandonedError{}
 	// ErrNotFound: no job is known under this id.
 	ErrNotFound = errors.New("endpoint: not found")
 )
+
+type abandonedError struct{}
+
+func (abandonedError) Error() string { return "endpoint: the attempt was abandoned" }
+func (abandonedError) Unwrap() error { return context.DeadlineExceeded }
 
 // NoCreditError refuses a submission under back-pressure. Nothing was stored.
 type NoCreditError struct {

@@ -209,6 +209,8 @@ func (p *Producer) Run(ctx context.Context) error {
 func (p *Producer) stopped() bool {
 	now := p.options.Clock.Now()
 	if !p.stopping {
+		p.takeSubmissions() // those that were posted just before the stop
+		p.rest()
 		p.stopping = true
 		p.stopBy = now.Add(p.options.StopGrace)
 		p.submitter.refuseWaiting(ErrUnavailable)
@@ -219,6 +221,15 @@ func (p *Producer) stopped() bool {
 	}
 	stats := p.controller.Stats()
 	return p.executor.idle() && (stats.InFlight == 0 || p.options.HandOver) && stats.DirtyConfirms == 0 && p.submitter.quiet()
+}
+
+// forClient corrects the refusal of a Controller whose intake is closed only because of the stop.
+func (p *Producer) forClient(message protocol.ToProducer) protocol.ToProducer {
+	if m, ok := message.(protocol.Refused); ok && m.Code == protocol.RefusedSuspended && p.stopping && p.intake.Open {
+		m.Code, m.Reason = protocol.RefusedUnavailable, "the producer is stopping"
+		return m
+	}
+	return message
 }
 
 func (p *Producer) end() {
@@ -437,7 +448,7 @@ func (p *Producer) execute(action delivery.Action) {
 		if a.Conn == p.submitterConn {
 			p.submitter.receive(a.Message)
 		} else if out, ok := p.producers[a.Conn]; ok {
-			out.Offer(a.Message)
+			out.Offer(p.forClient(a.Message))
 		}
 	case delivery.ResolveClaims:
 		p.resolve(a)

@@ -135,8 +135,9 @@ func open[S any](ctx context.Context, p Peer, call func(context.Context, pb.Work
 		err = errDialTimeout
 	}
 	if err != nil {
+		err = errors.Join(err, context.Cause(ctx)) // before stop sets a cause of its own
 		stop()
-		return stream, nil, fmt.Errorf("opening a stream to %s: %w", p.Address, errors.Join(err, context.Cause(ctx)))
+		return stream, nil, fmt.Errorf("opening a stream to %s: %w", p.Address, err)
 	}
 	return stream, stop, nil
 }
