@@ -40,6 +40,7 @@ func ExtendTimeout(ctx context.Context, d time.Duration) { endpoint.AttemptOf(ct
 // returns when they are durable. Empty data removes the checkpoint. After ErrFenced the handler should
 // stop. It may go on after the other errors: ErrUnavailable (no producer has answered for 30 s, or
 // ErrQueueFull), ErrInvalid (too large) and ErrUnsupported (the producer or queue stores none).
+// After DrainTimeout the worker has stopped, which is ErrUnavailable too.
 func SaveCheckpoint(ctx context.Context, data []byte) error {
 	err := endpoint.AttemptOf(ctx).SaveCheckpoint(ctx, data)
 	refused, ok := errors.AsType[*endpoint.RefusedError](err)
@@ -60,6 +61,9 @@ func SaveCheckpoint(ctx context.Context, data []byte) error {
 		err = fmt.Errorf("%w: %w", ErrUnavailable, ErrQueueFull)
 	default:
 		err = ErrUnavailable
+		if cause := context.Cause(ctx); cause != nil {
+			err = fmt.Errorf("%w: %w", err, cause)
+		}
 	}
 	return fmt.Errorf("%w: %s", err, refused.Reason)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/runtime/endpoint"
 )
 
 func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
@@ -28,6 +29,9 @@ func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
 				t.Errorf("an oversized checkpoint: %v", err)
 			}
 			<-ctx.Done()
+			if cause := context.Cause(ctx); !errors.Is(cause, context.DeadlineExceeded) || !errors.Is(cause, endpoint.ErrAbandoned) {
+				t.Errorf("the cause is %v", cause)
+			}
 			if took := time.Since(began); took != 3*time.Second {
 				t.Errorf("the attempt timed out after %v", took)
 			}
@@ -43,4 +47,42 @@ func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
 			t.Errorf("the next attempt got the checkpoint %q", got)
 		}
 	})
+}
+
+func TestACheckpointAfterTheDrainNamesTheStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := runProducer(t, workpulling.ProducerOptions{})
+		var ended, detached error
+		w, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {
+			<-ctx.Done()
+			ended = workpulling.SaveCheckpoint(ctx, nil)
+			<-time.After(time.Second)
+			detached = workpulling.SaveCheckpoint(context.WithoutCancel(ctx), nil)
+			return nil
+		}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+		startJob(t, p, w)
+		wantError(t, stop(), workpulling.ErrNotDrained)
+		wantErrorText(t, ended, context.Canceled, "the worker has stopped")
+		wantErrorText(t, detached, workpulling.ErrUnavailable, "the worker has stopped")
+	})
+}
+
+func TestRetryAfterIsBoundedAndDoesNotGrow(t *testing.T) {
+	for asked, most := range map[time.Duration]time.Duration{0: time.Second, longest: time.Hour} {
+		inBubble(t, asked.String(), func(t *testing.T) {
+			p, _ := runProducer(t, workpulling.ProducerOptions{MaxAttempts: 1, Heartbeat: time.Minute})
+			starts := make(chan time.Time, 10)
+			newWorker(t, func(context.Context, workpulling.Delivery) error {
+				starts <- time.Now()
+				return workpulling.RetryAfter(asked, nil)
+			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+			store(t, p, "a")
+			for range 3 {
+				first := <-starts
+				if waited := (<-starts).Sub(first); waited < most/2 || waited > most+most/10 {
+					t.Errorf("the job waited %v", waited)
+				}
+			}
+		})
+	}
 }

@@ -31,7 +31,7 @@ type ClientOptions struct {
 	// ManualAcknowledge makes every Receipt wait for Acknowledge, see ProducerOptions. At most 256
 	// can be unacknowledged.
 	ManualAcknowledge bool
-	// StopGrace is how long Run goes on, at most, when its context has ended, for answers that are under way (5 s).
+	// StopGrace is how long Run goes on, at most, when its context has ended, to submit the jobs it has taken (5 s).
 	StopGrace time.Duration
 	// OnConfirmed, where it is set, is told that a job of the flow is confirmed, whoever submitted it: best effort, and from a flow in
 	// Kubernetes only where it has deliveryConfirmation. Calls come one at a time, and may use the
@@ -81,8 +81,9 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 		c.confirmations = newConfirmations(options.OnConfirmed, options.Logger)
 		onConfirmed = c.confirmations.add
 	}
+	dial := endpoint.DialProducerPeer(func() transport.Peer { return peer })
 	c.endpoint = endpoint.NewClient(endpoint.ClientOptions{
-		Dial:       endpoint.DialProducerPeer(func() transport.Peer { return peer }),
+		Dial:       watched(&c.connection, dial, func(s endpoint.ProducerStream) endpoint.ProducerStream { return clientStream{s, &c.connection} }),
 		Log:        options.Logger.WithValues("flow", flow.Name),
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: onConfirmed,
@@ -96,7 +97,7 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// Run connects and works until ctx ends. Then it takes no more jobs, waits up to StopGrace for answers that are under way, and answers
+// Run connects and works until ctx ends. Then it takes no more jobs, submits those it has taken for up to StopGrace, and answers
 // ErrUnavailable to the rest. It returns nil, and a second Run an error.
 func (c *Client) Run(ctx context.Context) error {
 	if err := c.life.start(); err != nil {

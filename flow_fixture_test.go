@@ -40,6 +40,14 @@ func wantError(t *testing.T, err, want error) {
 	}
 }
 
+// wantErrorText is wantError for an error that must also contain text.
+func wantErrorText(t *testing.T, err, want error, text string) {
+	t.Helper()
+	if !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
+		t.Fatalf("got %v, want %v with %q", err, want, text)
+	}
+}
+
 // runProducer runs a producer whose queue is in memory by default.
 func runProducer(t *testing.T, options workpulling.ProducerOptions) (*workpulling.Producer, func() error) {
 	if options.Queue == nil {

@@ -1,6 +1,7 @@
 package workpulling
 
 import (
+	"context"
 	"fmt"
 	"runtime/debug"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -20,6 +22,42 @@ func callHook[T any](log logr.Logger, name string, hook func(T), event T) {
 		}
 	}()
 	hook(event)
+}
+
+// observer calls Observe so that its time cannot cost an attempt its result.
+type observer struct {
+	hook     func(Attempt)
+	log      logr.Logger
+	slots    chan struct{} // bounds the calls at a time
+	draining chan struct{} // closed when the worker starts no more jobs
+	calls    sync.WaitGroup
+}
+
+// observe calls the hook for the handler whose context ctx is. It waits for the hook, so that a slow
+// one slows the worker instead of piling up, and extends the attempt's timeout meanwhile. It does
+// not wait under a timeout that it cannot extend: that of a drain or of a cancelled job.
+func (o *observer) observe(ctx context.Context, attempt Attempt) {
+	done := make(chan struct{})
+	o.calls.Go(func() {
+		defer close(done)
+		o.slots <- struct{}{}
+		defer func() { <-o.slots }()
+		callHook(o.log, "Observe", o.hook, attempt)
+	})
+	ended := ctx.Done()
+	for !endpoint.AttemptOf(ctx).Cancelled() {
+		ExtendTimeout(ctx, time.Hour)
+		select {
+		case <-done:
+			return
+		case <-o.draining:
+			return
+		case <-ended:
+			ended = nil
+		case <-time.After(time.Minute):
+			o.log.Info("Observe has not returned, and holds up its job", "flow", attempt.Flow, "id", attempt.ID)
+		}
+	}
 }
 
 const (

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,7 @@ func TestASuccessOutlastsACancelAndAPanicInObserve(t *testing.T) {
 		receipt := startJob(t, p, w)
 		_, _ = p.Cancel(t.Context(), "a", "") // the success may overtake its answer
 		awaitConfirmed(t, p, receipt)
+		synctest.Wait()
 		equal(t, "logged", logged(), true)
 	})
 }
@@ -94,4 +96,33 @@ func TestAStuckOnConfirmedDoesNotStopSubmissions(t *testing.T) {
 	client.SubmitBatch(t.Context(), numberedJobs("", 4200)...)
 	waitFor(t, "the loss is logged", logged)
 	submitOne(t, client, job("a"))
+}
+
+func TestASlowObserveDoesNotChangeTheOutcome(t *testing.T) {
+	for name, c := range map[string]struct{ cancel, drain bool }{
+		"past HandlerTimeout": {},
+		"past DrainTimeout":   {drain: true},
+		"after a cancel":      {cancel: true},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			p, _ := runProducer(t, workpulling.ProducerOptions{MaxAttempts: 1, Heartbeat: time.Minute, DeduplicationWindow: 24 * time.Hour})
+			var calls atomic.Int64
+			w, stop := newWorker(t, workFor(time.Second), workpulling.WorkerOptions{Flows: flowsOf(p), Observe: func(workpulling.Attempt) {
+				equal(t, "calls at a time", calls.Add(1), 1)
+				<-time.After(3 * time.Hour)
+				calls.Add(-1)
+			}})
+			receipt := startJob(t, p, w)
+			store(t, p, "b")
+			if c.cancel {
+				_, _ = p.Cancel(t.Context(), "a", "") // the success may overtake its answer
+			}
+			if !c.drain {
+				<-time.After(4 * time.Hour)
+			}
+			wantError(t, stop(), nil)
+			equal(t, "calls after Run", calls.Load(), 0)
+			awaitConfirmed(t, p, receipt)
+		})
+	}
 }

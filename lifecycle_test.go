@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
 // callEveryMethod calls each method but Run with a context that never ends, and waits for them all.
@@ -256,4 +257,63 @@ func TestATimedOutJobIsRetriedOnAnIdleWorker(t *testing.T) {
 			equal(t, "stall reported", strings.Contains(stats(t, p).Stall, "abandoned handler"), !c.confirmed)
 		})
 	}
+}
+
+func TestAStopStoresWhatSubmitAsyncHasTaken(t *testing.T) {
+	for name, c := range map[string]struct{ client, warm bool }{
+		"Producer":                   {warm: true},
+		"Client":                     {client: true, warm: true},
+		"Client that has to connect": {client: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var to submitter
+			if c.client {
+				to = listen(t, workpulling.ProducerOptions{}).dial(t, workpulling.ClientOptions{StopGrace: longest})
+			} else {
+				p, err := workpulling.NewProducer(workpulling.ProducerOptions{Queue: workpulling.Memory(), StopGrace: longest})
+				wantError(t, err, nil)
+				to = p
+			}
+			stop := start(t, to)
+			if c.warm {
+				store(t, to, "first")
+			}
+			var taken []*workpulling.Pending
+			for _, j := range numberedJobs("", 500) {
+				pending, err := to.SubmitAsync(t.Context(), j)
+				wantError(t, err, nil)
+				taken = append(taken, pending)
+			}
+			wantError(t, stop(), nil)
+			for _, pending := range taken {
+				_, err := pending.Wait(t.Context())
+				wantError(t, err, nil)
+			}
+		})
+	}
+}
+
+func TestAStoppingProducerIsUnavailableToAClient(t *testing.T) {
+	dir := t.TempDir() + "/run"
+	p, stop := runProducer(t, workpulling.ProducerOptions{Listen: "127.0.0.1:0", SharedSecret: dir, ManualAcknowledge: true, StopGrace: longest})
+	client := listener{p, workpulling.Flow{Address: p.Address()}, workpulling.SharedSecret(dir, "")}.dial(t, workpulling.ClientOptions{})
+	start(t, client)
+	store(t, client, "a")
+	defer submitOne(t, p, job("prolongs the stop")).Acknowledge()
+	go func() { _ = stop() }()
+	waitFor(t, "the producer stops", func() bool {
+		receipt, err := p.Submit(t.Context(), job("a"))
+		receipt.Acknowledge()
+		return err != nil
+	})
+	_, err := client.Submit(t.Context(), job("b"))
+	wantError(t, err, workpulling.ErrUnavailable)
+}
+
+func TestTheDirectoryOfAnotherFlowIsRefusedWithARemedy(t *testing.T) {
+	dir := workpulling.Local(t.TempDir())
+	_, stop := runProducer(t, workpulling.ProducerOptions{Flow: "a", Queue: dir})
+	wantError(t, stop(), nil)
+	_, err := workpulling.NewProducer(workpulling.ProducerOptions{Flow: "b", Queue: dir})
+	wantErrorText(t, err, local.ErrOtherFlow, `set Flow to "a", or use another directory`)
 }

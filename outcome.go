@@ -17,7 +17,8 @@ type rejection struct{ error }
 func (r *rejection) Unwrap() error { return r.error }
 
 // RetryAfter is the error of a handler that wants a job later, such as when a service that it calls is busy. It costs no attempt. The wait
-// is at most an hour; zero leaves it to the flow's back-off. err, which may be nil, says why.
+// is at most an hour; zero or less means up to BackoffInitial, and does not grow.
+// err, which may be nil, says why.
 func RetryAfter(wait time.Duration, err error) error {
 	return &delay{because(err, "asked for later"), min(max(wait, 0), protocol.MaxRetryAfter)}
 }

@@ -2,6 +2,8 @@ package workpulling
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -24,7 +26,11 @@ func Memory() Queue {
 // Local keeps jobs in a directory, which one process has open at a time: "stored" means synced to the disk.
 func Local(dir string) Queue {
 	return func(ctx context.Context, flow string, window time.Duration) (queue.WorkQueue, error) {
-		return local.Open(ctx, local.Options{Dir: dir, FlowUID: flow, DeduplicationWindow: window})
+		opened, err := local.Open(ctx, local.Options{Dir: dir, FlowUID: flow, DeduplicationWindow: window})
+		if other, ok := errors.AsType[*queue.ForeignError](err); ok {
+			return nil, fmt.Errorf("%w; set Flow to %q, or use another directory", err, other.QueueID)
+		}
+		return opened, err
 	}
 }
 

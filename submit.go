@@ -85,7 +85,7 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.answered { // an answer beats the end of patience
-		return Receipt{}, interrupted(ctx)
+		return Receipt{}, p.from.connection.explain(interrupted(ctx))
 	}
 	return p.receipt, p.err
 }
@@ -108,7 +108,7 @@ func (p *Pending) Answered(answer endpoint.Answer) (acknowledge bool) {
 	acknowledge = !p.from.manual || p.abandoned
 	switch r := answer.Receipt; {
 	case r == nil:
-		p.err = translated(answer.Err)
+		p.err = p.from.connection.explain(translated(answer.Err))
 	case r.Verdict == protocol.BodyMismatch:
 		p.err, acknowledge = ErrConflict, true
 	default:
@@ -135,6 +135,8 @@ type submitter struct {
 	slots  *semaphore.Weighted
 	manual bool
 	tracer *tracing.Tracer // nil without tracing
+
+	connection connection // stays empty in a Producer
 
 	// With manual, maxReceipts is how many receipts can be unacknowledged, and batchTurn lets one
 	// batch hand over at a time. Two that each held a part of the receipts would wait for each other.
@@ -175,7 +177,7 @@ func (s *submitter) SubmitAsync(ctx context.Context, job Job) (*Pending, error) 
 // acquire waits for one of MaxPending places.
 func (s *submitter) acquire(ctx context.Context) error {
 	if err := s.slots.Acquire(ctx, 1); err != nil {
-		return interrupted(ctx)
+		return s.connection.explain(interrupted(ctx))
 	}
 	return nil
 }
@@ -204,7 +206,7 @@ func (s *submitter) SubmitBatch(ctx context.Context, jobs ...Job) []Result {
 func (s *submitter) handOver(ctx context.Context, jobs []Job, pending []Pending) (handed int, err error) {
 	if s.manual {
 		if s.batchTurn.Acquire(ctx, 1) != nil {
-			return 0, interrupted(ctx)
+			return 0, s.connection.explain(interrupted(ctx))
 		}
 		defer s.batchTurn.Release(1)
 		if len(jobs) > s.maxReceipts {

@@ -2,11 +2,13 @@ package workpulling
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -24,6 +26,7 @@ import (
 // Handler does one job. nil confirms it; Reject and RetryAfter say what else is meant; every other error and a panic is a failed attempt.
 // ctx ends when the attempt is past its timeout or the worker gives up its drain. A handler that goes on then keeps its slot until it
 // returns, and what it returns counts for nothing: the job is with another worker by then.
+// After a timeout, context.Cause(ctx) matches context.DeadlineExceeded.
 //
 // ctx also ends when the job is cancelled, with the cause ErrCancelRequested. Then nil still confirms
 // the job, and any error ends it as cancelled. SetResult, ReportProgress, ExtendTimeout and
@@ -85,8 +88,9 @@ type WorkerOptions struct {
 	DrainTimeout time.Duration
 	// Logger hears of connections and panics; the zero value is silent.
 	Logger logr.Logger
-	// Observe, where it is set, is called after each attempt, on the goroutine of its handler: the place for metrics.
-	// Its time counts against HandlerTimeout. A panic in it is logged, and does not affect the job.
+	// Observe, where it is set, is called after each attempt: the place for metrics. At most
+	// Concurrency calls run at a time, and Run waits for them. A slow one delays the job's result,
+	// but counts against neither HandlerTimeout nor DrainTimeout. A panic in it is logged.
 	Observe func(Attempt)
 	// TracerProvider records each job's wait and attempts; nil for none. The handler's context then
 	// holds the attempt's span.
@@ -106,14 +110,16 @@ type Attempt struct {
 
 // Worker pulls jobs and calls a handler for each.
 type Worker struct {
-	options   WorkerOptions
-	handler   Handler
-	endpoint  *endpoint.Worker
-	life      *lifecycle
-	ended     atomic.Bool
-	names     []*nameCheck
-	bootNonce string
-	local     []*Producer // those of this process
+	options     WorkerOptions
+	handler     Handler
+	endpoint    *endpoint.Worker
+	life        *lifecycle
+	ended       atomic.Bool
+	names       []*nameCheck
+	connections []*connection
+	observer    observer
+	bootNonce   string
+	local       []*Producer // those of this process
 }
 
 // RunWorker is NewWorker and Run in one.
@@ -139,6 +145,9 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 		return nil, err
 	}
 	config := options.config()
+	w.observer = observer{
+		hook: options.Observe, log: options.Logger, slots: make(chan struct{}, config.Concurrency), draining: make(chan struct{}),
+	}
 	if held := len(sources) * config.Window; held < options.Concurrency {
 		options.Logger.Info("Window keeps the worker below its Concurrency; raise Window or add workers",
 			"concurrency", options.Concurrency, "maxHandlers", held)
@@ -219,6 +228,9 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 		default:
 			return nil, fmt.Errorf("workpulling: the flow %q has neither an address nor a producer", flow.Name)
 		}
+		conn := &connection{flow: cmp.Or(flow.Name, flow.Address)}
+		w.connections = append(w.connections, conn)
+		source.Dial = watched(conn, source.Dial, func(s endpoint.Stream) endpoint.Stream { return workerStream{s, conn} })
 		sources = append(sources, source)
 	}
 	return sources, nil
@@ -231,6 +243,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.life.start(); err != nil {
 		return err
 	}
+	defer w.observer.calls.Wait()
 	defer w.ended.Store(true)
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -241,6 +254,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}()
 	<-ctx.Done()
 	w.endpoint.StartDrain()
+	close(w.observer.draining)
 	timer := time.NewTimer(w.options.DrainTimeout)
 	defer timer.Stop()
 	var err error
@@ -271,6 +285,8 @@ type WorkerStats struct {
 	Started, Confirmed, Failed uint64
 	// Refusal is why a producer does not take the worker in, for people; "" where none refuses.
 	Refusal string
+	// ConnectionError is why the last connection to a producer failed, for people; "" once it answers.
+	ConnectionError string
 	// WrongFlow says which producers serve another flow than Flow.Name; "" where none does. The worker
 	// runs their jobs all the same.
 	WrongFlow string
@@ -285,7 +301,15 @@ func (w *Worker) Stats() WorkerStats {
 	if w.ended.Load() {
 		s.Registered, s.Running, s.Buffered = false, 0, 0
 	}
-	var wrong []string
+	if s.LastRefusal != "" && slices.ContainsFunc(w.connections, func(c *connection) bool { return c.superseded.Load() }) {
+		s.LastRefusal += fmt.Sprintf("; start this worker again with an Identity.Name other than %q", w.options.Identity.Name)
+	}
+	var wrong, failures []string
+	for _, conn := range w.connections {
+		if failure := conn.failure.Load(); failure != nil {
+			failures = append(failures, conn.flow+": "+*failure)
+		}
+	}
 	for _, check := range w.names {
 		if mismatch := check.mismatch.Load(); mismatch != nil {
 			wrong = append(wrong, *mismatch)
@@ -294,6 +318,7 @@ func (w *Worker) Stats() WorkerStats {
 	return WorkerStats{
 		Registered: s.Registered, Running: s.Running, Held: s.Buffered, WrongFlow: strings.Join(wrong, "; "),
 		Started: s.Started, Confirmed: s.Confirmed, Failed: s.Nacked + s.Abandoned, Refusal: s.LastRefusal,
+		ConnectionError: strings.Join(failures, "; "),
 	}
 }
 
@@ -304,7 +329,7 @@ func (w *Worker) handlerOf(flow string) endpoint.Handler {
 		if w.options.Observe != nil {
 			began := time.Now() //nolint:forbidigo // a measurement, no decision
 			defer func() {
-				callHook(w.options.Logger, "Observe", w.options.Observe, Attempt{
+				w.observer.observe(ctx, Attempt{
 					Flow: flow, ID: d.Job.MessageID, Number: d.Attempt, Outcome: outcome.String(),
 					Took: time.Since(began), //nolint:forbidigo // a measurement, no decision
 				})
