@@ -32,14 +32,18 @@ const (
 
 // New returns the adapter for a stream. consumer is the default of config.Consumer.
 func New(config runtimeconfig.JetStreamSource, consumer string) source.Open {
+	defaultName := config.Consumer == ""
 	config.Consumer = cmp.Or(config.Consumer, strings.ReplaceAll(consumer, ".", "_"))
 	return func(ctx context.Context, settings source.Settings) (source.Reader, error) {
 		conn, err := connect(config.URL, settings.Files)
 		if err != nil {
 			return nil, err
 		}
-		r := &reader{conn: conn, settings: settings, held: map[string]*nats.Msg{}, aside: map[string]time.Time{}}
-		if err := r.open(ctx, config); err != nil {
+		r := &reader{
+			conn: conn, settings: settings, spec: config, defaultName: defaultName,
+			held: map[string]*nats.Msg{}, aside: map[string]time.Time{},
+		}
+		if err := r.open(ctx); err != nil {
 			err = classify(conn, err)
 			conn.Close()
 			return nil, err
@@ -82,41 +86,28 @@ func connect(servers string, files source.Files) (*nats.Conn, error) {
 	return conn, classify(nil, err)
 }
 
-func (r *reader) open(ctx context.Context, config runtimeconfig.JetStreamSource) error {
+func (r *reader) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	js, err := jetstream.New(r.conn)
+	r.pullSubject = jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.spec.Stream + "." + r.spec.Consumer
+	r.inbox = r.conn.NewInbox()
+	err := r.findOrCreateConsumer(ctx)
 	if err != nil {
-		return err
-	}
-	r.consumer, err = js.Consumer(ctx, config.Stream, config.Consumer)
-	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		// Messages that are set aside stay pending, so a limit on those could stop all others.
-		wanted := jetstream.ConsumerConfig{
-			Durable: config.Consumer, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxAckPending: -1, FilterSubjects: config.Subjects,
-		}
-		if len(config.Subjects) == 1 { // servers before 2.10 know only this field
-			wanted.FilterSubject, wanted.FilterSubjects = config.Subjects[0], nil
-		}
-		r.consumer, err = js.CreateConsumer(ctx, config.Stream, wanted)
-	}
-	if err != nil {
-		return fmt.Errorf("opening the consumer %s of the stream %s: %w", config.Consumer, config.Stream, err)
+		return fmt.Errorf("opening the consumer %s of the stream %s: %w", r.spec.Consumer, r.spec.Stream, err)
 	}
 	info := r.consumer.CachedInfo()
-	if err := checkConsumer(info.Config); err != nil {
-		return err
+	if olderThan(r.conn.ConnectedServerVersion(), 2, 10, 29) {
+		r.settings.Log.Info("This NATS version is not supported, and may repeat or skip messages after a crash; upgrade to 2.10.29 or later",
+			"version", r.conn.ConnectedServerVersion())
 	}
-	r.config, r.stream, r.delivered = info.Config, config.Stream, info.Delivered.Consumer
-	r.pullSubject = jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + config.Stream + "." + config.Consumer
-	wait := slices.Max(append([]time.Duration{info.Config.AckWait}, info.Config.BackOff...)) + time.Second
+	r.config, r.created, r.delivered = info.Config, info.Created, info.Delivered.Consumer
+	wait := redeliveryWait(info.Config) + time.Second
 	r.inherited, r.inheritedUpTo = info.NumAckPending, info.Delivered.Stream
 	r.inheritedDue = time.Now().Add(wait) //nolint:forbidigo // for a report
-	if r.settings.Strict && info.NumAckPending > 0 {
+	if r.settings.Strict && !r.settings.Standby && info.NumAckPending > 0 {
 		r.settings.Log.Info("Waiting for the redelivery of unacknowledged messages, to keep their order", "wait", wait.String())
-		r.redeliveriesDue = time.After(wait)
+		r.redeliveriesDue, r.orderedFrom = time.After(wait), r.inheritedDue
 	}
-	r.inbox = r.conn.NewInbox()
 	if r.deliveries, err = r.conn.SubscribeSync(r.inbox + ".pull.*"); err != nil {
 		return err
 	}
@@ -124,20 +115,11 @@ func (r *reader) open(ctx context.Context, config runtimeconfig.JetStreamSource)
 	return errors.Join(err, r.deliveries.SetPendingLimits(-1, -1)) // each pull has its own limits
 }
 
-// checkConsumer refuses a consumer that would lose messages.
-func checkConsumer(config jetstream.ConsumerConfig) error {
-	var wanted string
-	switch {
-	case config.AckPolicy != jetstream.AckExplicitPolicy:
-		wanted = "the ack policy explicit"
-	case config.MaxDeliver > 0:
-		wanted = "max_deliver -1, because the flow does the retries"
-	case config.HeadersOnly:
-		wanted = "headers_only false"
-	default:
-		return nil
-	}
-	return fmt.Errorf("%w: the consumer %s needs %s; edit it, or name a new one", source.ErrMisconfigured, config.Durable, wanted)
+// olderThan compares a server's version with a release. An unknown format counts as new.
+func olderThan(version string, release ...int) bool {
+	var major, minor, patch int
+	_, err := fmt.Sscanf(version, "%d.%d.%d", &major, &minor, &patch)
+	return err == nil && slices.Compare([]int{major, minor, patch}, release) < 0
 }
 
 // classify wraps the error of package source that fits err. conn may be nil.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 )
 
@@ -30,10 +30,17 @@ type reader struct {
 	conn                      *nats.Conn
 	settings                  source.Settings
 	consumer                  jetstream.Consumer
-	config                    jetstream.ConsumerConfig
-	stream                    string
 	pullSubject, inbox        string
 	deliveries, confirmations *nats.Subscription
+
+	// spec is what the JobSource asks for, and defaultName says that it names no consumer.
+	spec        runtimeconfig.JetStreamSource
+	defaultName bool
+	// config and created are the consumer's at the start.
+	config  jetstream.ConsumerConfig
+	created time.Time
+	// orderedFrom is the end of a strict reader's wait for redeliveries, if it has one.
+	orderedFrom time.Time
 
 	// These belong to Receive. delivered is the consumer's sequence of the last delivery.
 	pulls, delivered uint64
@@ -52,6 +59,10 @@ type reader struct {
 	inheritedUpTo uint64
 	inheritedDue  time.Time
 	overdue       bool
+	// emptyFor is the time spent in pulls that got nothing although messages were waiting, since the
+	// consumer's delivery with the sequence lastDelivery.
+	emptyFor     time.Duration
+	lastDelivery uint64
 }
 
 type delivery struct {
@@ -88,11 +99,12 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 		r.recovered = slices.Delete(r.recovered, 0, n)
 		return messages, nil
 	}
-	due := time.Until(r.inheritedDue) < 0 //nolint:forbidigo // for a report
+	began := time.Now() //nolint:forbidigo // for a report
 	deliveries, err := r.fetch(ctx, limit)
-	if due && err == nil && len(deliveries) == 0 {
+	if err == nil && len(deliveries) == 0 {
 		r.mu.Lock()
-		r.overdue = true
+		r.overdue = began.After(r.inheritedDue)
+		r.emptyFor += time.Since(began) //nolint:forbidigo // for a report
 		r.mu.Unlock()
 	}
 	return r.hold(deliveries), classify(r.conn, err)
@@ -101,8 +113,12 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 // collectRedeliveries fetches up to the first new message, and sorts what it got. The server
 // redelivers in the order of the timeouts, which is not that of the stream.
 func (r *reader) collectRedeliveries(ctx context.Context, batchBytes int) error {
+	limit := source.Limit{Messages: source.MaxBatch, Bytes: batchBytes}
+	if olderThan(r.conn.ConnectedServerVersion(), 2, 10, 29) { // it may postpone a redelivery that exceeds max_bytes
+		limit = source.Limit{Messages: 1}
+	}
 	for bytes := 0; bytes < maxRecoveredBytes; {
-		batch, err := r.fetch(ctx, source.Limit{Messages: source.MaxBatch, Bytes: batchBytes})
+		batch, err := r.fetch(ctx, limit)
 		if err != nil {
 			return err
 		}
@@ -141,16 +157,20 @@ func within[T int | time.Duration](value, limit T) T {
 	return value
 }
 
+func (r *reader) sendPull(reply string, request pullRequest) error {
+	body, _ := json.Marshal(request) // it has only numbers
+	return r.conn.PublishRequest(r.pullSubject, reply, body)
+}
+
 func (r *reader) pull(ctx context.Context, request pullRequest) (deliveries []delivery, err error) {
 	r.pulls++
 	reply := r.inbox + ".pull." + strconv.FormatUint(r.pulls, 10)
-	body, _ := json.Marshal(request) // it has only numbers
-	if err := r.conn.PublishRequest(r.pullSubject, reply, body); err != nil {
+	if err := r.sendPull(reply, request); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, request.Expires+requestTimeout)
 	defer cancel()
-	for len(deliveries) < request.Batch {
+	for expected := request.Batch; len(deliveries) < expected; {
 		m, err := r.deliveries.NextMsgWithContext(ctx)
 		switch {
 		case err != nil && len(deliveries) > 0: // no status follows if max_bytes was met exactly
@@ -160,7 +180,15 @@ func (r *reader) pull(ctx context.Context, request pullRequest) (deliveries []de
 		case m.Reply == "" && m.Subject != reply: // the status of an earlier pull
 			continue
 		case m.Reply == "":
-			return deliveries, statusError(m.Header.Get("Status"), m.Header.Get("Description"))
+			if err := statusError(m.Header.Get("Status"), m.Header.Get("Description")); err != nil {
+				return deliveries, err
+			}
+			// A cluster sends a delivery only once it is replicated, so the status can overtake it.
+			expected = 0
+			if unsent, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages")); err == nil {
+				expected = request.Batch - unsent
+			}
+			continue
 		}
 		meta, err := m.Metadata()
 		if err != nil {
@@ -178,8 +206,13 @@ func (r *reader) pull(ctx context.Context, request pullRequest) (deliveries []de
 
 // statusError returns nil for a status that only ends a pull.
 func statusError(code, description string) error {
-	if code == "404" || code == "408" || strings.HasPrefix(description, "Message Size Exceeds MaxBytes") {
+	switch {
+	case code == "404", code == "408", description == "Batch Completed", strings.HasPrefix(description, "Message Size Exceeds MaxBytes"):
 		return nil
+	case description == "Consumer Deleted": // the next Open finds out whether the stream is gone too
+		return source.ErrReopen
+	case description == "Exceeded MaxWaiting":
+		return fmt.Errorf("%w: other clients use up the consumer's max_waiting; stop some of them", source.ErrMisconfigured)
 	}
 	return fmt.Errorf("the server ended a pull: %s %s", code, description)
 }
@@ -192,7 +225,7 @@ func (r *reader) hold(deliveries []delivery) (messages []source.Message) {
 		// A recreated stream repeats sequences, but not their times.
 		m := source.Message{
 			ID:         strconv.FormatUint(d.meta.Sequence.Stream, 10),
-			Generation: r.stream + "@" + strconv.FormatInt(d.meta.Timestamp.UnixNano(), 10),
+			Generation: r.spec.Stream + "@" + strconv.FormatInt(d.meta.Timestamp.UnixNano(), 10),
 			Attributes: map[string]string{"nats-subject": d.Subject},
 			Body:       d.Data,
 		}
@@ -256,27 +289,6 @@ func (r *reader) Keep(_ context.Context, messages []source.Message) (err error) 
 		}
 	}
 	return classify(r.conn, err)
-}
-
-// Depth implements source.Reader.
-func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	info, err := r.consumer.Info(ctx)
-	if err != nil {
-		return source.Depth{}, classify(r.conn, err)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.aside, func(_ string, at time.Time) bool {
-		return time.Since(at) > source.RetryAsideAfter //nolint:forbidigo // for a report
-	})
-	abandoned := max(0, info.NumAckPending-len(r.held)-len(r.aside))
-	earlier := 0
-	if r.overdue && info.AckFloor.Stream < r.inheritedUpTo { // else another client has acknowledged them
-		earlier = min(abandoned, r.inherited)
-	}
-	return source.Depth{Known: true, Waiting: int64(info.NumPending) + int64(abandoned-earlier), SetAside: int64(len(r.aside) + earlier)}, nil
 }
 
 // Close implements source.Reader. Without strict keys it asks for redelivery at once. With them, the
