@@ -5,6 +5,7 @@ package sources
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
+const defaultConsumer = "workpulling-shop-" + sourceName
+
 const natsConfig = `
 server_name: node-%d
 listen: %q
@@ -28,10 +31,9 @@ max_payload: 9MB
 jetstream { store_dir: %q }
 tls { cert_file: %q, key_file: %q }
 authorization { user: tester, password: secret-of-the-test }
-cluster { name: test, listen: %q, routes: [%s] }
 `
 
-// jetStream is a cluster of three nodes.
+// jetStream is one server or a cluster.
 type jetStream struct {
 	nodes   []*process
 	url, ca string
@@ -39,21 +41,42 @@ type jetStream struct {
 	stream  string // the latest
 }
 
-func startJetStream(t *testing.T) *jetStream {
+// startJetStream starts a cluster of the current release.
+func startJetStream(t *testing.T) *jetStream { return startNATS(t, program(t, "nats-server"), 3) }
+
+// startOldJetStream starts the system's server, which is 2.9.10 on Debian 12. It is never killed:
+// acknowledged messages would be back in the stream, and replicas would diverge.
+func startOldJetStream(t *testing.T) *jetStream {
 	server, err := exec.LookPath("nats-server")
 	if err != nil {
 		server = "/usr/sbin/nats-server"
 	}
+	return startNATS(t, server, 1)
+}
+
+func onBothServers(t *testing.T, test func(*testing.T, *jetStream)) {
+	t.Run("Current", func(t *testing.T) { test(t, startJetStream(t)) })
+	t.Run("Old", func(t *testing.T) { test(t, startOldJetStream(t)) })
+}
+
+func startNATS(t *testing.T, server string, nodes int) *jetStream {
 	authority := transporttest.NewAuthority(t)
 	certificate, key := authority.Issue(t, "localhost")
 	j := &jetStream{ca: string(readFile(t, authority.CAFile()))}
-	peers := []string{transporttest.FreeAddress(t), transporttest.FreeAddress(t), transporttest.FreeAddress(t)}
+	var peers []string
+	for range nodes {
+		peers = append(peers, transporttest.FreeAddress(t))
+	}
 	routes := `"nats://` + strings.Join(peers, `", "nats://`) + `"`
 	var urls []string
 	for i, peer := range peers {
 		dir, address := t.TempDir(), transporttest.FreeAddress(t)
 		file := filepath.Join(dir, "nats.conf")
-		must(t, os.WriteFile(file, fmt.Appendf(nil, natsConfig, i, address, dir, certificate, key, peer, routes), 0o600))
+		config := fmt.Appendf(nil, natsConfig, i, address, dir, certificate, key)
+		if nodes > 1 {
+			config = fmt.Appendf(config, "cluster { name: test, listen: %q, routes: [%s] }", peer, routes)
+		}
+		must(t, os.WriteFile(file, config, 0o600))
 		j.nodes = append(j.nodes, startProcess(t, nil, server, "-c", file))
 		urls = append(urls, "nats://"+strings.Replace(address, "127.0.0.1", "localhost", 1))
 	}
@@ -83,7 +106,7 @@ func retry(request func(context.Context) error) (err error) {
 func (j *jetStream) Crash(t *testing.T) bool {
 	var leader int
 	must(t, retry(func(ctx context.Context) error {
-		consumer, err := j.js.Consumer(ctx, j.stream, "workpulling-shop-"+sourceName)
+		consumer, err := j.js.Consumer(ctx, j.stream, defaultConsumer)
 		if err != nil {
 			return err
 		}
@@ -102,20 +125,38 @@ func (j *jetStream) Crash(t *testing.T) bool {
 
 func (j *jetStream) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
 	name := rand.Text()
-	if !strings.Contains(t.Name(), "Conforms") { // whose cases run in parallel, and crash nothing
+	if strings.Contains(t.Name(), "Kills") { // other tests run in parallel, and crash nothing
 		j.stream = name
 	}
-	queue := sourcetest.Queue{
+	must(t, j.createStream(name, jetstream.WorkQueuePolicy))
+	return j.queue(name)
+}
+
+func (j *jetStream) createStream(name string, retention jetstream.RetentionPolicy) error {
+	return retry(func(ctx context.Context) error {
+		_, err := j.js.CreateStream(ctx, jetstream.StreamConfig{
+			Name: name, Subjects: []string{name + ".*"}, Replicas: len(j.nodes), Retention: retention, Duplicates: 10 * time.Minute,
+		})
+		return err
+	})
+}
+
+// putConsumer creates or edits the source's consumer, as a user would.
+func (j *jetStream) putConsumer(stream string, config jetstream.ConsumerConfig) error {
+	config.Durable, config.FilterSubject = defaultConsumer, stream+".jobs"
+	return retry(func(ctx context.Context) error {
+		_, err := j.js.CreateOrUpdateConsumer(ctx, stream, config)
+		return err
+	})
+}
+
+func (j *jetStream) queue(name string) sourcetest.Queue {
+	return sourcetest.Queue{
 		Document:    runtimeconfig.Source{JetStream: &runtimeconfig.JetStreamSource{URL: j.url, Stream: name, Subjects: []string{name + ".jobs"}}},
 		Secret:      map[string]string{"username": "tester", "password": "secret-of-the-test"},
 		WrongSecret: map[string]string{"password": "wrong"}, TLS: map[string]string{"ca.crt": j.ca}, EmptyBodies: true,
-		Create: func() error {
-			return retry(func(ctx context.Context) error {
-				_, err := j.js.CreateStream(ctx, jetstream.StreamConfig{
-					Name: name, Subjects: []string{name + ".*"}, Replicas: 3, Retention: jetstream.WorkQueuePolicy, Duplicates: 10 * time.Minute,
-				})
-				return err
-			})
+		Create: func() error { // a source does not create a consumer that it has lost
+			return errors.Join(j.createStream(name, jetstream.WorkQueuePolicy), j.putConsumer(name, jetstream.ConsumerConfig{}))
 		},
 		Delete:  func() error { return j.js.DeleteStream(context.Background(), name) },
 		Publish: func(messages []sourcetest.Outgoing) error { return j.publish(name+".jobs", messages) },
@@ -127,8 +168,6 @@ func (j *jetStream) NewQueue(t *testing.T, _ bool) sourcetest.Queue {
 			return int(stream.CachedInfo().State.Msgs)
 		},
 	}
-	must(t, queue.Create())
-	return queue
 }
 
 func (j *jetStream) publish(subject string, messages []sourcetest.Outgoing) error {
@@ -149,7 +188,9 @@ func (j *jetStream) publish(subject string, messages []sourcetest.Outgoing) erro
 	return nil
 }
 
-func TestJetStreamConforms(t *testing.T) { conform(t, startJetStream(t)) }
+func TestJetStreamConforms(t *testing.T) {
+	onBothServers(t, func(t *testing.T, j *jetStream) { conform(t, j) })
+}
 
 func TestJetStreamSurvivesKills(t *testing.T) {
 	t.Run("Plain", func(t *testing.T) { survive(t, startJetStream(t), false) })
@@ -167,7 +208,7 @@ func TestJetStreamRefusesAConsumerThatGivesUp(t *testing.T) {
 	queue := cluster.NewQueue(t, false)
 	queue.Document.JetStream.Consumer = "earlier"
 	must(t, retry(func(ctx context.Context) error {
-		_, err := cluster.js.CreateConsumer(ctx, cluster.stream, jetstream.ConsumerConfig{Durable: "earlier", MaxDeliver: 3})
+		_, err := cluster.js.CreateConsumer(ctx, queue.Document.JetStream.Stream, jetstream.ConsumerConfig{Durable: "earlier", MaxDeliver: 3})
 		return err
 	}))
 	b := newBed(t, queue, false)
