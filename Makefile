@@ -109,6 +109,7 @@ test: test-unit ## Run the unit tests and a short run of the simulator (needs Go
 test-sources: ## Test each job source against its broker, and kill all parts under load (FOCUS=regexp)
 	@hack/setup.sh go postgres brokers
 	@go build -o bin/ ./cmd/source ./cmd/workpulling
+	@$(PROGRESS) "building NATS" go build -C test/bench -o $(abspath bin/nats-server) github.com/nats-io/nats-server/v2
 	@WORKPULLING_SOURCE_BIN=$(abspath bin/source) WORKPULLING_REQUIRE_POSTGRES=1 $(PROGRESS) "source tests" \
 		go test -v -tags sources -count=1 -timeout 40m -parallel 10 ./test/sources -run '$(or $(FOCUS),.)'
 
