@@ -24,6 +24,9 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 		}
 		records := newRecordReader(lines, detected)
 		first, err := records.next()
+		if detected.rowNames {
+			first.cells = slices.Insert(first.cells, 0, "")
+		}
 		var columns header
 		if err == nil {
 			columns, err = headerOf(first, options)
@@ -61,7 +64,11 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 	}
 }
 
-var quotedText = regexp.MustCompile(`"[^"]*"?`)
+var (
+	quotedText  = regexp.MustCompile(`"[^"]*"?`)
+	jsonStart   = regexp.MustCompile(`^\s*[\[{][\[{\d\s.,-]*"`)
+	spacedNames = regexp.MustCompile(`^"[^"]*"( "[^"]*")+$`)
+)
 
 // isSpaced reports whether a header has a space after each delimiter. Such spaces are not data.
 func isSpaced(text string, delimiter rune) bool {
@@ -79,7 +86,12 @@ type header struct {
 }
 
 func headerOf(first record, options Options) (header, error) {
-	if first.err != nil {
+	switch {
+	case first.isMisquoted() && jsonStart.MatchString(first.text):
+		return header{}, errors.New("this is JSON, not CSV; use --lines instead of --csv")
+	case first.isMisquoted() && spacedNames.MatchString(first.text):
+		return header{}, errors.New(`the cells are separated by spaces; add --delimiter " "`)
+	case first.err != nil:
 		return header{}, first.err
 	}
 	h, seen := header{names: make([]string, len(first.cells))}, map[string]int{}

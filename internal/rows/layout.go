@@ -40,7 +40,7 @@ func detectLayout(lines *lineReader, options Options) (layout, error) {
 			break
 		}
 	}
-	if options.Delimiter != 0 && options.knowsHeader() {
+	if options.Delimiter != 0 && (options.NoHeader || options.HeaderLine != 0 && !mayHaveRowNames(lines, options)) {
 		return sampleTable(lines, options.Delimiter, options, 1).result()
 	} else if options.Delimiter != 0 {
 		return sampleTable(lines, options.Delimiter, options, sampleRecords).result()
@@ -66,6 +66,8 @@ func chooseDelimiter(lines *lineReader, options Options, limit int) (layout, err
 			candidates[0].delimiter, candidates[1].delimiter)
 	case len(ragged) == 1 && ragged[0].delimiter == ',' && len(ragged[0].titles) == 0 && !options.TSV && !options.NoHeader:
 		return ragged[0].result() // a single column would have quoted its commas, so the rows are bad
+	case len(ragged) == 1 && ragged[0].lacksName:
+		return ragged[0].result()
 	case len(ragged) > 0:
 		return ragged[0].layout, fmt.Errorf("%q splits this line and the rows into different numbers of cells; "+
 			"correct the rows, or add --delimiter and --header-line", ragged[0].delimiter)

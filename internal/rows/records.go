@@ -31,6 +31,8 @@ type layout struct {
 	quotes    Quotes
 	// spaced is set if the spaces after a delimiter are not data.
 	spaced bool
+	// rowNames is set if the header has no cell for the first column.
+	rowNames bool
 }
 
 // record is a CSV row that is not blank, or with err one that cannot be used.

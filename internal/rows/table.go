@@ -9,6 +9,14 @@ import (
 var (
 	// plainValue matches a number, a date, a URL or a mail address.
 	plainValue = regexp.MustCompile(`^\s*(-?\d[\d.,]*|\d{4}-\d\d-\d\d|\w+://\S+|\S+@\S+\.\w+)\s*$`)
+	// valueKinds tell plain values apart: years, dates, other numbers, and addresses.
+	valueKinds = []*regexp.Regexp{
+		regexp.MustCompile(`^\s*(1[89]|2[01])\d\d\s*$`), regexp.MustCompile(`^\s*\d+[-/.]\d\d?[-/.]\d+([T ]\d\d:.*)?\s*$`),
+		regexp.MustCompile(`^\s*-?\d[\d.,]*\s*$`), regexp.MustCompile(`^\s*(\w+://\S+|\S+@\S+\.\w+)\s*$`),
+	}
+	// numberedColumns matches pandas' default names, and months or weeks after other names.
+	numberedColumns = regexp.MustCompile(`^\t0(\t1(\t2)?)?$|^[^\d@/]*(\t0)?\t1\t2\t3\b`)
+	lowerCaseName   = regexp.MustCompile(`^[a-z_]+$`)
 	// codedValue also matches values such as A-17, which could be names.
 	codedValue = regexp.MustCompile(`^\S*[\d@/]`)
 )
@@ -21,6 +29,8 @@ type table struct {
 	rows   []record
 	// unclear is set if another line, or none, could be the header as well.
 	unclear bool
+	// lacksName is set if the header has no cell for a column, and it is unclear for which.
+	lacksName bool
 }
 
 // sampleTable reads ahead in whole records, so that the sample does not end within a cell.
@@ -43,6 +53,9 @@ func sampleTable(lines *lineReader, delimiter rune, options Options, limit int) 
 		t.header, t.rows = records[0], records[1:]
 	}
 	t.unclear = !options.knowsHeader() && !t.header.isMisquoted() && !t.isHeaderClear(options)
+	if !options.NoHeader && t.isHeaderShort() {
+		t = t.withRowNames(options)
+	}
 
 	// A program that quotes cells leaves no stray quote, so such a file can be plain TSV.
 	if delimiter == '\t' && t.quotes == "" && count(records, record.isMisquoted) > 0 && count(records, record.hasEscapedQuote) == 0 {
@@ -56,7 +69,9 @@ func sampleTable(lines *lineReader, delimiter rune, options Options, limit int) 
 }
 
 func (t table) result() (layout, error) {
-	if t.unclear {
+	if t.lacksName {
+		return t.layout, errShortHeader
+	} else if t.unclear {
 		return t.layout, errUnclearHeader
 	}
 	return t.layout, nil
@@ -125,7 +140,7 @@ func (t table) isHeaderClear(options Options) bool {
 	switch {
 	case width == 0: // its error is reported
 		return true
-	case plainValue.MatchString(t.header.cells[0]), width > 1 && width < commonWidth(t.records()):
+	case plainValue.MatchString(t.header.cells[0]), t.hasValueInHeader(), width > 1 && width < commonWidth(t.records()):
 		return false
 	case len(t.rows) > 1 && t.couldBeTitle():
 		return false
@@ -139,7 +154,30 @@ func (t table) isHeaderClear(options Options) bool {
 	title := t.titles[0].text
 	phrase := strings.HasPrefix(title, "#") || t.delimiter == ',' && len(strings.Fields(title)) > 2 && !strings.ContainsAny(title, "\t;|")
 	quoted := slices.ContainsFunc(t.records(), func(r record) bool { return len(r.cells) > 1 && r.hasQuote() })
-	return declared || phrase || quoted && t.quotes != QuotesNone || t.isTitleApart() || t.hasCodedColumn()
+	list := t.delimiter != ',' && (lowerCaseName.MatchString(title) || slices.ContainsFunc(t.rows, t.startsLikeHeader))
+	return declared || phrase || quoted && t.quotes != QuotesNone || t.isTitleApart() || t.hasCodedColumn() && !list
+}
+
+// startsLikeHeader reports whether a row has the header's first cell, and is not a copy of it.
+func (t table) startsLikeHeader(r record) bool {
+	return len(r.cells) > 0 && !isBlank(r.cells[0]) && r.cells[0] == t.header.cells[0] && r.text != t.header.text
+}
+
+// hasValueInHeader reports whether a header cell is the same kind of value as most values below it.
+func (t table) hasValueInHeader() bool {
+	if numberedColumns.MatchString(strings.Join(t.header.cells, "\t")) {
+		return false
+	}
+	for i, name := range t.header.cells {
+		below := func(kind *regexp.Regexp) int {
+			return count(t.rows, func(r record) bool { return i < len(r.cells) && kind.MatchString(r.cells[i]) })
+		}
+		at := slices.IndexFunc(valueKinds, func(kind *regexp.Regexp) bool { return kind.MatchString(name) })
+		if at >= 0 && 2*below(valueKinds[at]) > below(plainValue) {
+			return true
+		}
+	}
+	return false
 }
 
 // couldBeTitle reports whether the header looks like a title, and the first row like a header.
