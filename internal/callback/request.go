@@ -28,6 +28,11 @@ const (
 	omittedNotInline queue.Omission = "not-inline"
 )
 
+var (
+	errTimeout     = fmt.Errorf("the receiver did not answer within %.0f seconds", requestTimeout.Seconds())
+	errRateLimited = errors.New("the receiver is unavailable: it answered 429")
+)
+
 // outcome is the body of a request.
 type outcome struct {
 	Namespace string    `json:"namespace"`
@@ -113,8 +118,10 @@ func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.
 	}
 	response, err := s.client.Do(request)
 	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		// A timeout may be due to this outcome alone, and slows requests by itself.
-		return answer{err: fmt.Errorf("the receiver is unavailable: %w", withURL.Err), outage: !withURL.Timeout()}
+		if withURL.Timeout() {
+			return answer{err: errTimeout}
+		}
+		return answer{err: fmt.Errorf("the receiver is unavailable: %w", withURL.Err), outage: true}
 	} else if err != nil {
 		return answer{err: err}
 	}
@@ -124,7 +131,7 @@ func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.
 	case status/100 == 2:
 		return answer{}
 	case status == http.StatusTooManyRequests:
-		return answer{err: errors.New("the receiver is unavailable: it answered 429"), pause: retryAfter(response.Header, s.clock.Now())}
+		return answer{err: errRateLimited, pause: retryAfter(response.Header, s.clock.Now())}
 	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
 		return answer{err: fmt.Errorf("the receiver is unavailable: it answered %d", status), outage: true}
 	case status/100 == 3:

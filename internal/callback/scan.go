@@ -31,6 +31,10 @@ type scan struct {
 
 	requests      int
 	requestsOfKey map[string]int
+	window        window
+	// probe is the number of a key's first outcome while it is in a request, or 0. One such request
+	// may exceed the window, so that keys that time out do not hold up a new key.
+	probe int64
 }
 
 // keyBuffer has the next outcomes of a key. Those after cursor and up to end are yet to be read.
@@ -40,11 +44,15 @@ type keyBuffer struct {
 	cursor, end int64
 	// late marks a key that is still in an earlier pass. Starting it over would starve its last
 	// outcomes, and moving its end would starve its first.
-	late bool
+	late    bool
+	hadTurn bool
 }
 
 func newScan(end int64) scan {
-	return scan{end: end, keys: map[string]*keyBuffer{}, buffered: map[int64]bool{}, requestsOfKey: map[string]int{}}
+	return scan{
+		end: end, window: window{size: maxRequests},
+		keys: map[string]*keyBuffer{}, buffered: map[int64]bool{}, requestsOfKey: map[string]int{},
+	}
 }
 
 func (s *scan) canAdvance() bool { return s.more && len(s.keys) < maxKeys }
@@ -148,6 +156,10 @@ func (s *scan) take() (queue.Callback, bool) {
 	if !s.dropIfFinished(k) {
 		s.turns = append(s.turns, k)
 	}
+	if !k.hadTurn && s.probe == 0 {
+		s.probe = c.Number
+	}
+	k.hadTurn = true
 	s.requests++
 	s.requestsOfKey[c.Key]++
 	return c, true
@@ -155,6 +167,7 @@ func (s *scan) take() (queue.Callback, bool) {
 
 // nextTurn alternates between the next key in line and the key with the oldest outcome. By turns
 // alone, a key with many outcomes would hardly advance in a stream of keys that have one each.
+// With a reduced window the line moves slowly, so the newest key goes to its front.
 func (s *scan) nextTurn() int {
 	if s.requests == maxRequests {
 		return -1
@@ -164,8 +177,13 @@ func (s *scan) nextTurn() int {
 		return -1
 	}
 	s.byAge = !s.byAge
-	for i := next + 1; s.byAge && i < len(s.turns); i++ {
-		if k := s.turns[i]; len(k.outcomes) > 0 && k.older(s.turns[next]) && s.mayStart(k) {
+	for i := next + 1; (s.byAge || s.window.reduced()) && i < len(s.turns); i++ {
+		k := s.turns[i]
+		preferred := !k.hadTurn
+		if s.byAge {
+			preferred = len(k.outcomes) > 0 && k.older(s.turns[next])
+		}
+		if preferred && s.mayStart(k) {
 			next = i
 		}
 	}
@@ -186,10 +204,15 @@ func (s *scan) mayStart(k *keyBuffer) bool {
 	if k.key == "" {
 		weight = 1
 	}
-	return len(k.outcomes) > 0 && weight*s.requestsOfKey[k.key] < maxRequests-s.requests
+	fits := s.requests < int(s.window.size) || !k.hadTurn && s.probe == 0 ||
+		s.window.isResponsive(k.key) && s.requestsOfKey[k.key] == 0
+	return fits && len(k.outcomes) > 0 && weight*s.requestsOfKey[k.key] < maxRequests-s.requests
 }
 
-func (s *scan) release(key string) {
+func (s *scan) release(number int64, key string) {
+	if s.probe == number {
+		s.probe = 0
+	}
 	s.requests--
 	s.requestsOfKey[key]--
 	if s.requestsOfKey[key] == 0 {

@@ -1,6 +1,7 @@
 package callback
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -18,6 +19,9 @@ const (
 	// After outageThreshold signs of an outage in a row, requests start outageInterval apart.
 	outageThreshold = 48
 	outageInterval  = 250 * time.Millisecond
+	// Behind a rate limit, a pass is spread over spreadPeriod, with at most maxSpacing between retries.
+	spreadPeriod = 10 * time.Second
+	maxSpacing   = time.Second
 	// Delivered outcomes are removed in batches, because each removal is a commit.
 	removalBatch = 64
 	removalDelay = 100 * time.Millisecond
@@ -37,9 +41,10 @@ type scheduler struct {
 
 	nextPass, pausedUntil, removeAt time.Time
 
-	failing   int // outcomes that have failed and are not delivered
-	lastError error
-	cleanPass bool // the pass of retries covers all keys, and nothing has failed since it began
+	failing     int // outcomes that have failed and are not delivered
+	lastError   error
+	rateLimited bool // a 429 without Retry-After has come since failing was 0
+	cleanPass   bool // the pass of retries covers all keys, and nothing has failed since it began
 }
 
 // pacedScan counts its own failures, so that failing retries never slow first tries.
@@ -47,6 +52,7 @@ type pacedScan struct {
 	scan
 	outageSigns int
 	notBefore   time.Time
+	spacing     time.Duration // between the starts of requests
 }
 
 // read asks for the page that follows after.
@@ -58,7 +64,8 @@ type read struct {
 // attempt is one request.
 type attempt struct {
 	queue.Callback
-	scan *pacedScan
+	scan  *pacedScan
+	began time.Time
 }
 
 // answer is what became of an attempt. The zero value is a delivery.
@@ -97,7 +104,10 @@ func (s *scheduler) beginPass(now time.Time) {
 	if idle && s.cleanPass {
 		s.failing = 0 // the count is too high if a restored queue has lost failing outcomes
 	}
-	s.cleanPass = idle
+	s.cleanPass, s.retries.spacing = idle, 0
+	if s.rateLimited && s.failing > 0 {
+		s.retries.spacing = min(spreadPeriod/time.Duration(s.failing)-failedRetryCost, maxSpacing)
+	}
 	s.retries.restart(s.highestStarted)
 	s.stored()
 	s.schedulePass(now, min(2*s.backoff, maxBackoff))
@@ -122,18 +132,28 @@ func (s *scheduler) start(now time.Time) (attempts []attempt) {
 			if !ok {
 				break
 			}
+			scan.notBefore = now.Add(scan.spacing)
 			if scan.outageSigns >= outageThreshold {
 				scan.notBefore = now.Add(outageInterval)
 			}
 			s.started[c.Number], s.highestStarted = true, max(s.highestStarted, c.Number)
-			attempts = append(attempts, attempt{c, scan})
+			attempts = append(attempts, attempt{c, scan, now})
 		}
 	}
 	return attempts
 }
 
 func (s *scheduler) finished(now time.Time, a attempt, got answer) {
-	a.scan.release(a.Key)
+	a.scan.release(a.Number, a.Key)
+	if errors.Is(got.err, errTimeout) {
+		s.retries.window.timedOut(a.Key)
+		if a.scan == &s.first { // retries that hang must not slow first tries
+			s.first.window.timedOut(a.Key)
+		}
+	} else {
+		s.first.window.answered(a.Key, now.Sub(a.began))
+		s.retries.window.answered(a.Key, now.Sub(a.began))
+	}
 	if got.outage {
 		a.scan.outageSigns++
 	} else {
@@ -156,6 +176,7 @@ func (s *scheduler) failed(now time.Time, a attempt, got answer) {
 	delete(s.started, a.Number)
 	if s.failing == 0 {
 		s.schedulePass(now, minBackoff)
+		s.rateLimited = false
 	}
 	if s.failing == 0 || a.scan == &s.first {
 		s.failing++
@@ -166,6 +187,8 @@ func (s *scheduler) failed(now time.Time, a attempt, got answer) {
 	if got.pause > 0 {
 		s.pausedUntil = later(s.pausedUntil, now.Add(got.pause))
 		s.nextPass = s.pausedUntil
+	} else if errors.Is(got.err, errRateLimited) {
+		s.rateLimited = true
 	}
 	s.lastError, s.cleanPass = got.err, false
 }
@@ -210,8 +233,12 @@ func (s *scheduler) problem(now time.Time) (cause, remedy string) {
 		return "", ""
 	case s.first.outageSigns >= outageThreshold:
 		return fmt.Sprintf("%v, and requests are slowed after %d failures in a row", s.lastError, outageThreshold), ""
+	case errors.Is(s.lastError, errTimeout):
+		remedy = "check that the receiver is reachable, and let it answer before slow work or serve more requests at a time"
+	case errors.Is(s.lastError, errRateLimited):
+		remedy = "raise the receiver's rate limit, or let it send Retry-After"
 	}
-	return s.lastError.Error(), ""
+	return s.lastError.Error(), remedy
 }
 
 func later(a, b time.Time) time.Time {

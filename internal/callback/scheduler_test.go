@@ -15,8 +15,8 @@ import (
 var (
 	refused   = answer{err: errors.New("400")}
 	crashed   = answer{err: errors.New("500"), outage: true}
-	timedOut  = answer{err: errors.New("timeout")}
-	throttled = answer{err: errors.New("429"), pause: time.Second}
+	timedOut  = answer{err: errTimeout}
+	throttled = answer{err: errRateLimited, pause: time.Second}
 )
 
 // receiver gives the answer to a try, counted from 1, and how long it takes.
@@ -162,6 +162,88 @@ func TestTroubledOutcomesDelayNoOther(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestASerialReceiverCatchesUp(t *testing.T) {
+	for name, keys := range map[string]func(int) string{
+		"no key": oneKey(""), "one key": oneKey("a"), "ten keys": manyKeys(10), "a key each": manyKeys(1000),
+	} {
+		for _, c := range []struct {
+			n                   int
+			each, stall, within time.Duration
+		}{
+			{100, time.Second, 0, 4 * time.Minute},
+			{1000, time.Second, 0, 25 * time.Minute},
+			{20, time.Second, time.Minute, 4 * time.Minute},
+			{100, 3 * time.Second, 0, 20 * time.Minute},
+			{1000, 3 * time.Second, 0, 90 * time.Minute},
+		} {
+			t.Run(fmt.Sprintf("%s, %d of %v", name, c.n, c.each), func(t *testing.T) {
+				w := newWorld(t, nil)
+				busyUntil := w.now.Add(c.stall)
+				w.receive = func(queue.Callback, int) (answer, time.Duration) {
+					busyUntil = later(busyUntil, w.now).Add(c.each) // even if the request times out
+					if takes := busyUntil.Sub(w.now); takes < requestTimeout {
+						return answer{}, takes
+					}
+					return timedOut, requestTimeout
+				}
+				w.store(c.n, keys)
+				w.run(c.within)
+				if len(w.queue) > 0 {
+					t.Errorf("%d outcomes are left after %v", len(w.queue), c.within)
+				}
+			})
+		}
+	}
+}
+
+func TestOutcomesThatHangForLongDelayNoNewOnes(t *testing.T) {
+	for name, c := range map[string]struct {
+		n             int
+		keys          func(int) string
+		takes, within time.Duration
+	}{
+		"a few":            {12, oneKey(""), 6 * time.Second, 6 * time.Second},
+		"ten keys":         {5000, manyKeys(10), 100 * time.Millisecond, time.Second},
+		"hundreds of keys": {300, manyKeys(300), 100 * time.Millisecond, 30 * time.Second},
+	} {
+		w := newWorld(t, func(outcome queue.Callback, _ int) (answer, time.Duration) {
+			if outcome.Number <= int64(c.n) {
+				return timedOut, requestTimeout
+			}
+			return answer{}, c.takes
+		})
+		w.store(c.n, c.keys)
+		w.run(303 * time.Second)
+		w.store(8, oneKey(""))
+		w.run(c.within)
+		if !w.accepted[w.last] {
+			t.Errorf("%s: a new outcome was not delivered within %v", name, c.within)
+		}
+	}
+}
+
+func TestRetriesAreSpreadBehindARateLimit(t *testing.T) {
+	for _, c := range []struct{ n, keys, perSecond int }{{100, 1, 5}, {100, 100, 5}, {100, 1, 1}, {3000, 10, 50}} {
+		w := newWorld(t, nil)
+		requests := map[int64]int{}
+		w.receive = func(outcome queue.Callback, try int) (answer, time.Duration) {
+			if try > 1 && w.now.Sub(w.tries[outcome.Number][try-2]) > 30*time.Second {
+				t.Fatalf("%+v: outcome %d was not retried within 30 s", c, outcome.Number)
+			}
+			requests[w.now.Unix()]++
+			if requests[w.now.Unix()] > c.perSecond {
+				return answer{err: errRateLimited}, time.Millisecond
+			}
+			return answer{}, time.Millisecond
+		}
+		w.store(c.n, manyKeys(c.keys))
+		w.run(2 * time.Duration(c.n/c.perSecond) * time.Second)
+		if len(w.queue) > 0 {
+			t.Errorf("%+v: %d outcomes are left after twice the time that the limit needs", c, len(w.queue))
+		}
 	}
 }
 

@@ -185,6 +185,26 @@ func TestAnUnavailableReceiverIsSparedAndLaterGetsEverything(t *testing.T) {
 	}
 }
 
+func TestTimeoutsAndRateLimitsHaveTheirOwnRemedies(t *testing.T) {
+	for _, c := range []struct {
+		status        int
+		err           error
+		cause, remedy string
+	}{
+		{0, context.DeadlineExceeded, "within 10 seconds", "answer before slow work"},
+		{http.StatusTooManyRequests, nil, "429", "rate limit"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := start(t, func(_, _ string) (int, error) { return c.status, c.err })
+			f.finish("job", 1)
+			f.after(time.Minute)
+			if got := f.Status(); !strings.Contains(got.Failure, c.cause) || !strings.Contains(got.Remedy, c.remedy) {
+				t.Errorf("the status is %+v, want %q and %q", got, c.cause, c.remedy)
+			}
+		})
+	}
+}
+
 func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := start(t, func(_, id string) (int, error) {
