@@ -19,6 +19,7 @@ import (
 // +kubebuilder:printcolumn:name="Depth",type=integer,JSONPath=`.status.depth`
 // +kubebuilder:printcolumn:name="SetAside",type=integer,JSONPath=`.status.setAside`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Blocked",type=string,JSONPath=`.status.conditions[?(@.type=="ReadAheadBlocked")].status`
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 40",message="metadata.name must be at most 40 characters: the names of pods are built from it"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",message="metadata.name must start with a letter and hold only lower-case letters, digits and '-'"
 type JobSource struct {

@@ -148,8 +148,13 @@ func consumerIsCreatedOnce(t *testing.T, j *jetStream) {
 	first := b.mustOpen(settings)
 	settings.UsedConsumer = b.spec.Stream + "/" + defaultConsumer
 
+	must(t, first.Ack(t.Context(), b.receive(first, 3, 3)))
+	b.untilDepth(first, "three acknowledgements", func(d source.Depth) bool { return d.Waiting == 2 })
 	must(t, j.js.DeleteConsumer(t.Context(), b.spec.Stream, defaultConsumer))
-	b.awaitFailure(first, source.ErrConsumerLost)
+	b.until("the position to resume from", func() bool {
+		_, err := first.Depth(t.Context())
+		return errors.Is(err, source.ErrConsumerLost) && strings.Contains(err.Error(), "sequence 4")
+	})
 	b.checkRefused(settings, source.ErrConsumerLost)
 
 	resumed := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 4, AckWait: 10 * time.Second}

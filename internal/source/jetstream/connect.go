@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -32,7 +33,7 @@ const (
 
 // New returns the adapter for a stream. consumer is the default of config.Consumer.
 func New(config runtimeconfig.JetStreamSource, consumer string) source.Open {
-	defaultName := config.Consumer == ""
+	defaultName, resumeAt := config.Consumer == "", new(atomic.Uint64)
 	config.Consumer = cmp.Or(config.Consumer, strings.ReplaceAll(consumer, ".", "_"))
 	return func(ctx context.Context, settings source.Settings) (source.Reader, error) {
 		conn, err := connect(config.URL, settings.Files)
@@ -40,7 +41,7 @@ func New(config runtimeconfig.JetStreamSource, consumer string) source.Open {
 			return nil, err
 		}
 		r := &reader{
-			conn: conn, settings: settings, spec: config, defaultName: defaultName,
+			conn: conn, settings: settings, spec: config, defaultName: defaultName, resumeAt: resumeAt,
 			held: map[string]*nats.Msg{}, aside: map[string]time.Time{},
 		}
 		if err := r.open(ctx); err != nil {
@@ -140,6 +141,8 @@ func classify(conn *nats.Conn, err error) error {
 		return fmt.Errorf("%w: %w", source.ErrCredentials, err)
 	case is(jetstream.ErrStreamNotFound, jetstream.ErrConsumerNotFound):
 		return fmt.Errorf("%w: %w", source.ErrNotFound, err)
+	case api != nil && (api.ErrorCode == 10099 || api.ErrorCode == 10100): // a work queue's consumers overlap
+		return source.WithRemedy(fmt.Errorf("%w: %w", source.ErrMisconfigured, err), "name the stream's existing consumer in spec.jetStream.consumer")
 	case api != nil && api.Code == 400, is(jetstream.ErrNotPullConsumer, jetstream.ErrInvalidStreamName, jetstream.ErrInvalidConsumerName,
 		jetstream.ErrConsumerMultipleFilterSubjectsNotSupported, jetstream.ErrJetStreamNotEnabledForAccount, nats.ErrSecureConnWanted):
 		return fmt.Errorf("%w: %w", source.ErrMisconfigured, err)

@@ -28,7 +28,7 @@ func (r *reader) findOrCreateConsumer(ctx context.Context) error {
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		switch {
 		case note.Name == r.settings.UsedConsumer:
-			return source.ErrConsumerLost
+			return r.lost()
 		case r.settings.Standby:
 			return err
 		case len(r.spec.Subjects) > 1 && olderThan(r.conn.ConnectedServerVersion(), 2, 10, 0):
@@ -49,6 +49,14 @@ func (r *reader) findOrCreateConsumer(ctx context.Context) error {
 		r.settings.NoteConsumer(note)
 	}
 	return err
+}
+
+// lost returns ErrConsumerLost, with the consumer's last position if this process has seen it.
+func (r *reader) lost() error {
+	if sequence := r.resumeAt.Load(); sequence > 0 {
+		return fmt.Errorf("%w; unless the stream is new too, resume from its sequence %d", source.ErrConsumerLost, sequence)
+	}
+	return source.ErrConsumerLost
 }
 
 func newConsumer(spec runtimeconfig.JetStreamSource) jetstream.ConsumerConfig {

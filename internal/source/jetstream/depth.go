@@ -23,7 +23,7 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 	defer cancel()
 	info, err := r.consumer.Info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		err = fmt.Errorf("%w: %s of the stream %s", source.ErrConsumerLost, r.spec.Consumer, r.spec.Stream)
+		err = fmt.Errorf("reading the consumer %s of the stream %s: %w", r.spec.Consumer, r.spec.Stream, r.lost())
 	}
 	now := time.Now() //nolint:forbidigo // for a report
 	if err == nil {
@@ -31,6 +31,9 @@ func (r *reader) Depth(ctx context.Context) (source.Depth, error) {
 	}
 	if err != nil {
 		return source.Depth{}, classify(r.conn, err)
+	}
+	if floor := info.AckFloor.Stream; floor > 0 {
+		r.resumeAt.Store(floor + 1)
 	}
 	return r.measure(info, now), nil
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -36,6 +37,8 @@ type reader struct {
 	// spec is what the JobSource asks for, and defaultName says that it names no consumer.
 	spec        runtimeconfig.JetStreamSource
 	defaultName bool
+	// resumeAt is the stream sequence after the acknowledged ones, or 0. It outlasts the reader.
+	resumeAt *atomic.Uint64
 	// config and created are the consumer's at the start.
 	config  jetstream.ConsumerConfig
 	created time.Time

@@ -342,6 +342,9 @@ func (r *reader) Close() { r.pool.Close() }
 
 // classify wraps the error of package source that fits a server's SQLSTATE.
 func classify(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return source.WithRemedy(err, "check that the source can reach the database, and in pg_stat_activity that it waits for no lock on the table or a row")
+	}
 	server, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return err
@@ -352,7 +355,7 @@ func classify(err error) error {
 	case "3D000", "3F000", "42P01": // no such database, schema or table
 		return fmt.Errorf("%w: %w", source.ErrNotFound, server)
 	case "42703", "42804", "42883": // no such column, wrong type, no such function for a type
-		return fmt.Errorf("%w: %w; give the table the documented columns", source.ErrMisconfigured, server)
+		return fmt.Errorf("%w: %w; give the table the documented columns, with a payload of type text or bytea", source.ErrMisconfigured, server)
 	case "25006": // read-only transaction
 		return fmt.Errorf("%w: %w; connect to the primary", source.ErrMisconfigured, server)
 	}
