@@ -3,7 +3,6 @@ package source
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/workpulling/workpulling/internal/flowstate"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -41,12 +40,12 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(storedMetric, prometheus.CounterValue, float64(status.GetStoredTotal()))
 	out <- prometheus.MustNewConstMetric(asideMetric, prometheus.GaugeValue, float64(status.GetSetAside()))
 	out <- prometheus.MustNewConstMetric(skippedMetric, prometheus.CounterValue, float64(status.GetSkippedRepeats()))
-	if jobs := flowstate.SourceJobs(status); jobs != nil {
+	if jobs := status.GetJobs(); jobs != nil {
 		blocked := 0.0
-		if (flowstate.Flow{}).ReadAheadBlocked(status).Found() {
+		if jobs.GetReadAheadBlocked() {
 			blocked = 1
 		}
-		out <- prometheus.MustNewConstMetric(jobsMetric, prometheus.GaugeValue, float64(*jobs))
+		out <- prometheus.MustNewConstMetric(jobsMetric, prometheus.GaugeValue, float64(jobs.GetUnfinished()+jobs.GetDeadLetters()))
 		out <- prometheus.MustNewConstMetric(blockedMetric, prometheus.GaugeValue, blocked)
 	}
 	if status.Depth != nil {

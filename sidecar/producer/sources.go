@@ -237,6 +237,8 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 		grant := sources.grant(sources.note(pod, report, ahead.jobs()), ahead, time.Now()) //nolint:forbidigo // pacing of sources
 		// A released source ignores RoomWithCredit and asks again at once, so that answer is paced.
 		if !wait || grant.GetRoom() > 0 || grant.GetRoomWithCredit() > 0 && waited > 0 || waited >= grantWait {
+			now := &protocolv1.SourceStatus{Reason: report.GetReason(), Depth: report.Depth, Jobs: grant.GetJobs()}
+			grant.Jobs.ReadAheadBlocked = flowstate.Flow{}.ReadAheadBlocked(now).Found()
 			return grant, nil
 		}
 		select {

@@ -30,14 +30,15 @@ func TestTheBacklogStaysInTheBroker(t *testing.T) {
 				messages[i].Attributes = c.attributes
 			}
 			b.publish(messages...)
-			b.startSource("first")
+			loop := b.newLoop("first")
+			b.start(loop.Run)
 			b.startWorker(2, func(context.Context) error { return c.outcome })
 			for _, limit := range []int{20, 30} { // the second producer must count what the first has stored
 				b.configure(func(d *runtimeconfig.Producer) { d.Sources[0].MaxJobs = limit })
 				stop := b.startProducer()
 				b.awaitDepth(int64(100 - limit))
 				b.until("a blocked source that asks for no slot", func() bool {
-					return flowstate.Flow{}.ReadAheadBlocked(b.status()).Found() && b.stats().WantedSlots == 0
+					return flowstate.Flow{}.ReadAheadBlocked(b.status()).Found() && loop.Status().GetJobs().GetReadAheadBlocked() && b.stats().WantedSlots == 0
 				})
 				stop()
 				if waiting, _ := q.counts(); waiting != 100-limit {

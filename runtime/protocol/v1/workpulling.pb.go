@@ -4457,8 +4457,10 @@ type SourceJobs struct {
 	MaxJobs int64 `protobuf:"varint,4,opt,name=max_jobs,json=maxJobs,proto3" json:"max_jobs,omitempty"`
 	// backlog_blocked says that the flow's backlog is full, and that none of its jobs can start.
 	BacklogBlocked bool `protobuf:"varint,5,opt,name=backlog_blocked,json=backlogBlocked,proto3" json:"backlog_blocked,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// read_ahead_blocked is the condition of that name, for the source's metric.
+	ReadAheadBlocked bool `protobuf:"varint,6,opt,name=read_ahead_blocked,json=readAheadBlocked,proto3" json:"read_ahead_blocked,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SourceJobs) Reset() {
@@ -4522,6 +4524,13 @@ func (x *SourceJobs) GetMaxJobs() int64 {
 func (x *SourceJobs) GetBacklogBlocked() bool {
 	if x != nil {
 		return x.BacklogBlocked
+	}
+	return false
+}
+
+func (x *SourceJobs) GetReadAheadBlocked() bool {
+	if x != nil {
+		return x.ReadAheadBlocked
 	}
 	return false
 }
@@ -5825,7 +5834,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\bconsumer\x18\x0e \x01(\v2\x1e.workpulling.v1.SourceConsumerR\bconsumer\x12'\n" +
 	"\x0funapplied_cause\x18\x0f \x01(\tR\x0eunappliedCause\x12)\n" +
 	"\x10unapplied_remedy\x18\x10 \x01(\tR\x0funappliedRemedyB\b\n" +
-	"\x06_depth\"\xb0\x01\n" +
+	"\x06_depth\"\xde\x01\n" +
 	"\n" +
 	"SourceJobs\x12\x1e\n" +
 	"\n" +
@@ -5834,7 +5843,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\fdead_letters\x18\x02 \x01(\x03R\vdeadLetters\x12\x1b\n" +
 	"\theld_back\x18\x03 \x01(\x03R\bheldBack\x12\x19\n" +
 	"\bmax_jobs\x18\x04 \x01(\x03R\amaxJobs\x12'\n" +
-	"\x0fbacklog_blocked\x18\x05 \x01(\bR\x0ebacklogBlocked\"i\n" +
+	"\x0fbacklog_blocked\x18\x05 \x01(\bR\x0ebacklogBlocked\x12,\n" +
+	"\x12read_ahead_blocked\x18\x06 \x01(\bR\x10readAheadBlocked\"i\n" +
 	"\x0eSourceConsumer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x10initial_messages\x18\x02 \x01(\x03H\x00R\x0finitialMessages\x88\x01\x01B\x13\n" +
