@@ -219,6 +219,7 @@ func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
 		if _, delivered := f.after(0); delivered != 5 {
 			t.Errorf("%d outcomes passed the refused ones, want 5", delivered)
 		}
+		f.after(removalDelay) // delivered outcomes count as pending until their batch is removed
 		if status := f.Status(); status.Pending != 3*pageSize || !strings.Contains(status.Failure, "answered 400") {
 			t.Errorf("the status is %+v, want the refused outcomes and the cause", status)
 		}
