@@ -224,13 +224,49 @@ type AutoscalingSpec struct {
 	MaxReplicas int32 `json:"maxReplicas,omitempty"`
 
 	// scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
-	// it. A change of the operator's leader restarts the delay.
+	// it, or with targetWaitSeconds the longest that it stays. A change of the
+	// operator's leader restarts the delay.
 	//
 	// +optional
 	// +kubebuilder:default=300
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=86400
 	ScaleDownDelaySeconds *int32 `json:"scaleDownDelaySeconds,omitempty"`
+
+	// targetWaitSeconds sizes the pool to the fewest workers with which runnable jobs
+	// start within this time, from measured arrivals, job lengths and worker start
+	// times. Absent means one slot for each running or runnable job.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=86400
+	TargetWaitSeconds int32 `json:"targetWaitSeconds,omitempty"`
+
+	// spareSlots is how many idle slots are kept while the pool has jobs. They do not
+	// keep it from scaling to zero. Absent means 0.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=10000
+	SpareSlots *int32 `json:"spareSlots,omitempty"`
+
+	// preference ranks the pools of a flow. Demand goes to the highest, and what
+	// exceeds its maxReplicas or cannot be scheduled passes to the next. Absent means
+	// 0, which is also the preference of pools without autoscaling.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=-1000
+	// +kubebuilder:validation:Maximum=1000
+	Preference *int32 `json:"preference,omitempty"`
+
+	// fallbackAfterSeconds is how long workers may fail to be scheduled or started
+	// before their demand passes to pools of a lower preference. Absent means 120,
+	// so that a node can start.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=86400
+	FallbackAfterSeconds int32 `json:"fallbackAfterSeconds,omitempty"`
 }
 
 // ScaleToZeroSpec is when the last worker of a pool goes.
@@ -421,6 +457,13 @@ type CommandHandlerSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=86400
 	TimeoutSeconds int32 `json:"timeoutSeconds,omitempty"`
+
+	// drainSignal is sent once to each running program when its worker begins to
+	// drain, so that it can save a checkpoint. Absent means that none is sent.
+	//
+	// +optional
+	// +kubebuilder:validation:Enum=SIGTERM;SIGINT;SIGHUP;SIGUSR1;SIGUSR2
+	DrainSignal string `json:"drainSignal,omitempty"`
 }
 
 // DrainSpec governs how a worker stops.
@@ -548,4 +591,32 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	UpdateRevision string `json:"updateRevision,omitempty"`
+
+	// lastGoodRevision is the latest revision of which a worker was ready. New
+	// workers get it while those of updateRevision fail to start.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=63
+	LastGoodRevision string `json:"lastGoodRevision,omitempty"`
+
+	// shortage is present while the pool cannot get the workers that it wants. Other
+	// pools of its flows then take over the jobs that it has no workers for.
+	//
+	// +optional
+	Shortage WorkerShortage `json:"shortage,omitzero"`
+}
+
+// WorkerShortage describes a pool whose workers cannot all be created, scheduled or started.
+type WorkerShortage struct {
+	// since is when the shortage began.
+	//
+	// +required
+	Since metav1.Time `json:"since,omitzero"`
+
+	// workers is the number of workers that are ready or are starting on a node.
+	//
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	Workers *int32 `json:"workers,omitempty"`
 }

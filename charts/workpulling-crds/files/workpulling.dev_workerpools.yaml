@@ -86,6 +86,15 @@ spec:
                   targets the pool too, the operator only wakes it from 0. The condition
                   ScalingActive reports the state.
                 properties:
+                  fallbackAfterSeconds:
+                    description: |-
+                      fallbackAfterSeconds is how long workers may fail to be scheduled or started
+                      before their demand passes to pools of a lower preference. Absent means 120,
+                      so that a node can start.
+                    format: int32
+                    maximum: 86400
+                    minimum: 1
+                    type: integer
                   maxReplicas:
                     description: maxReplicas is the upper limit of replicas.
                     format: int32
@@ -100,14 +109,41 @@ spec:
                     maximum: 10000
                     minimum: 0
                     type: integer
+                  preference:
+                    description: |-
+                      preference ranks the pools of a flow. Demand goes to the highest, and what
+                      exceeds its maxReplicas or cannot be scheduled passes to the next. Absent means
+                      0, which is also the preference of pools without autoscaling.
+                    format: int32
+                    maximum: 1000
+                    minimum: -1000
+                    type: integer
                   scaleDownDelaySeconds:
                     default: 300
                     description: |-
                       scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
-                      it. A change of the operator's leader restarts the delay.
+                      it, or with targetWaitSeconds the longest that it stays. A change of the
+                      operator's leader restarts the delay.
                     format: int32
                     maximum: 86400
                     minimum: 0
+                    type: integer
+                  spareSlots:
+                    description: |-
+                      spareSlots is how many idle slots are kept while the pool has jobs. They do not
+                      keep it from scaling to zero. Absent means 0.
+                    format: int32
+                    maximum: 10000
+                    minimum: 0
+                    type: integer
+                  targetWaitSeconds:
+                    description: |-
+                      targetWaitSeconds sizes the pool to the fewest workers with which runnable jobs
+                      start within this time, from measured arrivals, job lengths and worker start
+                      times. Absent means one slot for each running or runnable job.
+                    format: int32
+                    maximum: 86400
+                    minimum: 1
                     type: integer
                 required:
                 - maxReplicas
@@ -219,6 +255,17 @@ spec:
                         x-kubernetes-validations:
                         - message: the first item must name a program
                           rule: size(self) == 0 || size(self[0]) > 0
+                      drainSignal:
+                        description: |-
+                          drainSignal is sent once to each running program when its worker begins to
+                          drain, so that it can save a checkpoint. Absent means that none is sent.
+                        enum:
+                        - SIGTERM
+                        - SIGINT
+                        - SIGHUP
+                        - SIGUSR1
+                        - SIGUSR2
+                        type: string
                       timeoutSeconds:
                         default: 60
                         description: |-
@@ -3819,6 +3866,13 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              lastGoodRevision:
+                description: |-
+                  lastGoodRevision is the latest revision of which a worker was ready. New
+                  workers get it while those of updateRevision fail to start.
+                maxLength: 63
+                minLength: 1
+                type: string
               observedGeneration:
                 description: |-
                   observedGeneration is the generation of the spec this status is about, or -1
@@ -3893,6 +3947,25 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              shortage:
+                description: |-
+                  shortage is present while the pool cannot get the workers that it wants. Other
+                  pools of its flows then take over the jobs that it has no workers for.
+                properties:
+                  since:
+                    description: since is when the shortage began.
+                    format: date-time
+                    type: string
+                  workers:
+                    description: workers is the number of workers that are ready or
+                      are starting on a node.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                required:
+                - since
+                - workers
+                type: object
               updateRevision:
                 description: |-
                   updateRevision is the revision that the spec asks for. It differs from
