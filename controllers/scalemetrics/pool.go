@@ -25,11 +25,17 @@ func (w World) Snapshot() Snapshot {
 	for i := range w.Pools {
 		pool := &w.Pools[i]
 		subject := Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}
-		if err := panics.Catch(pool, func() { out[subject] = w.poolNumbers(pool, flows, takers) }); err != nil {
+		if err := panics.Catch(pool, func() { out[subject] = served(w.poolNumbers(pool, flows, takers)) }); err != nil {
 			out[subject] = Numbers{UID: pool.UID, Unknown: "the operator panicked: " + err.Error()}
 		}
 	}
 	return out
+}
+
+// served leaves out what the scaler does not receive, so that a change of it sends no update.
+func served(n Numbers) Numbers {
+	n.Runnable, n.Held, n.Sharing = 0, 0, ""
+	return n
 }
 
 // PoolNumbers computes the numbers of one pool. The world needs only the pool's flows, and every
@@ -83,7 +89,7 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, t
 	if err := decoding.SpecError(pool); err != nil {
 		return Numbers{UID: pool.UID, Unknown: err.Error()}
 	}
-	sum, slots := Numbers{UID: pool.UID}, int64(0)
+	sum := Numbers{UID: pool.UID}
 	var why, unknownDepths []string
 	exists, unheard := false, true
 	for _, source := range sources(pool) {
@@ -105,12 +111,12 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, t
 			waiting, startable := ceil(of.Backlog, takers[source]), ceil(h.startable(), takers[source])
 			sum.Backlog += waiting
 			sum.Deferred += max(waiting-startable, 0)
-			slots += startable
+			sum.Runnable += startable
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
 		}
 		held, needed := w.inFlight(h, pool.Name)
 		sum.InFlight += held
-		slots += needed
+		sum.Held += needed
 	}
 	switch {
 	case !exists:
@@ -118,7 +124,7 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, t
 	case len(why) > 0:
 		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
 	}
-	sum.Desired = ceil(slots, max(int64(pool.Spec.Concurrency), 1))
+	sum.Desired = ceil(sum.Runnable+sum.Held, max(int64(pool.Spec.Concurrency), 1))
 	// Without a depth the numbers are a lower bound. They may add workers, but must remove none.
 	if adds := sum.Backlog > 0 && sum.Desired > int64(pool.DesiredReplicas()); len(unknownDepths) > 0 && !adds {
 		return Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}
