@@ -600,11 +600,33 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxLength=63
 	LastGoodRevision string `json:"lastGoodRevision,omitempty"`
 
-	// shortage is present while the pool cannot get the workers that it wants. Other
-	// pools of its flows then take over the jobs that it has no workers for.
+	// shortage is present while a pool that shares a flow cannot get more workers.
+	// The other pools then take over the jobs that it has no workers for.
 	//
 	// +optional
 	Shortage WorkerShortage `json:"shortage,omitzero"`
+
+	// replicaRange is present if the pool shares a flow and is not sized by
+	// spec.autoscaling. It has the limits of its HorizontalPodAutoscaler, or else
+	// follows from replicas and scaleToZero.
+	//
+	// +optional
+	ReplicaRange ReplicaRange `json:"replicaRange,omitzero"`
+}
+
+// ReplicaRange is how small and how large a pool can become.
+type ReplicaRange struct {
+	// min is the lowest number of replicas.
+	//
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	Min *int32 `json:"min,omitempty"`
+
+	// max is the highest number of replicas.
+	//
+	// +required
+	// +kubebuilder:validation:Minimum=0
+	Max *int32 `json:"max,omitempty"`
 }
 
 // WorkerShortage describes a pool whose workers cannot all be created, scheduled or started.

@@ -6,6 +6,7 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
@@ -20,6 +21,7 @@ const scalingDisabled = "ScalingDisabled"
 // stance is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
 type stance struct {
 	target          autoscalingv2.CrossVersionObjectReference
+	fewest, most    int32
 	inactive        bool
 	reason, message string
 }
@@ -30,6 +32,7 @@ func stanceOf(o client.Object) (v stance) {
 		return v
 	}
 	v.target = autoscaler.Spec.ScaleTargetRef
+	v.fewest, v.most = ptr.Deref(autoscaler.Spec.MinReplicas, 1), autoscaler.Spec.MaxReplicas
 	for _, c := range autoscaler.Status.Conditions {
 		if c.Type == autoscalingv2.ScalingActive {
 			v.inactive, v.reason, v.message = c.Status != corev1.ConditionTrue, c.Reason, c.Message

@@ -41,6 +41,7 @@ type observation struct {
 	now         time.Time
 	pool        *v1alpha1.WorkerPool
 	sources     []pullSource // by name
+	peers       []v1alpha1.WorkerPool
 	namespaceOf *metav1.PartialObjectMetadata
 	// namespaceGoes says that the pool is deleted, and its namespace too.
 	namespaceGoes bool
@@ -77,6 +78,9 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	o.autoscalers = autoscalers
+	if o.peers, err = r.peersOf(ctx, pool); err != nil {
+		return nil, err
+	}
 	if o.ownership, err = r.Issuer.Keeper.Ownership(ctx, pool, children.PoolAnchor(keyOf(pool))); err != nil {
 		return nil, err
 	}

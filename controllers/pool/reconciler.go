@@ -386,7 +386,7 @@ func (o *observation) healthy() bool {
 
 // nextLook is when the pool has to be looked at without an event of the API.
 func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duration) time.Duration {
-	next := restEvery
+	next := o.nextHandOver(restEvery)
 	if renewIn > 0 {
 		next = min(next, renewIn)
 	}

@@ -79,6 +79,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 		status.CurrentRevision = s.Revision
 	}
 	status.Registered, status.Busy = o.bound()
+	status.Shortage, status.ReplicaRange = o.shortage(refusal.Found()), o.replicaRange()
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)

@@ -1,6 +1,7 @@
 package scalemetrics
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,11 +22,11 @@ func (w World) Snapshot() Snapshot {
 			out[subject] = Numbers{UID: h.flow.UID, Unknown: h.unknownDepth}
 		}
 	}
-	takers := w.takers(flows)
+	shares := w.shares(flows)
 	for i := range w.Pools {
 		pool := &w.Pools[i]
 		subject := Subject{Kind: Pool, Namespace: pool.Namespace, Name: pool.Name}
-		if err := panics.Catch(pool, func() { out[subject] = served(w.poolNumbers(pool, flows, takers)) }); err != nil {
+		if err := panics.Catch(pool, func() { out[subject] = served(w.poolNumbers(pool, flows, shares)) }); err != nil {
 			out[subject] = Numbers{UID: pool.UID, Unknown: "the operator panicked: " + err.Error()}
 		}
 	}
@@ -34,7 +35,7 @@ func (w World) Snapshot() Snapshot {
 
 // served leaves out what the scaler does not receive, so that a change of it sends no update.
 func served(n Numbers) Numbers {
-	n.Runnable, n.Held, n.Sharing = 0, 0, ""
+	n.Runnable, n.Held, n.Sharing, n.Outranked = 0, 0, "", false
 	return n
 }
 
@@ -42,7 +43,7 @@ func served(n Numbers) Numbers {
 // pool that pulls from them.
 func (w World) PoolNumbers(pool *v1alpha1.WorkerPool) Numbers {
 	flows := w.reports()
-	return w.poolNumbers(pool, flows, w.takers(flows))
+	return w.poolNumbers(pool, flows, w.shares(flows))
 }
 
 // reports returns what is known of each flow.
@@ -64,28 +65,8 @@ func (w World) reports() map[Subject]heard {
 	return flows
 }
 
-// takers counts the pools that can take jobs of each flow.
-func (w World) takers(flows map[Subject]heard) map[Subject]int64 {
-	takers := map[Subject]int64{}
-	for i := range w.Pools {
-		for _, source := range sources(&w.Pools[i]) {
-			if h, found := flows[source]; found && takes(&w.Pools[i], h.flow) {
-				takers[source]++
-			}
-		}
-	}
-	return takers
-}
-
-// takes says whether workers of the pool may be given jobs of the flow. How many workers there are is no question: a pool that its autoscaler
-// has taken to zero has to be woken by its part. An unreadable pool cannot grow, so it leaves its
-// part to the others.
-func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
-	return pool.DeletionTimestamp == nil && decoding.SpecError(pool) == nil && flow.AllowsWorkersOf(pool.ServiceAccount())
-}
-
 // poolNumbers are the work of the pool: its part of what waits and can be given out, and what its workers hold.
-func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, takers map[Subject]int64) Numbers {
+func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, shares map[Subject]map[string]share) Numbers {
 	if err := decoding.SpecError(pool); err != nil {
 		return Numbers{UID: pool.UID, Unknown: err.Error()}
 	}
@@ -103,18 +84,20 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, t
 			unheard = unheard && h.unheard
 			continue
 		}
-		if h.givesOut() && takes(pool, h.flow) {
+		held, needed := w.inFlight(h, pool.Name)
+		if part, takes := shares[source][pool.Name]; takes {
 			if h.unknownDepth != "" {
 				unknownDepths = append(unknownDepths, fmt.Sprintf("flow %s: %s", source.Name, h.unknownDepth))
 			}
-			of := h.numbers()
-			waiting, startable := ceil(of.Backlog, takers[source]), ceil(h.startable(), takers[source])
-			sum.Backlog += waiting
-			sum.Deferred += max(waiting-startable, 0)
-			sum.Runnable += startable
+			of, takers := h.numbers(), int64(len(shares[source]))
+			notRunnable := ceil(of.Backlog, takers) - ceil(h.startable(), takers)
+			sum.Backlog += max(part.runnable+notRunnable, 0)
+			sum.Deferred += max(notRunnable, 0)
+			sum.Runnable += part.runnable
+			sum.Sharing, sum.Outranked = cmp.Or(sum.Sharing, part.why), sum.Outranked || part.outranked
+			needed = part.held
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
 		}
-		held, needed := w.inFlight(h, pool.Name)
 		sum.InFlight += held
 		sum.Held += needed
 	}

@@ -15,10 +15,11 @@ type Numbers struct {
 	// Deferred is the part of Backlog that no worker could start now or shortly.
 	Deferred int64
 	// Runnable is a pool's part of the jobs that could start, and Held the slots for the jobs that its
-	// replicas hold. Sharing says how other pools affect that part, or is empty. The scaler receives
-	// none of the three.
+	// replicas hold. Sharing says how other pools affect that part, or is empty. Outranked says that
+	// one of them has a higher preference. The scaler receives none of the four.
 	Runnable, Held int64
 	Sharing        string
+	Outranked      bool
 	// Unknown is why the numbers are not known; empty where they are.
 	Unknown string
 	// Unheard says of numbers that are not known that no report has come since this operator leads, so that what the leader before it knew may

@@ -3932,6 +3932,26 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              replicaRange:
+                description: |-
+                  replicaRange is present if the pool shares a flow and is not sized by
+                  spec.autoscaling. It has the limits of its HorizontalPodAutoscaler, or else
+                  follows from replicas and scaleToZero.
+                properties:
+                  max:
+                    description: max is the highest number of replicas.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  min:
+                    description: min is the lowest number of replicas.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                required:
+                - max
+                - min
+                type: object
               replicas:
                 description: |-
                   replicas is the number of live workers that are not draining. Autoscalers
@@ -3949,8 +3969,8 @@ spec:
                 type: string
               shortage:
                 description: |-
-                  shortage is present while the pool cannot get the workers that it wants. Other
-                  pools of its flows then take over the jobs that it has no workers for.
+                  shortage is present while a pool that shares a flow cannot get more workers.
+                  The other pools then take over the jobs that it has no workers for.
                 properties:
                   since:
                     description: since is when the shortage began.

@@ -1,0 +1,85 @@
+package scalemetrics
+
+import (
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/decoding"
+)
+
+// shares divides the demand of each flow among the pools that can take its jobs.
+func (w World) shares(flows map[Subject]heard) map[Subject]map[string]share {
+	takers := map[Subject][]taker{}
+	for i := range w.Pools {
+		for _, source := range sources(&w.Pools[i]) {
+			if h, found := flows[source]; found && h.givesOut() && takes(&w.Pools[i], h.flow) {
+				takers[source] = append(takers[source], w.taker(&w.Pools[i], h))
+			}
+		}
+	}
+	shares := make(map[Subject]map[string]share, len(takers))
+	for source, pools := range takers {
+		shares[source] = divide(flows[source].startable(), pools)
+	}
+	return shares
+}
+
+// takes says whether workers of the pool may be given jobs of the flow. How many workers there are is no question: a pool that its autoscaler
+// has taken to zero has to be woken by its part. An unreadable pool cannot grow, so it leaves its
+// part to the others.
+func takes(pool *v1alpha1.WorkerPool, flow *v1alpha1.WorkPullingFlow) bool {
+	return pool.DeletionTimestamp == nil && decoding.SpecError(pool) == nil && flow.AllowsWorkersOf(pool.ServiceAccount())
+}
+
+// taker describes a pool by its spec and status alone, so that every pool's reconcile and the
+// scaler divide a flow in the same way.
+func (w World) taker(pool *v1alpha1.WorkerPool, h heard) taker {
+	spec, concurrency := pool.Spec.Autoscaling, max(int64(pool.Spec.Concurrency), 1)
+	t := taker{name: pool.Name, preference: ptr.Deref(spec.Preference, 0)}
+	_, t.held = w.inFlight(h, pool.Name)
+	used := t.held
+	for _, flow := range pool.Spec.Flows {
+		if flow != h.flow.Name {
+			report, _ := w.Report(types.NamespacedName{Namespace: pool.Namespace, Name: flow})
+			_, slots := w.inFlight(heard{report: report.Stats}, pool.Name)
+			used += slots
+		}
+	}
+	fewest, limit := replicaRange(pool)
+	// A drain that is shorter than the jobs would cut one off, so such a pool gives up only idle workers.
+	if !meta.IsStatusConditionFalse(pool.Status.Conditions, v1alpha1.ConditionDrainCoversJobs) {
+		t.movable = min(t.held, bounded(used-fewest*concurrency))
+	}
+	room := func(tolerated time.Duration) int64 {
+		workers := limit
+		if s := pool.Status.Shortage; s.Workers != nil && !w.Now.Before(s.Since.Add(tolerated)) {
+			workers = min(workers, int64(*s.Workers))
+		}
+		return bounded(workers*concurrency - used)
+	}
+	fallback := autoscale.FallbackAfter(spec.FallbackAfterSeconds)
+	t.roomAmongEquals, t.roomBeforeFallback = room(min(autoscale.OfferAfter, fallback)), room(fallback)
+	if ptr.Deref(pool.Status.Ready, 0) > 0 {
+		t.provenRoom = room(0)
+	}
+	return t
+}
+
+// replicaRange returns the replicas that a pool keeps anyway, and those whose slots limit its jobs.
+func replicaRange(pool *v1alpha1.WorkerPool) (fewest, limit int64) {
+	if r := pool.Status.ReplicaRange; r.Min != nil && r.Max != nil {
+		return int64(*r.Min), int64(*r.Max)
+	}
+	spec := pool.Spec.Autoscaling
+	fewest = int64(ptr.Deref(spec.MinReplicas, 0))
+	// A pool with a wait target lets jobs queue on purpose, and lacks room only at its maximum.
+	if !pool.HasAutoscaling() || spec.TargetWaitSeconds > 0 && pool.DesiredReplicas() < spec.MaxReplicas {
+		return fewest, most
+	}
+	return fewest, int64(spec.MaxReplicas)
+}
