@@ -2,7 +2,10 @@
 // no clock, so the operator and the simulation run the same code. docs/sizing.md describes the rule.
 package sizing
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Settings are a pool's spec.autoscaling and spec.concurrency. They may change between calls.
 type Settings struct {
@@ -41,7 +44,7 @@ type Decision struct {
 	Replicas int
 	// Demand is the workers needed now, before Min and Max apply.
 	Demand int
-	// Peak is the highest recent demand, up to Max. It keeps workers, but adds none.
+	// Peak is the workers that recent jobs justify, up to Max. It keeps workers, but adds none.
 	Peak int
 	// Again is when to plan again even if nothing is reported. 0 is never.
 	Again time.Duration
@@ -59,25 +62,87 @@ type Unmet struct {
 
 // Planner holds what the observations of one pool have shown. The zero value is ready for use.
 type Planner struct {
-	begun  bool
-	window demandWindow
+	window *demandWindow
+	// wait is nil without a wait target.
+	wait *waitRule
 }
 
 // Plan records an observation and decides. Call it for every report, and after Decision.Again.
 func (p *Planner) Plan(s Settings, o Observation) Decision {
 	s.Concurrency = max(s.Concurrency, 1)
-	if !p.begun {
-		p.begun, p.window.current = true, o.Replicas // the workers may have been needed until now
+	o.Runnable, o.Running = max(o.Runnable, 0), max(o.Running, 0)
+	if p.window == nil {
+		p.window = &demandWindow{current: o.Replicas} // the workers may have been needed until now
 	}
-	d := Decision{Demand: o.Replicas, Explanation: "each running or runnable job gets a slot"}
-	if !o.Unknown {
-		slots := o.Runnable + o.Running
-		if slots > 0 {
-			slots += s.SpareSlots
-		}
-		d.Demand = (slots + s.Concurrency - 1) / s.Concurrency
+
+	// One slot for each job is the rule without a wait target, and the upper bound with one.
+	var d Decision
+	if o.Unknown {
+		d.Demand = o.Replicas
+	} else if jobs := o.Runnable + o.Running; jobs > 0 {
+		d.Demand = s.workersFor(jobs)
 	}
 	d.Peak, d.Again = p.window.record(min(d.Demand, s.Max), o.Now, s.ScaleDownDelay)
+
+	if s.TargetWait <= 0 {
+		p.wait = nil
+	} else if !o.Unknown {
+		if p.wait == nil {
+			p.wait = newWaitRule(o)
+		}
+		d = p.wait.lower(d, s, o)
+	}
 	d.Replicas = min(max(d.Demand, min(d.Peak, o.Replicas), s.Min), s.Max)
+	d.Explanation = p.explain(d, s, o)
 	return d
 }
+
+// workersFor returns the workers that have the slots and the spare ones.
+func (s Settings) workersFor(slots int) int { return ceilDiv(slots+s.SpareSlots, s.Concurrency) }
+
+func (p *Planner) explain(d Decision, s Settings, o Observation) string {
+	if o.Unknown {
+		return "the number of jobs is not known, so the pool keeps " + workers(d.Replicas)
+	}
+	text := "no job runs or is runnable"
+	if d.Demand > 0 {
+		text = fmt.Sprintf("%d running and %d runnable jobs need %s", o.Running, o.Runnable, workers(d.Demand))
+		if s.SpareSlots > 0 {
+			text += fmt.Sprintf(" with spareSlots %d", s.SpareSlots)
+		}
+		if p.wait != nil {
+			text += fmt.Sprintf(" for a wait of %s (job length %s, worker start %s)",
+				s.TargetWait, measured(duration(p.wait.lengths.mean())), measured(o.StartTime))
+		}
+	}
+	switch {
+	case d.Replicas == d.Demand:
+		return text
+	case d.Replicas < d.Demand:
+		return fmt.Sprintf("%s, but maxReplicas is %d", text, s.Max)
+	case d.Replicas == s.Min:
+		return fmt.Sprintf("%s, but minReplicas is %d", text, s.Min)
+	}
+	return fmt.Sprintf("%s, and the pool keeps %s for its recent load", text, workers(d.Replicas))
+}
+
+func workers(n int) string {
+	if n == 1 {
+		return "1 worker"
+	}
+	return fmt.Sprintf("%d workers", n)
+}
+
+func measured(d time.Duration) string {
+	switch {
+	case d <= 0:
+		return "not measured yet"
+	case d < time.Second:
+		return d.Round(time.Millisecond).String()
+	}
+	return d.Round(time.Second / 10).String()
+}
+
+func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+func ceilDiv(n, by int) int { return (n + by - 1) / by }

@@ -1,0 +1,179 @@
+package sizing
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sort"
+	"time"
+)
+
+const (
+	// minLength is the least slot time of a job in seconds, since its delivery takes time too.
+	minLength = 0.001
+	// reportDelay is the age that a job may have when it is first observed.
+	reportDelay = time.Second
+	// catchUp is the least share of the target that new workers get for a backlog. Without it, each
+	// job that is nearly late would start a worker, however short it is.
+	catchUp = 0.2
+	// trial is the share of the target for which the first jobs run before they count as long.
+	trial = 0.15
+	// margin is how many standard deviations are taken off the expected number of ends.
+	margin = 0.75
+	// frequentArrivals within two start times keep the last worker: it would be started again so
+	// soon that removing it saves under a tenth of its cost.
+	frequentArrivals = 20
+)
+
+var (
+	unmetMax = Unmet{
+		"the jobs need more workers than maxReplicas allows to start within targetWaitSeconds",
+		"raise maxReplicas or targetWaitSeconds",
+	}
+	unmetStart = Unmet{
+		"a worker takes longer to start than targetWaitSeconds, so jobs that need a new worker are late",
+		"raise targetWaitSeconds to twice the start time, or keep workers ready with minReplicas and spareSlots",
+	}
+	unmetNotReady = Unmet{
+		"jobs have waited for longer than targetWaitSeconds, and the workers for them are not ready",
+		"if the workers cannot start, see the pool's conditions; otherwise raise targetWaitSeconds or minReplicas",
+	}
+)
+
+// waitRule sizes a pool for a wait target. Pods waste time only while they start or idle. So the rule
+// adds a worker only for jobs that would be late, and keeps it for as long as it has work.
+type waitRule struct {
+	first, last Observation
+	// waiting are the runnable jobs. Their ages are inferred from the counts, because brokers report
+	// none, and a job's own age includes the time for which it was scheduled or blocked.
+	waiting cohorts
+	// recent are the arrivals within two start times.
+	recent  cohorts
+	lengths lengths
+	// unmet was last true at unmetAt.
+	unmet   Unmet
+	unmetAt time.Time
+}
+
+func newWaitRule(o Observation) *waitRule {
+	o.Runnable = 0 // the backlog counts as new
+	return &waitRule{first: o, last: o}
+}
+
+// lower reduces the decision for one slot per job to what the target needs.
+func (r *waitRule) lower(d Decision, s Settings, o Observation) Decision {
+	start := cmp.Or(o.StartTime, s.TargetWait/2)
+	r.record(o, s.TargetWait, 2*start)
+	need := r.slotsNeeded(s, o, start)
+	if d.Demand > 0 {
+		d.Demand = s.workersFor(need)
+	}
+	d.Unmet = r.diagnose(s, o, ceilDiv(need, s.Concurrency))
+
+	againIn := func(after time.Duration) { d.Again = min(cmp.Or(d.Again, after), after) }
+	if o.Runnable > 0 && (d.Demand <= s.Max || !r.late(s, o)) {
+		againIn(s.period())
+	}
+	if start >= s.TargetWait {
+		return d // only workers that are ready can meet the target, so they stay for the whole delay
+	}
+	busy := min(o.Ready*s.Concurrency, o.Running+o.Runnable)
+	keep := max(d.Demand, s.workersFor(max(busy, r.recentLoad(2*start))))
+	// The previous operator knew the ages of the backlog, so its plan stays until they are known here.
+	if left := s.TargetWait - o.Now.Sub(r.first.Now); left > 0 && r.first.Replicas > keep {
+		keep = r.first.Replicas
+		againIn(left)
+	}
+	d.Peak = min(d.Peak, keep)
+	if d.Peak > d.Demand && len(r.recent) > 0 {
+		againIn(2*start - o.Now.Sub(r.recent[0].at))
+	}
+	return d
+}
+
+// period is the longest time between two plans while jobs wait.
+func (s Settings) period() time.Duration { return max(time.Second, s.TargetWait/100) }
+
+func (r *waitRule) record(o Observation, target, span time.Duration) {
+	ended := 0
+	if o.Ended >= r.last.Ended && o.EndedSeconds >= r.last.EndedSeconds {
+		ended = int(min(o.Ended-r.last.Ended, math.MaxInt32))
+		r.lengths.record(max(o.Now.Sub(r.last.Now).Seconds(), 0), r.last.Running, ended, o.EndedSeconds-r.last.EndedSeconds)
+	}
+	started := max(o.Running-r.last.Running+ended, 0)
+	arrived := max(o.Runnable-r.last.Runnable+started, 0)
+	r.waiting = r.waiting.add(arrived, o.Now, target).keepNewest(o.Runnable)
+	r.recent = slices.DeleteFunc(r.recent.add(arrived, o.Now, span), func(c cohort) bool { return o.Now.Sub(c.at) >= span })
+	r.last = o
+}
+
+// slotsNeeded returns the fewest slots with which every waiting cohort starts in time. A slot takes
+// one job when it is ready, and another whenever a job ends.
+func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime time.Duration) int {
+	target := s.TargetWait.Seconds()
+	start := min(startTime.Seconds(), (1-catchUp)*target) // a slower start must not lengthen the queue
+	horizon := start + catchUp*target
+	length := cmp.Or(r.lengths.mean(), max(r.lengths.observed, minLength))
+	trialLeft := max(trial*target-r.lengths.observed, 0)
+	ages := slices.Sorted(slices.Values(o.Starting))
+
+	suffices := func(slots int) bool {
+		lost, missing := 0.0, max(slots-o.Ready*s.Concurrency, 0) // slot time is lost to starts
+		for _, age := range slices.Backward(ages) {
+			n := min(missing, s.Concurrency)
+			lost, missing = lost+float64(n)*max(start-age.Seconds(), 0), missing-n
+		}
+		lost += float64(missing) * start
+
+		jobs := o.Running
+		for _, c := range r.waiting {
+			jobs += c.jobs
+			left := target - (o.Now.Sub(c.at) + reportDelay + s.period()).Seconds()
+			ends := (float64(slots)*max(left, horizon) - lost) / length
+			// Only chance within the horizon needs a margin. More workers can make up for the rest.
+			ends -= margin * math.Sqrt(min(ends, float64(slots)*horizon/length))
+			if r.lengths.ends == 0 && left+trialLeft <= start {
+				ends = 0 // this is the last moment to start workers, and the jobs may take hours
+			}
+			if float64(slots)+max(ends, 0) < float64(jobs) {
+				return false
+			}
+		}
+		return true
+	}
+	return o.Running + sort.Search(o.Runnable, func(more int) bool { return suffices(o.Running + more) })
+}
+
+// recentLoad returns the slots that the recent arrivals keep at least three quarters busy.
+func (r *waitRule) recentLoad(span time.Duration) int {
+	arrivals := 0
+	for _, c := range r.recent {
+		arrivals += c.jobs
+	}
+	slots := int(float64(arrivals)*min(r.lengths.mean()/span.Seconds(), 1) + 0.25)
+	if arrivals >= frequentArrivals {
+		return max(slots, 1)
+	}
+	return slots
+}
+
+func (r *waitRule) late(s Settings, o Observation) bool {
+	return len(r.waiting) > 0 && o.Now.Sub(r.waiting[0].at) >= s.TargetWait
+}
+
+// diagnose says why the target cannot be met. While jobs wait, a cause stays for the length of the
+// target, so that the pool's status does not change with each report.
+func (r *waitRule) diagnose(s Settings, o Observation, needed int) Unmet {
+	late := r.late(s, o)
+	switch {
+	case o.Runnable > 0 && needed > s.Max, late && o.Ready >= s.Max:
+		r.unmet, r.unmetAt = unmetMax, o.Now
+	case o.StartTime >= s.TargetWait && (s.Min == 0 || late):
+		r.unmet, r.unmetAt = unmetStart, o.Now
+	case late && o.Ready < needed:
+		r.unmet, r.unmetAt = unmetNotReady, o.Now
+	case o.Runnable == 0 || o.Now.Sub(r.unmetAt) >= s.TargetWait:
+		r.unmet = Unmet{}
+	}
+	return r.unmet
+}
