@@ -8,8 +8,11 @@ import (
 const (
 	// cohortsPerSpan bounds the memory for arrival times, whatever the number of jobs.
 	cohortsPerSpan = 32
-	// lengthMemory is about how many executions the mean length covers.
+	// lengthMemory is about the fewest executions that the mean length covers.
 	lengthMemory = 100
+	// overdue is how many expected ends may fail to come before jobs count as longer. Chance explains
+	// four once in fifty times.
+	overdue = 4
 )
 
 // cohort counts the jobs that became runnable at a time or shortly after it.
@@ -50,31 +53,35 @@ func (c cohorts) keepNewest(jobs int) cohorts {
 type lengths struct {
 	// These sums decay with each end. busy is the slot time of all jobs, ended or not.
 	ends, endedSeconds, busy float64
-	// busySinceEnd is the slot time since the latest end.
-	busySinceEnd float64
-	// observed is the seconds during which any job ran.
-	observed float64
+	// sinceEnd is the seconds for which jobs have run since the latest end, and busySinceEnd their
+	// slot time.
+	sinceEnd, busySinceEnd float64
+	// mean is in seconds, and 0 before the first end.
+	mean float64
+	// known says that jobs have ended, and that the running ones resemble them.
+	known bool
 }
 
-// record notes an interval, and the executions that ended in it.
-func (l *lengths) record(seconds float64, running, ended int, endedSeconds float64) {
-	if running > 0 {
-		l.observed += seconds
+// record notes an interval, and the executions that ended in it. Reports come unevenly, so nothing
+// is concluded from less than minSample seconds.
+func (l *lengths) record(seconds float64, running, ended int, endedSeconds, minSample float64) {
+	if running > 0 || ended > 0 {
+		l.sinceEnd += seconds
 		l.busySinceEnd += seconds * float64(running)
 	}
-	if ended > 0 {
-		decay := math.Exp(-float64(ended) / lengthMemory)
-		l.ends = l.ends*decay + float64(ended)
-		l.endedSeconds = l.endedSeconds*decay + endedSeconds
-		l.busy, l.busySinceEnd = l.busy*decay+l.busySinceEnd, 0
+	switch {
+	case ended > 0:
+		decay := math.Exp(-min(float64(ended)/lengthMemory, l.sinceEnd/minSample))
+		*l = lengths{
+			ends:         l.ends*decay + float64(ended),
+			endedSeconds: l.endedSeconds*decay + endedSeconds,
+			busy:         l.busy*decay + l.busySinceEnd,
+			known:        true,
+		}
+		l.mean = max(l.endedSeconds/l.ends, l.busy/l.ends, minLength) // short jobs end first
+	case l.ends > 0 && l.sinceEnd > minSample:
+		l.mean = max(l.mean, (l.busy+l.busySinceEnd)/l.ends, l.busySinceEnd/overdue)
+		// One long job may be an exception. Several, with no short one between them, are a change.
+		l.known = running < overdue || l.sinceEnd < overdue*l.endedSeconds/l.ends
 	}
-}
-
-// mean returns seconds, or 0 before the first end. Short jobs end first, so the time of running jobs
-// counts too. If four ends are overdue, which chance explains once in fifty, jobs have become longer.
-func (l *lengths) mean() float64 {
-	if l.ends == 0 {
-		return 0
-	}
-	return max(l.endedSeconds/l.ends, (l.busy+l.busySinceEnd)/l.ends, l.busySinceEnd/4, minLength)
 }

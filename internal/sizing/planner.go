@@ -112,7 +112,7 @@ func (p *Planner) explain(d Decision, s Settings, o Observation) string {
 		}
 		if p.wait != nil {
 			text += fmt.Sprintf(" for a wait of %s (job length %s, worker start %s)",
-				s.TargetWait, measured(duration(p.wait.lengths.mean())), measured(o.StartTime))
+				s.TargetWait, measured(duration(p.wait.lengths.mean)), measured(o.StartTime))
 		}
 	}
 	switch {

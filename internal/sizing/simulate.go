@@ -23,7 +23,7 @@ type Result struct {
 	WaitSeconds Waits   `json:"waitSeconds"`
 	PodsStarted int     `json:"podsStarted"`
 	PeakWorkers int     `json:"peakWorkers"`
-	// Unmet is the planner's latest reason why the target could not be met.
+	// Unmet is the planner's reason, if it gave one, why the p95 wait exceeds the target.
 	Unmet Unmet `json:"unmet,omitzero"`
 }
 
@@ -41,15 +41,22 @@ type Waits struct {
 func Simulate(ctx context.Context, jobs []Job, s Settings, start time.Duration) (Result, error) {
 	var planner Planner
 	var previous Observation
+	var unmet Unmet
 	c := newCluster(jobs, s, start)
 	for now := 0.0; ctx.Err() == nil; now++ {
 		changed := c.advance(now)
 		d := planner.Plan(s, c.withWorkers(previous))
 		changed = changed || d.Replicas != len(c.workers)
 		c.resize(d.Replicas)
-		c.result.Unmet = cmp.Or(d.Unmet, c.result.Unmet)
+		if unmet != unmetMax {
+			unmet = cmp.Or(d.Unmet, unmet)
+		}
 		if c.done() && d.Replicas == s.Min {
-			return c.summary(), nil
+			r := c.summary()
+			if r.WaitSeconds.P95 > s.TargetWait.Seconds() {
+				r.Unmet = unmet
+			}
+			return r, nil
 		}
 		previous = c.report()
 		if !changed { // skip the seconds in which nothing happens

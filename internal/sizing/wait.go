@@ -16,7 +16,7 @@ const (
 	// catchUp is the least share of the target that new workers get for a backlog. Without it, each
 	// job that is nearly late would start a worker, however short it is.
 	catchUp = 0.2
-	// trial is the share of the target for which the first jobs run before they count as long.
+	// trial is the share of the target for which jobs run without an end before they count as long.
 	trial = 0.15
 	// margin is how many standard deviations are taken off the expected number of ends.
 	margin = 0.75
@@ -98,7 +98,9 @@ func (r *waitRule) record(o Observation, target, span time.Duration) {
 	ended := 0
 	if o.Ended >= r.last.Ended && o.EndedSeconds >= r.last.EndedSeconds {
 		ended = int(min(o.Ended-r.last.Ended, math.MaxInt32))
-		r.lengths.record(max(o.Now.Sub(r.last.Now).Seconds(), 0), r.last.Running, ended, o.EndedSeconds-r.last.EndedSeconds)
+		seconds := max(o.Now.Sub(r.last.Now).Seconds(), 0)
+		minSample := max(trial*target.Seconds(), 3*reportDelay.Seconds())
+		r.lengths.record(seconds, r.last.Running, ended, o.EndedSeconds-r.last.EndedSeconds, minSample)
 	}
 	started := max(o.Running-r.last.Running+ended, 0)
 	arrived := max(o.Runnable-r.last.Runnable+started, 0)
@@ -113,8 +115,8 @@ func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime time.Duratio
 	target := s.TargetWait.Seconds()
 	start := min(startTime.Seconds(), (1-catchUp)*target) // a slower start must not lengthen the queue
 	horizon := start + catchUp*target
-	length := cmp.Or(r.lengths.mean(), max(r.lengths.observed, minLength))
-	trialLeft := max(trial*target-r.lengths.observed, 0)
+	length := cmp.Or(r.lengths.mean, max(r.lengths.sinceEnd-2*reportDelay.Seconds(), minLength))
+	trialLeft := max(trial*target-r.lengths.sinceEnd, 0)
 	ages := slices.Sorted(slices.Values(o.Starting))
 
 	suffices := func(slots int) bool {
@@ -132,7 +134,7 @@ func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime time.Duratio
 			ends := (float64(slots)*max(left, horizon) - lost) / length
 			// Only chance within the horizon needs a margin. More workers can make up for the rest.
 			ends -= margin * math.Sqrt(min(ends, float64(slots)*horizon/length))
-			if r.lengths.ends == 0 && left+trialLeft <= start {
+			if !r.lengths.known && left+trialLeft <= start {
 				ends = 0 // this is the last moment to start workers, and the jobs may take hours
 			}
 			if float64(slots)+max(ends, 0) < float64(jobs) {
@@ -150,7 +152,7 @@ func (r *waitRule) recentLoad(span time.Duration) int {
 	for _, c := range r.recent {
 		arrivals += c.jobs
 	}
-	slots := int(float64(arrivals)*min(r.lengths.mean()/span.Seconds(), 1) + 0.25)
+	slots := int(float64(arrivals)*min(r.lengths.mean/span.Seconds(), 1) + 0.25)
 	if arrivals >= frequentArrivals {
 		return max(slots, 1)
 	}

@@ -1,0 +1,157 @@
+package sizing
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	traceFile = flag.String("trace", "", "a further trace for BenchmarkAgainstHPA: a header, then arrival,duration in order")
+	plotFile  = flag.String("plot", "", "where BenchmarkAgainstHPA writes its SVG")
+	traceSeed = flag.Uint64("seed", 2, "the seed of BenchmarkAgainstHPA's traces")
+
+	starts = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute}
+	// targetFactors are multiples of the start time.
+	targetFactors = []time.Duration{2, 4, 10}
+)
+
+// comparison has the results for one trace and start time. ours has a point for each target factor.
+type comparison struct {
+	name      string
+	start     time.Duration
+	hpa, ours []point
+}
+
+func compare(tb testing.TB, name string, jobs []Job, start time.Duration, step float64) comparison {
+	c := comparison{name: name, start: start, hpa: hpaFrontier(jobs, start, step)}
+	for _, factor := range targetFactors {
+		c.ours = append(c.ours, pointOf(simulate(tb, jobs, withTarget(factor*start), start)))
+	}
+	return c
+}
+
+// ratios relates the wait to the target, and the cost to that of the cheapest HPA. The HPA may use
+// the whole target, or the planner's wait if that is longer.
+func (c comparison) ratios(i int) (wait, cost float64, missed bool) {
+	target, p := (targetFactors[i] * c.start).Seconds(), c.ours[i]
+	wait, cost = p.Wait/target, p.Cost/cheapest(c.hpa, max(target, p.Wait))
+	return wait, cost, wait > 1.25 || cost > 1.1
+}
+
+func withTarget(target time.Duration) Settings {
+	return Settings{Max: 10000, Concurrency: 1, ScaleDownDelay: 5 * time.Minute, TargetWait: target}
+}
+
+func simulate(tb testing.TB, jobs []Job, s Settings, start time.Duration) Result {
+	r, err := Simulate(tb.Context(), jobs, s, start)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return r
+}
+
+func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
+	for _, s := range shapes[:4] {
+		c := compare(t, s.name, s.generate(7, 60), 30*time.Second, 2)
+		for i, factor := range targetFactors {
+			if wait, cost, missed := c.ratios(i); missed || cost == 0 {
+				t.Errorf("%s, target %s: p95 is %.2f of the target at %.2f of the HPA's cost", s.name, factor*c.start, wait, cost)
+			}
+		}
+	}
+}
+
+// BenchmarkAgainstHPA prints the table of docs/sizing.md, with misses in bold.
+func BenchmarkAgainstHPA(b *testing.B) {
+	var plotted []comparison
+	row := func(name string, jobs []Job, plot bool) {
+		fmt.Printf("| %s |", name)
+		for _, start := range starts {
+			c := compare(b, name, jobs, start, 1.3)
+			for i := range targetFactors {
+				wait, cost, missed := c.ratios(i)
+				cell := strings.Replace(fmt.Sprintf("%.0f/%.0f", 100*wait, 100*cost), "/0", "/none", 1)
+				if missed {
+					cell = "**" + cell + "**"
+				}
+				fmt.Printf(" %s |", cell)
+			}
+			if plot {
+				plotted = append(plotted, c)
+			}
+		}
+		fmt.Println()
+	}
+	if *traceFile != "" {
+		row("recorded", recordedTrace(b), true)
+	}
+	for i, s := range shapes {
+		for _, length := range []float64{3, 20, 300} {
+			row(fmt.Sprintf("%s, %g s", s.name, length), s.generate(*traceSeed, length), i < 4 && length == 20)
+		}
+	}
+	if *plotFile != "" {
+		if err := os.WriteFile(*plotFile, []byte(plot(plotted)), 0o600); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+func recordedTrace(b *testing.B) []Job {
+	text, err := os.ReadFile(*traceFile)
+	if err != nil {
+		b.Fatal(err)
+	}
+	lines := strings.Fields(string(text))[1:]
+	jobs := make([]Job, len(lines))
+	for i, line := range lines {
+		if _, err := fmt.Sscanf(line, "%f,%f", &jobs[i].Arrival, &jobs[i].Duration); err != nil {
+			b.Fatalf("line %d: %v", i+2, err)
+		}
+	}
+	return jobs
+}
+
+// plot draws cost against wait, with a panel for each comparison.
+func plot(all []comparison) string {
+	const width, height, left, top = 240.0, 120.0, 50.0, 55.0
+	var svg strings.Builder
+	add := func(format string, args ...any) { fmt.Fprintf(&svg, format+"\n", args...) }
+	add(`<svg xmlns="http://www.w3.org/2000/svg" width="900" height="%d" font-family="sans-serif" font-size="12">`, len(all)/len(starts)*(height+top)+35)
+	add(`<rect width="100%%" height="100%%" fill="white"/>`)
+	add(`<text x="%g" y="20">Pod seconds for each second of work, against p95 wait. Line: the cheapest HPA in hindsight. Dots: targets of 2, 4 and 10 start times.</text>`, left)
+	for i, c := range all {
+		maxWait, maxCost := 10*c.start.Seconds(), 1+math.Ceil(7.5*(c.ours[0].Cost-1))/5
+		x := func(wait float64) float64 { return width * min(wait/maxWait, 1) }
+		y := func(cost float64) float64 { return height * max(maxCost-cost, 0) / (maxCost - 1) }
+		add(`<g transform="translate(%g %g)">`, left+float64(i%len(starts))*(width+left), top+float64(i/len(starts))*(height+top))
+		add(`<text y="-8" font-weight="bold">%s; start %g s</text>`, c.name, c.start.Seconds())
+		add(`<path d="M0 0V%gH%g" fill="none" stroke="#bbb"/>`, height, width)
+		for _, share := range []float64{0, 0.5, 1} {
+			add(`<text x="%g" y="%g" text-anchor="middle">%g s</text>`, share*width, height+16, share*maxWait)
+			add(`<text x="-6" y="%g" text-anchor="end">%.1f</text>`, (1-share)*height+4, 1+share*(maxCost-1))
+		}
+		path := ""
+		for _, p := range c.hpa {
+			if p.Cost > maxCost || p.Wait > maxWait {
+				continue
+			}
+			if path == "" {
+				path = fmt.Sprintf("M%.0f 0", x(p.Wait))
+			}
+			path += fmt.Sprintf("H%.0fV%.0f", x(p.Wait), y(p.Cost))
+		}
+		add(`<path d="%sH%g" fill="none" stroke="#555"/>`, path, width)
+		for _, p := range c.ours {
+			add(`<circle cx="%.0f" cy="%.0f" r="4" fill="#0969da"/>`, x(p.Wait), y(p.Cost))
+		}
+		add(`</g>`)
+	}
+	add(`</svg>`)
+	return svg.String()
+}
