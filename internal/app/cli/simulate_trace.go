@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/text/encoding/charmap"
+
+	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/internal/sizing"
+)
+
+const (
+	// maxArrival admits Unix times in seconds, but not in milliseconds.
+	maxArrival = 9e9
+	// maxDuration is a year, so that a column of end times is refused.
+	maxDuration = 365 * 24 * 3600
+)
+
+func loadTrace(path string, content io.Reader) ([]sizing.Job, error) {
+	in := input{path: path}
+	if path != stdinPath {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, usagef("cannot read %s: %w", path, errors.Unwrap(err))
+		}
+		defer file.Close()
+		content = file
+	}
+	jobs, err := readTrace(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", in.name(), err)
+	}
+	return jobs, nil
+}
+
+// readTrace returns at least one job, or the first error.
+func readTrace(content io.Reader) ([]sizing.Job, error) {
+	var jobs []sizing.Job
+	// The two columns are ASCII, and Latin-1 accepts any bytes in the others.
+	for row := range rows.CSV(content, rows.Options{Encoding: charmap.ISO8859_1}) {
+		if row.Err != nil {
+			return nil, fmt.Errorf("%s%w (simulate has no CSV flags; save the trace with the header arrival,duration)", unlessZero("line %d: ", row.Line), row.Err)
+		}
+		var cells struct{ Arrival, Duration *string }
+		if json.Unmarshal(row.Payload, &cells) != nil || cells.Arrival == nil || cells.Duration == nil {
+			return nil, errors.New("the header must name the columns arrival and duration")
+		}
+		arrival, arrivalErr := parseSeconds("arrival", *cells.Arrival, maxArrival)
+		duration, durationErr := parseSeconds("duration", *cells.Duration, maxDuration)
+		if err := cmp.Or(arrivalErr, durationErr); err != nil {
+			return nil, fmt.Errorf("line %d: %w", row.Line, err)
+		}
+		jobs = append(jobs, sizing.Job{Arrival: arrival, Duration: duration})
+	}
+	if len(jobs) == 0 {
+		return nil, errors.New("the trace has no jobs; it needs the header arrival,duration and a row for each job")
+	}
+	return jobs, nil
+}
+
+func parseSeconds(column, text string, limit float64) (float64, error) {
+	seconds, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	if err != nil || math.IsNaN(seconds) || seconds < 0 || seconds > limit {
+		return 0, fmt.Errorf("%s is %.40q; give seconds from 0 to %.0f, written like 1234.5", column, text, limit)
+	}
+	return seconds, nil
+}
