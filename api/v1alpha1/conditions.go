@@ -503,6 +503,13 @@ const (
 	// ReasonAutoscalerAmbiguous: more than one autoscaler targets the pool, or one
 	// does and spec.autoscaling is set. Remove all but one.
 	ReasonAutoscalerAmbiguous = "AutoscalerAmbiguous"
+	// ReasonWaitTargetUnmet: the pool scales, but jobs cannot start within
+	// spec.autoscaling.targetWaitSeconds. The message says why, and what to change.
+	ReasonWaitTargetUnmet = "WaitTargetUnmet"
+	// ReasonWaitTargetIgnored: a producer of an earlier release does not measure
+	// jobs, so the pool scales as without spec.autoscaling.targetWaitSeconds. Update
+	// the flow's runtime.
+	ReasonWaitTargetIgnored = "WaitTargetIgnored"
 	// ReasonAsleep: the pool has no workers, and the first job that waits in one of
 	// its flows wakes it. A message tells of flows that are suspended, which wake
 	// nothing.

@@ -600,6 +600,13 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxLength=63
 	LastGoodRevision string `json:"lastGoodRevision,omitempty"`
 
+	// workerStartSeconds is how long recent workers took from creation to readiness.
+	// It is recorded for spec.autoscaling.targetWaitSeconds.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	WorkerStartSeconds int32 `json:"workerStartSeconds,omitempty"`
+
 	// shortage is present while a pool that shares a flow cannot get more workers.
 	// The other pools then take over the jobs that it has no workers for.
 	//

@@ -3697,8 +3697,12 @@ type FlowStats struct {
 	OldSnapshot *OldSnapshot `protobuf:"bytes,60,opt,name=old_snapshot,json=oldSnapshot,proto3" json:"old_snapshot,omitempty"`
 	// callback_remedy goes with callback_message. If it is empty, the receiver needs repair.
 	CallbackRemedy string `protobuf:"bytes,61,opt,name=callback_remedy,json=callbackRemedy,proto3" json:"callback_remedy,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// executions are by pool. A total falls when the producer forgets a revision without workers.
+	Executions map[string]*Executions `protobuf:"bytes,66,rep,name=executions,proto3" json:"executions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// counts_executions is false in the reports of earlier releases.
+	CountsExecutions bool `protobuf:"varint,67,opt,name=counts_executions,json=countsExecutions,proto3" json:"counts_executions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4102,6 +4106,73 @@ func (x *FlowStats) GetCallbackRemedy() string {
 	return ""
 }
 
+func (x *FlowStats) GetExecutions() map[string]*Executions {
+	if x != nil {
+		return x.Executions
+	}
+	return nil
+}
+
+func (x *FlowStats) GetCountsExecutions() bool {
+	if x != nil {
+		return x.CountsExecutions
+	}
+	return false
+}
+
+// Executions counts ended runs of a handler, with any outcome, and sums their lengths.
+type Executions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Microseconds  uint64                 `protobuf:"varint,2,opt,name=microseconds,proto3" json:"microseconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Executions) Reset() {
+	*x = Executions{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Executions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Executions) ProtoMessage() {}
+
+func (x *Executions) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Executions.ProtoReflect.Descriptor instead.
+func (*Executions) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *Executions) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Executions) GetMicroseconds() uint64 {
+	if x != nil {
+		return x.Microseconds
+	}
+	return 0
+}
+
 // OldSnapshot keeps a database from removing dead rows.
 type OldSnapshot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4115,7 +4186,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4198,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4211,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -4172,7 +4243,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4184,7 +4255,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4197,7 +4268,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4246,7 +4317,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4329,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4342,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -4300,7 +4371,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4383,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4396,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -4387,7 +4458,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4470,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4483,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -4546,7 +4617,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4558,7 +4629,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4571,7 +4642,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -4628,7 +4699,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4640,7 +4711,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4653,7 +4724,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -4687,7 +4758,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4770,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4783,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -4769,7 +4840,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4852,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4865,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -4832,7 +4903,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +4915,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4928,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -4894,7 +4965,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +4977,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +4990,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -4963,7 +5034,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5046,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5059,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -5037,7 +5108,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5049,7 +5120,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5062,7 +5133,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -5138,7 +5209,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5150,7 +5221,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5163,7 +5234,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -5181,7 +5252,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5264,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5277,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 type MemberStatus struct {
@@ -5223,7 +5294,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5235,7 +5306,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5248,7 +5319,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -5287,7 +5358,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5299,7 +5370,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5312,7 +5383,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 type ScaleMetricsUpdate struct {
@@ -5331,7 +5402,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5414,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5427,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -5414,7 +5485,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5426,7 +5497,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5439,7 +5510,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -5826,7 +5897,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\x87\x11\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xda\x12\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -5884,7 +5955,18 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x06volume\x18: \x01(\v2\x1b.workpulling.v1.VolumeUsageR\x06volume\x12-\n" +
 	"\x12connection_message\x18; \x01(\tR\x11connectionMessage\x12>\n" +
 	"\fold_snapshot\x18< \x01(\v2\x1b.workpulling.v1.OldSnapshotR\voldSnapshot\x12'\n" +
-	"\x0fcallback_remedy\x18= \x01(\tR\x0ecallbackRemedy\"?\n" +
+	"\x0fcallback_remedy\x18= \x01(\tR\x0ecallbackRemedy\x12I\n" +
+	"\n" +
+	"executions\x18B \x03(\v2).workpulling.v1.FlowStats.ExecutionsEntryR\n" +
+	"executions\x12+\n" +
+	"\x11counts_executions\x18C \x01(\bR\x10countsExecutions\x1aY\n" +
+	"\x0fExecutionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"F\n" +
+	"\n" +
+	"Executions\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\"\n" +
+	"\fmicroseconds\x18\x02 \x01(\x04R\fmicroseconds\"?\n" +
 	"\vOldSnapshot\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
 	"\aminutes\x18\x02 \x01(\x03R\aminutes\"\xa9\x01\n" +
@@ -6052,7 +6134,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -6101,26 +6183,28 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
 	(*ExtendedJob)(nil),              // 45: workpulling.v1.ExtendedJob
 	(*FlowStats)(nil),                // 46: workpulling.v1.FlowStats
-	(*OldSnapshot)(nil),              // 47: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 48: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 49: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 50: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 51: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 52: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 53: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 54: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 55: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 56: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 57: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 58: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 59: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 60: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 61: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 62: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 63: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 64: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 65: workpulling.v1.ScaleNumbers
-	nil,                              // 66: workpulling.v1.Job.HeadersEntry
+	(*Executions)(nil),               // 47: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 48: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 49: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 50: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 51: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 52: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 53: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 54: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 55: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 56: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 57: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 58: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 59: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 60: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 61: workpulling.v1.FlowStatsAck
+	(*LookRequest)(nil),              // 62: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 63: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 64: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 65: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 66: workpulling.v1.ScaleNumbers
+	nil,                              // 67: workpulling.v1.Job.HeadersEntry
+	nil,                              // 68: workpulling.v1.FlowStats.ExecutionsEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -6151,7 +6235,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	66, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	67, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -6170,44 +6254,46 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
 	45, // 46: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	59, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	57, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	58, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	56, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	55, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	54, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	51, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	49, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	50, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	48, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	47, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	52, // 58: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	53, // 59: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	65, // 60: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	65, // 61: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	3,  // 62: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 63: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 64: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 65: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 66: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 67: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	61, // 68: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 69: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	63, // 70: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 71: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 72: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 73: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 74: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 75: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 76: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	62, // 77: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	60, // 78: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	64, // 79: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	71, // [71:80] is the sub-list for method output_type
-	62, // [62:71] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	60, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	58, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	59, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	57, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	56, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	55, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	52, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	50, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	51, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	49, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	48, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	68, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	53, // 59: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	54, // 60: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	66, // 61: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	66, // 62: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	47, // 63: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 64: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 65: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 66: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 67: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 68: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 69: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	62, // 70: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	46, // 71: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	64, // 72: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 73: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 74: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 75: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 76: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 77: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 78: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	63, // 79: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	61, // 80: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	65, // 81: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	73, // [73:82] is the sub-list for method output_type
+	64, // [64:73] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -6248,15 +6334,15 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_Batch)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[39].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[48].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[50].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[49].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   64,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
