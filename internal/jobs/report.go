@@ -81,6 +81,10 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 			Revision: b.Worker.Revision, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
 		})
 	}
+	out.CountsExecutions, out.Executions = true, map[string]*protocolv1.Executions{}
+	for pool, e := range s.Executions {
+		out.Executions[pool] = &protocolv1.Executions{Count: e.Count, Microseconds: e.Microseconds}
+	}
 	for _, r := range s.Paused {
 		out.PausedRevisions = append(out.PausedRevisions, &protocolv1.PausedRevision{
 			Pool: r.Pool, Revision: r.Revision, Failures: int64(r.Failures), Reason: r.Reason,

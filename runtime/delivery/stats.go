@@ -92,6 +92,8 @@ type Stats struct {
 	Throttled Throttled
 	// Dropped counts refused or ignored messages by reason (B-280).
 	Dropped map[string]uint64
+	// Executions are by pool. They leave out revisions that have long had no worker.
+	Executions map[string]Executions
 
 	Bindings []BindingStats
 	// Paused are the pool revisions whose every job fails, Quarantined the pods that are kept away.
