@@ -296,7 +296,7 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v, _ := proto.Clone(stats).(*protocolv1.FlowStats)
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
-	v.Watermark = ""
+	v.Watermark, v.Executions = "", nil
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}

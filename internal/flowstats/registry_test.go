@@ -22,6 +22,7 @@ func TestPublish(t *testing.T) {
 		wantLater  bool
 	}{
 		"nothing":         {change: func(*protocolv1.FlowStats) {}},
+		"only executions": {change: func(s *protocolv1.FlowStats) { s.Executions = map[string]*protocolv1.Executions{"p": {Count: 9}} }},
 		"only totals":     {change: func(s *protocolv1.FlowStats) { s.AcceptedTotal, s.ConfirmedTotal = 9, 9 }},
 		"in-flight moves": {change: func(s *protocolv1.FlowStats) { s.Workers[0].InFlight = 4 }},
 		"backlog moves":   {change: func(s *protocolv1.FlowStats) { s.BacklogJobs = 6 }, wantLater: true},

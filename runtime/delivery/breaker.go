@@ -16,6 +16,7 @@ type revision struct {
 	pool, name string
 	bindings   int
 	idleAt     Now // when the last binding ended
+	executions Executions
 
 	failures int     // since the last success
 	failed   []int64 // some of the store sequences that failed, without repeats

@@ -137,6 +137,7 @@ func (b *binding) waitingJobs(limit int) (oldest *job, n int) {
 
 // attemptEnded learns from a settlement.
 func (p *pacer) attemptEnded(now Now, b *binding, j *job, m *protocol.Settlement) {
+	b.revision.executions.record(now, j, m)
 	// A limit may be set while the handler still hangs.
 	if m.Outcome == protocol.Abandoned && b.reported.Hung > 0 {
 		i := slices.IndexFunc(p.hung, func(h hungAttempts) bool { return h.pod == b.pod })

@@ -95,6 +95,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		AwaitedWorkers:        len(c.barrier.awaited),
 		Dropped:               dropped,
 		Bindings:              c.roster.stats(s.Bindings[:0]),
+		Executions:            c.breakers.executions(s.Executions),
 		Paused:                c.breakers.pausedRevisions(),
 		Quarantined:           c.pods.quarantined(),
 		Stall:                 c.dispatcher.stall(),
