@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/conditions"
 )
@@ -82,10 +84,34 @@ type scalePlan struct {
 	Why string
 	// Again is when to look again without anything that tells of a change. 0 is never.
 	Again time.Duration
+	// StartSeconds is status.workerStartSeconds, or 0 to leave it as it is.
+	StartSeconds int32
 }
 
 // planScale decides on replicas. It is pure. Whatever is not known holds what there is.
 func planScale(v scaleView) scalePlan {
+	if v.Demand == nil {
+		return v.planMove()
+	}
+	target := v.Demand.Target
+	if target.Active {
+		v.IdleFor = 0 // the planner has chosen the delay
+	}
+	plan := v.planMove()
+	if target.Active {
+		plan.StartSeconds = int32(v.Demand.StartTime / time.Second)
+		if plan.Move == resize || plan.Move == sleep {
+			plan.Why = fmt.Sprintf("it was %d; %s", v.Replicas, target.Explanation)
+		}
+	}
+	if size := plan.Condition; target.Problem.Found() && size.Status == metav1.ConditionTrue {
+		plan.Condition = conditions.TrueWith(size.Type, target.Problem)
+		plan.Condition.Message += "; " + size.Message
+	}
+	return plan
+}
+
+func (v scaleView) planMove() scalePlan {
 	switch {
 	case !v.Set:
 		return scalePlan{}
@@ -110,7 +136,7 @@ func planScale(v scaleView) scalePlan {
 
 // lastWorkerMayGo reports whether the step from 1 to 0 is the next one, and the operator's.
 func (v scaleView) lastWorkerMayGo() bool {
-	return v.Set && v.Replicas == 1 && len(v.Autoscalers) == 0 && (v.Demand == nil || v.Demand.target(v.Replicas) == 0)
+	return v.Set && v.Replicas == 1 && len(v.Autoscalers) == 0 && (v.Demand == nil || v.Demand.Replicas == 0)
 }
 
 func hold(reason, message string) scalePlan {

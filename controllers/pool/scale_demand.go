@@ -1,12 +1,14 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -14,29 +16,35 @@ import (
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/sizing"
 )
 
 // demandView is how many workers the jobs of a pool with spec.autoscaling need.
 type demandView struct {
-	Min, Max int
+	Min, Max, SpareSlots int
+	// Replicas is what the pool should have.
+	Replicas int
 	// Current is the demand now. While it is Unknown, it equals replicas.
 	Current int
 	Unknown string
 	// Peak is the highest demand within the scale-down delay. It falls in PeakFor, unless that is 0.
 	Peak    int
 	PeakFor time.Duration
+	// Sharing says how other pools affect the demand, or is empty.
+	Sharing string
+	// StartTime and Target are zero without a wait target.
+	StartTime time.Duration
+	Target    targetView
 }
 
-// target returns the replicas that the pool should have. An earlier peak keeps workers, but adds none.
-func (d *demandView) target(replicas int) int {
-	return min(max(d.Current, min(d.Peak, replicas), d.Min), d.Max)
-}
-
-// active says why the pool keeps its replicas. The message has no job count, because each change of
-// it would be a status write.
+// active says why the pool keeps its replicas. Each change of the message is a status write, so it
+// has job counts only where targetStatus limits their rate.
 func (d *demandView) active(replicas int) conditions.Condition {
 	why := "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed"
 	switch {
+	case d.Target.Active:
+		why = d.Target.Explanation
 	case d.Current > replicas:
 		why = "the jobs need more workers than spec.autoscaling.maxReplicas allows"
 	case d.Current == replicas:
@@ -44,13 +52,19 @@ func (d *demandView) active(replicas int) conditions.Condition {
 	case d.Min == replicas:
 		why = "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"
 	}
+	if d.SpareSlots > 0 && !d.Target.Active && d.Current >= replicas {
+		why += ", counting " + flowstate.Count(d.SpareSlots, "spare slot", "spare slots")
+	}
+	if d.Sharing != "" {
+		why += "; " + d.Sharing
+	}
 	return conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAutoscalerActive, why)
 }
 
 // planResize follows the demand down to one worker. The step to zero has checks of its own.
 func (v scaleView) planResize() scalePlan {
 	d := v.Demand
-	switch to := max(d.target(v.Replicas), 1); {
+	switch to := max(d.Replicas, 1); {
 	case to == v.Replicas && d.Unknown != "":
 		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(scaleRetry)
 	case to == v.Replicas:
@@ -71,40 +85,22 @@ func otherAutoscaler(name string) scalePlan {
 		v1alpha1.ReasonAutoscalerAmbiguous, name+" targets the pool, so spec.autoscaling only wakes it from 0", "remove one of them"))}
 }
 
-// demandWindow finds the highest demand within the scale-down delay. A demand lasts until the next
-// one is recorded.
-type demandWindow struct {
-	current int
-	// higher are the earlier demands above current, oldest and highest first.
-	higher []pastDemand
-}
-
-type pastDemand struct {
-	workers int
-	ended   time.Time
-}
-
-// record notes the demand at now. It returns the peak, and how long that lasts if it is an earlier one.
-func (w *demandWindow) record(demand int, now time.Time, delay time.Duration) (peak int, lasts time.Duration) {
-	w.higher = slices.DeleteFunc(append(w.higher, pastDemand{w.current, now}), func(p pastDemand) bool {
-		return p.workers <= demand || now.Sub(p.ended) >= delay
-	})
-	w.current = demand
-	if len(w.higher) == 0 {
-		return demand, 0
-	}
-	return w.higher[0].workers, delay - now.Sub(w.higher[0].ended)
-}
-
 // demandTracker follows the demand of one pool. Both reconciles and reports update it, so that a
 // report that changes no decision needs no reconcile.
 type demandTracker struct {
 	mu sync.Mutex
-	// window is nil while the operator does not follow the pool's demand.
-	window *demandWindow
-	// flows, draining and planned are what the last reconcile saw.
+	// planner is nil while the operator does not follow the pool's demand.
+	planner *sizing.Planner
+	// floor sizes a pool with a wait target while a flow holds late jobs back.
+	floor      sizing.Planner
+	starts     startTimes
+	executions executionTotals
+	status     targetStatus
+	// The rest is what the last reconcile saw. starting has the creation times of unready replicas.
 	flows    []v1alpha1.WorkPullingFlow
 	draining map[string]bool
+	ready    int
+	starting []time.Time
 	planned  demandView
 }
 
@@ -112,14 +108,16 @@ type demandTracker struct {
 func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *demandTracker) *demandView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.flows, t.draining = nil, nil
+	t.flows, t.draining, t.ready, t.starting = nil, nil, 0, nil
 	if !o.pool.HasAutoscaling() || len(o.autoscalers) > 0 {
-		t.window = nil
+		t.planner = nil
 		return nil
 	}
-	if t.window == nil {
-		t.window = &demandWindow{current: int(o.pool.DesiredReplicas())} // the workers may have been needed until now
+	if t.planner == nil {
+		t.planner, t.floor = &sizing.Planner{}, sizing.Planner{}
+		t.starts, t.executions, t.status = startTimes{}, executionTotals{}, targetStatus{}
 	}
+	t.starts.observe(o.snapshot.Workers)
 	for _, s := range o.sources {
 		if s.flow != nil {
 			t.flows = append(t.flows, *s.flow)
@@ -128,7 +126,12 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 	// The report of a drain comes a second late, when a replacement that no job needs would exist.
 	t.draining = map[string]bool{}
 	for _, w := range o.snapshot.Workers {
-		if !w.live() && !w.Terminal {
+		switch {
+		case w.live() && w.Ready:
+			t.ready++
+		case w.live():
+			t.starting = append(t.starting, o.now.Add(-w.Age))
+		case !w.Terminal:
 			t.draining[w.UID] = true
 		}
 	}
@@ -140,38 +143,78 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 // demandNeedsReconcile records the demand of a pool with spec.autoscaling after a report. It returns
 // false if the plan of the last reconcile still holds.
 func (r *Reconciler) demandNeedsReconcile(ctx context.Context, pool *v1alpha1.WorkerPool) bool {
-	known, replicas := r.memory.find(pool.UID), int(pool.DesiredReplicas())
-	if known == nil || replicas == 0 {
-		return true
+	return r.memory.find(pool.UID) == nil || pool.DesiredReplicas() == 0 || r.demandChanged(ctx, pool)
+}
+
+// demandChanged plans between two reconciles, and reports whether the answer calls for one.
+func (r *Reconciler) demandChanged(ctx context.Context, pool *v1alpha1.WorkerPool) bool {
+	known := r.memory.find(pool.UID)
+	if known == nil {
+		return false
 	}
 	t := &known.demand
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.window == nil {
+	if t.planner == nil {
 		return false // not followed; the reconcile that starts to follow it reads the newest report
 	}
-	d := r.recordDemand(ctx, pool, t)
+	d, last := r.recordDemand(ctx, pool, t), t.planned
+	changed := d.Unknown != last.Unknown || d.Sharing != last.Sharing || d.Target != last.Target
+	if pool.Spec.Autoscaling.TargetWaitSeconds > 0 {
+		// A reconcile that holds a step back schedules its own retry, so each answer needs only one.
+		t.planned = d
+		return changed || d.Replicas != last.Replicas
+	}
 	// A reconcile that saw a peak has scheduled the next one for its end, and later peaks end later.
-	unscheduledPeak := d.PeakFor > 0 && t.planned.PeakFor == 0
-	return d.target(replicas) != replicas || d.Unknown != t.planned.Unknown || unscheduledPeak
+	unscheduledPeak := d.PeakFor > 0 && last.PeakFor == 0
+	return changed || d.Replicas != int(pool.DesiredReplicas()) || unscheduledPeak
 }
 
-// recordDemand adds the present demand to the window. The caller holds t.mu.
+// recordDemand gives the planner the present state of the pool. The caller holds t.mu.
 func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker) demandView {
-	spec := pool.Spec.Autoscaling
-	d := demandView{Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas), Current: int(pool.DesiredReplicas())}
-	numbers := r.scaleMetrics(ctx, pool, t)
-	if d.Unknown = numbers.Unknown; d.Unknown == "" {
-		d.Current = int(numbers.Desired)
+	spec, reports := pool.Spec.Autoscaling, flowReports{}
+	s := sizing.Settings{
+		Min: int(ptr.Deref(spec.MinReplicas, 0)), Max: int(spec.MaxReplicas),
+		Concurrency: max(int(pool.Spec.Concurrency), 1), SpareSlots: int(ptr.Deref(spec.SpareSlots, 0)),
+		ScaleDownDelay: time.Duration(ptr.Deref(spec.ScaleDownDelaySeconds, 0)) * time.Second,
+		TargetWait:     time.Duration(spec.TargetWaitSeconds) * time.Second,
 	}
-	delay := time.Duration(ptr.Deref(spec.ScaleDownDelaySeconds, 0)) * time.Second
-	d.Peak, d.PeakFor = t.window.record(min(d.Current, d.Max), r.Clock.Now(), delay)
+	numbers := r.scaleMetrics(ctx, pool, t, reports)
+	t.executions.add(pool.Name, reports)
+	running := min(reports.running(pool.Name, t.draining), int(numbers.Held))
+	o := sizing.Observation{
+		Now: r.Clock.Now(), Replicas: int(pool.DesiredReplicas()), Ready: t.ready, Unknown: numbers.Unknown != "",
+		Runnable: int(numbers.Runnable+numbers.Held) - running, Running: running,
+		Ended: t.executions.count, EndedSeconds: t.executions.seconds,
+		StartTime: cmp.Or(t.starts.median(), time.Duration(pool.Status.WorkerStartSeconds)*time.Second),
+	}
+	for _, created := range t.starting {
+		o.Starting = append(o.Starting, o.Now.Sub(created))
+	}
+	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
+	var decision sizing.Decision
+	if s.TargetWait > 0 {
+		decision, d.Target = t.planForTarget(pool, s, o, reports)
+		d.StartTime = o.StartTime
+	} else {
+		decision = t.planner.Plan(s, o)
+		d.PeakFor = decision.Again
+	}
+	d.Replicas, d.Current, d.Peak = decision.Replicas, decision.Demand, decision.Peak
 	return d
 }
 
-// scaleMetrics computes the numbers that the scaler would serve for the pool.
-func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker) scalemetrics.Numbers {
-	world := scalemetrics.World{Now: r.Clock.Now(), Report: r.Stats.Live, Flows: t.flows, Pools: []v1alpha1.WorkerPool{*pool}, Draining: t.draining}
+// scaleMetrics computes the numbers that the scaler would serve for the pool. It adds the reports
+// that it used to reports, because a second read could find newer ones.
+func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool, t *demandTracker, reports flowReports) scalemetrics.Numbers {
+	read := func(flow types.NamespacedName) (flowstats.Snapshot, bool) {
+		live, found := r.Stats.Live(flow)
+		if live.Stats != nil && slices.Contains(pool.Spec.Flows, flow.Name) {
+			reports[flow.Name] = live.Stats
+		}
+		return live, found
+	}
+	world := scalemetrics.World{Now: r.Clock.Now(), Report: read, Flows: t.flows, Pools: []v1alpha1.WorkerPool{*pool}, Draining: t.draining}
 	listed := map[string]bool{pool.Name: true}
 	for i := range t.flows {
 		name := t.flows[i].Name

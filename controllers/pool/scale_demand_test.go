@@ -34,23 +34,23 @@ func TestReplicasFollowDemand(t *testing.T) {
 		edit     func(*scaleView)
 		want     result
 	}{
-		"more jobs":                {2, demandView{Current: 5, Peak: 5}, nil, result{Move: resize, To: 5}},
-		"more than the maximum":    {2, demandView{Current: 50, Peak: 6}, nil, result{Move: resize, To: 6}},
-		"as many as needed":        {3, demandView{Current: 3, Peak: 3}, nil, result{Reason: active}},
-		"fewer, within the delay":  {5, demandView{Current: 1, Peak: 5, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
-		"down to the peak":         {5, demandView{Current: 1, Peak: 3}, nil, result{Move: resize, To: 3}},
-		"an earlier peak":          {2, demandView{Current: 1, Peak: 5}, nil, result{Reason: active}},
-		"down to the minimum":      {5, demandView{Min: 2}, nil, result{Move: resize, To: 2}},
-		"at a minimum of one":      {1, demandView{Min: 1}, nil, result{Reason: active}},
-		"from zero to the minimum": {0, demandView{Min: 2}, nil, result{Move: resize, To: 2}},
-		"above the maximum":        {9, demandView{Current: 9, Peak: 6, Unknown: "silent"}, nil, result{Move: resize, To: 6}},
-		"unknown demand":           {4, demandView{Current: 4, Peak: 4, Unknown: "silent"}, nil, result{Reason: unknown, Again: scaleRetry}},
+		"more jobs":                {2, demandView{Replicas: 5, Current: 5, Peak: 5}, nil, result{Move: resize, To: 5}},
+		"more than the maximum":    {2, demandView{Replicas: 6, Current: 50, Peak: 6}, nil, result{Move: resize, To: 6}},
+		"as many as needed":        {3, demandView{Replicas: 3, Current: 3, Peak: 3}, nil, result{Reason: active}},
+		"fewer, within the delay":  {5, demandView{Replicas: 5, Current: 1, Peak: 5, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
+		"down to the peak":         {5, demandView{Replicas: 3, Current: 1, Peak: 3}, nil, result{Move: resize, To: 3}},
+		"an earlier peak":          {2, demandView{Replicas: 2, Current: 1, Peak: 5}, nil, result{Reason: active}},
+		"down to the minimum":      {5, demandView{Replicas: 2, Min: 2}, nil, result{Move: resize, To: 2}},
+		"at a minimum of one":      {1, demandView{Replicas: 1, Min: 1}, nil, result{Reason: active}},
+		"from zero to the minimum": {0, demandView{Replicas: 2, Min: 2}, nil, result{Move: resize, To: 2}},
+		"above the maximum":        {9, demandView{Replicas: 6, Current: 9, Peak: 6, Unknown: "silent"}, nil, result{Move: resize, To: 6}},
+		"unknown demand":           {4, demandView{Replicas: 4, Current: 4, Peak: 4, Unknown: "silent"}, nil, result{Reason: unknown, Again: scaleRetry}},
 
 		"asleep":                       {0, demandView{}, nil, result{Reason: v1alpha1.ReasonAsleep}},
-		"the first job":                {0, demandView{Current: 4, Peak: 4}, waiting, result{Move: wake, To: 1}},
+		"the first job":                {0, demandView{Replicas: 4, Current: 4, Peak: 4}, waiting, result{Move: wake, To: 1}},
 		"no jobs, several workers":     {4, demandView{}, nil, result{Move: resize, To: 1}},
 		"no jobs, one worker":          {1, demandView{}, nil, result{Move: sleep}},
-		"no jobs, within the delay":    {1, demandView{Peak: 1, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
+		"no jobs, within the delay":    {1, demandView{Replicas: 1, Peak: 1, PeakFor: time.Minute}, nil, result{Reason: active, Again: time.Minute}},
 		"jobs between two reports":     {1, demandView{}, workers(make1("a").idle(time.Minute)), result{Reason: active, Again: idleFor - time.Minute}},
 		"the last worker never starts": {1, demandView{}, workers(make1("a").pending()), result{Move: sleep}},
 		"only a draining worker is busy": {1, demandView{}, func(v *scaleView) {
@@ -59,11 +59,11 @@ func TestReplicasFollowDemand(t *testing.T) {
 		"it could never wake": {1, demandView{}, func(v *scaleView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
 
 		"a ScaledObject": {
-			2, demandView{Current: 5, Peak: 5}, func(v *scaleView) { v.ScaledObject = "x" },
+			2, demandView{Replicas: 5, Current: 5, Peak: 5}, func(v *scaleView) { v.ScaledObject = "x" },
 			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledHolds},
 		},
-		"more jobs, KEDA is not known":  {2, demandView{Current: 5, Peak: 5}, kedaUnknown, result{Move: resize, To: 5}},
-		"fewer jobs, KEDA is not known": {5, demandView{Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: scaleRetry}},
+		"more jobs, KEDA is not known":  {2, demandView{Replicas: 5, Current: 5, Peak: 5}, kedaUnknown, result{Move: resize, To: 5}},
+		"fewer jobs, KEDA is not known": {5, demandView{Replicas: 2, Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: scaleRetry}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := idler()
@@ -85,14 +85,18 @@ func TestAutoscalingExplainsThePoolsSize(t *testing.T) {
 		demand   demandView // Max is 6
 		want     string
 	}{
-		"as needed":      {3, demandView{Min: 3, Current: 3, Peak: 3}, "spec.autoscaling keeps as many workers as the jobs need"},
-		"at the maximum": {6, demandView{Current: 7, Peak: 6}, "the jobs need more workers than spec.autoscaling.maxReplicas allows"},
-		"at the minimum": {2, demandView{Min: 2, Current: 1, Peak: 2}, "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"},
+		"as needed":      {3, demandView{Replicas: 3, Min: 3, Current: 3, Peak: 3}, "spec.autoscaling keeps as many workers as the jobs need"},
+		"at the maximum": {6, demandView{Replicas: 6, Current: 7, Peak: 6}, "the jobs need more workers than spec.autoscaling.maxReplicas allows"},
+		"at the minimum": {2, demandView{Replicas: 2, Min: 2, Current: 1, Peak: 2}, "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"},
 		"after a peak": {
-			4, demandView{Min: 2, Current: 1, Peak: 4}, "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed",
+			4, demandView{Replicas: 4, Min: 2, Current: 1, Peak: 4}, "the jobs need fewer workers, and spec.autoscaling.scaleDownDelaySeconds has not passed",
+		},
+		"spare slots beside another pool": {
+			3, demandView{Replicas: 3, Current: 3, SpareSlots: 2, Sharing: "pool spot takes the rest"},
+			"spec.autoscaling keeps as many workers as the jobs need, counting 2 spare slots; pool spot takes the rest",
 		},
 		"a step down": {
-			4, demandView{Current: 1, Peak: 2},
+			4, demandView{Replicas: 2, Current: 1, Peak: 2},
 			"it was 4; the jobs need 1 worker now and needed at most 2 within the delay, and spec.autoscaling allows 0 to 6",
 		},
 	} {
@@ -107,27 +111,6 @@ func TestAutoscalingExplainsThePoolsSize(t *testing.T) {
 	}
 }
 
-func TestDemandWindowKeepsEachPeakForTheDelay(t *testing.T) {
-	const delay = 10 * time.Second
-	w := demandWindow{current: 2}
-	for _, step := range []struct{ at, demand, peak, lasts int }{
-		{0, 0, 2, 10}, // the replicas that a new leader finds
-		{1, 6, 6, 0},
-		{100, 4, 6, 10}, // the delay counts from the end of a demand
-		{103, 1, 6, 7},
-		{105, 2, 6, 5},
-		{110, 2, 4, 3},
-		{112, 4, 4, 0},
-		{113, 0, 4, 10},
-		{123, 0, 0, 0},
-	} {
-		peak, lasts := w.record(step.demand, time.Unix(int64(step.at), 0), delay)
-		if peak != step.peak || lasts != time.Duration(step.lasts)*time.Second {
-			t.Errorf("after %+v: the peak is %d for %s", step, peak, lasts)
-		}
-	}
-}
-
 func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Obj()
 	pool.Spec.Concurrency, pool.Spec.Autoscaling = 2, v1alpha1.AutoscalingSpec{MinReplicas: ptr.To[int32](1), MaxReplicas: 6}
@@ -139,7 +122,7 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := s.r.observeDemand(t.Context(), o, &demandTracker{})
-	if diff := cmp.Diff(&demandView{Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
+	if diff := cmp.Diff(&demandView{Replicas: 3, Min: 1, Max: 6, Current: 3, Peak: 3}, got); diff != "" {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}
 }
@@ -155,18 +138,18 @@ func TestOnlyReportsThatChangeThePlanStartAReconcile(t *testing.T) {
 		jobs  int64
 		want  *demandView // as the reconcile sees it; nil for no reconcile
 	}{
-		{"the first report", 0, 8, &demandView{Max: 6, Current: 4, Peak: 4}},
+		{"the first report", 0, 8, &demandView{Replicas: 4, Max: 6, Current: 4, Peak: 4}},
 		{"the same workers for fewer jobs", time.Second, 7, nil},
-		{"a peak ends", time.Second, 4, &demandView{Max: 6, Current: 2, Peak: 4, PeakFor: delay}},
+		{"a peak ends", time.Second, 4, &demandView{Replicas: 4, Max: 6, Current: 2, Peak: 4, PeakFor: delay}},
 		{"below the peak", time.Second, 6, nil},
 		{"the peak again", time.Second, 8, nil},
 		{"the second peak ends", 10 * time.Second, 2, nil},
 		{"the first peak has expired", delay - time.Second, 4, nil},
-		{"the second peak has expired", time.Second, 3, &demandView{Max: 6, Current: 2, Peak: 2}},
-		{"more workers are needed", time.Second, 10, &demandView{Max: 6, Current: 5, Peak: 5}},
-		{"back to replicas", time.Second, 8, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay}},
-		{"the queue loads", time.Second, unknown, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay - time.Second, Unknown: "flow orders: its producer loads the queue"}},
-		{"the queue has loaded", time.Second, 8, &demandView{Max: 6, Current: 4, Peak: 5, PeakFor: delay - 2*time.Second}},
+		{"the second peak has expired", time.Second, 3, &demandView{Replicas: 2, Max: 6, Current: 2, Peak: 2}},
+		{"more workers are needed", time.Second, 10, &demandView{Replicas: 5, Max: 6, Current: 5, Peak: 5}},
+		{"back to replicas", time.Second, 8, &demandView{Replicas: 4, Max: 6, Current: 4, Peak: 5, PeakFor: delay}},
+		{"the queue loads", time.Second, unknown, &demandView{Replicas: 4, Max: 6, Current: 4, Peak: 5, PeakFor: delay - time.Second, Unknown: "flow orders: its producer loads the queue"}},
+		{"the queue has loaded", time.Second, 8, &demandView{Replicas: 4, Max: 6, Current: 4, Peak: 5, PeakFor: delay - 2*time.Second}},
 	} {
 		s.clock.Step(step.after)
 		stats := &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: step.jobs}

@@ -1,0 +1,111 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/podhealth"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+const (
+	// startSamples is how many of the latest starts make up a pool's start time.
+	startSamples = 5
+	// maxNodeStart is the longest wait for a node that counts as part of a start. A longer one was a
+	// lack of capacity, which says nothing about the next start.
+	maxNodeStart = 5 * time.Minute
+)
+
+// startTimes measures how long a pool's workers take from creation to readiness.
+type startTimes struct {
+	// done are the UIDs of the workers that have given their sample, or will give none.
+	done map[string]bool
+	// samples are of workers of revision, oldest first.
+	samples  []time.Duration
+	revision string
+}
+
+// observe samples each worker when it is first ready. A pod records only its latest change of
+// readiness, so the workers that a new leader finds give no sample. Nor does a start that failed.
+func (s *startTimes) observe(workers []Worker) {
+	done := make(map[string]bool, len(workers))
+	for _, w := range workers {
+		if s.done == nil || s.done[w.UID] || w.pod == nil || w.restarts > 0 {
+			done[w.UID] = true
+			continue
+		}
+		problem := podhealth.Diagnose(w.pod)
+		done[w.UID] = w.Ready || problem.Found() && problem.Reason != v1alpha1.ReasonUnschedulable
+		if !w.Ready {
+			continue
+		}
+		if w.Revision != s.revision {
+			s.revision, s.samples = w.Revision, nil
+		}
+		s.samples = append(s.samples[max(0, len(s.samples)+1-startSamples):], startTime(w.pod))
+	}
+	s.done = done
+}
+
+// median returns 0 before the first sample.
+func (s *startTimes) median() time.Duration {
+	if len(s.samples) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(s.samples))[len(s.samples)/2]
+}
+
+// startTime returns how long a ready pod took to start.
+func startTime(pod *corev1.Pod) time.Duration {
+	var from, until time.Duration
+	for _, c := range pod.Status.Conditions {
+		switch age := c.LastTransitionTime.Sub(pod.CreationTimestamp.Time); {
+		case c.Type == corev1.PodScheduled && age > maxNodeStart:
+			from = age
+		case c.Type == corev1.PodReady:
+			until = age
+		}
+	}
+	return max(until-from, time.Second)
+}
+
+// flowReports are the newest reports of a pool's flows, by name.
+type flowReports map[string]*protocolv1.FlowStats
+
+// running counts the jobs that the pool's replicas have started.
+func (f flowReports) running(pool string, draining map[string]bool) (n int) {
+	for _, report := range f {
+		for _, w := range report.Workers {
+			if w.Pool == pool && !w.Draining && !draining[w.PodUid] {
+				n += max(int(w.Started), 0)
+			}
+		}
+	}
+	return n
+}
+
+// executionTotals sums a pool's executions over its flows. It adds only increases, so that neither
+// a producer's restart nor its first report looks like a burst of jobs.
+type executionTotals struct {
+	count   uint64
+	seconds float64
+	last    flowReports
+}
+
+func (e *executionTotals) add(pool string, reports flowReports) {
+	for name, report := range reports {
+		last := e.last[name]
+		if last == nil || last.Session != report.Session {
+			continue
+		}
+		from, to := last.Executions[pool], report.Executions[pool]
+		if to.GetCount() > from.GetCount() && to.GetMicroseconds() >= from.GetMicroseconds() {
+			e.count += to.GetCount() - from.GetCount()
+			e.seconds += float64(to.GetMicroseconds()-from.GetMicroseconds()) / 1e6
+		}
+	}
+	e.last = reports
+}

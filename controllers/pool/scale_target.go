@@ -1,0 +1,146 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/util/workqueue"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/sizing"
+)
+
+const (
+	// indexWaitTarget indexes pools by whether they have a wait target.
+	indexWaitTarget = "spec.autoscaling.targetWaitSeconds"
+	// explainEvery is how often the explanation of an unchanged size may cause a status write.
+	explainEvery = 15 * time.Second
+	// A problem with the target is shown once it has lasted for unmetAfter, and until it has been
+	// absent for unmetFor.
+	unmetAfter = 10 * time.Second
+	unmetFor   = time.Minute
+)
+
+func hasWaitTarget(o client.Object) []string {
+	return []string{fmt.Sprint(o.(*v1alpha1.WorkerPool).Spec.Autoscaling.TargetWaitSeconds > 0)}
+}
+
+// followWaitTargets is a source that plans each pool with a wait target once a second, because time
+// alone changes the answer. A plan costs far less than a reconcile.
+func (r *Reconciler) followWaitTargets(ctx context.Context, queue workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
+	enqueue, tick := panics.Enqueue(r.poolsWithNewAnswer), event.GenericEvent{Object: &v1alpha1.WorkerPool{}}
+	go wait.UntilWithContext(ctx, func(ctx context.Context) { enqueue.Generic(ctx, tick, queue) }, time.Second)
+	return nil
+}
+
+func (r *Reconciler) poolsWithNewAnswer(ctx context.Context, _ client.Object) []reconcile.Request {
+	changed := func(pool *v1alpha1.WorkerPool) bool { return r.demandChanged(ctx, pool) }
+	return r.requestsFor(ctx, changed, client.MatchingFields{indexWaitTarget: "true"})
+}
+
+// planForTarget plans a pool that has a wait target. The caller holds t.mu.
+func (t *demandTracker) planForTarget(pool *v1alpha1.WorkerPool, s sizing.Settings, o sizing.Observation, reports flowReports) (sizing.Decision, targetView) {
+	if t.status.settings != s { // the edit may be the remedy
+		t.status = targetStatus{settings: s}
+	}
+	heldBack := sizing.Observation{Now: o.Now}
+	for _, name := range slices.Sorted(maps.Keys(reports)) {
+		if !reports[name].CountsExecutions {
+			s.TargetWait = 0
+			return t.planner.Plan(s, o), targetView{Problem: flowstate.Warning(v1alpha1.ReasonWaitTargetIgnored,
+				fmt.Sprintf("the producer of flow %q is too old to measure jobs for spec.autoscaling.targetWaitSeconds, so each job gets a slot", name),
+				"replace it by setting the flow's spec.runtime.updatePolicy to Rolling, with a Memory queue only while that is empty")}
+		}
+		if !o.Unknown && reports.holdsBack(name, s.TargetWait-o.StartTime) {
+			heldBack.Runnable = o.Runnable + o.Running
+		}
+	}
+	d := t.planner.Plan(s, o)
+	// The delay keeps a worker that is still starting when the wanted slots dip.
+	perJob := sizing.Settings{Max: s.Max, Concurrency: s.Concurrency, ScaleDownDelay: min(s.ScaleDownDelay, s.TargetWait+o.StartTime)}
+	if floor := t.floor.Plan(perJob, heldBack).Peak; floor > d.Replicas {
+		d.Replicas = floor
+		d.Explanation = "jobs have waited behind a flow's limits or keys, so each job that can start gets a slot"
+	}
+	shortSince := pool.Status.Shortage.Since
+	if !shortSince.IsZero() && o.Now.Sub(shortSince.Time) >= s.TargetWait && o.Runnable > 0 && d.Replicas > o.Ready {
+		d.Unmet = sizing.Unmet{
+			Cause:  "the workers that spec.autoscaling.targetWaitSeconds needs cannot be created, scheduled or started",
+			Remedy: "fix what the pool's Ready condition names, or add a pool that runs on other nodes",
+		}
+	}
+	return d, t.status.update(d, o)
+}
+
+// holdsBack reports whether a flow has late jobs that its wanted slots leave out. The planner would
+// take the few that it sees for the whole queue, and leave a large backlog to one worker. Jobs that
+// are not stored yet have no known age, so they count as late.
+func (f flowReports) holdsBack(flow string, late time.Duration) bool {
+	report := f[flow]
+	var waiting int64
+	for _, source := range flowstats.FeedingSources(report) {
+		waiting += source.GetDepth()
+	}
+	if report.OldestBacklogAgeSeconds >= int64(late/time.Second) {
+		waiting += report.BacklogJobs - report.Jobs.GetScheduled()
+		if report.Jobs.GetBlockedKeys() > 0 { // no worker helps a job behind a dead letter
+			waiting -= report.Jobs.GetBlocked()
+		}
+	}
+	return report.State != runtimeconfig.StateSuspended && waiting > flowstate.Startable(report)
+}
+
+// targetView is what the status says of a wait target.
+type targetView struct {
+	// Active says that the target, and not the number of jobs, decides the size.
+	Active      bool
+	Explanation string
+	Problem     flowstate.Problem
+}
+
+// targetStatus turns decisions, which change with every report, into a steady targetView.
+type targetStatus struct {
+	settings sizing.Settings
+	// explanation was taken at explainedAt, from a decision for replicas.
+	explanation string
+	explainedAt time.Time
+	replicas    int
+	// unmet was last found at unmetAt. metAt is when the target was last met.
+	unmet          sizing.Unmet
+	unmetAt, metAt time.Time
+}
+
+func (s *targetStatus) update(d sizing.Decision, o sizing.Observation) targetView {
+	outdated := s.explainedAt.IsZero() || o.Replicas > 0 && o.Now.Sub(s.explainedAt) >= explainEvery
+	if outdated || d.Replicas != s.replicas {
+		s.explanation, s.explainedAt, s.replicas = d.Explanation, o.Now, d.Replicas
+	}
+	if o.Unknown {
+		s.explainedAt = time.Time{}
+	}
+	if d.Unmet.Cause == "" || s.metAt.IsZero() {
+		s.metAt = o.Now
+	}
+	switch {
+	case d.Unmet == s.unmet:
+		s.unmetAt = o.Now
+	case s.unmet.Cause == "" && o.Now.Sub(s.metAt) >= unmetAfter, s.unmet.Cause != "" && o.Now.Sub(s.unmetAt) >= unmetFor:
+		s.unmet, s.unmetAt = d.Unmet, o.Now
+	}
+	view := targetView{Active: true, Explanation: s.explanation}
+	if s.unmet.Cause != "" {
+		view.Problem = flowstate.Warning(v1alpha1.ReasonWaitTargetUnmet, s.unmet.Cause, s.unmet.Remedy)
+	}
+	return view
+}

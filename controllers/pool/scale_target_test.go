@@ -1,0 +1,169 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	autoscalingv1 "k8s.io/api/autoscaling/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/sizing"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/test/builders"
+)
+
+// newTargetSite has a pool with one ready worker and a target of 60 s. An earlier leader measured a
+// start of 30 s.
+func newTargetSite(t *testing.T, edit func(*v1alpha1.WorkerPool)) *site {
+	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(1).Obj()
+	pool.Spec.Concurrency, pool.Status.WorkerStartSeconds = 1, 30
+	s := newSite(t, pool)
+	s.settle("packers")
+	s.r.Direct, s.r.Confined = &answering{}, true
+	s.r.Client = interceptor.NewClient(s.c, interceptor.Funcs{
+		SubResourceUpdate: func(_ context.Context, _ client.Client, _ string, _ client.Object, options ...client.SubResourceUpdateOption) error {
+			scale := (&client.SubResourceUpdateOptions{}).ApplyOptions(options).SubResourceBody.(*autoscalingv1.Scale)
+			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Replicas = &scale.Spec.Replicas })
+			return nil
+		},
+	})
+	s.edit("packers", func(p *v1alpha1.WorkerPool) {
+		p.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 6, TargetWaitSeconds: 60, ScaleDownDelaySeconds: ptr.To[int32](300)}
+		if edit != nil {
+			edit(p)
+		}
+	})
+	s.reconcile("packers")
+	return s
+}
+
+// shortJobs is the report of a flow whose only worker has run some jobs of one second.
+func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
+	ended = min(ended, submitted)
+	left := submitted - ended
+	held := min(left, 10)
+	return &protocolv1.FlowStats{
+		FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: left - held, InFlight: held,
+		Jobs:    &protocolv1.JobCounts{WantedSlots: left},
+		Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: int32(held), Started: int32(min(held, 1))}},
+
+		CountsExecutions: true,
+		Executions:       map[string]*protocolv1.Executions{"packers": {Count: uint64(ended), Microseconds: uint64(ended) * 1e6}},
+	}
+}
+
+func TestPoolWithAWaitTarget(t *testing.T) {
+	type result struct {
+		Peak, Replicas int32
+		Reason         string
+	}
+	burst := func(second int64) *protocolv1.FlowStats { return shortJobs(40, second) }
+	for name, tc := range map[string]struct {
+		edit    func(*v1alpha1.WorkerPool)
+		report  func(second int64) *protocolv1.FlowStats
+		seconds int64
+		want    result
+	}{
+		"leaves a burst to its worker, and sleeps before the delay": {nil, burst, 200, result{1, 0, v1alpha1.ReasonAsleep}},
+		"sleeps in spite of spare slots": {
+			func(p *v1alpha1.WorkerPool) { p.Spec.Autoscaling.SpareSlots = ptr.To[int32](2) }, burst, 350, result{3, 0, v1alpha1.ReasonAsleep},
+		},
+		"grows while no job ends": {
+			nil, func(int64) *protocolv1.FlowStats { return shortJobs(40, 0) }, 90, result{6, 6, v1alpha1.ReasonWaitTargetUnmet},
+		},
+		"uses a concurrency limit up": {nil, func(second int64) *protocolv1.FlowStats {
+			report := shortJobs(10000, second)
+			report.InFlight, report.Workers[0].InFlight, report.Jobs.WantedSlots, report.OldestBacklogAgeSeconds = 1, 1, 5-second%2, second
+			return report
+		}, 40, result{5, 5, v1alpha1.ReasonAutoscalerActive}},
+		"counts the jobs of a released producer": {nil, func(second int64) *protocolv1.FlowStats {
+			report := burst(second)
+			report.CountsExecutions, report.Executions = false, nil
+			return report
+		}, 200, result{6, 6, v1alpha1.ReasonWaitTargetIgnored}},
+		"keeps its worker while the queue loads": {nil, func(int64) *protocolv1.FlowStats {
+			return &protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateLoading, CountsExecutions: true}
+		}, 400, result{1, 1, v1alpha1.ReasonMetricsUnknown}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, got, reconciles := newTargetSite(t, tc.edit), result{}, int64(0)
+			for second := range tc.seconds {
+				s.clock.Step(time.Second)
+				s.r.Stats.Accept(client.ObjectKey{Namespace: "shop", Name: "orders"}, tc.report(second))
+				if len(s.r.poolsWithNewAnswer(t.Context(), nil)) > 0 {
+					reconciles++
+					for range 3 { // a step to one, a step to zero, and the status
+						s.reconcile("packers")
+					}
+				}
+				got.Replicas = s.get("packers").DesiredReplicas()
+				got.Peak = max(got.Peak, got.Replicas)
+			}
+			status := s.get("packers").Status
+			scaling := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionScalingActive)
+			got.Reason = scaling.Reason
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", scaling.Message, diff)
+			}
+			if reconciles > tc.seconds/4 || status.WorkerStartSeconds != 30 {
+				t.Errorf("got %d reconciles and a start of %d s, want few and 30 s", reconciles, status.WorkerStartSeconds)
+			}
+		})
+	}
+}
+
+func TestShortageMissesTheTargetOnlyWhileJobsWait(t *testing.T) {
+	pool := &v1alpha1.WorkerPool{}
+	pool.Status.Shortage.Since = metav1.Unix(0, 0)
+	settings := sizing.Settings{Min: 2, Max: 6, Concurrency: 1, TargetWait: time.Minute}
+	for _, tc := range []struct {
+		seconds  int64
+		runnable int
+		want     bool
+	}{{50, 1, false}, {80, 1, true}, {80, 0, false}} {
+		tracker := demandTracker{planner: &sizing.Planner{}}
+		var view targetView
+		for second := range tc.seconds {
+			_, view = tracker.planForTarget(pool, settings, sizing.Observation{Now: time.Unix(second, 0), Replicas: 2, Runnable: tc.runnable}, nil)
+		}
+		if strings.Contains(view.Problem.Cause, "cannot be created, scheduled or started") != tc.want {
+			t.Errorf("%+v: got %+v", tc, view.Problem)
+		}
+	}
+}
+
+func TestTargetStatusDoesNotFlap(t *testing.T) {
+	var status targetStatus
+	for _, step := range []struct {
+		at, replicas       int
+		unmet              string
+		explanation, cause string
+	}{
+		{0, 1, "", "0", ""},
+		{5, 1, "max", "0", ""},
+		{6, 2, "", "6", ""},
+		{15, 2, "max", "6", ""},
+		{16, 2, "max", "6", "max"},
+		{21, 2, "", "21", "max"},
+		{30, 2, "max", "21", "max"},
+		{89, 2, "start", "89", "max"},
+		{90, 2, "start", "89", "start"},
+		{150, 2, "", "150", ""},
+	} {
+		d := sizing.Decision{Replicas: step.replicas, Explanation: fmt.Sprint(step.at), Unmet: sizing.Unmet{Cause: step.unmet}}
+		got := status.update(d, sizing.Observation{Now: time.Unix(int64(step.at), 0), Replicas: 1})
+		if got.Explanation != step.explanation || got.Problem.Cause != step.cause {
+			t.Errorf("%+v: got %+v", step, got)
+		}
+	}
+}
