@@ -80,6 +80,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	}
 	status.Registered, status.Busy = o.bound()
 	status.Shortage, status.ReplicaRange = o.shortage(refusal.Found()), o.replicaRange()
+	status.WorkerStartSeconds = cmp.Or(o.scale.StartSeconds, status.WorkerStartSeconds)
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
