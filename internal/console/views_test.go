@@ -20,7 +20,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // pagesWith returns data for each template, with text wherever a flow or a person supplies some.
 func pagesWith(text string) map[string]any {
 	status := client.Status{
-		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Problem: text}},
+		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Scaling: text, Problem: text}},
 		Live: &client.Live{
 			Workers: []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
 			Sources: []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
