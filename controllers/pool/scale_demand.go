@@ -96,6 +96,8 @@ type demandTracker struct {
 	starts     startTimes
 	executions executionTotals
 	status     targetStatus
+	// stuckSince is since when some replica has failed to be created, scheduled or started.
+	stuckSince time.Time
 	// The rest is what the last reconcile saw. starting has the creation times of unready replicas.
 	flows    []v1alpha1.WorkPullingFlow
 	draining map[string]bool
@@ -134,6 +136,10 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 		case !w.Terminal:
 			t.draining[w.UID] = true
 		}
+	}
+	t.stuckSince = cmp.Or(t.stuckSince, o.now)
+	if t.ready+len(t.starting) >= o.snapshot.desired() && !slices.ContainsFunc(o.snapshot.Workers, Worker.stuckUnready) {
+		t.stuckSince = time.Time{}
 	}
 	d := r.recordDemand(ctx, o.pool, t)
 	t.planned = d
@@ -180,11 +186,15 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 		TargetWait:     time.Duration(spec.TargetWaitSeconds) * time.Second,
 	}
 	numbers := r.scaleMetrics(ctx, pool, t, reports)
+	if numbers.Outranked && numbers.Desired == 0 {
+		// Its workers run jobs for as long as they exist. As arrivals, those would keep them.
+		t.executions.last = nil
+	}
 	t.executions.add(pool.Name, reports)
-	running := min(reports.running(pool.Name, t.draining), int(numbers.Held))
+	buffered := reports.buffered(pool.Name, int(numbers.Held), t.draining)
 	o := sizing.Observation{
 		Now: r.Clock.Now(), Replicas: int(pool.DesiredReplicas()), Ready: t.ready, Unknown: numbers.Unknown != "",
-		Runnable: int(numbers.Runnable+numbers.Held) - running, Running: running,
+		Runnable: int(numbers.Runnable) + buffered, Running: int(numbers.Held) - buffered,
 		Ended: t.executions.count, EndedSeconds: t.executions.seconds,
 		StartTime: cmp.Or(t.starts.median(), time.Duration(pool.Status.WorkerStartSeconds)*time.Second),
 	}
@@ -194,7 +204,7 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
 	var decision sizing.Decision
 	if s.TargetWait > 0 {
-		decision, d.Target = t.planForTarget(pool, s, o, reports)
+		decision, d.Target = t.planForTarget(s, o, reports)
 		d.StartTime = o.StartTime
 	} else {
 		decision = t.planner.Plan(s, o)

@@ -75,16 +75,22 @@ func startTime(pod *corev1.Pod) time.Duration {
 // flowReports are the newest reports of a pool's flows, by name.
 type flowReports map[string]*protocolv1.FlowStats
 
-// running counts the jobs that the pool's replicas have started.
-func (f flowReports) running(pool string, draining map[string]bool) (n int) {
+// buffered returns how many of a pool's held slots are for jobs that wait at its workers. Slots that
+// it takes over from a pool of a lower preference are for jobs that run.
+func (f flowReports) buffered(pool string, held int, draining map[string]bool) int {
+	unstarted := 0
 	for _, report := range f {
 		for _, w := range report.Workers {
-			if w.Pool == pool && !w.Draining && !draining[w.PodUid] {
-				n += max(int(w.Started), 0)
+			if w.Pool != pool {
+				continue
+			}
+			unstarted += int(w.InFlight - w.Started)
+			if !w.Draining && !draining[w.PodUid] {
+				held -= int(max(w.Started, 0))
 			}
 		}
 	}
-	return n
+	return max(min(unstarted, held), 0)
 }
 
 // executionTotals sums a pool's executions over its flows. It adds only increases, so that neither

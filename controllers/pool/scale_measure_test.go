@@ -85,3 +85,15 @@ func TestExecutionTotalsAddThePoolsIncreases(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyUnstartedJobsOfThePoolAreBuffered(t *testing.T) {
+	reports := flowReports{
+		"a": {Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: 4, Started: 1}, {Pool: "others", InFlight: 9}}},
+		"b": {Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: 3, Started: 1, Draining: true}}},
+	}
+	for held, want := range map[int]int{0: 0, 2: 1, 6: 5, 20: 5} {
+		if got := reports.buffered("packers", held, nil); got != want {
+			t.Errorf("of %d held slots: got %d, want %d", held, got, want)
+		}
+	}
+}

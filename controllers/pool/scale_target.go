@@ -17,6 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/sizing"
 )
@@ -50,7 +51,7 @@ func (r *Reconciler) poolsWithNewAnswer(ctx context.Context, _ client.Object) []
 }
 
 // planForTarget plans a pool that has a wait target. The caller holds t.mu.
-func (t *demandTracker) planForTarget(pool *v1alpha1.WorkerPool, s sizing.Settings, o sizing.Observation, reports flowReports) (sizing.Decision, targetView) {
+func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, reports flowReports) (sizing.Decision, targetView) {
 	if t.status.settings != s { // the edit may be the remedy
 		t.status = targetStatus{settings: s}
 	}
@@ -73,14 +74,17 @@ func (t *demandTracker) planForTarget(pool *v1alpha1.WorkerPool, s sizing.Settin
 		d.Replicas = floor
 		d.Explanation = "jobs have waited behind a flow's limits or keys, so each job that can start gets a slot"
 	}
-	shortSince := pool.Status.Shortage.Since
-	if !shortSince.IsZero() && o.Now.Sub(shortSince.Time) >= s.TargetWait && o.Runnable > 0 && d.Replicas > o.Ready {
+	if !t.stuckSince.IsZero() && o.Now.Sub(t.stuckSince) >= s.TargetWait && o.Runnable > 0 && d.Replicas > o.Ready {
 		d.Unmet = sizing.Unmet{
 			Cause:  "the workers that spec.autoscaling.targetWaitSeconds needs cannot be created, scheduled or started",
 			Remedy: "fix what the pool's Ready condition names, or add a pool that runs on other nodes",
 		}
 	}
 	return d, t.status.update(d, o)
+}
+
+func (w Worker) stuckUnready() bool {
+	return w.live() && !w.Ready && w.pod != nil && (w.restarts > 0 || podhealth.Diagnose(w.pod).Found())
 }
 
 // holdsBack reports whether a flow has late jobs that its wanted slots leave out. The planner would

@@ -10,7 +10,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
@@ -122,19 +121,35 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 	}
 }
 
+func TestSteadyJobsDoNotKeepAnOutrankedPool(t *testing.T) {
+	s := newTargetSite(t, nil)
+	spot := builders.MakePool("spot", "shop", "orders").Replicas(1).Obj()
+	spot.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MaxReplicas: 6, Preference: ptr.To[int32](1)}
+	if err := s.c.Create(t.Context(), spot); err != nil {
+		t.Fatal(err)
+	}
+	for second := range int64(310) {
+		s.clock.Step(time.Second)
+		s.r.Stats.Accept(client.ObjectKey{Namespace: "shop", Name: "orders"}, shortJobs(second, second))
+		s.r.poolsWithNewAnswer(t.Context(), nil)
+	}
+	s.reconcile("packers")
+	if got := s.get("packers").DesiredReplicas(); got != 0 {
+		t.Errorf("got %d replicas, want 0", got)
+	}
+}
+
 func TestShortageMissesTheTargetOnlyWhileJobsWait(t *testing.T) {
-	pool := &v1alpha1.WorkerPool{}
-	pool.Status.Shortage.Since = metav1.Unix(0, 0)
 	settings := sizing.Settings{Min: 2, Max: 6, Concurrency: 1, TargetWait: time.Minute}
 	for _, tc := range []struct {
 		seconds  int64
 		runnable int
 		want     bool
 	}{{50, 1, false}, {80, 1, true}, {80, 0, false}} {
-		tracker := demandTracker{planner: &sizing.Planner{}}
+		tracker := demandTracker{planner: &sizing.Planner{}, stuckSince: time.Unix(0, 0)}
 		var view targetView
 		for second := range tc.seconds {
-			_, view = tracker.planForTarget(pool, settings, sizing.Observation{Now: time.Unix(second, 0), Replicas: 2, Runnable: tc.runnable}, nil)
+			_, view = tracker.planForTarget(settings, sizing.Observation{Now: time.Unix(second, 0), Replicas: 2, Runnable: tc.runnable}, nil)
 		}
 		if strings.Contains(view.Problem.Cause, "cannot be created, scheduled or started") != tc.want {
 			t.Errorf("%+v: got %+v", tc, view.Problem)
