@@ -96,8 +96,6 @@ type demandTracker struct {
 	starts     startTimes
 	executions executionTotals
 	status     targetStatus
-	// stuckSince is since when some replica has failed to be created, scheduled or started.
-	stuckSince time.Time
 	// The rest is what the last reconcile saw. starting has the creation times of unready replicas.
 	flows    []v1alpha1.WorkPullingFlow
 	draining map[string]bool
@@ -136,10 +134,6 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 		case !w.Terminal:
 			t.draining[w.UID] = true
 		}
-	}
-	t.stuckSince = cmp.Or(t.stuckSince, o.now)
-	if t.ready+len(t.starting) >= o.snapshot.desired() && !slices.ContainsFunc(o.snapshot.Workers, Worker.stuckUnready) {
-		t.stuckSince = time.Time{}
 	}
 	d := r.recordDemand(ctx, o.pool, t)
 	t.planned = d

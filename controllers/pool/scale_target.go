@@ -17,7 +17,6 @@ import (
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/panics"
-	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/sizing"
 )
@@ -55,7 +54,7 @@ func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, r
 	if t.status.settings != s { // the edit may be the remedy
 		t.status = targetStatus{settings: s}
 	}
-	heldBack := sizing.Observation{Now: o.Now}
+	heldBack, due := sizing.Observation{Now: o.Now}, false
 	for _, name := range slices.Sorted(maps.Keys(reports)) {
 		if !reports[name].CountsExecutions {
 			s.TargetWait = 0
@@ -63,6 +62,7 @@ func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, r
 				fmt.Sprintf("the producer of flow %q is too old to measure jobs for spec.autoscaling.targetWaitSeconds, so each job gets a slot", name),
 				"replace it by setting the flow's spec.runtime.updatePolicy to Rolling, with a Memory queue only while that is empty")}
 		}
+		due = due || reports[name].Jobs.GetRunnable() > 0
 		if !o.Unknown && reports.holdsBack(name, s.TargetWait-o.StartTime) {
 			heldBack.Runnable = o.Runnable + o.Running
 		}
@@ -74,17 +74,10 @@ func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, r
 		d.Replicas = floor
 		d.Explanation = "jobs have waited behind a flow's limits or keys, so each job that can start gets a slot"
 	}
-	if !t.stuckSince.IsZero() && o.Now.Sub(t.stuckSince) >= s.TargetWait && o.Runnable > 0 && d.Replicas > o.Ready {
-		d.Unmet = sizing.Unmet{
-			Cause:  "the workers that spec.autoscaling.targetWaitSeconds needs cannot be created, scheduled or started",
-			Remedy: "fix what the pool's Ready condition names, or add a pool that runs on other nodes",
-		}
+	if !due && o.StartTime < s.TargetWait {
+		d.Unmet = sizing.Unmet{} // jobs within wakeAheadSeconds ask for workers, but are not late
 	}
 	return d, t.status.update(d, o)
-}
-
-func (w Worker) stuckUnready() bool {
-	return w.live() && !w.Ready && w.pod != nil && (w.restarts > 0 || podhealth.Diagnose(w.pod).Found())
 }
 
 // holdsBack reports whether a flow has late jobs that its wanted slots leave out. The planner would
@@ -127,7 +120,7 @@ type targetStatus struct {
 
 func (s *targetStatus) update(d sizing.Decision, o sizing.Observation) targetView {
 	outdated := s.explainedAt.IsZero() || o.Replicas > 0 && o.Now.Sub(s.explainedAt) >= explainEvery
-	if outdated || d.Replicas != s.replicas {
+	if outdated && d.Explanation != s.explanation || d.Replicas != s.replicas {
 		s.explanation, s.explainedAt, s.replicas = d.Explanation, o.Now, d.Replicas
 	}
 	if o.Unknown {

@@ -3,7 +3,6 @@ package pool
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -53,7 +52,7 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 	held := min(left, 10)
 	return &protocolv1.FlowStats{
 		FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: left - held, InFlight: held,
-		Jobs:    &protocolv1.JobCounts{WantedSlots: left},
+		Jobs:    &protocolv1.JobCounts{WantedSlots: left, Runnable: max(left-1, 0)},
 		Workers: []*protocolv1.BoundWorker{{Pool: "packers", InFlight: int32(held), Started: int32(min(held, 1))}},
 
 		CountsExecutions: true,
@@ -79,6 +78,16 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 		},
 		"grows while no job ends": {
 			nil, func(int64) *protocolv1.FlowStats { return shortJobs(40, 0) }, 90, result{6, 6, v1alpha1.ReasonWaitTargetUnmet},
+		},
+		"warns of workers that are never ready": {
+			nil, func(int64) *protocolv1.FlowStats { return shortJobs(3, 0) }, 90, result{3, 3, v1alpha1.ReasonWaitTargetUnmet},
+		},
+		"does not warn of a job that is not due": {
+			func(p *v1alpha1.WorkerPool) { p.Spec.Autoscaling.MaxReplicas = 1 }, func(int64) *protocolv1.FlowStats {
+				report := shortJobs(0, 0)
+				report.BacklogJobs, report.Jobs = 1, &protocolv1.JobCounts{Scheduled: 1, WantedSlots: 1}
+				return report
+			}, 90, result{1, 1, v1alpha1.ReasonAutoscalerActive},
 		},
 		"uses a concurrency limit up": {nil, func(second int64) *protocolv1.FlowStats {
 			report := shortJobs(10000, second)
@@ -136,24 +145,6 @@ func TestSteadyJobsDoNotKeepAnOutrankedPool(t *testing.T) {
 	s.reconcile("packers")
 	if got := s.get("packers").DesiredReplicas(); got != 0 {
 		t.Errorf("got %d replicas, want 0", got)
-	}
-}
-
-func TestShortageMissesTheTargetOnlyWhileJobsWait(t *testing.T) {
-	settings := sizing.Settings{Min: 2, Max: 6, Concurrency: 1, TargetWait: time.Minute}
-	for _, tc := range []struct {
-		seconds  int64
-		runnable int
-		want     bool
-	}{{50, 1, false}, {80, 1, true}, {80, 0, false}} {
-		tracker := demandTracker{planner: &sizing.Planner{}, stuckSince: time.Unix(0, 0)}
-		var view targetView
-		for second := range tc.seconds {
-			_, view = tracker.planForTarget(settings, sizing.Observation{Now: time.Unix(second, 0), Replicas: 2, Runnable: tc.runnable}, nil)
-		}
-		if strings.Contains(view.Problem.Cause, "cannot be created, scheduled or started") != tc.want {
-			t.Errorf("%+v: got %+v", tc, view.Problem)
-		}
 	}
 }
 
