@@ -307,3 +307,13 @@ func TestRatesNeedOneSession(t *testing.T) {
 		t.Errorf("RatesSince() across a restart = %+v", got)
 	}
 }
+
+func TestScalingDoesNotRepeatAWarning(t *testing.T) {
+	pool := &v1alpha1.WorkerPool{Status: v1alpha1.WorkerPoolStatus{
+		Conditions: []metav1.Condition{{Type: v1alpha1.ConditionScalingActive, Message: "jobs are late; raise it; 9 jobs need 3 workers"}},
+		Problems:   []v1alpha1.Problem{{Reason: v1alpha1.ReasonWaitTargetUnmet, Cause: "jobs are late", Remedy: "raise it"}},
+	}}
+	if got, want := (observation{}).poolStatus(pool).Scaling, "9 jobs need 3 workers"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

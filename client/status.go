@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -157,6 +158,9 @@ func (o observation) poolStatus(pool *v1alpha1.WorkerPool) Pool {
 	}
 	if c := meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive); c != nil && c.Reason != v1alpha1.ReasonNoAutoscaler {
 		status.Scaling = c.Message
+		for _, p := range pool.Status.Problems { // the diagnosis shows them
+			status.Scaling = strings.TrimPrefix(status.Scaling, flowstate.FromAPI(p).Message()+"; ")
+		}
 	}
 	return status
 }
