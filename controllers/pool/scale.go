@@ -40,6 +40,9 @@ type scaleView struct {
 	// Autoscalers are the HorizontalPodAutoscalers that target the pool.
 	Autoscalers []string
 	Flows       []flowLoad
+	// Outranked says that pools of a higher preference have room for all jobs, and TakesOver that this
+	// pool asks for the slots of a lower one. PeerReady says that another pool has a ready worker.
+	Outranked, TakesOver, PeerReady bool
 	// Strict names the flows that take a job only while a worker has room for it.
 	Strict []string
 	// Trap is why a pool without workers might never be woken, and TrapUnknown why that is not known. Empty for neither.
@@ -150,6 +153,13 @@ func (p scalePlan) again(after time.Duration) scalePlan {
 
 // planWake wakes the pool for a job that waits. One that is in flight is with somebody else.
 func (v scaleView) planWake() scalePlan {
+	if v.Outranked && len(v.Strict) == 0 {
+		return scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAsleep,
+			"the first job that pools of a higher preference have no room for wakes the pool")}
+	}
+	if v.TakesOver && v.PausedBy == "" {
+		return scalePlan{Move: wake, To: 1, Why: "a pool of a lower preference runs jobs"}
+	}
 	var asleep []string
 	for _, f := range v.Flows {
 		switch {
@@ -198,6 +208,9 @@ func (v scaleView) planSleep() scalePlan {
 		return one
 	case v.ScaledObjectUnknown != "":
 		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.ScaledObjectUnknown).again(scaleRetry)
+	case v.Outranked && v.PeerReady:
+		// Jobs go to all workers in turn, so this one might never be idle for long. It drains.
+		return scalePlan{Move: sleep, Why: "pools of a higher preference have room for all jobs"}
 	}
 	return v.askWorkers(one)
 }

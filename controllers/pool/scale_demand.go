@@ -10,7 +10,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
@@ -118,11 +117,7 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 		t.starts, t.executions, t.status = startTimes{}, executionTotals{}, targetStatus{}
 	}
 	t.starts.observe(o.snapshot.Workers)
-	for _, s := range o.sources {
-		if s.flow != nil {
-			t.flows = append(t.flows, *s.flow)
-		}
-	}
+	t.flows = o.flows()
 	// The report of a drain comes a second late, when a replacement that no job needs would exist.
 	t.draining = map[string]bool{}
 	for _, w := range o.snapshot.Workers {
@@ -218,20 +213,10 @@ func (r *Reconciler) scaleMetrics(ctx context.Context, pool *v1alpha1.WorkerPool
 		}
 		return live, found
 	}
-	world := scalemetrics.World{Now: r.Clock.Now(), Report: read, Flows: t.flows, Pools: []v1alpha1.WorkerPool{*pool}, Draining: t.draining}
-	listed := map[string]bool{pool.Name: true}
-	for i := range t.flows {
-		name := t.flows[i].Name
-		var pools v1alpha1.WorkerPoolList
-		err := r.Client.List(ctx, &pools, client.InNamespace(pool.Namespace), client.MatchingFields{IndexFlow: name}, asTheyAre, client.UnsafeDisableDeepCopy)
-		if err != nil {
-			return scalemetrics.Numbers{Unknown: fmt.Sprintf("the pools of flow %q cannot be listed: %v", name, err)}
-		}
-		for i := range pools.Items {
-			if other := &pools.Items[i]; !listed[other.Name] {
-				listed[other.Name], world.Pools = true, append(world.Pools, *other)
-			}
-		}
+	peers, err := r.peersOf(ctx, pool)
+	if err != nil {
+		return scalemetrics.Numbers{Unknown: err.Error()}
 	}
+	world := scalemetrics.World{Now: r.Clock.Now(), Report: read, Flows: t.flows, Pools: append(peers, *pool), Draining: t.draining}
 	return world.PoolNumbers(pool)
 }

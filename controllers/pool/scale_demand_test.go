@@ -58,6 +58,13 @@ func TestReplicasFollowDemand(t *testing.T) {
 		}, result{Move: sleep}},
 		"it could never wake": {1, demandView{}, func(v *scaleView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
 
+		"a job for a preferred pool": {0, demandView{}, func(v *scaleView) { waiting(v); v.Outranked = true }, result{Reason: v1alpha1.ReasonAsleep}},
+		"jobs run in a lower pool":   {0, demandView{Replicas: 1}, func(v *scaleView) { v.TakesOver = true }, result{Move: wake, To: 1}},
+		"a preferred pool is back": {1, demandView{}, func(v *scaleView) {
+			workers(make1("a").idle(time.Second))(v)
+			v.Outranked, v.PeerReady = true, true
+		}, result{Move: sleep}},
+
 		"a ScaledObject": {
 			2, demandView{Replicas: 5, Current: 5, Peak: 5}, func(v *scaleView) { v.ScaledObject = "x" },
 			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledHolds},

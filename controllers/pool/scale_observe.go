@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -65,7 +67,23 @@ func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 			v.Flows = append(v.Flows, s.load(live, now))
 		}
 	}
+	if len(o.peers) > 0 && v.Replicas <= 1 {
+		world := scalemetrics.World{Now: now, Report: r.Stats.Live, Flows: o.flows(), Pools: append(slices.Clip(o.peers), *o.pool)}
+		part := world.PoolNumbers(o.pool)
+		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Held > part.InFlight
+		v.PeerReady = slices.ContainsFunc(o.peers, func(p v1alpha1.WorkerPool) bool { return ptr.Deref(p.Status.Ready, 0) > 0 })
+	}
 	return v
+}
+
+// flows returns those of the pool's flows that exist.
+func (o *observation) flows() (flows []v1alpha1.WorkPullingFlow) {
+	for _, s := range o.sources {
+		if s.flow != nil {
+			flows = append(flows, *s.flow)
+		}
+	}
+	return flows
 }
 
 // load is the flow by its newest report.
