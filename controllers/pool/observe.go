@@ -374,7 +374,11 @@ func (r *Reconciler) ask(ctx context.Context, o *observation, known *remembered,
 }
 
 func controlTarget(pool *v1alpha1.WorkerPool, w *Worker) workercontrol.Target {
-	return workercontrol.Target{Namespace: pool.Namespace, PodUID: w.UID, PodIP: w.pod.Status.PodIP, Host: runtimeconfig.WorkerHost(pool.Name, pool.Namespace)}
+	return podTarget(pool.Name, w.pod)
+}
+
+func podTarget(pool string, pod *corev1.Pod) workercontrol.Target {
+	return workercontrol.Target{Namespace: pod.Namespace, PodUID: string(pod.UID), PodIP: pod.Status.PodIP, Host: runtimeconfig.WorkerHost(pool, pod.Namespace)}
 }
 
 func workOf(status *protocolv1.WorkerStatus) *Work {

@@ -63,7 +63,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 	if err != nil {
 		return fmt.Errorf("setting up the controller of pools: %w", err)
 	}
-	return nil
+	return r.setupNotices(mgr, options)
 }
 
 // turnsWaiting is how many pools may wait for a reconciler after their turn has come. One more is looked at later, as every pool is.

@@ -27,6 +27,16 @@ type Target struct {
 	PodIP     string
 	// Host is the name in the certificate of the pool's workers.
 	Host string
+	// Notice is sent by StartDrain only. It is no parameter because pool.Control is released.
+	Notice Notice
+}
+
+// Notice tells a draining worker how its drain ends.
+type Notice struct {
+	// Deadline is the time until running jobs are cut off, or nil if the operator waits for them.
+	Deadline *time.Duration
+	// Terminating says that the pod is being deleted, and that the kubelet kills it at the deadline.
+	Terminating bool
 }
 
 // Client speaks to workers. The zero value is not usable; see New.
@@ -71,8 +81,12 @@ func (c *Client) CordonIfIdle(ctx context.Context, target Target) (bool, error) 
 
 // StartDrain tells the worker to finish what runs and to give back the rest.
 func (c *Client) StartDrain(ctx context.Context, target Target) error {
+	request := &protocolv1.StartDrainRequest{ExpectedPodUid: target.PodUID, Terminating: target.Notice.Terminating}
+	if deadline := target.Notice.Deadline; deadline != nil {
+		request.DeadlineMilliseconds = new(deadline.Milliseconds())
+	}
 	_, err := call(ctx, c, target, func(ctx context.Context, control protocolv1.WorkerControlClient) (*protocolv1.WorkerStatus, error) {
-		return control.StartDrain(ctx, &protocolv1.StartDrainRequest{ExpectedPodUid: target.PodUID})
+		return control.StartDrain(ctx, request)
 	})
 	return err
 }
