@@ -15,7 +15,12 @@ func drainCoversJobs(pool *v1alpha1.WorkerPool) conditions.Condition {
 	const kind = v1alpha1.ConditionDrainCoversJobs
 	drain, handler := pool.DrainTimeoutSeconds(), pool.HandlerTimeoutSeconds()
 	if drain >= handler {
-		return conditions.True(kind, v1alpha1.ReasonDrainTimeoutSufficient, "")
+		var caveat string
+		if limit := drainLimit(pool); limit > 0 {
+			caveat = fmt.Sprintf("a job that extends its timeout is cut off after a drain of %s; to wait for it, "+
+				"set neither spec.drain.timeoutSeconds nor spec.template.spec.terminationGracePeriodSeconds", limit)
+		}
+		return conditions.True(kind, v1alpha1.ReasonDrainTimeoutSufficient, caveat)
 	}
 	remedy := "raise or remove spec.template.spec.terminationGracePeriodSeconds"
 	if pool.Spec.Drain.TimeoutSeconds > 0 {

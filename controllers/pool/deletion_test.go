@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -114,7 +115,7 @@ func TestDrainTimeoutFollowsTheHandlerTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			pool := builders.MakePool("packers", "shop", "orders").Streams(tc.handler).Obj()
 			pool.Spec.Drain.TimeoutSeconds, pool.Spec.Template.Spec.TerminationGracePeriodSeconds = tc.stored, tc.grace
-			s, err := (&Reconciler{}).snapshot(pool, nil, nil)
+			s, err := (&Reconciler{Clock: clock.RealClock{}}).snapshot(pool, nil, nil)
 			if err != nil || s.DrainTimeout != time.Duration(tc.want)*time.Second {
 				t.Errorf("drain timeout %s, error %v; want %d s", s.DrainTimeout, err, tc.want)
 			}

@@ -263,15 +263,16 @@ func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, know
 		Paused:       pool.IsPaused(),
 		Deleting:     pool.DeletionTimestamp != nil,
 		DrainTimeout: time.Duration(pool.DrainTimeoutSeconds()) * time.Second,
+		drainLimit:   drainLimit(pool),
 	}
+	now := r.Clock.Now()
 	for i := range pods {
-		s.Workers = append(s.Workers, r.worker(pool, &pods[i], known))
+		s.Workers = append(s.Workers, r.worker(pool, &pods[i], known, now))
 	}
 	return s, nil
 }
 
-func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *remembered) Worker {
-	now := r.Clock.Now()
+func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *remembered, now time.Time) Worker {
 	_, draining := pod.Annotations[v1alpha1.AnnotationDraining]
 	_, askedFor := pod.Annotations[v1alpha1.AnnotationVictim]
 	w := Worker{
@@ -285,6 +286,7 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *r
 	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(lifelong(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {
 		w.DrainingFor = known.drainingFor(pod.UID, now)
+		w.drain = ptr.Deref(known.drains[w.UID], drainState{})
 	} else {
 		delete(known.drainingSince, pod.UID) // one that was taken back has all the time again
 	}
@@ -329,6 +331,7 @@ func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *rem
 		// Another worker may be idle, and would then leave instead.
 		r.ask(ctx, o, known, filter(o.snapshot.Workers, func(w Worker) bool { return !w.asked }))
 	}
+	known.drains = o.observeDrains()
 	o.probeAgain = known.reach.probe(ctx, o, r.Control)
 	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
 	for i, w := range o.snapshot.Workers {
@@ -388,6 +391,7 @@ func workOf(status *protocolv1.WorkerStatus) *Work {
 		Running:  int(status.Running),
 		Idle:     time.Duration(status.IdleSeconds) * time.Second,
 		Cordoned: status.Cordoned, Draining: status.Draining, Drained: status.Drained,
+		extended: status.ExtendedJob,
 	}
 }
 

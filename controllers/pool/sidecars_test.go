@@ -22,6 +22,8 @@ type fakeSidecars struct {
 	mu       sync.Mutex
 	running  map[types.UID]int32
 	draining map[types.UID]bool
+	// extended is the job that every busy worker names.
+	extended *protocolv1.ExtendedJob
 	// questions counts the calls of Status.
 	questions int
 }
@@ -31,7 +33,11 @@ func (c *fakeSidecars) Status(_ context.Context, w workercontrol.Target) (*proto
 	defer c.mu.Unlock()
 	c.questions++
 	running, draining := c.running[types.UID(w.PodUID)], c.draining[types.UID(w.PodUID)]
-	return &protocolv1.WorkerStatus{Running: running, Cordoned: draining, Draining: draining, Drained: draining && running == 0}, nil
+	status := &protocolv1.WorkerStatus{Running: running, Cordoned: draining, Draining: draining, Drained: draining && running == 0}
+	if running > 0 {
+		status.ExtendedJob = c.extended
+	}
+	return status, nil
 }
 
 func (c *fakeSidecars) drain(w workercontrol.Target, on bool) {

@@ -16,6 +16,9 @@ import (
 // stuckAfter is how long a rollout may stand still and keep its turn from others, as long as a Deployment is said to progress.
 const stuckAfter = 10 * time.Minute
 
+// parkAfter is how long a rollout that only waits for extended jobs still counts against the limit.
+const parkAfter = 10 * time.Second
+
 // turns decide which pools may roll at a time, the first to ask first. They live in the memory of the leader; a new one learns from the
 // status of the pools who was under way.
 type turns struct {
@@ -36,6 +39,8 @@ type turns struct {
 type turn struct {
 	last  standing
 	since time.Time
+	// parked says that the rollout only waits for extended jobs, which can take hours.
+	parked bool
 }
 
 // standing is how far a rollout is.
@@ -112,12 +117,18 @@ func (t *turns) ask(key types.NamespacedName, s Snapshot, now time.Time) string 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	mine := t.rolling[key]
+	wasParked := mine != nil && mine.parked
 	if mine != nil {
 		mine.look(s, now)
 	}
 	if mine != nil && s.complete() || mine == nil && !s.rolling() {
 		t.remove(key)
 		return ""
+	}
+	if wasParked && !mine.parked && t.active() > t.limit {
+		// Another pool took its place meanwhile, so it is next.
+		delete(t.rolling, key)
+		t.waiting = slices.Insert(t.waiting, 0, key)
 	}
 	if mine == nil && !slices.Contains(t.waiting, key) {
 		t.waiting = append(t.waiting, key)
@@ -136,9 +147,21 @@ func (t *turns) ask(key types.NamespacedName, s Snapshot, now time.Time) string 
 
 // look notes how far a rollout is. Workers that finish their jobs are no standstill.
 func (t *turn) look(s Snapshot, now time.Time) {
-	if at := s.standing(); at != t.last || count(s.Workers, Worker.leaving) > 0 {
+	awaiting := count(s.Workers, Worker.awaitsJob)
+	if at := s.standing(); at != t.last || count(s.Workers, Worker.leaving) > awaiting || t.parked && awaiting == 0 {
 		t.last, t.since = at, now
 	}
+	t.parked = awaiting > 0 && now.Sub(t.since) >= parkAfter
+}
+
+// active counts the rollouts to which the limit applies.
+func (t *turns) active() (n int) {
+	for _, turn := range t.rolling {
+		if !turn.parked {
+			n++
+		}
+	}
+	return n
 }
 
 // expire sends those to the end that stand still while others wait, also where they cannot even be looked at.
@@ -148,7 +171,7 @@ func (t *turns) expire(now time.Time) {
 	}
 	var expired []types.NamespacedName
 	for key, turn := range t.rolling {
-		if now.Sub(turn.since) > stuckAfter {
+		if !turn.parked && now.Sub(turn.since) > stuckAfter {
 			expired = append(expired, key)
 		}
 	}
@@ -177,7 +200,7 @@ func (t *turns) remove(key types.NamespacedName) {
 	delete(t.rolling, key)
 	delete(t.late, key)
 	t.waiting = slices.DeleteFunc(t.waiting, func(k types.NamespacedName) bool { return k == key })
-	if free := t.limit - len(t.rolling); had && free > 0 {
+	if free := t.limit - t.active(); had && free > 0 {
 		for _, next := range t.waiting[:min(free, len(t.waiting))] {
 			t.call(next)
 		}
@@ -186,7 +209,7 @@ func (t *turns) remove(key types.NamespacedName) {
 
 // advance lets the first of those that wait roll, and wakes each but the one that asks.
 func (t *turns) advance(now time.Time, asking types.NamespacedName) {
-	for len(t.rolling) < t.limit && len(t.waiting) > 0 {
+	for t.active() < t.limit && len(t.waiting) > 0 {
 		next := t.waiting[0]
 		t.waiting = t.waiting[1:]
 		t.rolling[next] = &turn{since: now}
@@ -199,7 +222,7 @@ func (t *turns) advance(now time.Time, asking types.NamespacedName) {
 
 // place says how many go before a pool that waits.
 func (t *turns) place(key types.NamespacedName) string {
-	before := len(t.rolling) + slices.Index(t.waiting, key)
+	before := t.active() + slices.Index(t.waiting, key)
 	text := fmt.Sprintf("%d rollouts of pools go before it, and --max-concurrent-rollouts of the operator is %d", before, t.limit)
 	if t.late[key] {
 		text += fmt.Sprintf("; it had its turn, and did not go on for %s", stuckAfter)

@@ -1,0 +1,60 @@
+package pool
+
+import (
+	"fmt"
+	"time"
+)
+
+// planLeaving moves on those that were chosen to leave before.
+func planLeaving(s Snapshot, p *Plan, back []Worker) {
+	for _, w := range without(filter(s.Workers, Worker.leaving), back) {
+		switch {
+		case !w.Started:
+			p.add(Delete, w, "it never held a job")
+		case w.Work != nil && (w.Work.Drained || w.Work.Cordoned && w.Work.InFlight == 0):
+			p.add(Delete, w, "it is drained")
+		case !w.finishing() && (w.Work == nil && w.calls.unreachable() && !w.awaitsJob() || s.overdue(w)):
+			// It may have just started a job, which the short grace period of Expire would cut off.
+			p.add(terminate, w, "it cannot be told to drain, so it finishes its jobs while its pod terminates")
+		case s.overdue(w):
+			p.add(Expire, w, fmt.Sprintf("it did not drain within %s", s.allowedDrain(w).Round(time.Second)))
+		case s.Flowless && w.Work != nil && w.Work.Draining && w.Work.Running == 0:
+			p.add(Expire, w, "no flow is left to take its results")
+		case w.Work != nil && !w.Work.Draining:
+			p.add(Drain, w, "it has not started to drain")
+		case w.Work != nil && w.drain.noticeDue:
+			p.add(Drain, w, "it does not know its deadline")
+		}
+	}
+}
+
+// planDeadlines gives the plan's drains their limit.
+func planDeadlines(s Snapshot, p *Plan) {
+	for i := range p.Steps {
+		if p.Steps[i].Verb == Drain {
+			p.Steps[i].cutOffAfter = s.cutOffAfter()
+		}
+	}
+}
+
+// cutOffAfter returns how long a drain may last even with extended jobs, or 0 for no limit.
+func (s Snapshot) cutOffAfter() time.Duration {
+	if s.Deleting || s.Flowless {
+		return s.DrainTimeout
+	}
+	return s.drainLimit
+}
+
+// allowedDrain returns how long w may drain, unless it still has an extended job later.
+func (s Snapshot) allowedDrain(w Worker) time.Duration {
+	allowed := w.drain.extendedAt + s.DrainTimeout
+	if limit := s.cutOffAfter(); limit > 0 {
+		return min(allowed, limit)
+	}
+	return allowed
+}
+
+func (s Snapshot) overdue(w Worker) bool { return w.DrainingFor >= s.allowedDrain(w) }
+
+// awaitsJob reports whether the worker's drain waits for a job that has extended its timeout.
+func (w Worker) awaitsJob() bool { return w.drain.awaited != nil }
