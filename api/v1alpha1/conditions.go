@@ -82,7 +82,8 @@ const (
 	// one finishes its jobs before it is deleted.
 	ConditionDrained = "Drained"
 	// ConditionDrainCoversJobs is True when the drain timeout is at least the
-	// handler timeout, so that a scale-down or a rollout cuts off no job.
+	// handler timeout, so that a scale-down or a rollout cuts off no job within that
+	// timeout. Its message says if a job that extends its timeout can be cut off.
 	ConditionDrainCoversJobs = "DrainCoversJobs"
 	// ConditionServiceAccountDedicated is False while pods other than workers run as
 	// the pool's ServiceAccount. Ready does not follow.
@@ -546,7 +547,8 @@ const (
 const (
 	// ReasonNothingDraining: no worker is draining.
 	ReasonNothingDraining = "NothingDraining"
-	// ReasonWorkersDraining: workers finish the jobs they run.
+	// ReasonWorkersDraining: workers finish the jobs they run. The message names a job
+	// that is awaited because it extends its timeout.
 	ReasonWorkersDraining = "WorkersDraining"
 	// ReasonDrainTimedOut: a worker did not finish within drain.timeoutSeconds; it
 	// is deleted and its jobs run again elsewhere.
@@ -555,7 +557,8 @@ const (
 
 // Reasons of DrainCoversJobs
 const (
-	// ReasonDrainTimeoutSufficient: a draining worker can finish its longest job.
+	// ReasonDrainTimeoutSufficient: a draining worker can finish a job within the
+	// handler timeout.
 	ReasonDrainTimeoutSufficient = "DrainTimeoutSufficient"
 	// ReasonDrainTimeoutTooShort: drain.timeoutSeconds or the template's grace
 	// period ends a drain before the handler timeout. The message says what to change.

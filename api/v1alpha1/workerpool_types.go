@@ -471,7 +471,10 @@ type DrainSpec struct {
 	// timeoutSeconds is how long a draining worker may take to finish the jobs it
 	// runs. Jobs it has not started go back at once. Absent means the handler's
 	// timeout plus 10 s, at least 120 s, and at most the template's
-	// terminationGracePeriodSeconds minus 30 s if that is set.
+	// terminationGracePeriodSeconds minus 30 s if that is set. If it is absent,
+	// scale-downs and rollouts also wait for a job that extends its timeout: without
+	// limit, or up to that grace period minus 30 s. Evictions and the pool's deletion
+	// do not.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

@@ -26,6 +26,8 @@ type remembered struct {
 	known map[types.UID]string
 	// drainingSince is when this process first saw each pod drain.
 	drainingSince map[types.UID]time.Time
+	// drains are by UID. Concurrent steps change the states, but not the map.
+	drains map[string]*drainState
 	// deletedSince is when this process first saw that the pool is deleted.
 	deletedSince time.Time
 	// cordons are the workers that may be cordoned.

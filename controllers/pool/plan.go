@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -42,6 +41,8 @@ type Step struct {
 	Worker Worker
 	// Why is for people.
 	Why string
+	// cutOffAfter is the limit that Drain announces; 0 for none.
+	cutOffAfter time.Duration
 }
 
 // Plan is what one reconcile does.
@@ -113,6 +114,7 @@ func MakePlan(s Snapshot) Plan {
 		planRollout(s, &p, without(live, chosen), len(back))
 	}
 	planUncordon(&p, live)
+	planDeadlines(s, &p)
 	return p
 }
 
@@ -133,27 +135,6 @@ func planReturn(s Snapshot, p *Plan, live int) []Worker {
 		}
 	}
 	return back
-}
-
-// planLeaving moves on those that were chosen to leave before.
-func planLeaving(s Snapshot, p *Plan, back []Worker) {
-	for _, w := range without(filter(s.Workers, Worker.leaving), back) {
-		switch {
-		case !w.Started:
-			p.add(Delete, w, "it never held a job")
-		case w.Work != nil && (w.Work.Drained || w.Work.Cordoned && w.Work.InFlight == 0):
-			p.add(Delete, w, "it is drained")
-		case !w.finishing() && (w.Work == nil && w.calls.unreachable() || w.DrainingFor >= s.DrainTimeout):
-			// It may have just started a job, which the short grace period of Expire would cut off.
-			p.add(terminate, w, "it cannot be told to drain, so it finishes its jobs while its pod terminates")
-		case w.DrainingFor >= s.DrainTimeout:
-			p.add(Expire, w, fmt.Sprintf("it did not drain within %s", s.DrainTimeout))
-		case s.Flowless && w.Work != nil && w.Work.Draining && w.Work.Running == 0:
-			p.add(Expire, w, "no flow is left to take its results")
-		case w.Work != nil && !w.Work.Draining:
-			p.add(Drain, w, "it has not started to drain")
-		}
-	}
 }
 
 // planUncordon frees the cordoned workers that the plan lets stay; cordonBook says how they come about.

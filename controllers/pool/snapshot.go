@@ -5,6 +5,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // Snapshot is all that a plan depends on.
@@ -37,6 +39,9 @@ type Snapshot struct {
 	DrainTimeout time.Duration
 	// Workers are the pods of the pool, sorted by name.
 	Workers []Worker
+
+	// drainLimit is how long the spec lets a drain wait for extended jobs; 0 for no limit.
+	drainLimit time.Duration
 }
 
 // Worker is one pod as the planner sees it.
@@ -84,6 +89,8 @@ type Worker struct {
 	calls callHistory
 	// reported is what the producers last said of it: only InFlight and Draining.
 	reported Work
+	// drain is empty unless the worker is leaving.
+	drain drainState
 }
 
 // Work is what a worker holds.
@@ -96,6 +103,8 @@ type Work struct {
 	Cordoned bool
 	Draining bool
 	Drained  bool
+
+	extended *protocolv1.ExtendedJob
 }
 
 // live says whether the worker counts.

@@ -48,7 +48,7 @@ func (s Snapshot) tally() tally {
 			}
 		case w.leaving():
 			t.leaving++
-			if w.DrainingFor >= s.DrainTimeout && w.finishing() {
+			if s.overdue(w) && w.finishing() {
 				t.late++
 			}
 		case w.Terminal:
@@ -282,8 +282,10 @@ func drained(s Snapshot, t tally) conditions.Condition {
 	switch {
 	case t.late > 0:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonDrainTimedOut,
-			fmt.Sprintf("%s deleted after a drain of %s", flowstate.Count(t.late, "unfinished worker is", "unfinished workers are"), s.DrainTimeout),
+			fmt.Sprintf("%s deleted after a drain of %s", flowstate.Count(t.late, "unfinished worker is", "unfinished workers are"), max(s.DrainTimeout, s.cutOffAfter())),
 			"raise spec.drain.timeoutSeconds above the longest job"))
+	case slices.ContainsFunc(s.Workers, Worker.awaitsJob):
+		return s.awaitingJobs()
 	case t.leaving > 0:
 		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, flowstate.Count(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
 	}
