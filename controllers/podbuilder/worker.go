@@ -57,8 +57,10 @@ func (b Builder) WorkerPod(pool *v1alpha1.WorkerPool, name string) (*corev1.Pod,
 	pod.Annotations[v1alpha1.AnnotationLease] = v1alpha1.LeaseRequired
 	pod.Annotations[v1alpha1.AnnotationFlows] = strings.Join(slices.Sorted(slices.Values(pool.Spec.Flows)), separator)
 
-	// By the label that a draining worker loses: room that is given up soon is no room taken. Those of an older revision leave too.
-	b.spread(&pod.Spec, map[string]string{v1alpha1.LabelPoolUID: string(pool.UID)}, v1alpha1.LabelRevision)
+	if !b.NoWorkerSpread {
+		// By the label that a draining worker loses: room that is given up soon is no room taken. Those of an older revision leave too.
+		b.spread(&pod.Spec, map[string]string{v1alpha1.LabelPoolUID: string(pool.UID)}, v1alpha1.LabelRevision)
+	}
 	b.addPullSecrets(&pod.Spec)
 	rt.omitSeccomp = forbidsSeccomp(pod.Annotations)
 	rt.user = runtimeUser(&pod.Spec)

@@ -121,7 +121,7 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 		return r.dismiss(ctx, pool, step, known, out)
 	case Drain:
 		out.lookAgain()
-		if !w.Draining {
+		if !w.Draining || w.displaced && !w.drainsForNode {
 			if err := r.mark(ctx, w, step.Why, known); err != nil {
 				return err
 			}

@@ -57,6 +57,8 @@ type observation struct {
 	unable flowstate.Problem
 	// certificateTrouble is what a person has to look at before the certificate ends.
 	certificateTrouble string
+	// nodeTrouble is set if Karpenter removes nodes that the operator cannot watch.
+	nodeTrouble string
 	// dedicated is the condition ServiceAccountDedicated; it has no type if it is not known.
 	dedicated conditions.Condition
 	// accountMissing is set if the ServiceAccount of a live worker does not exist.
@@ -109,6 +111,9 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	if err := r.observePause(ctx, o); err != nil {
+		return nil, err
+	}
+	if err := r.observeNodes(ctx, o); err != nil {
 		return nil, err
 	}
 	o.observeHung()

@@ -3,6 +3,8 @@ package pool
 import (
 	"fmt"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/disruption"
 )
 
 // planLeaving moves on those that were chosen to leave before.
@@ -20,6 +22,8 @@ func planLeaving(s Snapshot, p *Plan, back []Worker) {
 			p.add(Expire, w, fmt.Sprintf("it did not drain within %s", s.allowedDrain(w).Round(time.Second)))
 		case s.Flowless && w.Work != nil && w.Work.Draining && w.Work.Running == 0:
 			p.add(Expire, w, "no flow is left to take its results")
+		case w.displaced && !w.drainsForNode:
+			p.add(Drain, w, disruption.DrainReason)
 		case w.Work != nil && !w.Work.Draining:
 			p.add(Drain, w, "it has not started to drain")
 		case w.Work != nil && w.drain.noticeDue:
@@ -58,3 +62,24 @@ func (s Snapshot) overdue(w Worker) bool { return w.DrainingFor >= s.allowedDrai
 
 // awaitsJob reports whether the worker's drain waits for a job that has extended its timeout.
 func (w Worker) awaitsJob() bool { return w.drain.awaited != nil }
+
+// planDisplaced dismisses the workers whose node is being removed, and returns the others. Karpenter
+// evicts no pod that has do-not-disrupt, even from a spot node that is about to stop.
+func planDisplaced(p *Plan, live []Worker) []Worker {
+	displaced := filter(live, func(w Worker) bool { return w.displaced })
+	for _, w := range displaced {
+		p.dismiss(w, disruption.DrainReason)
+	}
+	return without(live, displaced)
+}
+
+// mayReturn reports whether a draining worker can be taken back.
+func (s Snapshot) mayReturn(w Worker) bool {
+	return w.leaving() && w.Work != nil && !s.unwanted(w) && !w.AskedFor && !w.displaced
+}
+
+// needlessReplacements counts the unready workers that replace one whose node stays after all.
+func (s Snapshot) needlessReplacements() int {
+	return min(count(s.Workers, func(w Worker) bool { return w.drainsForNode && s.mayReturn(w) }),
+		count(s.Workers, func(w Worker) bool { return w.live() && !w.Ready }))
+}

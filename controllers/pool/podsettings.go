@@ -17,6 +17,7 @@ func (r *Reconciler) builder() podbuilder.Builder {
 // newWorker builds the pod of a new worker of pool.
 func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool) (_ *corev1.Pod, err error) {
 	builder := r.builder()
+	builder.NoWorkerSpread = !r.Nodes.SpreadsWorkers(r.Clock.Now())
 	if builder.NeedsAccount(&pool.Spec.Template) {
 		if builder.AccountPullSecrets, err = children.PullSecretsOf(ctx, r.Live, pool.Namespace, pool.ServiceAccount()); err != nil {
 			return nil, err

@@ -40,7 +40,11 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		return err
 	}
 	bundle := builder.WithPredicates(predicate.NewPredicateFuncs(func(o client.Object) bool { return o.GetName() == runtimeconfig.CAConfigMapName }))
-	err := ctrl.NewControllerManagedBy(mgr).
+	pools := ctrl.NewControllerManagedBy(mgr)
+	if r.Nodes.Watched() {
+		pools = pools.Watches(&corev1.Node{}, handler.EnqueueRequestsFromMapFunc(r.poolsOnNode), builder.WithPredicates(disruptionChanged))
+	}
+	err := pools.
 		Named("workerpool").
 		For(&v1alpha1.WorkerPool{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
 		Owns(&corev1.Pod{}).
@@ -92,6 +96,11 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 	}); err != nil {
 		return fmt.Errorf("indexing pods by their ServiceAccount: %w", err)
 	}
+	if err := indexer.IndexField(ctx, &corev1.Pod{}, indexNode, func(o client.Object) []string {
+		return []string{o.(*corev1.Pod).Spec.NodeName}
+	}); err != nil {
+		return fmt.Errorf("indexing pods by their node: %w", err)
+	}
 	if err := indexer.IndexField(ctx, &v1alpha1.WorkerPool{}, IndexFlow, func(o client.Object) []string {
 		pool, ok := o.(*v1alpha1.WorkerPool)
 		if !ok {
@@ -111,6 +120,9 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 	}
 	return nil
 }
+
+// indexNode indexes pods by their node.
+const indexNode = "spec.nodeName"
 
 // indexPool indexes ConfigMaps and ControllerRevisions by their pool's label. The cache would
 // answer a label selector by scanning the namespace.

@@ -44,6 +44,7 @@ type worker struct {
 	running            int32
 	cordoned, draining bool
 	idle               time.Duration
+	notice             *protocolv1.StartDrainRequest
 }
 
 func (w *worker) describe() *protocolv1.WorkerStatus {
@@ -76,6 +77,7 @@ func (w *worker) StartDrain(_ context.Context, r *protocolv1.StartDrainRequest) 
 		return nil, status.Error(codes.FailedPrecondition, "another pod")
 	}
 	w.draining = true
+	w.notice = r
 	return w.describe(), nil
 }
 
@@ -84,6 +86,13 @@ func (w *worker) Uncordon(context.Context, *protocolv1.UncordonRequest) (*protoc
 	defer w.mu.Unlock()
 	w.cordoned, w.draining = false, false
 	return w.describe(), nil
+}
+
+// lastNotice returns the last request to drain, or nil.
+func (w *worker) lastNotice() *protocolv1.StartDrainRequest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.notice
 }
 
 func (w *worker) run(jobs int32) {

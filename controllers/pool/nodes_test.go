@@ -1,0 +1,70 @@
+package pool
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/disruption"
+)
+
+func (b *workerBuilder) displaced() *workerBuilder { b.w.displaced = true; return b }
+func (b *workerBuilder) drainsForNode() *workerBuilder {
+	b.w.drainsForNode = true
+	return b.marked(time.Second).draining(1)
+}
+
+func TestPlanForNodesThatAreRemoved(t *testing.T) {
+	for name, tc := range map[string]struct {
+		snapshot Snapshot
+		create   int
+		want     []string
+	}{
+		"busy and idle":        {snapshotOf(2, make1("a").busy(1).displaced(), make1("b").displaced()), 2, []string{"Drain a", "Release b"}},
+		"in a scale-down":      {snapshotOf(1, make1("a").busy(1).displaced(), make1("b")), 0, []string{"Drain a"}},
+		"draining before":      {snapshotOf(0, make1("a").marked(1).draining(1).displaced()), 0, []string{"Drain a"}},
+		"not taken back":       {snapshotOf(1, make1("a").drainsForNode().displaced()), 1, nil},
+		"the taint is removed": {snapshotOf(1, make1("a").drainsForNode(), make1("b").pending()), 0, []string{"Undrain a", "Delete b"}},
+		"it is removed late":   {snapshotOf(1, make1("a").drainsForNode(), make1("b")), 0, nil},
+	} {
+		plan := MakePlan(tc.snapshot)
+		if diff := cmp.Diff(tc.want, steps(plan)); diff != "" || plan.Create != tc.create {
+			t.Errorf("%s: creates %d, want %d; steps (-want +got):\n%s", name, plan.Create, tc.create, diff)
+		}
+	}
+}
+
+func TestKarpenterWithoutRightsOnNodes(t *testing.T) {
+	mapper := meta.NewDefaultRESTMapper(nil)
+	mapper.Add(schema.GroupVersionKind{Group: "karpenter.sh", Version: "v1", Kind: "NodePool"}, meta.RESTScopeRoot)
+	deny := interceptor.Funcs{Create: func(context.Context, client.WithWatch, client.Object, ...client.CreateOption) error { return nil }}
+	nodes, err := disruption.Inspect(t.Context(), fake.NewClientBuilder().WithRESTMapper(mapper).WithInterceptorFuncs(deny).Build())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ := siteWithSidecars(t, 1)
+	s.r.Nodes = nodes
+	s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Runtime.UpdatePolicy = v1alpha1.UpdateRolling })
+	s.scaleTo(2)
+	s.settle("packers")
+	s.reconcile("packers")
+	constraints := map[string]int{}
+	for _, pod := range s.pods() {
+		constraints[pod.Name] = len(pod.Spec.TopologySpreadConstraints)
+	}
+	if diff := cmp.Diff(map[string]int{"packers-01": 2, "packers-02": 0}, constraints); diff != "" {
+		t.Errorf("spread constraints (-want +got):\n%s", diff)
+	}
+	if c := meta.FindStatusCondition(s.get("packers").Status.Conditions, v1alpha1.ConditionProgressing); !strings.Contains(c.Message, "watch nodes") {
+		t.Errorf("Progressing does not name the missing right: %q", c.Message)
+	}
+}
