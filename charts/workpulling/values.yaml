@@ -98,6 +98,9 @@ maxConcurrentRollouts: 0
 # Tell the Cluster Autoscaler, by its annotation on workers, which of them it may move.
 safeToEvict: true
 
+# Whether new workers are spread over nodes and zones: Always, Never, or Auto, which means unless Karpenter is installed.
+workerSpread: Auto
+
 # The process through which autoscalers read how many jobs wait. docs/autoscaling.md says which way is for whom.
 scaler:
   enabled: false

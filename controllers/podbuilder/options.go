@@ -32,6 +32,8 @@ type Builder struct {
 	AccountPullSecrets []corev1.LocalObjectReference
 	// Volume describes the volume of a Local queue.
 	Volume Volume
+	// NoWorkerSpread omits the workers' default spread constraints. It changes no revision.
+	NoWorkerSpread bool
 }
 
 // DefaultResources returns the runtime's resources where neither the operator nor the object sets

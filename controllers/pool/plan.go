@@ -95,7 +95,7 @@ func MakePlan(s Snapshot) Plan {
 			p.add(Relabel, w, "it has lost a label")
 		}
 	}
-	live := planHung(s, &p)
+	live := planDisplaced(&p, planHung(s, &p))
 	back := planReturn(s, &p, len(live))
 	planLeaving(s, &p, back)
 
@@ -120,7 +120,7 @@ func MakePlan(s Snapshot) Plan {
 
 // planReturn takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.
 func planReturn(s Snapshot, p *Plan, live int) []Worker {
-	missing := s.desired() - live
+	missing := s.desired() - live + s.needlessReplacements()
 	if s.rolling() && !s.held() {
 		missing += min(s.MaxSurge, s.tally().outdated) // after an undo, they are what the rollout would make
 	}
@@ -129,7 +129,7 @@ func planReturn(s Snapshot, p *Plan, live int) []Worker {
 	}
 	var back []Worker
 	for _, w := range s.Workers {
-		if len(back) < missing && w.leaving() && w.Work != nil && !s.unwanted(w) && !w.AskedFor {
+		if len(back) < missing && s.mayReturn(w) {
 			back = append(back, w)
 			p.add(Undrain, w, "more workers are wanted again")
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
 	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/disruption"
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/metrics"
@@ -101,6 +102,8 @@ type Reconciler struct {
 	MaxRollouts int
 	// SafeToEvict says that node autoscalers are told which workers are idle.
 	SafeToEvict bool
+	// Nodes describes the cluster's nodes. It may be nil.
+	Nodes *disruption.Cluster
 	// StatusDelay is how long a status that only shows workers on their way may wait for the next one.
 	StatusDelay time.Duration
 	// NewName makes the name of a new worker.

@@ -91,6 +91,8 @@ type Worker struct {
 	reported Work
 	// drain is empty unless the worker is leaving.
 	drain drainState
+	// displaced says that its node is being removed, drainsForNode that it was marked for that.
+	displaced, drainsForNode bool
 }
 
 // Work is what a worker holds.

@@ -264,7 +264,7 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 
 // note is what a person may want to do about a pool at rest. Empty means nothing.
 func (o *observation) note(t tally) string {
-	notes := []string{runtimeLag(t), o.certificateTrouble, o.contradiction()}
+	notes := []string{runtimeLag(t), o.certificateTrouble, o.nodeTrouble, o.contradiction()}
 	return strings.Join(slices.DeleteFunc(notes, func(text string) bool { return text == "" }), "; ")
 }
 

@@ -40,3 +40,11 @@ func TestNodeAutoscalersNeedNotBeTold(t *testing.T) {
 		t.Errorf("flags %v", got)
 	}
 }
+
+func TestTheSpreadOfWorkersCanBeChosen(t *testing.T) {
+	for value, want := range map[string][]string{"Auto": nil, "Never": {"--worker-spread=Never"}} {
+		if got := flagsOf(t, "--worker-spread", map[string]any{"workerSpread": value}); !slices.Equal(got, want) {
+			t.Errorf("%s: flags %v", value, got)
+		}
+	}
+}

@@ -99,6 +99,9 @@ spec:
             {{- if not .Values.safeToEvict }}
             - --safe-to-evict=false
             {{- end }}
+            {{- if ne (default "Auto" .Values.workerSpread) "Auto" }}
+            - --worker-spread={{ .Values.workerSpread }}
+            {{- end }}
             - --zap-log-level={{ .Values.log.level }}
             - --zap-encoder={{ .Values.log.format }}
             {{- with .Values.extraArgs }}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/disruption"
 	"github.com/workpulling/workpulling/internal/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
@@ -39,6 +40,7 @@ func cacheOptions(namespaces []string, confined bool) (cache.Options, error) {
 			&corev1.Pod{}:                   {Label: labels.NewSelector().Add(*withRole), Transform: slim},
 			&corev1.PersistentVolumeClaim{}: {Label: labels.NewSelector().Add(*withRole)},
 			&corev1.Secret{}:                {Field: fields.OneTermEqualSelector("metadata.name", runtimeconfig.TLSSecretName)},
+			&corev1.Node{}:                  {Transform: disruption.SlimNode},
 			&corev1.ConfigMap{}:             ours,
 			&corev1.Service{}:               ours,
 			&corev1.ServiceAccount{}:        {},

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"errors"
 	"flag"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
 	"github.com/workpulling/workpulling/internal/certs"
+	"github.com/workpulling/workpulling/internal/disruption"
 )
 
 // Flags are all flags of the operator's command. Parsing them changes the options and the settings of the log; what those hold before is
@@ -58,6 +60,14 @@ func Flags(options *Options, logging *zap.Options) *flag.FlagSet {
 		"how many pools, of all namespaces, may replace their workers at a time; the others wait for their turn. 0 means no limit")
 	flags.BoolVar(&options.SafeToEvict, "safe-to-evict", options.SafeToEvict,
 		"tell the Cluster Autoscaler and Karpenter, by annotations, not to evict busy workers and Memory producers")
+	flags.Func("worker-spread", "`when` new workers are spread over nodes and zones: Always, Never, or by default Auto, "+
+		"which means unless Karpenter is installed", func(when string) error {
+		if when != disruption.SpreadAuto && when != disruption.SpreadAlways && when != disruption.SpreadNever {
+			return errors.New("must be Auto, Always or Never")
+		}
+		options.WorkerSpread = when
+		return nil
+	})
 	flags.DurationVar(&options.StatusInterval, "status-interval", options.StatusInterval,
 		"least time between two status writes of a flow of which only numbers changed; the status of a pool that scales waits up to a fifth of it")
 	flags.BoolVar(&options.NetworkPolicies, "network-policies", options.NetworkPolicies,

@@ -42,6 +42,7 @@ func TestFlags(t *testing.T) {
 			o.RuntimeResources = &corev1.ResourceRequirements{Limits: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1")}}
 		}},
 		"a limit of rollouts":         {[]string{"--max-concurrent-rollouts=2"}, func(o *Options) { o.MaxConcurrentRollouts = 2 }},
+		"no spread":                   {[]string{"--worker-spread=Never"}, func(o *Options) { o.WorkerSpread = "Never" }},
 		"no word to node autoscalers": {[]string{"--safe-to-evict=false"}, func(o *Options) { o.SafeToEvict = false }},
 		"an issuer": {[]string{"--certificate-issuer=ClusterIssuer/corporate"}, func(o *Options) {
 			o.CertificateIssuer = certs.IssuerRef{Group: "cert-manager.io", Kind: "ClusterIssuer", Name: "corporate"}

@@ -35,6 +35,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/disruption"
 	"github.com/workpulling/workpulling/internal/flowstats"
 	"github.com/workpulling/workpulling/internal/metrics"
 	"github.com/workpulling/workpulling/internal/workercontrol"
@@ -217,6 +218,14 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 	if err != nil {
 		return err
 	}
+	nodes, err := disruption.Inspect(ctx, direct)
+	if err != nil {
+		return err
+	}
+	nodes.Spread = options.WorkerSpread
+	if !nodes.Watched() {
+		o.manager.GetLogger().Info("Not watching nodes", "cause", disruption.Unwatched)
+	}
 	if parts.Control == nil {
 		parts.Control = func(i *certs.Issuer) pool.Control { return workercontrol.New(i.Authority, i.Roots) }
 	}
@@ -254,7 +263,7 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 		Control: parts.Control(issuer), Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
 		BackOff: flowcontrol.NewBackOff(createBackOff, createBackOffMax), Image: options.RuntimeImage, Network: options.network(),
 		MaxRollouts: options.MaxConcurrentRollouts, SafeToEvict: options.SafeToEvict, Pods: pods, StatusDelay: options.StatusInterval / 5,
-		NewName: func(pool string) string { return pool + "-" + rand.String(5) },
+		NewName: func(pool string) string { return pool + "-" + rand.String(5) }, Nodes: nodes,
 	}
 	if err := pools.SetupWithManager(ctx, manager, control, o.flows(o.Registry.OnPublish), o.flows(o.Registry.OnDemand)); err != nil {
 		return err

@@ -75,6 +75,8 @@ type Options struct {
 	MaxConcurrentRollouts int
 	// SafeToEvict tells node autoscalers by an annotation which pods they may evict (on).
 	SafeToEvict bool
+	// WorkerSpread says whether workers get default spread constraints; empty means Auto.
+	WorkerSpread string
 	// StatusInterval is the least time between two status writes of a flow of which only numbers changed (10 s).
 	StatusInterval time.Duration
 }

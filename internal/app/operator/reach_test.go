@@ -17,6 +17,7 @@ import (
 	"github.com/go-logr/logr/funcr"
 	"github.com/prometheus/client_golang/prometheus"
 	appsv1 "k8s.io/api/apps/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -59,6 +60,8 @@ func (s *slowServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		answer = groups
+	case "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews":
+		answer = authorizationv1.SelfSubjectAccessReview{}
 	case "/api/v1/nodes":
 		answer = metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{APIVersion: "meta.k8s.io/v1", Kind: "PartialObjectMetadataList"}}
 	default:
@@ -73,6 +76,7 @@ func (s *slowServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 var servedKinds = []servedGroup{
 	{corev1.SchemeGroupVersion, []string{"Pod", "PersistentVolumeClaim", "Secret", "ConfigMap", "Service", "ServiceAccount", "Node"}},
 	{appsv1.SchemeGroupVersion, []string{"Deployment", "StatefulSet", "ControllerRevision"}},
+	{authorizationv1.SchemeGroupVersion, []string{"SelfSubjectAccessReview"}},
 	{coordinationv1.SchemeGroupVersion, []string{"Lease"}},
 	{networkingv1.SchemeGroupVersion, []string{"NetworkPolicy"}},
 	{policyv1.SchemeGroupVersion, []string{"PodDisruptionBudget"}},
@@ -95,7 +99,7 @@ func discovered(path string) any {
 	for _, served := range servedKinds {
 		list := metav1.APIResourceList{GroupVersion: served.version.String()}
 		for _, kind := range served.kinds {
-			list.APIResources = append(list.APIResources, metav1.APIResource{Name: strings.ToLower(kind) + "s", Kind: kind, Namespaced: kind != "ClusterRoleBinding" && kind != "Node"})
+			list.APIResources = append(list.APIResources, metav1.APIResource{Name: strings.ToLower(kind) + "s", Kind: kind, Namespaced: kind != "ClusterRoleBinding" && kind != "Node" && kind != "SelfSubjectAccessReview"})
 		}
 		switch path {
 		case "/apis/" + served.version.Group:

@@ -2,6 +2,8 @@ package operator
 
 import (
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/workpulling/workpulling/internal/disruption"
 )
 
 // slim is the transform of cached pods: it leaves what the reconcilers read. Most of a pod is its containers, of which the operator has no need
@@ -15,7 +17,7 @@ func slim(object any) (any, error) {
 	pod.Spec = corev1.PodSpec{
 		ServiceAccountName: pod.Spec.ServiceAccountName, NodeName: pod.Spec.NodeName, Volumes: documents(pod.Spec.Volumes),
 		TerminationGracePeriodSeconds: pod.Spec.TerminationGracePeriodSeconds, HostNetwork: pod.Spec.HostNetwork,
-		ImagePullSecrets: pod.Spec.ImagePullSecrets,
+		ImagePullSecrets: pod.Spec.ImagePullSecrets, Tolerations: disruption.Tolerations(pod),
 	}
 	s := &pod.Status
 	pod.Status = corev1.PodStatus{

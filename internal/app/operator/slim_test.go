@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/disruption"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -25,6 +26,7 @@ func whole(t *testing.T) *corev1.Pod {
 	}
 	pod.UID, pod.ResourceVersion, pod.ManagedFields = "uid", "7", []metav1.ManagedFieldsEntry{{Manager: "kubelet"}}
 	pod.Spec.NodeName, pod.Spec.ImagePullSecrets = "node-1", []corev1.LocalObjectReference{{Name: "registry"}}
+	pod.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
 	pod.Status = corev1.PodStatus{
 		Phase: corev1.PodRunning, Reason: "Evicted", Message: "low on memory", PodIP: "10.0.0.7", HostIP: "10.0.0.1",
 		Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
@@ -73,7 +75,7 @@ func TestASlimPodSaysTheSame(t *testing.T) {
 		return []any{
 			podbuilder.ConfigOf(p), podbuilder.FlowLabels(p), p.Spec.ServiceAccountName, p.Spec.NodeName, p.Status.PodIP, p.Spec.TerminationGracePeriodSeconds,
 			podhealth.IsReady(p), podhealth.IsTerminal(p), podhealth.RuntimeStarted(p), silence(p), podhealth.TerminalCause(p), podhealth.Diagnose(unready(p)),
-			podhealth.Diagnose(unpulled(p)),
+			podhealth.Diagnose(unpulled(p)), disruption.Tolerations(p),
 		}
 	}
 	if diff := cmp.Diff(said(pod), said(thin)); diff != "" {
