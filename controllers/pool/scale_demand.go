@@ -126,9 +126,8 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 			t.ready++
 		case w.live():
 			t.starting = append(t.starting, o.now.Add(-w.Age))
-		case !w.Terminal:
-			t.draining[w.UID] = true
 		}
+		t.draining[w.UID] = w.leaving() && !w.drainsForNode
 	}
 	d := r.recordDemand(ctx, o.pool, t)
 	t.planned = d

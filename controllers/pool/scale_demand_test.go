@@ -184,10 +184,11 @@ func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
 		worker *workerBuilder
 		want   int
 	}{
-		"live":    {make1("a"), 1},
-		"marked":  {make1("a").marked(0), 0},
-		"evicted": {make1("a").terminating(), 0},
-		"dead":    {make1("a").terminal(), 1},
+		"live":      {make1("a"), 1},
+		"marked":    {make1("a").marked(0), 0},
+		"evicted":   {make1("a").terminating(), 1},
+		"displaced": {make1("a").drainsForNode(), 1},
+		"dead":      {make1("a").terminal(), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, o := newSite(t), observed(snapshotOf(1, tc.worker))

@@ -116,8 +116,8 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 }
 
 // inFlight counts the jobs of a flow that workers of a pool hold, and the slots that the
-// pool's replicas need for them. A draining worker is no replica: it finishes what it has started,
-// and hands the rest back.
+// pool's replicas need for them. A draining worker is no replica: it finishes what it has
+// started, and hands the rest back. The jobs of an evicted one count, so that it is replaced at once.
 func (w World) inFlight(h heard, pool string) (held, slots int64) {
 	var going int64
 	for _, worker := range h.report.GetWorkers() {
@@ -126,7 +126,7 @@ func (w World) inFlight(h heard, pool string) (held, slots int64) {
 		}
 		n := bounded(int64(worker.InFlight))
 		held += n
-		if worker.Draining || w.Draining[worker.PodUid] {
+		if finishes, known := w.Draining[worker.PodUid]; finishes || !known && worker.Draining {
 			going += min(bounded(int64(worker.Started)), n)
 		}
 	}

@@ -105,6 +105,10 @@ func TestNumbers(t *testing.T) {
 		"a flow that takes nothing in any more is worked off": {
 			newStage().reported("orders", 9, nil, state(runtimeconfig.StateDraining)).pool("packers", 1, orders), poolOf("packers"), Numbers{Backlog: 9, OldestAge: 7, Desired: 9},
 		},
+		"what an evicted worker runs asks for its replacement": {
+			newStage().reported("orders", 0, []*protocolv1.BoundWorker{{Pool: "packers", PodUid: "evicted", InFlight: 1, Started: 1, Draining: true}}).pool("packers", 1, orders),
+			poolOf("packers"), Numbers{InFlight: 1, Desired: 1},
+		},
 		"what draining workers run asks for no other worker": {
 			newStage().reported("orders", 0, append(holding("packers", 2, 1, 1), draining(holding("packers", 2, 3, 1))...)).pool("packers", 1, orders), poolOf("packers"),
 			Numbers{InFlight: 8, Desired: 6}, // 2 run, and 4 will be handed back

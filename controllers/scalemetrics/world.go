@@ -21,7 +21,8 @@ type World struct {
 	Sources []v1alpha1.JobSource
 	// Report returns the newest report of a flow.
 	Report func(types.NamespacedName) (flowstats.Snapshot, bool)
-	// Draining are the UIDs of worker pods that count as draining before a report says so.
+	// Draining overrides the reports, by pod UID. It is true for a worker that drains for a scale-down
+	// or a rollout, and false for an evicted one. A report does not tell the two apart.
 	Draining map[string]bool
 }
 
@@ -34,6 +35,8 @@ type Observer struct {
 	Clock  clock.PassiveClock
 	// Sources says that the cluster has the CRD of JobSources.
 	Sources bool
+	// Draining, unless it is nil, returns World.Draining.
+	Draining func(context.Context) (map[string]bool, error)
 }
 
 // Snapshot returns the numbers of this moment. It fails where the cache does.
@@ -52,5 +55,12 @@ func (o *Observer) Snapshot(ctx context.Context) (Snapshot, error) {
 			return nil, fmt.Errorf("listing the sources: %w", err)
 		}
 	}
-	return World{Now: o.Clock.Now(), Flows: flows.Items, Pools: pools.Items, Sources: sources.Items, Report: o.Report}.Snapshot(), nil
+	world := World{Now: o.Clock.Now(), Flows: flows.Items, Pools: pools.Items, Sources: sources.Items, Report: o.Report}
+	if o.Draining != nil {
+		var err error
+		if world.Draining, err = o.Draining(ctx); err != nil {
+			return nil, fmt.Errorf("listing the draining workers: %w", err)
+		}
+	}
+	return world.Snapshot(), nil
 }

@@ -22,7 +22,7 @@ type stage struct {
 
 func newStage() *stage {
 	s := &stage{reports: map[types.NamespacedName]flowstats.Snapshot{}}
-	s.world = World{Now: noon, Report: func(key types.NamespacedName) (flowstats.Snapshot, bool) {
+	s.world = World{Now: noon, Draining: map[string]bool{"evicted": false}, Report: func(key types.NamespacedName) (flowstats.Snapshot, bool) {
 		report, found := s.reports[key]
 		return report, found
 	}}

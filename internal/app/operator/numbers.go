@@ -3,8 +3,10 @@ package operator
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 	crcache "sigs.k8s.io/controller-runtime/pkg/cache"
@@ -12,12 +14,18 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
+	"github.com/workpulling/workpulling/internal/disruption"
 )
 
 // observeNumbers prepares the numbers that autoscalers go by, and learns of everything that may change them.
 func (o *Operator) observeNumbers(ctx context.Context) error {
 	objects := o.manager.GetCache()
-	o.numbers = &scalemetrics.Observer{Objects: objects, Report: o.Registry.Live, Clock: clock.RealClock{}, Sources: o.sources}
+	o.numbers = &scalemetrics.Observer{Objects: objects, Report: o.Registry.Live, Clock: clock.RealClock{}, Sources: o.sources, Draining: o.draining}
+	if err := objects.IndexField(ctx, &corev1.Pod{}, indexDraining, func(pod client.Object) []string {
+		return []string{strconv.FormatBool(pod.GetDeletionTimestamp() != nil || pod.GetAnnotations()[v1alpha1.AnnotationDraining] != "")}
+	}); err != nil {
+		return fmt.Errorf("indexing the draining workers: %w", err)
+	}
 	o.Registry.OnReport(o.changes.Set)
 	handler := cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(any) { o.changes.Set() },
@@ -38,6 +46,19 @@ func (o *Operator) observeNumbers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// indexDraining indexes pods by whether they drain or terminate.
+const indexDraining = "draining"
+
+func (o *Operator) draining(ctx context.Context) (map[string]bool, error) {
+	var pods corev1.PodList
+	err := o.manager.GetCache().List(ctx, &pods, client.MatchingFields{indexDraining: "true"}, client.UnsafeDisableDeepCopy)
+	uids := map[string]bool{}
+	for i := range pods.Items {
+		uids[string(pods.Items[i].UID)] = disruption.DrainsVoluntarily(&pods.Items[i])
+	}
+	return uids, err
 }
 
 // scrapeTimeout bounds a look for a scrape, which waits for nothing but a cache.
