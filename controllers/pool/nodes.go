@@ -49,7 +49,7 @@ func (r *Reconciler) observeNodes(ctx context.Context, o *observation) error {
 		err := r.Client.Get(ctx, client.ObjectKey{Name: w.pod.Spec.NodeName}, &node, asTheyAre, client.UnsafeDisableDeepCopy)
 		switch {
 		case err == nil:
-			w.displaced = disruption.Displaced(w.pod, &node, o.pool.Spec.Template.Spec.NodeName != "")
+			w.displaced = disruption.Displaced(w.pod, &node, o.model().Spec.Template.Spec.NodeName != "")
 		case client.IgnoreNotFound(err) == nil:
 			w.displaced = w.drainsForNode // the pod is not scheduled yet, or its node is gone
 		default:

@@ -68,3 +68,11 @@ func TestKarpenterWithoutRightsOnNodes(t *testing.T) {
 		t.Errorf("Progressing does not name the missing right: %q", c.Message)
 	}
 }
+
+func TestAPoolAtZeroReplacesItsEvictedDrainingWorker(t *testing.T) {
+	w := make1("a").marked(time.Hour).terminating()
+	w.w.reported.InFlight = 1
+	if plan := planScale(scaleView{Set: true, Demand: &demandView{Max: 1, Current: 1}, Workers: workersOf(w)}); plan.To != 1 {
+		t.Errorf("got %+v, want one replica", plan)
+	}
+}

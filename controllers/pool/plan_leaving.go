@@ -83,3 +83,6 @@ func (s Snapshot) needlessReplacements() int {
 	return min(count(s.Workers, func(w Worker) bool { return w.drainsForNode && s.mayReturn(w) }),
 		count(s.Workers, func(w Worker) bool { return w.live() && !w.Ready }))
 }
+
+// losesJobs reports whether the worker holds jobs that it may not get to finish.
+func (w Worker) losesJobs() bool { return (w.Terminating || w.displaced) && w.reported.InFlight > 0 }
