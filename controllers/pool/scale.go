@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -118,7 +119,7 @@ func (v scaleView) planMove() scalePlan {
 	switch {
 	case !v.Set:
 		return scalePlan{}
-	case v.Replicas == 0 && (v.Demand == nil || v.Demand.Min == 0):
+	case v.Replicas == 0 && (v.Demand == nil || v.Demand.Min == 0 && (v.Demand.Current == 0 || !slices.ContainsFunc(v.Workers, Worker.losesJobs))):
 		return v.planWake()
 	case len(v.Autoscalers) > 0:
 		return scalePlan{}
