@@ -130,14 +130,16 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 		if known.reach.suspected(w.UID) {
 			return nil // planLeaving goes on once the probes have a result
 		}
-		if step.cutOffAfter > 0 {
+		if w.displaced {
+			target.Notice.Terminating = true // a node does not say when it will stop
+		} else if step.cutOffAfter > 0 {
 			target.Notice.Deadline = new(max(step.cutOffAfter-w.DrainingFor, 0))
 		}
 		if err := r.Control.StartDrain(ctx, target); err != nil {
 			// The request is repeated for as long as the pod is marked, and the drain timeout runs already.
 			logger.Info("Cannot reach a worker to drain it", "error", err.Error())
 		} else if state := known.drains[w.UID]; state != nil {
-			state.announced = new(step.cutOffAfter)
+			state.announced, state.displaced = new(step.cutOffAfter), w.displaced
 		}
 	case Expire:
 		out.say(corev1.EventTypeWarning, v1alpha1.ReasonDrainTimedOut, "Deleting", "Worker %s: %s; its jobs run again elsewhere", w.Name, step.Why)

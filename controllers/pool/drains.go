@@ -21,7 +21,9 @@ type drainState struct {
 	extendedAt time.Duration
 	// announced is the limit that the worker was last told, or nil if it was told nothing.
 	announced *time.Duration
-	// noticeDue says that announced is not the present limit.
+	// displaced says that it was told of the removal of its node instead.
+	displaced bool
+	// noticeDue says that what it was told is out of date.
 	noticeDue bool
 }
 
@@ -50,7 +52,7 @@ func (o *observation) observeDrains() map[string]*drainState {
 		if w.leaving() || w.asked {
 			drains[w.UID] = new(w.drain)
 		}
-		w.drain.noticeDue = w.drain.announced == nil || *w.drain.announced != o.snapshot.cutOffAfter()
+		w.drain.noticeDue = w.drain.announced == nil || *w.drain.announced != o.snapshot.cutOffAfter() || w.drain.displaced != w.displaced
 	}
 	return drains
 }

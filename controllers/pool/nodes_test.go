@@ -76,3 +76,16 @@ func TestAPoolAtZeroReplacesItsEvictedDrainingWorker(t *testing.T) {
 		t.Errorf("got %+v, want one replica", plan)
 	}
 }
+
+func TestADisplacedWorkerIsToldOfAnEndWithoutADeadline(t *testing.T) {
+	s, o := newSite(t), observed(snapshotOf(1, make1("a").drainsForNode().displaced()))
+	log := &noticeLog{Control: s}
+	s.r.Control = log
+	step := Step{Verb: Drain, Worker: o.snapshot.Workers[0], cutOffAfter: time.Hour}
+	if err := s.r.step(t.Context(), o.pool, step, s.r.memory.of(o.pool.UID), &outcome{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := log.notices; len(got) != 1 || !got[0].Terminating || got[0].Deadline != nil {
+		t.Errorf("notices: %+v", got)
+	}
+}

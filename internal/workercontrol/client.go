@@ -36,6 +36,7 @@ type Notice struct {
 	// Deadline is the time until running jobs are cut off, or nil if the operator waits for them.
 	Deadline *time.Duration
 	// Terminating says that the pod is being deleted, and that the kubelet kills it at the deadline.
+	// Without a deadline, it says that the node is being removed, which can be withdrawn.
 	Terminating bool
 }
 

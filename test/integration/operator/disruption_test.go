@@ -46,7 +46,7 @@ var _ = Describe("A disrupted worker", func() {
 	It("drains and is replaced when Karpenter taints its node", func(ctx SpecContext) {
 		taint := `{"spec":{"taints":[{"key":"karpenter.sh/disrupted","effect":"NoSchedule"}]}}`
 		Expect(env.Client.Patch(ctx, host, client.RawPatch(client.Merge.Type(), []byte(taint)))).To(Succeed())
-		Eventually(sidecar.lastNotice).Should(HaveField("Terminating", false))
+		Eventually(sidecar.lastNotice).Should(And(HaveField("Terminating", true), HaveField("DeadlineMilliseconds", BeNil())))
 		Eventually(func() []corev1.Pod { return workers(ctx, pod.Namespace, poolName) }).Should(HaveLen(2))
 	})
 })
