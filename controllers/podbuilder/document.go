@@ -28,6 +28,9 @@ func WorkerDocument(pool *v1alpha1.WorkerPool) runtimeconfig.Worker {
 	if pool.Spec.Handler.Stream != nil || pool.Spec.Handler.Command != nil {
 		doc.Handler, doc.HandlerTimeoutSec = runtimeconfig.HandlerStream, int64(pool.HandlerTimeoutSeconds())
 	}
+	if command := pool.Spec.Handler.Command; command != nil {
+		doc.DrainSignal = command.DrainSignal
+	}
 	for _, flow := range slices.Sorted(slices.Values(pool.Spec.Flows)) {
 		host := runtimeconfig.ProducerHost(flow, pool.Namespace)
 		doc.Flows = append(doc.Flows, runtimeconfig.WorkerFlow{

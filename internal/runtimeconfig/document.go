@@ -125,6 +125,8 @@ type Worker struct {
 	HandlerTimeoutSec int64  `json:"handlerTimeoutSeconds"`
 	// HangPolicy is the pool's spec.handler.hangPolicy. Empty means Restart.
 	HangPolicy string `json:"hangPolicy,omitempty"`
+	// DrainSignal is the pool's spec.handler.command.drainSignal.
+	DrainSignal string `json:"drainSignal,omitempty"`
 	// LeaseRenewSec is how often the sidecar renews the Lease of its pod.
 	LeaseRenewSec int64 `json:"leaseRenewSeconds,omitempty"`
 	// LeaseRenewBoundSec replaces LeaseRenewSec while the worker is bound to all its flows. An

@@ -82,7 +82,7 @@ func (b batch) write() queue.Batch {
 		case !op.end:
 			if j.recounted {
 				w.Attempts = append(w.Attempts, queue.AttemptRecord{
-					JobRef: j.Ref(), Attempts: int(j.Attempts), Uncounted: int(j.Uncounted), LastReason: j.reason,
+					JobRef: j.Ref(), Attempts: int(j.Attempts), Uncounted: int(j.Uncounted), LastReason: j.reason, Started: j.drained,
 				})
 			}
 			j.dirty = false

@@ -53,6 +53,7 @@ func (s *bindingSet) remove(now Now, b *binding, f fate) (unsettled []*job) {
 		b.conn.binding = nil
 		b.conn = nil
 	}
+	b.pod.terminating = b.reported.Terminating
 	s.pods.noteUnbound(now, b.pod)
 	s.received(b, b.current)
 	for b.slots.Len() > 0 {

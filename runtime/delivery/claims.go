@@ -113,7 +113,7 @@ func (r *recovery) countLost(now Now, b *binding, j *job, attempt int) {
 	switch {
 	case !j.Queued():
 		r.drop("claim-moved")
-	case attempt != j.attempt():
+	case attempt != j.attempt(), b.pod.terminating:
 		r.drop("claim-attempt") // counted by what its worker reported, or older than a redrive
 	default:
 		r.jobs.withdraw(j)

@@ -40,6 +40,7 @@ type job struct {
 	recounted   bool // its counters have changed, and that is not durable yet
 	hasHistory  bool // the queue may have attempts of it
 	expired     bool // settling into the dead letters, because it did not start in time
+	drained     bool // a drain has ended one of its tries
 	resend      bool // bound, and its payload must be read for a resend
 	sending     bool // bound, and in memory until the worker has received it
 	dead        bool // settling into the dead letters rather than as confirmed

@@ -17,6 +17,8 @@ type pod struct {
 	superseded []string // boot nonces that are over (B-089)
 	serial     uint64   // of the latest stream on which that incarnation registered
 
+	terminating bool // its latest binding had announced its end
+
 	violations  int
 	violationAt Now
 	deaths      int

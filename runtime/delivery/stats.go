@@ -165,6 +165,8 @@ type ConsumerStatus struct {
 	HandlerTimeout time.Duration
 	// DrainingFor is how long ago the drain began; 0 without one.
 	DrainingFor Now
+	// ExtendedFlow and ExtendedMessageID name the running job whose extended timeout ends last, if any.
+	ExtendedFlow, ExtendedMessageID string
 	// Orphaned counts the slots taken by handlers that an earlier process of the pod began; they are no part of Running and Unsettled.
 	Orphaned int
 	// RestartWanted says that a handler hangs and the other jobs are finished: the host should restart

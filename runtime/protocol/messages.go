@@ -204,6 +204,8 @@ type Slots struct {
 	// ReceivedSeq is the worker sequence up to which all deliveries have arrived. It is set together
 	// with WindowBytes.
 	ReceivedSeq int64
+	// Terminating says that the worker is about to be stopped, so that its loss costs no attempt.
+	Terminating bool
 }
 
 // Request is demand (G-063): the worker accepts worker sequences up to RequestUpTo. It also carries the settled watermark
@@ -253,6 +255,8 @@ type Settlement struct {
 	Reason string
 	// RetryAfter is the handler's wish with Delayed, already clamped by the worker; zero means the flow's back-off.
 	RetryAfter time.Duration
+	// Drained qualifies Delayed: the job had started, and its worker's drain ended it.
+	Drained bool
 	// Interrupted qualifies Nacked: the app gave no complete answer, so the job may have crashed it.
 	Interrupted bool
 	// Duration is how long the handler ran, or 0 if that is unknown.

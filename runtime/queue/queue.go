@@ -64,8 +64,8 @@ type StoreResult struct {
 	Verdict  protocol.StoreVerdict
 }
 
-// AttemptRecord writes the counters of one job: Attempts are counted tries, Uncounted are deliveries that ended before the
-// handler started. Values never decrease; a lower value is ignored, and so is a record of a job that is settled
+// AttemptRecord writes the counters of one job: Attempts are counted tries, Uncounted are deliveries that ended without
+// using one. Values never decrease; a lower value is ignored, and so is a record of a job that is settled
 // or dead-lettered.
 type AttemptRecord struct {
 	JobRef
@@ -73,6 +73,8 @@ type AttemptRecord struct {
 	Uncounted int
 	// LastReason is a short text for people, cut to protocol.MaxReasonBytes. It becomes the reason of a DeadLetterRequest without one.
 	LastReason string
+	// Started removes the expiry of a job that has run without using an attempt.
+	Started bool
 }
 
 // DeadLetterRequest moves a job to the dead letters; repeating it is a no-op, and so is dead-lettering a settled job.

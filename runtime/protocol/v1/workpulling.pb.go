@@ -2109,7 +2109,9 @@ type Slots struct {
 	WindowBytes int64 `protobuf:"varint,14,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
 	// received_seq is the worker sequence up to which all deliveries have arrived. It is set together
 	// with window_bytes.
-	ReceivedSeq   int64 `protobuf:"varint,15,opt,name=received_seq,json=receivedSeq,proto3" json:"received_seq,omitempty"`
+	ReceivedSeq int64 `protobuf:"varint,15,opt,name=received_seq,json=receivedSeq,proto3" json:"received_seq,omitempty"`
+	// terminating says that the worker is about to be stopped, so that its loss costs no attempt.
+	Terminating   bool `protobuf:"varint,20,opt,name=terminating,proto3" json:"terminating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2193,6 +2195,13 @@ func (x *Slots) GetReceivedSeq() int64 {
 	return 0
 }
 
+func (x *Slots) GetTerminating() bool {
+	if x != nil {
+		return x.Terminating
+	}
+	return false
+}
+
 type Settlement struct {
 	state                  protoimpl.MessageState `protogen:"open.v1"`
 	WorkerSeq              int64                  `protobuf:"varint,1,opt,name=worker_seq,json=workerSeq,proto3" json:"worker_seq,omitempty"`
@@ -2202,7 +2211,9 @@ type Settlement struct {
 	Reason                 string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	RetryAfterMilliseconds int64                  `protobuf:"varint,6,opt,name=retry_after_milliseconds,json=retryAfterMilliseconds,proto3" json:"retry_after_milliseconds,omitempty"`
 	// interrupted qualifies a nack: the app gave no complete answer, so the job may have crashed it.
-	Interrupted          bool    `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	Interrupted bool `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	// drained qualifies a delay: the job had started, and its worker's drain ended it.
+	Drained              bool    `protobuf:"varint,20,opt,name=drained,proto3" json:"drained,omitempty"`
 	DurationMilliseconds int64   `protobuf:"varint,8,opt,name=duration_milliseconds,json=durationMilliseconds,proto3" json:"duration_milliseconds,omitempty"`
 	Output               *Output `protobuf:"bytes,9,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields        protoimpl.UnknownFields
@@ -2284,6 +2295,13 @@ func (x *Settlement) GetRetryAfterMilliseconds() int64 {
 func (x *Settlement) GetInterrupted() bool {
 	if x != nil {
 		return x.Interrupted
+	}
+	return false
+}
+
+func (x *Settlement) GetDrained() bool {
+	if x != nil {
+		return x.Drained
 	}
 	return false
 }
@@ -5753,7 +5771,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"startedSeq\x12\x1f\n" +
 	"\vvia_timeout\x18\x06 \x01(\bR\n" +
 	"viaTimeout\x12+\n" +
-	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\xce\x01\n" +
+	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\xf0\x01\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x12\n" +
 	"\x04hung\x18\x02 \x01(\rR\x04hung\x12\x16\n" +
@@ -5761,7 +5779,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x06closed\x18\x04 \x01(\bR\x06closed\x12%\n" +
 	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\x12!\n" +
 	"\fwindow_bytes\x18\x0e \x01(\x03R\vwindowBytes\x12!\n" +
-	"\freceived_seq\x18\x0f \x01(\x03R\vreceivedSeq\"\xf0\x02\n" +
+	"\freceived_seq\x18\x0f \x01(\x03R\vreceivedSeq\x12 \n" +
+	"\vterminating\x18\x14 \x01(\bR\vterminating\"\x8a\x03\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -5772,7 +5791,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\aoutcome\x18\x04 \x01(\x0e2\x17.workpulling.v1.OutcomeR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x128\n" +
 	"\x18retry_after_milliseconds\x18\x06 \x01(\x03R\x16retryAfterMilliseconds\x12 \n" +
-	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x123\n" +
+	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
+	"\adrained\x18\x14 \x01(\bR\adrained\x123\n" +
 	"\x15duration_milliseconds\x18\b \x01(\x03R\x14durationMilliseconds\x12.\n" +
 	"\x06output\x18\t \x01(\v2\x16.workpulling.v1.OutputR\x06output\"S\n" +
 	"\x06Output\x12!\n" +

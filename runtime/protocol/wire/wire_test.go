@@ -28,6 +28,9 @@ var fromWorker = []protocol.FromWorker{
 		{StoreSeq: 11, MessageID: "job-3", Attempt: 1, Ticket: protocol.Ticket{4}, State: protocol.ClaimLost},
 	}},
 	protocol.Request{BindingRef: ref, ConfirmedSeq: 3, RequestUpTo: 53, StartedSeq: 4, ViaTimeout: true, Slots: protocol.Slots{Total: 4}},
+	protocol.Ack{BindingRef: ref, Slots: protocol.Slots{Terminating: true}, Settlements: []protocol.Settlement{
+		{WorkerSeq: 1, MessageID: "a", Attempt: 1, Outcome: protocol.Delayed, Drained: true},
+	}},
 	protocol.Ack{BindingRef: ref, StartedSeq: 9, Settlements: []protocol.Settlement{
 		{WorkerSeq: 4, MessageID: "job-1", Attempt: 1, Outcome: protocol.Confirmed},
 		{WorkerSeq: 6, MessageID: "job-2", Attempt: 2, Outcome: protocol.Delayed, Reason: "busy", RetryAfter: 1500 * time.Millisecond},

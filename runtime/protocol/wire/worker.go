@@ -43,7 +43,7 @@ func encodeSlots(s protocol.Slots) *pb.Slots {
 	}
 	return &pb.Slots{
 		Total: uint32(s.Total), Hung: uint32(s.Hung), Shared: uint32(s.Shared), Closed: s.Closed, RestartWanted: s.RestartWanted,
-		WindowBytes: s.WindowBytes, ReceivedSeq: s.ReceivedSeq,
+		WindowBytes: s.WindowBytes, ReceivedSeq: s.ReceivedSeq, Terminating: s.Terminating,
 	}
 }
 
@@ -51,7 +51,7 @@ func decodeSlots(s *pb.Slots) protocol.Slots {
 	return protocol.Slots{
 		Total: int(s.GetTotal()), Hung: int(s.GetHung()), Shared: int(s.GetShared()),
 		Closed: s.GetClosed(), RestartWanted: s.GetRestartWanted(),
-		WindowBytes: s.GetWindowBytes(), ReceivedSeq: s.GetReceivedSeq(),
+		WindowBytes: s.GetWindowBytes(), ReceivedSeq: s.GetReceivedSeq(), Terminating: s.GetTerminating(),
 	}
 }
 
@@ -79,6 +79,7 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		}
 		size += cost
 		out := appendEmpty(&ack.Settlements)
+		out.Drained = s.Drained
 		out.WorkerSeq, out.MessageId, out.Attempt, out.Outcome = s.WorkerSeq, s.MessageID, int32(s.Attempt), pb.Outcome(s.Outcome)
 		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, milliseconds(s.RetryAfter), s.Interrupted
 		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
@@ -166,7 +167,8 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 	}
 	out := protocol.Settlement{
 		WorkerSeq: s.GetWorkerSeq(), MessageID: s.GetMessageId(), Attempt: int(s.GetAttempt()), Outcome: protocol.Outcome(s.GetOutcome()),
-		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
+		Drained: s.GetDrained(),
+		Reason:  protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
 		Duration: ran, Output: decodeOutput(s.GetOutput()),
 	}
 	return out, out.Validate()

@@ -13,7 +13,7 @@ import (
 type Meta struct {
 	Seq  int64 // store sequence
 	Size int32 // payload bytes
-	// Attempts counts the tries that failed, Uncounted the deliveries that no handler started.
+	// Attempts counts the tries that failed, Uncounted the deliveries that used no attempt.
 	Attempts, Uncounted int32
 	// Reloaded is set if the job was found in the queue, so it may have been dispatched before.
 	Reloaded bool
@@ -21,7 +21,8 @@ type Meta struct {
 	// A job with any of these options is never in a Packed.
 	Priority protocol.Priority
 	Key      protocol.KeyHash
-	// Expires is a wall time in Unix nanoseconds, or 0. It is cleared by the first counted attempt.
+	// Expires is a wall time in Unix nanoseconds, or 0. It is cleared by the first counted attempt,
+	// or by a try that a drain ends.
 	Expires int64
 }
 

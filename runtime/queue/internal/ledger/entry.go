@@ -177,6 +177,11 @@ func (e *Entry) attempt(r queue.AttemptRecord) bool {
 	}
 	e.Attempts, e.Uncounted = max(e.Attempts, r.Attempts), max(e.Uncounted, r.Uncounted)
 	e.Reason = CutText(r.LastReason)
+	if r.Started {
+		details := e.Details.Value()
+		details.Schedule.Expires = time.Time{}
+		e.Details = e.Details.replace(details)
+	}
 	return true
 }
 
