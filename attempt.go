@@ -36,13 +36,34 @@ func ReportProgress(ctx context.Context, percent float64, message string) {
 // has no effect once ctx has ended.
 func ExtendTimeout(ctx context.Context, d time.Duration) { endpoint.AttemptOf(ctx).ExtendTimeout(d) }
 
+// Draining returns a channel that is closed once the worker of a handler's ctx drains. From then on
+// it also returns the time at which the drain ends ctx. The handler can finish its job, or save a
+// checkpoint and return RetryAfter(0, nil), which moves the job to another worker at once.
+func Draining(ctx context.Context) (begun <-chan struct{}, deadline time.Time) {
+	drain := endpoint.AttemptOf(ctx).Drain()
+	if drain == nil {
+		return nil, time.Time{}
+	}
+	notice, changed := drain.Notice()
+	if !notice.Draining {
+		return changed, time.Time{}
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed, notice.Deadline
+}
+
 // SaveCheckpoint stores up to 64 KiB that the job's next attempt receives as Delivery.Checkpoint, and
 // returns when they are durable. Empty data removes the checkpoint. After ErrFenced the handler should
 // stop. It may go on after the other errors: ErrUnavailable (no producer has answered for 30 s, or
 // ErrQueueFull), ErrInvalid (too large) and ErrUnsupported (the producer or queue stores none).
-// After DrainTimeout the worker has stopped, which is ErrUnavailable too.
+// It works for 5 s after DrainTimeout has ended ctx. Then the worker stops, which is ErrUnavailable too.
 func SaveCheckpoint(ctx context.Context, data []byte) error {
-	err := endpoint.AttemptOf(ctx).SaveCheckpoint(ctx, data)
+	wait := ctx
+	if drain := endpoint.AttemptOf(ctx).Drain(); drain != nil && drain.Expired() {
+		wait = context.WithoutCancel(ctx) // the worker's stop ends the wait
+	}
+	err := endpoint.AttemptOf(ctx).SaveCheckpoint(wait, data)
 	refused, ok := errors.AsType[*endpoint.RefusedError](err)
 	switch {
 	case errors.Is(err, endpoint.ErrAbandoned):

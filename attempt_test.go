@@ -55,6 +55,7 @@ func TestACheckpointAfterTheDrainNamesTheStop(t *testing.T) {
 		var ended, detached error
 		w, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {
 			<-ctx.Done()
+			<-time.After(6 * time.Second)
 			ended = workpulling.SaveCheckpoint(ctx, nil)
 			<-time.After(time.Second)
 			detached = workpulling.SaveCheckpoint(context.WithoutCancel(ctx), nil)

@@ -169,14 +169,21 @@ func TestADrainedWorkerLeavesAtOnceAndItsNameCanBeReused(t *testing.T) {
 func TestJobsOfALostWorkerMoveAfterTheDeadline(t *testing.T) {
 	for _, heartbeat := range []time.Duration{0, 1} {
 		inBubble(t, heartbeat.String(), func(t *testing.T) {
-			p, _ := runProducer(t, workpulling.ProducerOptions{Heartbeat: heartbeat})
-			w, stop := newWorker(t, workFor(time.Hour), workpulling.WorkerOptions{Flows: flowsOf(p), DrainTimeout: 1})
+			p, _ := runProducer(t, workpulling.ProducerOptions{Heartbeat: heartbeat, MaxAttempts: 1})
+			w, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {
+				<-ctx.Done()
+				<-time.After(5*time.Second + time.Millisecond) // until the worker has disconnected
+				return nil
+			}, workpulling.WorkerOptions{Flows: flowsOf(p), DrainTimeout: 1})
 			receipt := startJob(t, p, w)
 			wantError(t, stop(), workpulling.ErrNotDrained)
 			began := time.Now()
 			newWorker(t, succeed, workpulling.WorkerOptions{Flows: flowsOf(p)})
 			awaitConfirmed(t, p, receipt)
-			wantElapsed(t, began, 10*time.Second)
+			// The deadline counts from the last heartbeat.
+			if took := time.Since(began).Round(time.Second); took < 8*time.Second || took > 10*time.Second {
+				t.Errorf("the job moved after %v", took)
+			}
 		})
 	}
 }

@@ -15,7 +15,9 @@ import (
 
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel/trace"
+	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -114,6 +116,7 @@ type Worker struct {
 	handler     Handler
 	endpoint    *endpoint.Worker
 	life        *lifecycle
+	drain       *drainnotice.Tracker
 	ended       atomic.Bool
 	names       []*nameCheck
 	connections []*connection
@@ -152,10 +155,12 @@ func NewWorker(handler Handler, options WorkerOptions) (*Worker, error) {
 		options.Logger.Info("Window keeps the worker below its Concurrency; raise Window or add workers",
 			"concurrency", options.Concurrency, "maxHandlers", held)
 	}
+	w.drain = drainnotice.NewTracker(clock.RealClock{})
 	w.endpoint = endpoint.NewWorker(endpoint.WorkerOptions{
 		Config:      config,
 		Incarnation: protocol.Incarnation{PodUID: options.Identity.Name, BootNonce: w.bootNonce},
 		Flows:       sources,
+		Drain:       w.drain,
 		Log:         options.Logger,
 
 		TracerProvider: options.TracerProvider,
@@ -238,7 +243,7 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 
 // Run pulls jobs until ctx ends. Then it asks for no more, gives back what has not begun, and lets running handlers finish for up to
 // DrainTimeout; after that their contexts end too, it waits for them to return, and returns ErrNotDrained.
-// A second Run returns an error.
+// Their jobs run again without using an attempt. A second Run returns an error.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.life.start(); err != nil {
 		return err
@@ -253,6 +258,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		_ = w.endpoint.Run(lifetime) // it returns nil
 	}()
 	<-ctx.Done()
+	w.drain.StopIn(w.options.DrainTimeout)
 	w.endpoint.StartDrain()
 	close(w.observer.draining)
 	timer := time.NewTimer(w.options.DrainTimeout)
@@ -263,6 +269,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	case <-timer.C:
 		status := w.endpoint.Status()
 		err = fmt.Errorf("%w: %d running, %d unsettled", ErrNotDrained, status.Running, status.Unsettled)
+		if status.Running > status.Hung {
+			w.cutOff()
+		}
 	}
 	stop()
 	<-ended
@@ -273,6 +282,19 @@ func (w *Worker) Run(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// cutOffGrace is how long handlers can still save checkpoints after DrainTimeout. Together with the
+// default of that, it fits a pod's default grace period.
+const cutOffGrace = 5 * time.Second
+
+// cutOff ends the handlers' contexts, and stays connected so that their jobs move at once.
+func (w *Worker) cutOff() {
+	w.endpoint.InterruptHandlers()
+	select {
+	case <-w.endpoint.Drained():
+	case <-time.After(cutOffGrace):
+	}
 }
 
 // WorkerStats is what a worker has on its hands and has done, of all flows together.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -21,6 +22,7 @@ type attempt struct {
 	ended chan struct{}
 	// retryAfter is nil unless the command has asked for a later try.
 	retryAfter atomic.Pointer[time.Duration]
+	drain      drainState
 
 	// mu admits one checkpoint at a time, so that each reply belongs to the one that is waiting.
 	mu         sync.Mutex
@@ -32,6 +34,7 @@ func newAttempt(d *appv1.Delivery, send func(*appv1.AppFrame), stop context.Canc
 	return &attempt{
 		id: d.GetId(), send: send, stop: stop, ended: make(chan struct{}),
 		checkpoint: d.GetCheckpoint(), replies: make(chan *appv1.CheckpointReply, 1),
+		drain: drainState{signals: make(chan syscall.Signal, 1)},
 	}
 }
 
@@ -55,6 +58,7 @@ func (a *attempt) saveCheckpoint(data []byte) error {
 		}
 	}
 	a.checkpoint = data
+	a.drain.checkpointSaved()
 	return nil
 }
 

@@ -62,7 +62,7 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 	stderr := &errorLog{emit: func(line []byte) { l.log.Printf("%s %s", prefix, line) }}
 	state, err := process{
 		argv: l.Argv, environ: environ, stdin: stdin, stdout: stdout, stderr: stderr,
-		grace: stopGrace(d), track: l.Track, logf: logf,
+		grace: stopGrace(d), track: l.Track, logf: logf, signals: a.drain.signals, shutdown: l.shutdown,
 	}.run(ctx)
 	stderr.flush()
 
@@ -81,6 +81,10 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 	case ctx.Err() != nil:
 		// The exit code of a stopped command says nothing about the job, so it never rejects.
 		reason = fmt.Sprintf("%v, and %s", context.Cause(ctx), describeExit(state))
+	case state.ExitCode() == exitReject && isClosed(l.shutdown):
+		reason = "the worker stopped, and " + describeExit(state)
+	case state.ExitCode() != exitReject && retryAfter == nil && a.drain.handedBack(state):
+		outcome.Result, reason = appv1.Result_RESULT_DELAY, describeExit(state)+" after the drain signal"
 	default:
 		reason = describeExit(state)
 		if state.ExitCode() == exitReject {

@@ -29,16 +29,21 @@ const (
 	verbRetry    = "retry-after"
 	verbSave     = "save-checkpoint"
 	verbLoad     = "load-checkpoint"
+	verbDraining = "draining"
 )
 
 // exitRetry is EX_TEMPFAIL of sysexits.h, and the helper's exit code after verbRetry. With 0, a
 // script that ends with the request would confirm a job that it has not done.
 const exitRetry = 75
 
+// exitNotDraining is the helper's exit code after verbDraining outside a drain.
+const exitNotDraining = 3
+
 var errUsage = errors.New(`expected one of:
   progress PERCENT [MESSAGE]   report progress, from 0 to 100
   extend DURATION              allow at least that long from now, such as 90 or 5m
   retry-after DURATION         turn a failure into a later try; exits with 75
+  draining                     exit with 0 during a drain, and print the seconds left if known
   save-checkpoint              store standard input for later attempts
   load-checkpoint              print the latest checkpoint, if there is one`)
 
@@ -52,8 +57,9 @@ type helperRequest struct {
 }
 
 type helperResponse struct {
-	Error      string
-	Checkpoint []byte
+	Error       string
+	NotDraining bool
+	Output      []byte
 }
 
 // Helper lets a command report on its job. It returns the exit code: 2 for wrong arguments, 1 for
@@ -63,6 +69,9 @@ func Helper(args []string) int {
 	code := 2
 	if err == nil {
 		code, err = 1, callLauncher(request)
+	}
+	if errors.Is(err, errNotDraining) {
+		return exitNotDraining
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", HelperName, err)
@@ -103,7 +112,7 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		if len(request.Checkpoint) > protocol.MaxCheckpointBytes {
 			return request, fmt.Errorf("a checkpoint can have at most %d bytes", protocol.MaxCheckpointBytes)
 		}
-	case request.Verb != verbLoad || len(args) > 0:
+	case request.Verb != verbLoad && request.Verb != verbDraining || len(args) > 0:
 		return request, errUsage
 	}
 	return request, nil
@@ -134,9 +143,12 @@ func callLauncher(request helperRequest) error {
 	if err := json.NewDecoder(conn).Decode(&response); err != nil {
 		return fmt.Errorf("reading the launcher's response: %w", err)
 	}
+	if response.NotDraining {
+		return errNotDraining
+	}
 	if response.Error != "" {
 		return errors.New(response.Error)
 	}
-	_, err = os.Stdout.Write(response.Checkpoint)
+	_, err = os.Stdout.Write(response.Output)
 	return err
 }

@@ -98,15 +98,15 @@ func (s *helperServer) serve(conn net.Conn) {
 	var response helperResponse
 	err := json.NewDecoder(io.LimitReader(conn, 2*protocol.MaxCheckpointBytes)).Decode(&request)
 	if err == nil {
-		response.Checkpoint, err = s.apply(request)
+		response.Output, err = s.apply(request)
 	}
 	if err != nil {
-		response.Error = err.Error()
+		response.Error, response.NotDraining = err.Error(), errors.Is(err, errNotDraining)
 	}
 	_ = json.NewEncoder(conn).Encode(response) // fails if the helper was killed
 }
 
-func (s *helperServer) apply(request helperRequest) (checkpoint []byte, err error) {
+func (s *helperServer) apply(request helperRequest) (output []byte, err error) {
 	s.mu.Lock()
 	a := s.attempts[request.Token]
 	s.mu.Unlock()
@@ -122,6 +122,8 @@ func (s *helperServer) apply(request helperRequest) (checkpoint []byte, err erro
 		a.retryAfter.Store(&request.Duration)
 	case verbSave:
 		return nil, a.saveCheckpoint(request.Checkpoint)
+	case verbDraining:
+		return a.drain.secondsLeft()
 	case verbLoad:
 		return a.loadCheckpoint(), nil
 	default:

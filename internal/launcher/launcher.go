@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/internal/proctree"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -44,10 +45,13 @@ type launcher struct {
 	Options
 	log     *log.Logger
 	helpers *helperServer
+	// shutdown is closed when the launcher is told to stop.
+	shutdown <-chan struct{}
 }
 
-// Run takes jobs until ctx ends, and then finishes those that it has. It fails at once if the
-// program is missing, so that a wrong image stops a rollout and costs no job an attempt.
+// Run takes jobs until ctx ends, and then sends SIGTERM to their commands and waits for them. It
+// fails at once if the program is missing, so that a wrong image stops a rollout and costs no job
+// an attempt.
 func Run(ctx context.Context, options Options) error {
 	if len(options.Argv) == 0 {
 		return errors.New("no program is named")
@@ -60,7 +64,7 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	defer helpers.close()
-	l := &launcher{Options: options, log: log.New(options.Log, "", 0), helpers: helpers}
+	l := &launcher{Options: options, log: log.New(options.Log, "", 0), helpers: helpers, shutdown: ctx.Done()}
 	var reported string
 	for ctx.Err() == nil {
 		welcomed, err := l.runStream(ctx)
@@ -83,6 +87,7 @@ type session struct {
 
 	mu       sync.Mutex
 	attempts map[uint64]*attempt
+	notice   *appv1.DrainNotice // the latest, or nil
 }
 
 // send drops the error of a broken stream, because Recv reports it with its cause.
@@ -96,6 +101,15 @@ func (s *session) find(id uint64) *attempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.attempts[id]
+}
+
+func (s *session) notify(notice *appv1.DrainNotice) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notice = notice
+	for _, a := range s.attempts {
+		a.drain.notify(notice)
+	}
 }
 
 // runStream works on one stream until it ends. The sidecar has then given up its deliveries, so
@@ -120,8 +134,8 @@ func (l *launcher) runStream(ctx context.Context) (welcomed bool, err error) {
 		return false, fmt.Errorf("opening a stream to the sidecar: %w", err)
 	}
 	s := &session{stream: stream, attempts: map[uint64]*attempt{}}
-	// Without the capability, the sidecar would discard a success that follows a cancellation.
-	hello := &appv1.Hello{Version: 1, App: "launcher", Capabilities: protocol.CanCancel.Names()}
+	// Without CanCancel, the sidecar would discard a success that follows a cancellation.
+	hello := &appv1.Hello{Version: 1, App: "launcher", Capabilities: append(protocol.CanCancel.Names(), drainnotice.Capability)}
 	s.send(&appv1.AppFrame{Hello: hello, EarlierEnded: true})
 	defer context.AfterFunc(ctx, func() { s.send(&appv1.AppFrame{Leaving: true}) })()
 	for {
@@ -133,6 +147,9 @@ func (l *launcher) runStream(ctx context.Context) (welcomed bool, err error) {
 			return welcomed, fmt.Errorf("the stream to the sidecar ended: %w", err)
 		}
 		welcomed = true
+		if notice := frame.GetDrain(); notice != nil {
+			s.notify(notice)
+		}
 		for _, delivery := range frame.GetDeliveries() {
 			l.start(lifetime, s, delivery, &running)
 		}
@@ -155,6 +172,9 @@ func (l *launcher) start(lifetime context.Context, s *session, delivery *appv1.D
 	a := newAttempt(delivery, s.send, stop)
 	s.mu.Lock()
 	s.attempts[delivery.GetId()] = a
+	if s.notice != nil {
+		a.drain.notify(s.notice)
+	}
 	s.mu.Unlock()
 	running.Go(func() {
 		defer stop(nil)

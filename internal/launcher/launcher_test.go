@@ -334,11 +334,12 @@ func TestALostSidecarEndsCommandsBeforeTheNextStream(t *testing.T) {
 
 func TestJobsRunConcurrentlyAndFinishAfterSIGTERM(t *testing.T) {
 	s := newSidecar(t)
-	open := s.fifo("1")
-	stop, wait := s.launch("sh", "-c", `printf 'one\rtwo' >&2; echo >"$DIR/$WORKPULLING_MESSAGE_ID"`)
+	started, open := s.fifo("started1"), s.fifo("1")
+	stop, wait := s.launch("sh", "-c", `trap '' TERM; printf 'one\rtwo' >&2; echo >"$DIR/started$WORKPULLING_MESSAGE_ID"; echo >"$DIR/$WORKPULLING_MESSAGE_ID"`)
 	st := s.accept()
 	st.deliver(&appv1.Delivery{Id: 1, MessageId: "1"}, &appv1.Delivery{Id: 2, MessageId: "2"})
 	st.expect(confirmed(2, ""))
+	started()
 	stop()
 	st.expect(&appv1.AppFrame{Leaving: true})
 	open()

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/proctree"
@@ -33,6 +34,10 @@ type process struct {
 	grace time.Duration
 	track func(*proctree.Tree) (untrack func())
 	logf  func(format string, args ...any)
+	// signals are passed to the command alone, because most would end its children.
+	signals <-chan syscall.Signal
+	// shutdown asks for SIGTERM without SIGKILL, which is left to whoever stops the launcher.
+	shutdown <-chan struct{}
 }
 
 // run returns when the command has exited, its group has ended and its output is read. If ctx ends
@@ -68,17 +73,23 @@ func (p process) run(ctx context.Context) (*os.ProcessState, error) {
 	}()
 
 	scope, grace := proctree.All, p.grace
-	select {
-	case <-exited:
-		grace = min(grace, maxLinger)
+	signalled := p.forwardSignals(ctx, command.Process, exited)
+	if isClosed(exited) {
 		if command.ProcessState.ExitCode() >= 0 {
 			scope = proctree.Group // a command may leave a daemon for later jobs
 		}
-	case <-ctx.Done():
+		// If the drain signal has ended a wrapper script, its children need time for a checkpoint.
+		if scope == proctree.Group || !signalled {
+			grace = min(grace, maxLinger)
+		}
 	}
 	if scope == proctree.All {
 		if names := tree.Terminate(); len(names) > 0 {
 			p.logf("sent SIGTERM to %.*s", maxNamesRunes, strings.Join(names, ", "))
+		}
+		if isClosed(p.shutdown) {
+			awaitClosed(ctx, exited)
+			tree.Wait(ctx, scope)
 		}
 	}
 	deadline, cancel := context.WithTimeout(context.Background(), grace)
@@ -100,6 +111,32 @@ func (p process) run(ctx context.Context) (*os.ProcessState, error) {
 		return nil, err
 	}
 	return command.ProcessState, nil
+}
+
+// forwardSignals returns when the command has exited or has to stop, and reports whether it sent any.
+func (p process) forwardSignals(ctx context.Context, to *os.Process, exited <-chan struct{}) (sent bool) {
+	for {
+		select {
+		case signal := <-p.signals:
+			p.logf("the worker drains; sending signal %d (%v)", int(signal), signal)
+			_ = to.Signal(signal) // fails if the command has exited
+			sent = true
+			continue
+		case <-exited:
+		case <-p.shutdown:
+		case <-ctx.Done():
+		}
+		return sent
+	}
+}
+
+func isClosed(channel <-chan struct{}) bool {
+	select {
+	case <-channel:
+		return true
+	default:
+		return false
+	}
 }
 
 // kill ends the processes that have outlasted the grace period, and logs them.

@@ -35,6 +35,8 @@ type (
 		Outcome    protocol.Outcome // Confirmed, Nacked, Rejected, Delayed, or HandedBack when the app could not be reached at all
 		Reason     string
 		RetryAfter time.Duration
+		// Drained says that the worker's drain is the cause of a Nacked or Delayed.
+		Drained bool
 		// Interrupted qualifies Nacked; see protocol.Settlement.
 		Interrupted bool
 		// Output is the handler's answer, or nil. The Consumer applies its limits.
@@ -62,8 +64,8 @@ type (
 	// AppRestarted says that the app process was replaced; every running handler ended with it, in failure, orphans included.
 	AppRestarted struct{}
 	// Cordon stops demand of all flows if nothing is in flight in any, or in any case if Force (drain): then unstarted jobs go back at once and
-	// running ones finish.
-	Cordon struct{ Force bool }
+	// running ones finish. For Terminating, see protocol.Slots.
+	Cordon struct{ Force, Terminating bool }
 	// Uncordon takes demand up again.
 	Uncordon struct{}
 	// ConsumerPaused is the Consumer's twin of Paused.

@@ -15,7 +15,7 @@ func (c *Consumer) slots() protocol.Slots {
 	return c.withBudget(protocol.Slots{
 		Total: c.cfg.Concurrency, Hung: c.running.abandoned,
 		Shared: c.running.len() - c.running.abandoned - (c.runs - c.detached),
-		Closed: !g.appReady || g.blocked(), RestartWanted: g.restartWanted(),
+		Closed: !g.appReady || g.blocked(), RestartWanted: g.restartWanted(), Terminating: g.terminating,
 	})
 }
 

@@ -1,6 +1,10 @@
 package delivery
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // cordon stops demand of all flows. Without force it does so only if nothing is in flight, in one step, so that no job can start in
 // between.
@@ -28,7 +32,7 @@ func (g *ConsumerGroup) uncordon(now Now) {
 	if !g.cordoned {
 		return
 	}
-	g.cordoned, g.draining, g.drained = false, false, false
+	g.cordoned, g.draining, g.drained, g.terminating = false, false, false, false
 	for _, c := range g.flows {
 		c.registration.pause = c.cfg.ResendInterval
 		c.register(now)
@@ -52,4 +56,34 @@ func (g *ConsumerGroup) setAppReady(now Now, ready bool) {
 	for _, c := range g.flows {
 		c.handBackNewest(now, c.sub.buffered)
 	}
+}
+
+// handBackDelay is the shortest delay that an app can ask for. During a drain it means at once.
+const handBackDelay = time.Second
+
+// drainedSettlement rewrites the settlement of a try that a drain has ended. It is a delay, so that
+// a controller of an earlier release counts no attempt either.
+func drainedSettlement(m protocol.Settlement) protocol.Settlement {
+	reason := "the worker's drain cut the job off"
+	if m.Outcome == protocol.Delayed {
+		reason = "the job was handed back during its worker's drain"
+	}
+	if m.Reason != "" {
+		reason += ": " + m.Reason
+	}
+	if m.RetryAfter <= handBackDelay {
+		m.RetryAfter = 0
+	}
+	m.Outcome, m.Drained, m.Reason = protocol.Delayed, true, protocol.ClipReason(reason)
+	return m
+}
+
+// lastExtended returns the handler whose extended timeout ends last, or nil.
+func (r *running) lastExtended() (last *run) {
+	for _, run := range r.ordered() {
+		if run.extended && !run.abandoned && (last == nil || run.timeout.at > last.timeout.at) {
+			last = run
+		}
+	}
+	return last
 }

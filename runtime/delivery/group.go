@@ -26,6 +26,8 @@ type ConsumerGroup struct {
 	draining bool
 	drained  bool
 
+	terminating bool // see protocol.Slots
+
 	timers timers
 	todo   ConsumerTodo
 	acted  bool              // todo is of the last Act
@@ -131,6 +133,7 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		g.endOrphans()
 	case Cordon:
 		g.cordon(now, ev.Force)
+		g.terminating = g.terminating || ev.Terminating
 	case Uncordon:
 		g.uncordon(now)
 	case ConsumerPaused:
@@ -256,6 +259,9 @@ func (g *ConsumerGroup) Status(now Now) ConsumerStatus {
 	}
 	if g.draining {
 		sum.DrainingFor = now - g.drainAt
+	}
+	if r := g.running.lastExtended(); r != nil {
+		sum.ExtendedFlow, sum.ExtendedMessageID = r.consumer.flow, r.messageID
 	}
 	maps.Copy(sum.Dropped, g.drops)
 	for _, c := range g.flows {

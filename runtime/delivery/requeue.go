@@ -6,7 +6,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// uncountedFactor times MaxAttempts is how many deliveries may end before the handler started.
+// uncountedFactor times MaxAttempts is how many deliveries may end without using an attempt.
 const uncountedFactor = 5
 
 // immediateRetries is how often a job is retried at once after it lost its worker. After that it
@@ -32,6 +32,10 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		s.awaitClaim(now, j)
 	case f == kept:
 		s.jobs.requeue(j)
+	case started && p.terminating && j.cancel == notCancelled:
+		j.reason = "the worker's drain cut the job off: the worker was lost"
+		s.recordAttempt(now, j, p, protocol.Settlement{Outcome: protocol.Delayed, Reason: j.reason})
+		s.drained(now, j, 0)
 	case started:
 		j.reason = "the worker was lost while it ran the job"
 		s.crashed(now, j, p)
@@ -42,7 +46,7 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		s.jobs.requeue(j)
 	default:
 		j.reason = "the worker was lost before it started the job"
-		s.countUnstarted(now, j, s.jobBackoff(int(j.Uncounted)-immediateRetries))
+		s.retryUncounted(now, j, s.jobBackoff(int(j.Uncounted)-immediateRetries))
 	}
 }
 
@@ -69,14 +73,24 @@ func (s *settler) crashed(now Now, j *job, p *pod) {
 	s.jobs.requeue(j)
 }
 
-// countUnstarted counts a delivery that ended before the handler started, and lets the job wait.
-func (s *settler) countUnstarted(now Now, j *job, wait time.Duration) {
+// drained puts back a job whose try a drain has ended. It has started, so it no longer expires.
+func (s *settler) drained(now Now, j *job, wait time.Duration) {
+	j.Expires, j.drained = 0, true
+	s.retryUncounted(now, j, wait)
+}
+
+// retryUncounted retries a job whose delivery used no attempt, a limited number of times.
+func (s *settler) retryUncounted(now Now, j *job, wait time.Duration) {
 	j.Uncounted++
 	if s.cfg.MaxAttempts > 0 && int(j.Uncounted) >= uncountedFactor*s.cfg.MaxAttempts {
 		s.end(j, true)
 		return
 	}
 	s.writes.queueCounters(j)
+	if wait == 0 {
+		s.jobs.requeue(j)
+		return
+	}
 	s.retryAfter(now, j, wait)
 }
 

@@ -38,6 +38,7 @@ type run struct {
 	startedAt      Now
 	maxResultBytes int
 	cancelled      bool
+	extended       bool
 	reports        *reports // nil until the handler reports something
 }
 
@@ -187,6 +188,10 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 		Outcome: outcome, Reason: ev.Reason, RetryAfter: clampRetryAfter(ev.RetryAfter),
 		Duration: now - r.startedAt, Output: r.clipOutput(outcome, ev.Output),
 	}
+	if ev.Drained {
+		said = drainedSettlement(said)
+		outcome = said.Outcome
+	}
 	if e := r.entry; e != nil {
 		// An app may react to a cancellation by closing its connection, which is no crash.
 		said.Interrupted = ev.Interrupted && outcome == protocol.Nacked && !r.cancelled
@@ -229,6 +234,7 @@ const maxExtension = 24 * time.Hour
 // which ignores the cancellation ends.
 func (c *Consumer) extendTimeout(now Now, r *run, by time.Duration) {
 	if r.timeout.armed() && !r.abandoned && !r.cancelled {
+		r.extended = true
 		c.timers.set(r.timeout, max(r.timeout.at, now+min(by, maxExtension)))
 	}
 }

@@ -87,6 +87,10 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.failed(now, j)
 	case protocol.Delayed:
 		s.bindings.release(b, j)
+		if m.Drained {
+			s.drained(now, j, min(m.RetryAfter, protocol.MaxRetryAfter))
+			return
+		}
 		s.postpone(now, j, m.RetryAfter)
 	case protocol.HandedBack:
 		s.handedBack++
@@ -165,7 +169,7 @@ func (s *settler) takeBack(now Now, j *job, started bool) {
 		s.jobs.requeue(j)
 		return
 	}
-	s.countUnstarted(now, j, s.jobBackoff(1))
+	s.retryUncounted(now, j, s.jobBackoff(1))
 }
 
 // ended finishes a job whose end is durable.

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/internal/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -76,6 +77,8 @@ type WorkerOptions struct {
 	// Running is where handlers in progress are remembered (nowhere), and Left what an earlier process of this pod left there.
 	Running RunningSet
 	Left    []LeftRun
+	// Drain holds what the worker's host knows about a drain; it may be nil. StartDrain applies it.
+	Drain *drainnotice.Tracker
 	// ReconnectMin and ReconnectMax bound the jittered wait between attempts to connect (100 ms, 1 s).
 	ReconnectMin, ReconnectMax time.Duration
 	// TracerProvider records each job's wait and attempts; nil for none. A handler then receives the
@@ -133,6 +136,9 @@ func NewWorker(options WorkerOptions) *Worker {
 	}
 	if options.Clock == nil {
 		options.Clock = clock.RealClock{}
+	}
+	if options.Drain == nil {
+		options.Drain = drainnotice.NewTracker(options.Clock)
 	}
 	if options.Running == nil {
 		options.Running = Forgetful
@@ -220,15 +226,18 @@ func (w *Worker) StartDrain() {
 		if !w.group.Status(w.loop.last).Drained {
 			w.newDrain()
 		}
-		w.step(delivery.Cordon{Force: true})
+		w.step(delivery.Cordon{Force: true, Terminating: w.options.Drain.Terminating()})
+		w.options.Drain.Begin()
 	})
 }
 
-// Uncordon takes demand up again after CordonIfIdle or StartDrain.
+// Uncordon takes demand up again after CordonIfIdle or StartDrain, unless the worker is terminating.
 func (w *Worker) Uncordon() {
 	w.loop.post(func() {
-		w.newDrain()
-		w.step(delivery.Uncordon{})
+		if w.options.Drain.Withdraw() {
+			w.newDrain()
+			w.step(delivery.Uncordon{})
+		}
 	})
 }
 
@@ -381,7 +390,7 @@ func (w *Worker) handled(r *runner) {
 	w.options.Running.End(start.Delivery.Job.MessageID)
 	w.group.Take(w.loop.last, delivery.HandlerDone{
 		Run: start.Run, Outcome: result.Outcome, Reason: result.Reason, RetryAfter: result.RetryAfter, Interrupted: result.Interrupted,
-		Output: result.Output,
+		Output: result.Output, Drained: w.endedByDrain(result),
 	})
 }
 

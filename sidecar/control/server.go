@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -25,6 +26,9 @@ type Worker interface {
 // Server implements protocolv1.WorkerControlServer.
 type Server struct {
 	protocolv1.UnimplementedWorkerControlServer
+	// Drain, if set, receives the operator's deadlines. Set it before the first call.
+	Drain *drainnotice.Tracker
+
 	worker      Worker
 	incarnation protocol.Incarnation
 	configHash  func() string
@@ -54,8 +58,26 @@ func (s *Server) StartDrain(_ context.Context, request *protocolv1.StartDrainReq
 	if err := s.expect(request.GetExpectedPodUid()); err != nil {
 		return nil, err
 	}
+	if s.Drain != nil {
+		s.noteDeadline(request)
+	}
 	s.worker.StartDrain()
 	return s.describe(s.worker.Status()), nil
+}
+
+// maxDeadline keeps a deadline from overflowing.
+const maxDeadline = 365 * 24 * time.Hour
+
+func (s *Server) noteDeadline(request *protocolv1.StartDrainRequest) {
+	left := time.Duration(min(max(request.GetDeadlineMilliseconds(), 0), maxDeadline.Milliseconds())) * time.Millisecond
+	switch {
+	case request.DeadlineMilliseconds == nil:
+		s.Drain.Plan(nil)
+	case request.GetTerminating():
+		s.Drain.KillIn(left)
+	default:
+		s.Drain.Plan(&left)
+	}
 }
 
 // Uncordon takes demand up again.
@@ -79,6 +101,10 @@ func (s *Server) describe(now delivery.ConsumerStatus) *protocolv1.WorkerStatus 
 	if now.Idle && now.EverRegistered {
 		idle = int64((s.worker.Now() - now.IdleSince) / time.Second)
 	}
+	var extended *protocolv1.ExtendedJob
+	if now.ExtendedMessageID != "" {
+		extended = &protocolv1.ExtendedJob{Flow: now.ExtendedFlow, MessageId: now.ExtendedMessageID}
+	}
 	return &protocolv1.WorkerStatus{
 		PodUid:      s.incarnation.PodUID,
 		BootNonce:   s.incarnation.BootNonce,
@@ -92,5 +118,6 @@ func (s *Server) describe(now delivery.ConsumerStatus) *protocolv1.WorkerStatus 
 		IdleSeconds: idle,
 		AppReady:    now.AppReady,
 		ConfigHash:  s.configHash(),
+		ExtendedJob: extended,
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/sidecar/socket"
 )
@@ -36,6 +39,9 @@ type Report struct {
 
 // Server answers on the Unix socket.
 type Server struct {
+	// Drain learns when a hook ends, and can end it earlier. Set it before Run.
+	Drain *drainnotice.Tracker
+
 	listener net.Listener
 	http     *http.Server
 	// hooks is held for reading by each request that waits for the drain.
@@ -49,12 +55,12 @@ func Listen(path string, worker Worker) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the drain socket: %w", err)
 	}
-	s := &Server{listener: listener}
+	s := &Server{listener: listener, Drain: drainnotice.NewTracker(clock.RealClock{})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, r *http.Request) {
 		s.hooks.RLock()
 		defer s.hooks.RUnlock()
-		drain(w, r, worker)
+		s.drain(w, r, worker)
 	})
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, worker.Status()) })
 	s.http = &http.Server{Handler: mux, MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
@@ -80,19 +86,26 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // drain starts a drain and waits. The query "timeoutSeconds" bounds the wait; without it the wait ends with the connection.
-func drain(w http.ResponseWriter, r *http.Request, worker Worker) {
-	ctx := r.Context()
+// The deadline of a deleted pod ends it too, so that the app gets SIGTERM in time.
+func (s *Server) drain(w http.ResponseWriter, r *http.Request, worker Worker) {
+	ctx, expire := context.WithCancel(r.Context())
+	defer expire()
 	if text := r.URL.Query().Get("timeoutSeconds"); text != "" {
 		seconds, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
 			http.Error(w, "timeoutSeconds is not a number of seconds", http.StatusBadRequest)
 			return
 		}
+		s.Drain.HookEndsIn(time.Duration(seconds) * time.Second)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(seconds)*time.Second)
 		defer cancel()
 	}
 	worker.StartDrain()
+	go func() {
+		defer expire()
+		s.Drain.AwaitExpiry(ctx)
+	}()
 	select {
 	case <-worker.Drained():
 	case <-ctx.Done():

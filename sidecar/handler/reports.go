@@ -16,6 +16,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -51,6 +52,8 @@ type openRequest struct {
 	ctx        context.Context //nolint:containedctx // of the attempt
 	conn       *connection
 	checkpoint []byte
+	// polled is the notice that the long poll returned last.
+	polled drainnotice.Notice
 }
 
 func newReportServer(lifetime context.Context) *reportServer {
@@ -131,9 +134,30 @@ func answerGone(w http.ResponseWriter) {
 	http.Error(w, "this attempt no longer holds its job; stop working on it", http.StatusGone)
 }
 
-func (r openRequest) answerCancelled(w http.ResponseWriter) {
+// attemptState is the reply to a progress report and to the long poll.
+type attemptState struct {
+	Cancelled       bool   `json:"cancelled"`
+	Draining        bool   `json:"draining,omitempty"`
+	DeadlineSeconds *int64 `json:"deadlineSeconds,omitempty"`
+}
+
+// notice returns the worker's drain notice, and a channel that is closed when it changes.
+func (r openRequest) notice() (drainnotice.Notice, <-chan struct{}) {
+	if drain := endpoint.AttemptOf(r.ctx).Drain(); drain != nil {
+		return drain.Notice()
+	}
+	return drainnotice.Notice{}, nil
+}
+
+func (r openRequest) answerState(w http.ResponseWriter, notice drainnotice.Notice) {
+	attempt := endpoint.AttemptOf(r.ctx)
+	state := attemptState{Cancelled: attempt.Cancelled(), Draining: notice.Draining}
+	if !notice.Deadline.IsZero() {
+		left, _ := attempt.Drain().Left(notice)
+		state.DeadlineSeconds = new(int64(left.Seconds()))
+	}
 	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, "{\"cancelled\":%t}\n", endpoint.AttemptOf(r.ctx).Cancelled())
+	_ = json.NewEncoder(w).Encode(state) // the app has gone away
 }
 
 // progressReport is the body of a progress report. Every member is optional.
@@ -174,7 +198,8 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 	if report.ExtendTimeoutSeconds > 0 {
 		control.ExtendTimeout(time.Duration(report.ExtendTimeoutSeconds * float64(time.Second)))
 	}
-	request.answerCancelled(w)
+	notice, _ := request.notice()
+	request.answerState(w, notice)
 }
 
 func (s *reportServer) getCheckpoint(w http.ResponseWriter, r *http.Request) {
@@ -219,20 +244,23 @@ func checkpointStatus(code protocol.RefusalCode) int {
 	}
 }
 
-// awaitCancellation is a long poll.
+// awaitCancellation is a long poll. A drain notice ends it only once, so that a loop which
+// ignores notices does not spin.
 func (s *reportServer) awaitCancellation(w http.ResponseWriter, r *http.Request) {
 	request, ok := s.find(w, r, nil)
 	if !ok {
 		return
 	}
-	select {
-	case <-request.ctx.Done():
-	case <-r.Context().Done():
-	case <-time.After(cancellationWait):
+	if notice, changed := request.notice(); notice == request.polled {
+		select {
+		case <-changed:
+		case <-request.ctx.Done():
+		case <-r.Context().Done():
+		case <-time.After(cancellationWait):
+		}
 	}
-	if request.over() {
-		answerGone(w)
-		return
+	notice, _ := request.notice()
+	if _, ok := s.find(w, r, func(open *openRequest) { open.polled = notice }); ok {
+		request.answerState(w, notice)
 	}
-	request.answerCancelled(w)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -35,6 +36,9 @@ type stream struct {
 	retired   bool // takes no more deliveries
 	over      bool
 	end       error // how it ends, once retired and empty
+
+	wantsNotices bool
+	notice       drainnotice.Notice // sent last
 
 	last     uint64 // the delivery id that was given last
 	queue    []*attempt
@@ -236,6 +240,7 @@ func (st *stream) send(ctx context.Context) error {
 	for {
 		// Whoever has something to say and could say it now gets to, so that it goes into the same frame. Where nobody has, no time passes.
 		runtime.Gosched()
+		_, drainChanged := st.owner.options.Drain.Notice()
 		frame, done, err := st.next()
 		switch {
 		case done:
@@ -243,6 +248,7 @@ func (st *stream) send(ctx context.Context) error {
 		case frame == nil:
 			select {
 			case <-st.wake:
+			case <-drainChanged:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -264,7 +270,14 @@ func (st *stream) next() (frame *appv1.SidecarFrame, done bool, err error) {
 		return nil, true, nil
 	case !st.welcomed:
 		st.welcomed = true
-		return &appv1.SidecarFrame{Welcome: s.welcome()}, false, nil
+		welcome := s.welcome()
+		if st.wantsNotices {
+			welcome.Capabilities = append(welcome.Capabilities, drainnotice.Capability)
+		}
+		return &appv1.SidecarFrame{Welcome: welcome}, false, nil
+	}
+	if notice := st.nextNotice(); notice != nil {
+		return &appv1.SidecarFrame{Drain: notice}, false, nil
 	}
 	cancellations := st.cancellations()
 	if len(st.queue) == 0 && len(cancellations) == 0 && len(st.refusals) == 0 && len(st.replies) == 0 {
@@ -273,6 +286,21 @@ func (st *stream) next() (frame *appv1.SidecarFrame, done bool, err error) {
 	frame = &appv1.SidecarFrame{Refusals: st.refusals, Cancellations: cancellations, Deliveries: st.deliveries(), CheckpointReplies: st.replies}
 	st.refusals, st.replies = nil, nil
 	return frame, false, nil
+}
+
+// nextNotice returns the drain notice if the app has asked for it and does not have it yet.
+func (st *stream) nextNotice() *appv1.DrainNotice {
+	options := &st.owner.options
+	notice, _ := options.Drain.Notice()
+	if !st.wantsNotices || notice == st.notice {
+		return nil
+	}
+	st.notice = notice
+	out := &appv1.DrainNotice{Draining: notice.Draining, Signal: options.DrainSignal()}
+	if left, known := options.Drain.Left(notice); known {
+		out.DeadlineMilliseconds = new(left.Milliseconds())
+	}
+	return out
 }
 
 // cancellations takes those whose answer was not faster.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -47,6 +48,9 @@ type StreamsOptions struct {
 	Changed func()
 	// EarlierEnded is told that no process of the app runs anything that an earlier process of this sidecar gave it.
 	EarlierEnded func()
+	// Drain is the worker's, and DrainSignal returns the signal for its notices. Both may be nil.
+	Drain       *drainnotice.Tracker
+	DrainSignal func() string
 	// HelloTimeout is how long a stream may take to say hello (10 s).
 	HelloTimeout time.Duration
 	Clock        clock.Clock
@@ -88,6 +92,12 @@ func NewStreams(options StreamsOptions) *Streams {
 	}
 	if options.Clock == nil {
 		options.Clock = clock.RealClock{}
+	}
+	if options.Drain == nil {
+		options.Drain = drainnotice.NewTracker(options.Clock)
+	}
+	if options.DrainSignal == nil {
+		options.DrainSignal = func() string { return "" }
 	}
 	return &Streams{options: options}
 }
@@ -353,6 +363,7 @@ func (s *Streams) greet(st *stream, hello *appv1.Hello) error {
 	}
 	st.greeted = true
 	st.canCancel = protocol.CapabilitiesOf(hello.GetCapabilities()).Has(protocol.CanCancel)
+	st.wantsNotices = slices.Contains(hello.GetCapabilities(), drainnotice.Capability)
 	st.limit = int(min(hello.GetMaxDeliveries(), protocol.MaxFlowControlWindow))
 	s.open = append(s.open, st)
 	st.wakeUp()

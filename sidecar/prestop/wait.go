@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"time"
@@ -46,20 +47,32 @@ func Wait(ctx context.Context, socket string, timeout time.Duration) (drain.Repo
 		})
 	}()
 	var last error
+	deadline, _ := ctx.Deadline()
 	for {
-		report, err := ask(ctx, client, http.MethodPost, "/drain")
-		if err == nil && report.Drained {
+		left := math.Ceil(max(time.Until(deadline), 0).Seconds()) //nolint:forbidigo // the clock of ctx
+		report, err := ask(ctx, client, http.MethodPost, fmt.Sprintf("/drain?timeoutSeconds=%.0f", left))
+		switch {
+		case err == nil && report.Drained:
 			return report, nil
-		}
-		if err != nil && ctx.Err() == nil {
+		case err == nil:
+			return report, ErrNotDrained
+		case ctx.Err() == nil:
 			last = err
 		}
 		select {
 		case <-ctx.Done():
-			return report, errors.Join(ErrNotDrained, last)
+			return announceEnd(ctx, client), errors.Join(ErrNotDrained, last)
 		case <-time.After(retryEvery):
 		}
 	}
+}
+
+// announceEnd tells the sidecar that the app is about to get SIGTERM, and returns its report.
+func announceEnd(ctx context.Context, client *http.Client) drain.Report {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	report, _ := ask(ctx, client, http.MethodPost, "/drain?timeoutSeconds=0") // the app stops in any case
+	return report
 }
 
 // awaitIdle returns when idle has held for reportTimeout, or when ctx ends.

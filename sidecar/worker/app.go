@@ -10,6 +10,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling/internal/appprobe"
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -42,6 +43,8 @@ type hooks struct {
 	lateAnswer               func()
 	concurrency              func() int
 	timeout, disconnectAfter func() time.Duration
+	drain                    *drainnotice.Tracker
+	drainSignal              func() string
 }
 
 func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker, host string, seconds *telemetry.HandlerSeconds, hooks hooks) *app {
@@ -51,6 +54,7 @@ func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker,
 	a.streams = handler.NewStreams(handler.StreamsOptions{
 		Log: log, Namespace: doc.Namespace, Pool: doc.Pool, DisconnectAfter: hooks.disconnectAfter,
 		Concurrency: hooks.concurrency, Timeout: hooks.timeout, Changed: hooks.changed, EarlierEnded: hooks.earlierEnded,
+		Drain: hooks.drain, DrainSignal: hooks.drainSignal,
 	})
 	return a
 }

@@ -101,7 +101,9 @@ func (s *sidecar) answerOperator(worker control.Worker, listener net.Listener, r
 	})
 	telemetry.RegisterCertificate(registry, certificate, func() (transport.Bundle, error) { return transport.ReadBundle(s.CAFile) })
 	server := transport.NewServer(transport.MutualServerTLS(certificate, s.CAFile, runtimeconfig.OperatorCommonName))
-	protocolv1.RegisterWorkerControlServer(server, control.NewServer(worker, s.Incarnation, s.configHash))
+	service := control.NewServer(worker, s.Incarnation, s.configHash)
+	service.Drain = s.tracker
+	protocolv1.RegisterWorkerControlServer(server, service)
 	return &controlServer{listener: listener, server: server}, nil
 }
 

@@ -17,8 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/errgroup"
+	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/appprobe"
+	"github.com/workpulling/workpulling/internal/drainnotice"
 	"github.com/workpulling/workpulling/internal/health"
 	"github.com/workpulling/workpulling/internal/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -69,6 +71,9 @@ type Options struct {
 	Producers interface{ Down() bool }
 	// StopTimeout bounds the drain after SIGTERM, when the app is gone already (20 s). Kubelet's grace period bounds it too.
 	StopTimeout time.Duration
+	// App is set by a caller that supervises the app. StopTimeout is then the deadline of its jobs,
+	// after which the sidecar calls Stop. It serves the app until Stop returns.
+	App interface{ Stop() }
 }
 
 // DefaultOptions returns the options of a sidecar in its place, which is a pod.
@@ -110,6 +115,7 @@ type sidecar struct {
 	document atomic.Pointer[config.Document[runtimeconfig.Worker]]
 	app      *app
 	worker   *endpoint.Worker
+	tracker  *drainnotice.Tracker
 	listener net.Listener // for the operator; nil without a ControlAddress
 	set      runningSet
 	tenant   *tenant // nil where the pod has no Lease
@@ -249,10 +255,11 @@ func (s *sidecar) open(streams context.Context) error {
 	}
 	var controlled control.Worker = s.worker
 	if s.DrainSocket != "" {
-		drainServer, err := drain.Listen(s.DrainSocket, s.worker)
+		drainServer, err := drain.Listen(s.DrainSocket, hookWorker{s.worker, s.tracker})
 		if err != nil {
 			return err
 		}
+		drainServer.Drain = s.tracker
 		controlled = hooked{s.worker, drainServer}
 		s.parts.Go(func() error { return drainServer.Run(s.lifetime) })
 	}
@@ -293,11 +300,14 @@ func (s *sidecar) close() {
 func (s *sidecar) makeWorker(left []endpoint.LeftRun, probes []runtimeconfig.ContainerProbes) {
 	document := s.first
 	s.document.Store(&document)
+	s.tracker = drainnotice.NewTracker(clock.RealClock{})
 	s.app = newApp(s.lifetime, s.Log.WithName("app"), document.Value, s.AppHost, telemetry.NewHandlerSeconds(s.registry), hooks{
 		changed: s.tell, earlierEnded: func() { s.worker.AppReplaced() }, lateAnswer: s.lateAnswer,
 		concurrency:     func() int { return consumerConfig(s.document.Load().Value).Concurrency },
 		timeout:         func() time.Duration { return handlerTimeout(&s.document.Load().Value) },
 		disconnectAfter: func() time.Duration { return disconnectAfter(&s.document.Load().Value) },
+		drain:           s.tracker,
+		drainSignal:     func() string { return s.document.Load().Value.DrainSignal },
 	})
 	s.boundResults()
 	prober := cmp.Or(s.Prober, &appprobe.Prober{Host: s.AppHost})
@@ -309,6 +319,7 @@ func (s *sidecar) makeWorker(left []endpoint.LeftRun, probes []runtimeconfig.Con
 		Log:         s.Log.WithName("consumer"),
 		Running:     s.set,
 		Left:        left,
+		Drain:       s.tracker,
 
 		TracerProvider: s.TracerProvider,
 	})
@@ -330,8 +341,23 @@ func (s *sidecar) watch(ctx context.Context) error {
 
 // drainAtStop runs after SIGTERM. A native sidecar gets it after the app's containers ended, so what still runs has lost its app.
 func (s *sidecar) drainAtStop(ctx context.Context) {
+	if s.App != nil {
+		s.tracker.StopIn(s.StopTimeout)
+	}
 	s.drain(ctx, func() bool { return s.Producers != nil && s.worker.Status().Running == 0 && s.Producers.Down() })
+	if s.App == nil || !s.tracker.Expired() {
+		return
+	}
+	s.App.Stop()
+	select {
+	case <-s.worker.Drained():
+	case <-ctx.Done():
+	case <-time.After(cutOffReport):
+	}
 }
+
+// cutOffReport is how long the flows may take to record the jobs that ended with the app.
+const cutOffReport = 2 * time.Second
 
 // hopeEvery is how often a drain asks whether there is anything left to wait for.
 const hopeEvery = 100 * time.Millisecond

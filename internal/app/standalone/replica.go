@@ -25,6 +25,7 @@ type replica struct {
 	name    string
 	sidecar *worker.Sidecar
 	app     *app
+	process *appProcess
 	output  *output
 	port    int
 	// hinted says that the person knows what an app that does not listen may lack.
@@ -53,12 +54,13 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 		producers = append(producers, r.producers[flow.Name])
 		flow.ProducerAddress, flow.ProducerHost = r.producers[flow.Name].Address(), sharedsecret.ServerName
 	}
+	process := new(appProcess)
 	options := worker.Options{
 		Log:         r.Log.WithValues("worker", name),
 		Incarnation: protocol.Incarnation{PodUID: name, BootNonce: rand.Text()},
 		ConfigFile:  filepath.Join(dir, "config.json"), ConfigPoll: configPoll,
 		CAFile: r.secretFile(sharedsecret.CAFile), TokenFile: filepath.Join(dir, "token"),
-		AppHost: loopback, StopTimeout: pool.drain(), Producers: producers, TracerProvider: r.TracerProvider,
+		AppHost: loopback, StopTimeout: pool.drain(), App: process, Producers: producers, TracerProvider: r.TracerProvider,
 	}
 	if pool.streams() {
 		if options.AppSocket, err = filepath.Abs(filepath.Join(dir, "s")); err != nil {
@@ -85,7 +87,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 	}
 	out := r.Screen.output(name)
 	return &replica{
-		pool: pool, name: name, sidecar: made, output: out, port: port,
+		pool: pool, name: name, sidecar: made, process: process, output: out, port: port,
 		app: &app{
 			name: name, argv: pool.argv(environment), environ: environment.pairs(), dir: pool.dir, port: port, grace: pool.grace,
 			output: out, guard: r.guard, say: r.Screen.warn, clock: r.Clock, random: r.random, exited: made.AppExited,
@@ -113,17 +115,28 @@ func (r *run) inherited() []string {
 	})
 }
 
+// appProcess is the goroutine that keeps a replica's app running.
+type appProcess struct {
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Stop ends the app and waits for it.
+func (p *appProcess) Stop() {
+	p.cancel()
+	p.running.Wait()
+}
+
 // run runs the worker and its app until ctx ends. The app goes on until the worker has drained.
 func (r *replica) run(ctx context.Context) error {
 	appCtx, stopApp := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() {
+	r.process.cancel = stopApp
+	r.process.running.Go(func() {
 		r.app.run(appCtx)
 		r.output.flush()
 	})
 	err := r.sidecar.Run(ctx)
-	stopApp()
-	running.Wait()
+	r.process.Stop()
 	if err != nil {
 		return fmt.Errorf("worker %s: %w", r.name, err)
 	}

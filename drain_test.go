@@ -1,0 +1,53 @@
+package workpulling_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling"
+)
+
+func TestADrainMovesAJobWithItsCheckpoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		work    time.Duration // after the notice
+		result  error
+		attempt int
+	}{
+		"handed back":            {0, workpulling.RetryAfter(0, nil), 1},
+		"cut off":                {time.Hour, context.Canceled, 1},
+		"cut off, returns nil":   {time.Hour, nil, 1},
+		"fails during the drain": {time.Second, errors.New("bad input"), 2},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			options := workpulling.ProducerOptions{Queue: workpulling.Local(t.TempDir())}
+			p, stopProducer := runProducer(t, options)
+			w, stop := newWorker(t, func(ctx context.Context, d workpulling.Delivery) error {
+				begun, _ := workpulling.Draining(ctx)
+				<-begun
+				_, deadline := workpulling.Draining(ctx)
+				equal(t, "time left", time.Until(deadline), 20*time.Second)
+				wantError(t, ctx.Err(), nil)
+				_ = workFor(c.work)(ctx, d)
+				wantError(t, workpulling.SaveCheckpoint(ctx, []byte("half")), nil)
+				return c.result
+			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+			expiring := job("a")
+			expiring.Options.Expires = time.Now().Add(time.Minute)
+			receipt := submitOne(t, p, expiring)
+			waitFor(t, "the job runs", func() bool { return w.Stats().Running == 1 })
+			<-time.After(2 * time.Minute)
+			_ = stop()
+			wantError(t, stopProducer(), nil)
+
+			p, _ = runProducer(t, options)
+			newWorker(t, func(_ context.Context, d workpulling.Delivery) error {
+				equal(t, "attempt", d.Attempt, c.attempt)
+				equal(t, "checkpoint", string(d.Checkpoint), "half")
+				return nil
+			}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+			awaitConfirmed(t, p, receipt)
+		})
+	}
+}

@@ -1,0 +1,5 @@
+package launcher
+
+import "syscall"
+
+func signalNamed(string) syscall.Signal { return 0 }
