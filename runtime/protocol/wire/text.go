@@ -30,7 +30,7 @@ func textChecked(m generated) bool {
 			all(frame.GetOutcomes(), func(o *appv1.Outcome) bool { return valid(o.GetReason(), o.GetOutputContentType()) })
 	case *appv1.SidecarFrame:
 		return frame.GetWelcome() == nil && len(frame.GetRefusals()) == 0 && len(frame.GetCheckpointReplies()) == 0 &&
-			all(frame.GetDeliveries(), appDeliveryText)
+			frame.GetDrain() == nil && all(frame.GetDeliveries(), appDeliveryText)
 	}
 	return false
 }
