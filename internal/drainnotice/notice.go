@@ -39,6 +39,8 @@ type Tracker struct {
 	changed chan struct{}
 
 	draining bool
+	// displaced says that the node will stop at an unknown time.
+	displaced bool
 	// Each of these is zero until it is reported.
 	planned, hookEnd, stopAt time.Time
 }
@@ -66,7 +68,7 @@ func (t *Tracker) Withdraw() (withdrawn bool) {
 	t.update(func() {
 		withdrawn = t.stopAt.IsZero()
 		if withdrawn {
-			t.draining, t.planned, t.hookEnd = false, time.Time{}, time.Time{}
+			t.draining, t.displaced, t.planned, t.hookEnd = false, false, time.Time{}, time.Time{}
 		}
 	})
 	return withdrawn
@@ -75,6 +77,7 @@ func (t *Tracker) Withdraw() (withdrawn bool) {
 // Plan records when the operator will delete the pod. With nil, it waits for the running jobs.
 func (t *Tracker) Plan(in *time.Duration) {
 	t.update(func() {
+		t.displaced = false
 		if in == nil {
 			t.planned = time.Time{}
 		} else if at := t.clock.Now().Add(*in); at.Sub(t.planned).Abs() > tolerance {
@@ -82,6 +85,9 @@ func (t *Tracker) Plan(in *time.Duration) {
 		}
 	})
 }
+
+// Displace records that the worker's node is being removed. Plan and Withdraw undo it.
+func (t *Tracker) Displace() { t.update(func() { t.displaced, t.planned = true, time.Time{} }) }
 
 // Planned reports whether the operator has set a limit to its drain.
 func (t *Tracker) Planned() bool {
@@ -115,7 +121,7 @@ func (t *Tracker) Terminating() bool {
 // of the deletion.
 func (t *Tracker) terminating() bool {
 	due := !t.planned.IsZero() && t.planned.Sub(t.clock.Now()) <= tolerance
-	return !t.stopAt.IsZero() || due && !t.hookEnd.IsZero()
+	return t.displaced || !t.stopAt.IsZero() || due && !t.hookEnd.IsZero()
 }
 
 // Expired reports whether a terminating worker has reached its deadline.

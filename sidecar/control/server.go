@@ -71,6 +71,8 @@ const maxDeadline = 365 * 24 * time.Hour
 func (s *Server) noteDeadline(request *protocolv1.StartDrainRequest) {
 	left := time.Duration(min(max(request.GetDeadlineMilliseconds(), 0), maxDeadline.Milliseconds())) * time.Millisecond
 	switch {
+	case request.DeadlineMilliseconds == nil && request.GetTerminating():
+		s.Drain.Displace()
 	case request.DeadlineMilliseconds == nil:
 		s.Drain.Plan(nil)
 	case request.GetTerminating():
