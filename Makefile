@@ -244,11 +244,13 @@ bench-operator: cluster-bin ## Measure the operator with a thousand workers on a
 		-run TestAThousandWorkers -args $(ARGS)
 
 .PHONY: bench-elastic
-bench-elastic: cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs under bursts, a rollout and a node drain, and update docs/elastic-benchmark.md (ARGS=-h; with ARGS, printed only)
+bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs, and update docs/elastic-benchmark.md (SCENARIO=elastic, slow-start or start; ARGS=-h; with ARGS, printed only)
 	@hack/setup.sh cluster brokers
 	@$(PROGRESS) "building the elastic benchmark" go build -C test/elastic -o $(abspath bin/elastic) .
 	@$(PROGRESS) "building its worker" go build -C test/elastic -o $(abspath bin/elastic-worker) ./worker
-	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic $(or $(ARGS),-write docs/elastic-benchmark.md)
+	@for scenario in $(or $(SCENARIO),elastic $(if $(ARGS),,slow-start start)); do \
+		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic -scenario $$scenario $(or $(ARGS),-write docs/elastic-benchmark.md); \
+	done
 
 .PHONY: bench-console
 bench-console: workpulling ## Measure the console's pages over a million jobs, and its cost to the flow (ARGS='-jobs n -rounds n')

@@ -15,9 +15,11 @@ import (
 type record struct {
 	// Provenance names the command, commit and machine.
 	Provenance string
-	Trace      trace
-	End        time.Duration
-	Systems    []*history
+	Scenario   string
+	// Trace is that of the systems without one of their own.
+	Trace   trace
+	End     time.Duration
+	Systems []*history
 }
 
 // history is what happened to one system.
@@ -55,8 +57,8 @@ func (p *podLife) active(at time.Duration) bool {
 
 // figures are one row of the table.
 type figures struct {
-	Repeated, Evicted, Writes         int
-	Wasted, PodTime, WaitP50, WaitP99 time.Duration
+	Repeated, Evicted, Writes                  int
+	Wasted, PodTime, WaitP50, WaitP95, WaitP99 time.Duration
 }
 
 // account computes a system's figures. It fails if a job was never completed.
@@ -74,7 +76,7 @@ func (r *record) account(h *history) (figures, error) {
 	}
 	var waits []time.Duration
 	var lost []int
-	for _, j := range r.Trace.Jobs {
+	for _, j := range cmp.Or(h.System.Trace, &r.Trace).Jobs {
 		if e := useful[j.ID]; e != nil {
 			waits = append(waits, e.Start-j.Arrival)
 		} else {
@@ -85,7 +87,7 @@ func (r *record) account(h *history) (figures, error) {
 		return figures{}, fmt.Errorf("%s never completed the jobs %v", h.System.Name, lost)
 	}
 	slices.Sort(waits)
-	f.WaitP50, f.WaitP99 = percentile(waits, 50), percentile(waits, 99)
+	f.WaitP50, f.WaitP95, f.WaitP99 = percentile(waits, 50), percentile(waits, 95), percentile(waits, 99)
 	for _, p := range h.Pods {
 		f.PodTime += max(min(p.End, r.End)-max(p.Created, 0), 0)
 		if p.Node == drainedNode && p.active(r.Trace.Drain) {

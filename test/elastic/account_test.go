@@ -24,11 +24,11 @@ func TestAccount(t *testing.T) {
 	}{
 		"a killed execution is wasted, and the wait lasts until the next": {
 			history{Executions: []*execution{first, {Job: 1, Start: 5, End: 25}, second}},
-			figures{Repeated: 1, Wasted: 20, WaitP50: 3, WaitP99: 28},
+			figures{Repeated: 1, Wasted: 20, WaitP50: 3, WaitP95: 28, WaitP99: 28},
 		},
 		"of two completed executions the later is wasted": {
 			history{Executions: []*execution{{Job: 1, Start: 10, End: 45, Completed: true}, first, second}},
-			figures{Repeated: 1, Wasted: 35, WaitP50: 3, WaitP99: 28},
+			figures{Repeated: 1, Wasted: 35, WaitP50: 3, WaitP95: 28, WaitP99: 28},
 		},
 		"pods count while they terminate, until the run ends": {
 			history{Executions: []*execution{first, second}, Writes: map[string]int{"create pods": 3, "patch pods": 4}, Pods: map[string]*podLife{
@@ -36,7 +36,7 @@ func TestAccount(t *testing.T) {
 				"terminating": {Node: drainedNode, Created: 0, Terminating: 15, End: 30},
 				"left":        {Node: "node-1", Created: 5, Terminating: never, End: never},
 			}},
-			figures{PodTime: 40 + 30 + 95, Evicted: 1, Writes: 7, WaitP50: 3, WaitP99: 28},
+			figures{PodTime: 40 + 30 + 95, Evicted: 1, Writes: 7, WaitP50: 3, WaitP95: 28, WaitP99: 28},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -109,5 +109,15 @@ func TestRecorderTellsKilledFromCompletedExecutions(t *testing.T) {
 	want := []*execution{{Job: 1, Pod: "a", Completed: true}, {Job: 2, Pod: "b"}}
 	if diff := cmp.Diff(want, h.Executions, cmpopts.IgnoreFields(execution{}, "Start", "End")); diff != "" {
 		t.Errorf("executions (-want +got):\n%s", diff)
+	}
+}
+
+func TestAStartEndsWithThePodsFirstJob(t *testing.T) {
+	h := history{
+		Pods:       map[string]*podLife{"a": {Created: 1}, "b": {Created: 7}, "idle": {}},
+		Executions: []*execution{{Pod: "a", Start: 6}, {Pod: "b", Start: 9}, {Pod: "a", Start: 20}},
+	}
+	if diff := cmp.Diff([]time.Duration{2, 5}, h.starts()); diff != "" {
+		t.Errorf("starts (-want +got):\n%s", diff)
 	}
 }

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +21,17 @@ import (
 	"github.com/workpulling/workpulling/internal/docgen"
 )
 
+// The scenarios. Each writes the section of its name.
+const (
+	scenarioElastic   = "elastic"
+	scenarioSlowStart = "slow-start"
+	scenarioStart     = "start"
+)
+
 type options struct {
+	scenario string
+	// cli is the workpulling program.
+	cli     string
 	seed    uint64
 	scale   float64
 	window  time.Duration
@@ -41,8 +52,10 @@ func main() {
 
 func command(ctx context.Context) error {
 	o := options{systems: allSystems}
-	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace")
-	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, for a quick trial; the HPA's period and grace periods stay")
+	flag.StringVar(&o.scenario, "scenario", scenarioElastic, "elastic, slow-start or start; -systems and -window apply only to the first")
+	flag.StringVar(&o.cli, "cli", "bin/workpulling", "the command line, whose simulation slow-start checks")
+	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace; slow-start also runs the next two")
+	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, or for the rounds of start, for a quick trial; the HPA's period and grace periods stay")
 	flag.DurationVar(&o.window, "window", 30*time.Second, "the HPAs' stabilization window for scaling down")
 	flag.Func("systems", "comma-separated `names` from autoscaling, pool, deployment, tuned and job (default all)", func(names string) (err error) {
 		o.systems, err = chooseSystems(names)
@@ -61,7 +74,7 @@ func command(ctx context.Context) error {
 			return err
 		}
 	}
-	return report(*from, *page)
+	return report(ctx, o, *from, *page)
 }
 
 func chooseSystems(names string) (chosen []system, err error) {
@@ -77,6 +90,19 @@ func chooseSystems(names string) (chosen []system, err error) {
 
 // measure makes a run and returns the path of its record.
 func measure(ctx context.Context, o options) (path string, err error) {
+	var shared trace
+	args := fmt.Sprintf("-seed %d -scale %g", o.seed, o.scale)
+	switch o.scenario {
+	case scenarioElastic:
+		shared = newTrace(o.seed, o.scale)
+		args += " -window " + o.window.String()
+	case scenarioSlowStart:
+		o.systems = slowStartSystems(o)
+	case scenarioStart:
+		o.systems = startSystems(o)
+	default:
+		return "", fmt.Errorf("scenario %q is unknown; see -h", o.scenario)
+	}
 	if o.worker, err = filepath.Abs(o.worker); err != nil {
 		return "", err
 	}
@@ -89,14 +115,14 @@ func measure(ctx context.Context, o options) (path string, err error) {
 	if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return "", err
 	}
-	invocation := fmt.Sprintf("make bench-elastic ARGS='-seed %d -scale %g -window %s'", o.seed, o.scale, o.window)
+	invocation := fmt.Sprintf("make bench-elastic SCENARIO=%s ARGS='%s'", o.scenario, args)
 	commit := docgen.Commit()
 	b := &bench{options: o}
 	defer b.close()
 	if err := b.setUp(ctx); err != nil {
 		return "", err
 	}
-	r, err := b.run(ctx, newTrace(o.seed, o.scale))
+	r, err := b.run(ctx, shared)
 	if err != nil {
 		return "", err
 	}
@@ -111,19 +137,28 @@ func measure(ctx context.Context, o options) (path string, err error) {
 }
 
 // report prints the table of a record, and writes the table and the plot if there is a page.
-func report(path, page string) error {
+func report(ctx context.Context, o options, path, page string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	var r record
+	r := record{Scenario: scenarioElastic}
 	if err := json.Unmarshal(data, &r); err != nil {
 		return fmt.Errorf("reading %s: %w", path, err)
 	}
-	if len(r.Systems) == 0 || len(r.Trace.Jobs) == 0 {
+	if len(r.Systems) == 0 || len(cmp.Or(r.Systems[0].System.Trace, &r.Trace).Jobs) == 0 {
 		return fmt.Errorf("%s is not the record of a run", path)
 	}
-	table, err := r.table()
+	var table string
+	switch r.Scenario {
+	case scenarioSlowStart:
+		o.dir = filepath.Dir(path)
+		table, err = r.slowStartTable(ctx, o)
+	case scenarioStart:
+		table, err = r.startTable()
+	default:
+		table, err = r.table()
+	}
 	if err != nil {
 		return err
 	}
@@ -131,14 +166,14 @@ func report(path, page string) error {
 	if page == "" {
 		return nil
 	}
+	if err := docgen.Replace(page, r.Scenario, table); err != nil || r.Scenario != scenarioElastic {
+		return err
+	}
 	svg, err := r.plot()
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(filepath.Dir(page), "images", "elastic.svg"), svg, 0o644); err != nil {
-		return err
-	}
-	return docgen.Replace(page, "elastic", table)
+	return os.WriteFile(filepath.Join(filepath.Dir(page), "images", "elastic.svg"), svg, 0o644)
 }
 
 func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }

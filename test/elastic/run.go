@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,12 +17,12 @@ import (
 	"github.com/workpulling/workpulling/test/integration/audit"
 )
 
-// finishTimeout is how long after the drain a job may take to complete before it counts as lost.
-const finishTimeout = 6 * time.Minute
+// finishTimeout is how long after the drain or the last arrival a job may take to complete before it counts as lost.
+const finishTimeout = 8 * time.Minute
 
 // run plays the trace through all systems at once, until every job is complete and every pod gone.
 func (b *bench) run(ctx context.Context, t trace) (*record, error) {
-	r := &record{Trace: t}
+	r := &record{Scenario: b.scenario, Trace: t}
 	for _, s := range b.systems {
 		b.recorder.with(s.Name, func(h *history, _ time.Duration) { r.Systems = append(r.Systems, h) })
 	}
@@ -29,19 +30,29 @@ func (b *bench) run(ctx context.Context, t trace) (*record, error) {
 	if err := b.applyAutoscalers(ctx); err != nil {
 		return nil, err
 	}
-	start := b.recorder.begin()
+	if b.scenario == scenarioSlowStart {
+		// An HPA needs a first replica, which must not load its model ahead of the pools.
+		if err := b.kubectl.Do(ctx, "delete", "pods", "--all-namespaces", "--selector=app=worker", "--wait=false"); err != nil {
+			return nil, err
+		}
+	}
+	start, lastEvent := b.recorder.begin(), t.Drain
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 	group, ctx := errgroup.WithContext(ctx)
 	for _, s := range b.systems {
-		group.Go(func() error { return b.submit(ctx, s, t, start) })
-		group.Go(func() error { return b.rollOut(ctx, s, start.Add(t.Rollout)) })
+		own := *cmp.Or(s.Trace, &t)
+		lastEvent = max(lastEvent, own.Jobs[len(own.Jobs)-1].Arrival)
+		group.Go(func() error { return b.submit(ctx, s, own, start) })
+		if t.Rollout > 0 {
+			group.Go(func() error { return b.rollOut(ctx, s, start.Add(t.Rollout)) })
+		}
 		if s.Kind == kindJob {
 			group.Go(func() error { return b.dispatchJobs(ctx, s) })
 		}
 	}
 	group.Go(func() error {
-		if err := sleepUntil(ctx, start.Add(t.Drain)); err != nil {
+		if err := sleepUntil(ctx, start.Add(t.Drain)); err != nil || t.Drain == 0 {
 			return err
 		}
 		say("draining %s", drainedNode)
@@ -50,7 +61,7 @@ func (b *bench) run(ctx context.Context, t trace) (*record, error) {
 	})
 	group.Go(func() error {
 		defer finish()
-		return b.awaitEnd(ctx, t, start)
+		return b.awaitEnd(ctx, t, start, lastEvent)
 	})
 	err := group.Wait()
 	b.recorder.stop()
@@ -115,7 +126,7 @@ func (b *bench) rollOut(ctx context.Context, s system, at time.Time) error {
 }
 
 // awaitEnd prints progress. After finishTimeout it returns nil too: the accounting names lost jobs.
-func (b *bench) awaitEnd(ctx context.Context, t trace, start time.Time) error {
+func (b *bench) awaitEnd(ctx context.Context, t trace, start time.Time, lastEvent time.Duration) error {
 	polls := 0
 	return wait.PollUntilContextCancel(ctx, time.Second, false, func(context.Context) (bool, error) {
 		var states []string
@@ -124,14 +135,14 @@ func (b *bench) awaitEnd(ctx context.Context, t trace, start time.Time) error {
 		for _, s := range b.systems {
 			b.recorder.with(s.Name, func(h *history, now time.Duration) {
 				pods := h.podsAt(now)
-				busy = busy || pods > 0 || h.unfinished() > 0
+				busy = busy || pods > 0 || h.unfinished() > 0 || h.Submitted < len(cmp.Or(s.Trace, &t).Jobs)
 				states = append(states, fmt.Sprintf("%s %d/%d", s.Name, h.unfinished(), pods))
 			})
 		}
 		if polls++; polls%10 == 0 {
 			say("%3.0f s, unfinished jobs/pods: %s", elapsed.Seconds(), strings.Join(states, ", "))
 		}
-		return !busy || elapsed > t.Drain+finishTimeout+b.window, nil
+		return !busy || elapsed > lastEvent+finishTimeout+b.window, nil
 	})
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -143,7 +144,7 @@ func (b *bench) startRecorder(ctx context.Context) error {
 func (b *bench) values(s system) manifestValues {
 	return manifestValues{
 		system: s, Image: b.images.AppRepository + ":" + b.images.Tag, Program: b.worker, Recorder: b.recorderAddress, Broker: b.broker.URL(),
-		Version: int(b.version.Load()), MaxPods: maxPods, WindowSeconds: int(b.window / time.Second),
+		Version: int(b.version.Load()), MaxPods: cmp.Or(s.PodLimit, maxPods), WindowSeconds: cmp.Or(s.DelaySeconds, int(b.window/time.Second)),
 	}
 }
 
@@ -163,26 +164,27 @@ func (b *bench) installSystems(ctx context.Context) error {
 		if err := b.kubectl.Do(ctx, "create", "namespace", s.Name); err != nil {
 			return err
 		}
-		install := b.installConsumers
-		if s.Kind == kindPool {
-			install = b.installPool
-		}
-		if err := install(ctx, s); err != nil {
+		if err := b.applyWorkload(ctx, s); err != nil {
 			return fmt.Errorf("installing %s: %w", s.Name, err)
+		}
+	}
+	for _, s := range b.systems {
+		if err := b.awaitWorkload(ctx, s); err != nil {
+			return fmt.Errorf("waiting for %s: %w", s.Name, err)
 		}
 	}
 	return b.kubectl.Do(ctx, "uncordon", drainedNode)
 }
 
-func (b *bench) installConsumers(ctx context.Context, s system) (err error) {
-	if b.submitters[s.Name], err = b.brokerSubmitter(s); err != nil || s.Kind == kindJob {
-		return err
+// awaitWorkload waits until a system can take jobs.
+func (b *bench) awaitWorkload(ctx context.Context, s system) (err error) {
+	switch s.Kind {
+	case kindJob:
+		return nil
+	case kindDeployment:
+		return b.kubectl.Do(ctx, "-n", s.Name, "rollout", "status", "deployment/workers", "--timeout=3m")
 	}
-	return b.applyWorkload(ctx, s, "rollout", "status", "deployment/workers")
-}
-
-func (b *bench) installPool(ctx context.Context, s system) (err error) {
-	if err := b.applyWorkload(ctx, s, "wait", "--for=condition=Ready", "workpullingflow/jobs", "workerpool/workers"); err != nil {
+	if err := b.kubectl.Do(ctx, "-n", s.Name, "wait", "--for=condition=Ready", "workpullingflow/jobs", "workerpool/workers", "--timeout=3m"); err != nil {
 		return err
 	}
 	if b.submitters[s.Name], err = b.intakeSubmitter(ctx, s); err != nil || !s.HPA {
@@ -201,14 +203,16 @@ func (b *bench) installPool(ctx context.Context, s system) (err error) {
 	return nil
 }
 
-// applyWorkload applies a system's objects, and waits for them with a command of kubectl.
-func (b *bench) applyWorkload(ctx context.Context, s system, await ...string) error {
+// applyWorkload creates a system's queue and objects.
+func (b *bench) applyWorkload(ctx context.Context, s system) (err error) {
+	if s.Kind != kindPool {
+		if b.submitters[s.Name], err = b.brokerSubmitter(s); err != nil || s.Kind == kindJob {
+			return err
+		}
+	}
 	text, err := render(s.Kind, b.values(s))
 	if err != nil {
 		return err
 	}
-	if err := b.kubectl.Apply(ctx, text); err != nil {
-		return err
-	}
-	return b.kubectl.Do(ctx, append(await, "--namespace="+s.Name, "--timeout=3m")...)
+	return b.kubectl.Apply(ctx, text)
 }

@@ -27,6 +27,13 @@ type system struct {
 	GraceSeconds int
 	// HPA says that a HorizontalPodAutoscaler scales the system. A pool without one has spec.autoscaling.
 	HPA bool
+	// LoadSeconds is how long the worker program takes to start.
+	LoadSeconds int
+	// DelaySeconds is the scale-down delay or the HPA's window, and TargetSeconds the wait target.
+	DelaySeconds, TargetSeconds int
+	// PodLimit and Trace, if set, replace maxPods and the run's trace.
+	PodLimit int
+	Trace    *trace
 }
 
 var allSystems = []system{

@@ -29,7 +29,8 @@ type job struct {
 
 // trace is what every system is put through. All times count from its start.
 type trace struct {
-	Jobs           []job
+	Jobs []job
+	// Rollout and Drain are both 0 in a run without them.
 	Rollout, Drain time.Duration
 }
 

@@ -1,15 +1,17 @@
 // Command worker runs the jobs of the elastic benchmark, one at a time, for every system.
 //
-//	worker http|consume|once
+//	worker [-load DURATION] http|command|consume|once
 //
 // A job is a JSON object with an id and a length, and running it is sleeping. On SIGTERM every mode
 // takes no further job and finishes the one that it runs.
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -23,11 +25,21 @@ import (
 )
 
 func main() {
+	load := flag.Duration("load", 0, "how long to imitate loading a model")
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	err := errors.New("usage: worker http|consume|once")
-	switch mode := os.Args[len(os.Args)-1]; mode {
+	select {
+	case <-time.After(*load):
+	case <-ctx.Done():
+		stop()
+		return
+	}
+	err := errors.New("usage: worker [-load DURATION] http|command|consume|once")
+	switch mode := flag.Arg(0); mode {
 	case "http":
 		err = serve(ctx)
+	case "command":
+		err = execute(os.Stdin)
 	case "consume", "once":
 		err = consume(ctx, mode == "once")
 	}
@@ -40,12 +52,12 @@ func main() {
 
 // execute holds a connection to the benchmark while the job runs. The kernel closes it if the
 // process is killed, so the benchmark sees when every execution ends.
-func execute(body []byte) error {
+func execute(body io.Reader) error {
 	var job struct {
 		ID     int
 		Length time.Duration
 	}
-	if err := json.Unmarshal(body, &job); err != nil {
+	if err := json.NewDecoder(body).Decode(&job); err != nil {
 		return err
 	}
 	conn, err := net.Dial("tcp", os.Getenv("RECORDER"))
@@ -63,11 +75,7 @@ func execute(body []byte) error {
 
 func serve(ctx context.Context) error {
 	server := &http.Server{Addr: "127.0.0.1:8080", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		if err == nil {
-			err = execute(body)
-		}
-		if err != nil {
+		if err := execute(r.Body); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
@@ -125,7 +133,7 @@ func consume(ctx context.Context, once bool) error {
 }
 
 func handle(message amqp.Delivery) error {
-	if err := execute(message.Body); err != nil {
+	if err := execute(bytes.NewReader(message.Body)); err != nil {
 		return err
 	}
 	return message.Ack(false)
