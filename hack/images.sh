@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds the images and writes them into dist/ as archives that `cluster load-image`, `docker load` and `ctr images import`
-# read: workpulling.tar and sample-app.tar. dist/images.env holds their names.
+# read: workpulling.tar, with the operator's and the sidecar's image, and sample-app.tar.
+# dist/images.env holds their names.
 #
-#   TAG=...    tag of both images; default: git's description of a clean tree, else dev-<hash of the images>
+#   TAG=...    tag of the operator and the app; default: git's description of a clean tree, else dev-<hash of the images>
 #   BASE=...   base image; default: none
 #   GOARCH=... architecture; default: that of this machine
 set -euo pipefail

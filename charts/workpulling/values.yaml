@@ -17,8 +17,11 @@ image:
 # Pull secrets of the operator and the scaler.
 imagePullSecrets: []
 
-# Image of the runtime in producer and worker pods. Default: the image of the operator, which holds every binary.
+# Image of the runtime in producer, worker and source pods. Default: the image of the operator, which holds every binary,
+# and for producers and workers the small image that was built with it, unless image.repository is a mirror.
 runtimeImage: ""
+# Image of producers and workers only, such as a mirror of the small image. Takes precedence over runtimeImage.
+sidecarImage: ""
 
 # Settings for the sidecar of every producer and worker.
 runtime:

@@ -47,6 +47,7 @@ func main() {
 func parse(args []string) (operator.Options, logr.Logger, error) {
 	options := operator.Defaults()
 	options.Namespace = os.Getenv(runtimeconfig.EnvPodNamespace)
+	options.OwnImage, options.BuiltSidecarImage = os.Getenv(operator.EnvOwnImage), os.Getenv(operator.EnvBuiltSidecarImage)
 	var logging zap.Options
 	if err := operator.Flags(&options, &logging).Parse(args); err != nil {
 		return options, logr.Discard(), err

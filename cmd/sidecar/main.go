@@ -2,8 +2,8 @@
 //
 //	sidecar worker                  beside a worker's app: pulls jobs and posts them to it
 //	sidecar producer                beside a producing app, or alone as a gateway: takes jobs in, stores and dispatches them
-//	sidecar install-prestop DIR     copies the prestop program into a volume that it shares with the app, and ends
-//	sidecar install-launcher DIR    does the same, and links the launcher of a command to it
+//	sidecar install-prestop DIR     copies the prestop program and the launcher into a shared volume, and waits for the sidecar
+//	sidecar install-launcher DIR    only copies them
 //	sidecar claim-queue QUEUE-ID    records the flow of a PostgreSQL queue that names none, and ends
 //	sidecar salvage-queue           exports what can be read of the pod's damaged Local queue, and ends
 //	sidecar remove-queue QUEUE-ID   deletes all that PostgreSQL holds of a flow that was deleted, and ends
@@ -109,7 +109,7 @@ func command() *cobra.Command {
 
 // installPrestop is the sidecar's postStart hook, so the app starts when it returns.
 func installPrestop(ctx context.Context, dir string) error {
-	if err := prestop.Install(dir); err != nil {
+	if err := installLauncher(dir); err != nil {
 		return err
 	}
 	if socket := os.Getenv(runtimeconfig.EnvStartupSocket); socket != "" {

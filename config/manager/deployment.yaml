@@ -46,6 +46,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # While --runtime-image equals this, pods can get the small image; see docs/install.md.
+            - name: WORKPULLING_OPERATOR_IMAGE
+              value: workpulling/workpulling:dev
           ports:
             - name: stats
               containerPort: 9443

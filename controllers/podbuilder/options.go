@@ -21,6 +21,9 @@ type Options struct {
 	NoZones bool
 	// EvictionHints tells node autoscalers, by annotations, whether they may evict a producer.
 	EvictionHints bool
+	// HookInstallsLauncher says that the image's postStart hook is known to install the launcher, so
+	// that the workers of a command need no init container. The hook of an older image does not.
+	HookInstallsLauncher bool
 }
 
 // Builder builds pods from the operator's options and from what is known of one flow or pool.
@@ -58,7 +61,7 @@ func (b Builder) runtime(resources corev1.ResourceRequirements, env []corev1.Env
 			resources = *b.Resources
 		}
 	}
-	return Runtime{Image: b.Image, Resources: resources, Env: mergeEnv(b.Env, env), PullSecrets: b.PullSecrets}
+	return Runtime{Image: b.Image, Resources: resources, Env: mergeEnv(b.Env, env), PullSecrets: b.PullSecrets, hookInstallsLauncher: b.HookInstallsLauncher}
 }
 
 // mergeEnv returns the variables of base that overrides lacks, followed by overrides. The order

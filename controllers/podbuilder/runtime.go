@@ -32,7 +32,7 @@ const (
 
 // Runtime is the part of a pod that belongs to Workpulling and not to the user.
 type Runtime struct {
-	// Image holds every program of the runtime.
+	// Image holds the programs that the pod runs.
 	Image string `json:"image"`
 	// Resources are those of the sidecar, from spec.runtime.
 	Resources corev1.ResourceRequirements `json:"resources"`
@@ -45,6 +45,8 @@ type Runtime struct {
 	user *int64
 	// omitSeccomp leaves the seccomp profile out of the runtime's containers.
 	omitSeccomp bool
+	// hookInstallsLauncher is Options.HookInstallsLauncher.
+	hookInstallsLauncher bool
 }
 
 // port is one port of the runtime.

@@ -2,7 +2,7 @@
 # Makes a Kubernetes with the images in it ready, and prints what a program needs to use it: KUBECONFIG, KUBECTL and HELM, one a
 # line. Progress goes to standard error.
 #
-#   KUBECONFIG=file        use this cluster instead of the local one. Its nodes must have the two images: give LOAD_IMAGE, or
+#   KUBECONFIG=file        use this cluster instead of the local one. Its nodes must have the images: give LOAD_IMAGE, or
 #                          load or push the images that hack/images.sh builds first
 #   LOAD_IMAGE='command'   brings an archive to the nodes, for example 'kind load image-archive'
 #   CLUSTER_NAME=name      name of the local cluster (workpulling)
@@ -29,7 +29,7 @@ if [[ -z ${KUBECONFIG:-} ]]; then
   KUBECTL=${KUBECTL:-$("$cluster" assets)/kubectl}
   LOAD_IMAGE=${LOAD_IMAGE:-$cluster load-image --name $name}
 elif [[ -z ${LOAD_IMAGE:-} ]]; then
-  echo "Using the cluster of $KUBECONFIG. LOAD_IMAGE is not set, so its nodes must have the images of dist/images.env already." >&2
+  echo "Using the cluster of $KUBECONFIG. LOAD_IMAGE is not set, so its nodes must have the images of dist/*.tar already." >&2
 fi
 
 step "The images"

@@ -55,19 +55,15 @@ func writeRelease(ctx context.Context, o options) error {
 	if err := os.MkdirAll(releaseDir, 0o755); err != nil {
 		return err
 	}
-	index, binaries, err := operatorImage.buildIndex(ctx, o)
+	sidecar, err := sidecarImage.release(ctx, o, sidecarPrefix+version, "workpulling_"+version+"_sidecar.tar")
 	if err != nil {
 		return err
 	}
-	digest, err := index.Digest()
+	image, err := operatorWith(sidecar.Repository+"@"+sidecar.Digest).release(ctx, o, version, "workpulling_"+version+"_image.tar")
 	if err != nil {
 		return err
 	}
-	image := pushedImage{cmp.Or(o.image, localRepository), version, digest.String()}
-	if err := writeLayout(filepath.Join(releaseDir, "workpulling_"+version+"_image.tar"), image, index); err != nil {
-		return fmt.Errorf("writing the image: %w", err)
-	}
-	charts, err := packageCharts(ctx, h, releaseDir, image)
+	charts, err := packageCharts(ctx, h, releaseDir, image.pushedImage)
 	if err != nil {
 		return err
 	}
@@ -86,7 +82,7 @@ func writeRelease(ctx context.Context, o options) error {
 	}{
 		{"install.yaml", func() ([]byte, error) { return installManifest(ctx, h, charts[0], o.namespace) }},
 		{"workpulling.yaml", plugin.manifest}, // krew wants the plugin's name
-		{"sbom.cdx.json", func() ([]byte, error) { return sbomOf(version, append(binaries, clis...)) }},
+		{"sbom.cdx.json", func() ([]byte, error) { return sbomOf(version, append(image.binaries, clis...)) }},
 		{"checksums.txt", func() ([]byte, error) { return checksumsOf(releaseDir) }},
 	} {
 		content, err := document.content()
@@ -99,11 +95,13 @@ func writeRelease(ctx context.Context, o options) error {
 	}
 	fmt.Printf("%s holds version %s, which pins %s@%s.\n", releaseDir, version, image.Repository, image.Digest)
 	if !o.push {
-		fmt.Println("Nothing was pushed. To push the image and the charts, add IMAGE=registry/name PUSH=1.")
+		fmt.Println("Nothing was pushed. To push both images and the charts, add IMAGE=registry/name PUSH=1.")
 		return nil
 	}
-	if err := push(ctx, repository, version, index); err != nil {
-		return err
+	for _, built := range []releasedImage{sidecar, image} {
+		if err := push(ctx, repository, built.Tag, built.index); err != nil {
+			return err
+		}
 	}
 	defer step("pushing the charts to oci://%s", chartRepo)()
 	for _, chart := range charts {
@@ -112,6 +110,27 @@ func writeRelease(ctx context.Context, o options) error {
 		}
 	}
 	return nil
+}
+
+// releasedImage is an image of a release, with the name that it has once it is pushed.
+type releasedImage struct {
+	pushedImage
+	index    v1.ImageIndex
+	binaries []string
+}
+
+// release builds the image and writes it to an archive in releaseDir.
+func (p program) release(ctx context.Context, o options, tag, archive string) (releasedImage, error) {
+	index, binaries, err := p.buildIndex(ctx, o)
+	if err != nil {
+		return releasedImage{}, err
+	}
+	digest, err := index.Digest()
+	if err != nil {
+		return releasedImage{}, err
+	}
+	image := pushedImage{cmp.Or(o.image, localRepository), tag, digest.String()}
+	return releasedImage{image, index, binaries}, writeLayout(filepath.Join(releaseDir, archive), image, index)
 }
 
 // canonicalName gives all hosts in Docker Hub's domain one name, because Helm users know another.

@@ -6,10 +6,12 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -26,6 +28,9 @@ type program struct {
 	packages []string
 	// paths holds the place of each package's binary in the image. The first is the entrypoint.
 	paths []string
+	env   []string
+	// compression is the lowest level of gzip for the layer.
+	compression int
 }
 
 var (
@@ -36,6 +41,11 @@ var (
 			"workpulling/source", "workpulling/workpulling",
 		},
 	}
+	// sidecarImage is what every node with a producer or a worker pulls.
+	sidecarImage = program{
+		packages: []string{"./cmd/sidecar", "./cmd/prestop"}, paths: []string{"workpulling/sidecar", "workpulling/prestop"},
+		compression: compact,
+	}
 	sampleImage = program{packages: []string{"./examples/sample-app"}, paths: []string{"app"}}
 )
 
@@ -44,7 +54,18 @@ const (
 	imageUser = "65532:65532"
 	// rootsPath is the first place where Go looks for root certificates.
 	rootsPath = "etc/ssl/certs/ca-certificates.crt"
+	// sidecarPrefix starts the tags of the sidecar's image, which shares the operator's repository.
+	sidecarPrefix = "sidecar-"
+	// maxSidecarBytes limits the compressed size of the sidecar's image, without a base image.
+	maxSidecarBytes = 20_000_000
 )
+
+// operatorWith returns the operator's image with the name of the sidecar's image in it.
+func operatorWith(sidecar string) program {
+	p := operatorImage
+	p.env = []string{"WORKPULLING_BUILT_SIDECAR_IMAGE=" + sidecar}
+	return p
+}
 
 // build compiles the program and returns its image and the paths of its binaries.
 func (p program) build(ctx context.Context, baseName, arch string, compression int) (v1.Image, []string, error) {
@@ -64,7 +85,7 @@ func (p program) build(ctx context.Context, baseName, arch string, compression i
 		}
 		files = append(files, file{p.paths[i], 0o755, content})
 	}
-	image, err := assemble(base, arch, path.Join("/", p.paths[0]), files, compression)
+	image, err := assemble(base, arch, path.Join("/", p.paths[0]), files, max(compression, p.compression), p.env...)
 	return image, binaries, err
 }
 
@@ -87,6 +108,7 @@ func (p program) buildIndex(ctx context.Context, o options) (index v1.ImageIndex
 const (
 	uncompressed = 0
 	compressed   = 3
+	compact      = 6
 )
 
 func baseImage(ctx context.Context, base, arch string) (v1.Image, error) {
@@ -105,7 +127,7 @@ func baseImage(ctx context.Context, base, arch string) (v1.Image, error) {
 }
 
 // assemble adds the files to base as one layer.
-func assemble(base v1.Image, arch, entrypoint string, files []file, compression int) (v1.Image, error) {
+func assemble(base v1.Image, arch, entrypoint string, files []file, compression int, env ...string) (v1.Image, error) {
 	content, err := tarOf(files...)
 	if err != nil {
 		return nil, err
@@ -132,6 +154,7 @@ func assemble(base v1.Image, arch, entrypoint string, files []file, compression 
 	config = config.DeepCopy()
 	config.OS, config.Architecture = "linux", arch
 	config.Config.User, config.Config.Entrypoint, config.Config.Cmd = imageUser, []string{entrypoint}, nil
+	config.Config.Env = append(config.Config.Env, env...)
 	return mutate.ConfigFile(image, config)
 }
 
@@ -164,7 +187,11 @@ func writeArchives(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	operator, _, err := operatorImage.build(ctx, o.base, o.arches[0], uncompressed)
+	sidecar, sidecarTag, err := buildLocalSidecar(ctx, o)
+	if err != nil {
+		return err
+	}
+	operator, _, err := operatorWith(localRepository+":"+sidecarTag).build(ctx, o.base, o.arches[0], uncompressed)
 	if err != nil {
 		return err
 	}
@@ -180,14 +207,33 @@ func writeArchives(ctx context.Context, o options) error {
 		o.tag = defaultTag(ctx, both)
 	}
 	// The further tags are those that the chart and the manifests in config name by default.
-	if err := writeArchive("workpulling.tar", operator, localRepository, o.tag, "dev", chart.AppVersion); err != nil {
+	// One archive holds both images, so that a node cannot get the operator's alone.
+	images := map[string]v1.Image{o.tag: operator, "dev": operator, chart.AppVersion: operator, sidecarTag: sidecar}
+	if err := writeArchive("workpulling.tar", localRepository, images); err != nil {
 		return err
 	}
-	if err := writeArchive("sample-app.tar", sample, sampleRepository, o.tag, "dev"); err != nil {
+	if err := writeArchive("sample-app.tar", sampleRepository, map[string]v1.Image{o.tag: sample, "dev": sample}); err != nil {
 		return err
 	}
 	names := fmt.Appendf(nil, "IMAGE_REPOSITORY=%s\nAPP_REPOSITORY=%s\nIMAGE_TAG=%s\n", localRepository, sampleRepository, o.tag)
 	return os.WriteFile(filepath.Join("dist", "images.env"), names, 0o644)
+}
+
+// buildLocalSidecar returns the sidecar's image and a tag for its content. The size is checked here
+// because every cluster test builds it, whereas a user's installation should not fail over it.
+func buildLocalSidecar(ctx context.Context, o options) (v1.Image, string, error) {
+	image, _, err := sidecarImage.build(ctx, o.base, o.arches[0], compact)
+	if err != nil {
+		return nil, "", err
+	}
+	manifest, err := image.Manifest()
+	if err != nil {
+		return nil, "", err
+	}
+	if size := manifest.Layers[len(manifest.Layers)-1].Size; size >= maxSidecarBytes {
+		return nil, "", fmt.Errorf("the sidecar's image has %d bytes, and must stay under %d; look for new imports in %v", size, maxSidecarBytes, sidecarImage.packages)
+	}
+	return image, sidecarPrefix + manifest.Config.Digest.Hex[:12], nil
 }
 
 // The repositories that the chart and the manifests in config name.
@@ -196,11 +242,11 @@ const (
 	sampleRepository = "workpulling/sample-app"
 )
 
-func writeArchive(archive string, image v1.Image, repository string, tags ...string) error {
+func writeArchive(archive, repository string, byTag map[string]v1.Image) error {
 	archive = filepath.Join("dist", archive)
-	defer step("writing %s:%s to %s", repository, tags[0], archive)()
+	defer step("writing %s %v to %s", repository, slices.Sorted(maps.Keys(byTag)), archive)()
 	images := map[name.Tag]v1.Image{}
-	for _, tag := range tags {
+	for tag, image := range byTag {
 		ref, err := name.NewTag(repository + ":" + tag)
 		if err != nil {
 			return fmt.Errorf("TAG: %w", err)

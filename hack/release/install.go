@@ -17,7 +17,7 @@ const (
 
 const operatorSelector = "app.kubernetes.io/component=operator"
 
-// install pushes the image and installs or upgrades the chart. An upgrade keeps earlier values.
+// install pushes the images and installs or upgrades the chart. An upgrade keeps earlier values.
 func install(ctx context.Context, o options) error {
 	repository, err := parseRepository(o.image)
 	if err != nil {
@@ -36,7 +36,11 @@ func install(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	image, err := operatorImage.buildAndPush(ctx, o, "")
+	sidecar, err := sidecarImage.buildAndPush(ctx, o, sidecarPrefix)
+	if err != nil {
+		return err
+	}
+	image, err := operatorWith(sidecar.Repository+"@"+sidecar.Digest).buildAndPush(ctx, o, "")
 	if err != nil {
 		return err
 	}

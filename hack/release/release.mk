@@ -19,7 +19,7 @@ IMAGE_FLAGS = -image '$(IMAGE)' -base '$(BASE)' -arch '$(ARCH)' -namespace '$(NA
 ##@ Install
 
 .PHONY: install
-install: ## Build and push the image, and install on the current kube context (IMAGE=registry/name, PULL_SECRET=name, HELM_ARGS='--set …')
+install: ## Build and push the images, and install on the current kube context (IMAGE=registry/name, PULL_SECRET=name, HELM_ARGS='--set …')
 	@$(RELEASE_TOOL) install $(IMAGE_FLAGS) -tag '$(TAG)' -pull-secret '$(PULL_SECRET)' -- $(HELM_ARGS)
 
 .PHONY: sample
@@ -27,7 +27,7 @@ sample: ## Push the sample app, create its flow and pool on that installation, a
 	@$(RELEASE_TOOL) sample $(IMAGE_FLAGS) -tag '$(TAG)'
 
 .PHONY: release
-release: ## Write a release into dist/release (VERSION=v1.2.3, IMAGE=registry/name, PUSH=1 to push the image and the charts, CHART_REPO=registry/path)
+release: ## Write a release into dist/release (VERSION=v1.2.3, IMAGE=registry/name, PUSH=1 to push the images and the charts, CHART_REPO=registry/path)
 	@$(RELEASE_TOOL) dist $(IMAGE_FLAGS) -version '$(VERSION)' -url '$(URL)' -chart-repo '$(CHART_REPO)' $(if $(filter 1,$(PUSH)),-push) -- $(HELM_ARGS)
 
 .PHONY: test-install

@@ -31,7 +31,7 @@ func must[T any](value T, err error) T {
 func TestImageIsValidReproducibleAndOpenToEveryUser(t *testing.T) {
 	build := func() v1.Image {
 		files := []file{{rootsPath, 0o644, []byte("roots")}, {"bin/a", 0o755, []byte("a")}, {"bin/b", 0o755, nil}}
-		return must(assemble(must(baseImage(t.Context(), "", "arm64")), "arm64", "/bin/a", files, compressed))
+		return must(assemble(must(baseImage(t.Context(), "", "arm64")), "arm64", "/bin/a", files, compressed, "A=b"))
 	}
 	image := build()
 	stored := must(layout.Write(t.TempDir(), empty.Index))
@@ -42,7 +42,7 @@ func TestImageIsValidReproducibleAndOpenToEveryUser(t *testing.T) {
 		t.Errorf("two builds have the digests %s and %s", first, second)
 	}
 	config := must(image.ConfigFile())
-	if diff := cmp.Diff(v1.Config{User: "65532:65532", Entrypoint: []string{"/bin/a"}}, config.Config); diff != "" || config.Architecture != "arm64" {
+	if diff := cmp.Diff(v1.Config{User: "65532:65532", Entrypoint: []string{"/bin/a"}, Env: []string{"A=b"}}, config.Config); diff != "" || config.Architecture != "arm64" {
 		t.Errorf("architecture %s, config (-want +got):\n%s", config.Architecture, diff)
 	}
 	modes := map[string]int64{}

@@ -128,6 +128,9 @@ var _ = Describe("An upgrade", Label("elastic"), Serial, func() {
 		l.progresses(ctx, 5, time.Minute)
 		before := b.lives(ctx)
 
+		Expect(b.get(ctx, "get", "pods", "-l", workers, "-o", "jsonpath={.items[*].spec.initContainers[0].image}")).
+			To(WithTransform(strings.Fields, HaveEach(HavePrefix(images.Repository+":sidecar-"))))
+
 		next := images
 		next.Tag = fmt.Sprintf("next-%d", time.Now().Unix())
 		operators := b.operatorPods(ctx)
@@ -139,7 +142,7 @@ var _ = Describe("An upgrade", Label("elastic"), Serial, func() {
 		for _, node := range b.nodes(ctx) {
 			Expect(cluster(ctx, "ctr", node, "--", "--namespace=k8s.io", "images", "tag", repository+images.Tag, repository+next.Tag)).To(Succeed())
 		}
-		Expect(kubectl.Install(ctx, root, next)).To(Succeed())
+		Expect(kubectl.Install(ctx, root, next, "runtimeImage="+next.Repository+":"+next.Tag)).To(Succeed())
 		DeferCleanup(func(ctx context.Context) { Expect(kubectl.Install(ctx, root, images)).To(Succeed()) }, NodeTimeout(4*time.Minute))
 		(&bed{namespace: harness.SystemNamespace}).gone(ctx, uidsOf(operators))
 		b.shows(ctx, "workerpool/documents", "Progressing", "False Stable: 3 of 3 workers run with an older version or older resources of the runtime")

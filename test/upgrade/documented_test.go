@@ -68,6 +68,11 @@ func (v *version) makeInstall(ctx context.Context, page, tag, helmArgs string) {
 	digest, err := imageRegistry.Digest(imageName, tag)
 	Expect(err).NotTo(HaveOccurred())
 	v.image = repository() + "@" + digest
+	v.sidecarImage = v.image
+	// Older releases have no image for the sidecar.
+	if digest, err := imageRegistry.Digest(imageName, "sidecar-"+tag); err == nil {
+		v.sidecarImage = repository() + "@" + digest
+	}
 	v.awaitOperator(ctx)
 }
 
@@ -78,6 +83,7 @@ func installRelease(ctx context.Context) {
 	if released.isFirstRelease() {
 		released.installCRDChart(ctx)
 		released.installMainChart(ctx, withScaler)
+		released.sidecarImage = released.image
 		return
 	}
 	released.makeInstall(ctx, "README.md", "released", withScaler)
@@ -90,6 +96,7 @@ func upgradeWithMake(ctx context.Context) {
 	GinkgoHelper()
 	current.makeInstall(ctx, guide, currentTag, "")
 	Expect(current.image).NotTo(Equal(released.image))
+	Expect(current.sidecarImage).NotTo(Equal(current.image))
 }
 
 // upgradeWithHelm uses the image that upgradeWithMake has pushed.

@@ -69,7 +69,7 @@ func kept(g Gomega, before, after []pod) {
 func replacedBy(v *version) outcome {
 	return func(g Gomega, before, after []pod) {
 		g.Expect(after).To(HaveLen(len(before)))
-		g.Expect(after).To(HaveEach(And(HaveField("Image", v.image), HaveField("Ready", true))))
+		g.Expect(after).To(HaveEach(And(HaveField("Image", v.sidecarImage), HaveField("Ready", true))))
 		for _, p := range before {
 			g.Expect(after).NotTo(ContainElement(HaveField("UID", p.UID)))
 		}

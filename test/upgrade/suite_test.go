@@ -29,6 +29,8 @@ type version struct {
 	images harness.Images
 	// image is the reference that the last installation of this version must run.
 	image string
+	// sidecarImage is what its producers and workers must run.
+	sidecarImage string
 }
 
 func (v *version) chart(name string) string { return filepath.Join(v.root, "charts", name) }

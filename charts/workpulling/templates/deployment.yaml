@@ -48,6 +48,9 @@ spec:
             - --leader-elect={{ .Values.leaderElection }}
             - --leader-election-id={{ include "workpulling.fullname" . }}
             - --runtime-image={{ default (include "workpulling.image" .) .Values.runtimeImage }}
+            {{- with .Values.sidecarImage }}
+            - --sidecar-image={{ . }}
+            {{- end }}
             {{- with .Values.runtime }}
             {{- range .imagePullSecrets }}
             - {{ printf "--runtime-image-pull-secret=%s" .name | toJson }}
@@ -116,6 +119,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            {{- if not .Values.runtimeImage }}
+            - name: WORKPULLING_OPERATOR_IMAGE
+              value: {{ include "workpulling.image" . | quote }}
+            {{- end }}
           ports:
             - name: stats
               containerPort: 9443

@@ -19,7 +19,8 @@ func Flags(options *Options, logging *zap.Options) *flag.FlagSet {
 	flags := flag.NewFlagSet("operator", flag.ContinueOnError)
 	flags.StringVar(&options.Namespace, "namespace", options.Namespace,
 		"the operator's own namespace (required; the environment variable POD_NAMESPACE is its default)")
-	flags.StringVar(&options.RuntimeImage, "runtime-image", options.RuntimeImage, "image of the sidecars (required)")
+	flags.StringVar(&options.RuntimeImage, "runtime-image", options.RuntimeImage, "image of the sidecars and sources (required)")
+	flags.StringVar(&options.SidecarImage, "sidecar-image", options.SidecarImage, "image of producers and workers, in place of --runtime-image")
 	addRuntimeFlags(flags, options)
 	flags.StringVar(&options.Address, "operator-address", options.Address,
 		"host:port of the operator's Service, where producers report; empty turns reports off")

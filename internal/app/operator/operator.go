@@ -258,10 +258,12 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 	if err := (&accounts.Reconciler{Keeper: issuer.Keeper}).SetupWithManager(manager, control); err != nil {
 		return err
 	}
+	sidecarImage := options.sidecarImage()
+	pods.HookInstallsLauncher = sidecarImage == options.BuiltSidecarImage
 	pools := &pool.Reconciler{
 		Client: manager.GetClient(), Live: manager.GetAPIReader(), Direct: direct, Recorder: recorder, Issuer: issuer, Confined: options.Confined,
 		Control: parts.Control(issuer), Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
-		BackOff: flowcontrol.NewBackOff(createBackOff, createBackOffMax), Image: options.RuntimeImage, Network: options.network(),
+		BackOff: flowcontrol.NewBackOff(createBackOff, createBackOffMax), Image: sidecarImage, Network: options.network(),
 		MaxRollouts: options.MaxConcurrentRollouts, SafeToEvict: options.SafeToEvict, Pods: pods, StatusDelay: options.StatusInterval / 5,
 		NewName: func(pool string) string { return pool + "-" + rand.String(5) }, Nodes: nodes,
 	}
@@ -281,7 +283,7 @@ func (o *Operator) addReconcilers(ctx context.Context, direct client.Client, opt
 		Client: manager.GetClient(), Live: manager.GetAPIReader(), Direct: direct, Recorder: recorder, Issuer: issuer,
 		Stats: o.Registry, Metrics: measured, Clock: clock.RealClock{},
 		Settings: flow.Settings{
-			Image: options.RuntimeImage, Pods: pods, OperatorAddress: options.Address, OperatorHost: host, Sources: o.sources,
+			Image: sidecarImage, Pods: pods, OperatorAddress: options.Address, OperatorHost: host, Sources: o.sources,
 			TokenReviewerClusterRole: options.TokenReviewerClusterRole, Confined: options.Confined, Network: options.network(),
 		},
 	}

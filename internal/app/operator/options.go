@@ -17,8 +17,13 @@ import (
 type Options struct {
 	// Namespace is the operator's own. Required.
 	Namespace string
-	// RuntimeImage is the image of the sidecars. Required.
+	// RuntimeImage is the image of sources, and the default for the sidecars. Required.
 	RuntimeImage string
+	// SidecarImage overrides the image of producers and workers.
+	SidecarImage string
+	// OwnImage is the operator's image, and BuiltSidecarImage the small one that was built with it.
+	// Either is empty if it is unknown.
+	OwnImage, BuiltSidecarImage string
 	// RuntimePullSecrets name the Secrets, in each pod's namespace, for RuntimeImage.
 	RuntimePullSecrets []string
 	// RuntimeResources are the sidecars' default resources; nil means the built-in ones.
