@@ -123,13 +123,13 @@ func addWorkerRuntime(spec *corev1.PodSpec, rt Runtime, pool *v1alpha1.WorkerPoo
 	// The API server's token is the sidecar's alone, whatever the template says of automounting: that never mounts where something is.
 	sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: volumeState, MountPath: runtimeconfig.StateDir},
 		corev1.VolumeMount{Name: volumeAPI, MountPath: runtimeconfig.APIDir, ReadOnly: true})
-	var first []corev1.Container
+	first := []corev1.Container{withPrestopInstall(sidecar)}
 	if command := pool.Spec.Handler.Command; command != nil {
-		// A runtime image without the launcher fails in this container, where podhealth can name the cause.
-		first = []corev1.Container{rt.installLauncher(), sidecar}
+		if !rt.hookInstallsLauncher {
+			// An image without the launcher fails in this container, where podhealth can name the cause.
+			first = []corev1.Container{rt.installLauncher(), sidecar}
+		}
 		addLauncher(spec, command)
-	} else {
-		first = []corev1.Container{withPrestopInstall(sidecar)}
 	}
 	spec.InitContainers = append(first, spec.InitContainers...)
 	spec.Volumes = append(spec.Volumes, volumes(ConfigName(pool), runtimeconfig.WorkerName(pool.Name))...)

@@ -9,6 +9,7 @@ import (
 )
 
 const (
+	probeStart   = 50 * time.Millisecond  // until the app first listens, because the wait adds to the pod's start
 	probeFast    = 250 * time.Millisecond // while the app does not listen, or a restart of it must not be missed
 	probeSlow    = 2 * time.Second        // while it does
 	probeTimeout = time.Second
@@ -29,6 +30,7 @@ type Sight struct {
 func Probe(ctx context.Context, target func() Target, poke <-chan struct{}, hurry func() bool, report func(Sight)) {
 	dialer := &net.Dialer{Timeout: probeTimeout}
 	known, ready, refused, address := false, false, false, ""
+	retry := probeStart
 	for {
 		where := target()
 		if where.Port == 0 {
@@ -52,9 +54,12 @@ func Probe(ctx context.Context, target func() Target, poke <-chan struct{}, hurr
 			report(Sight{Ready: ready, Replaced: ready && refused})
 			refused = refused && !ready
 		}
+		if ready {
+			retry = probeFast
+		}
 		wait := probeSlow
 		if !ready || hurry != nil && hurry() {
-			wait = probeFast
+			wait = retry
 		}
 		if !pause(ctx, poke, wait) {
 			return
