@@ -74,6 +74,9 @@ const (
 	// ConditionProgressing is True while workers are made, replaced or removed, and
 	// False when the pool is at rest or cannot go on.
 	ConditionProgressing = "Progressing"
+	// ConditionRolledOut is True when every worker that there is room for is ready,
+	// and has the newest revision and settings.
+	ConditionRolledOut = "RolledOut"
 	// ConditionScalingActive is True while something decides how many workers there
 	// are: the autoscaler that targets the pool, whose own condition it mirrors, or
 	// the operator, where spec.autoscaling or spec.scaleToZero is set.
@@ -583,10 +586,16 @@ const (
 	ReasonWorkersUnreachable = "WorkersUnreachable"
 )
 
+// Reasons of RolledOut (besides those of Progressing and Reconciling)
+const (
+	// ReasonWorkersUpdated: no worker is left to replace or to reconfigure.
+	ReasonWorkersUpdated = "WorkersUpdated"
+)
+
 // Reasons of Reconciling (besides those of Ready and Progressing)
 const (
-	// ReasonConfigurationPending: the producer has not taken the flow's new
-	// configuration yet.
+	// ReasonConfigurationPending: the producer, or a ready worker that the operator
+	// can reach, has not taken its new configuration yet.
 	ReasonConfigurationPending = "ConfigurationPending"
 )
 

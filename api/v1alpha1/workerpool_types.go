@@ -505,8 +505,8 @@ type UpdateSpec struct {
 
 // WorkerPoolStatus is what the operator last observed of a pool.
 type WorkerPoolStatus struct {
-	// conditions are Ready, FlowAccepted, Progressing, ScalingActive, Drained and
-	// DrainCoversJobs.
+	// conditions are Ready, FlowAccepted, Progressing, ScalingActive, Drained,
+	// DrainCoversJobs and RolledOut.
 	//
 	// +optional
 	// +listType=map
@@ -603,6 +603,18 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxLength=63
 	LastGoodRevision string `json:"lastGoodRevision,omitempty"`
 
+	// fallback is present while new workers get lastGoodRevision.
+	//
+	// +optional
+	Fallback RevisionFallback `json:"fallback,omitzero"`
+
+	// rolloutPeakReady is the most workers that were ready during the present rollout.
+	// An old worker makes room for a new one only while as many are ready.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	RolloutPeakReady int32 `json:"rolloutPeakReady,omitempty"`
+
 	// workerStartSeconds is how long recent workers took from creation to readiness.
 	// It is recorded for spec.autoscaling.targetWaitSeconds.
 	//
@@ -637,6 +649,19 @@ type ReplicaRange struct {
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	Max *int32 `json:"max,omitempty"`
+}
+
+// RevisionFallback records that the workers of a pool's newest revision failed to start.
+type RevisionFallback struct {
+	// problem is how they failed.
+	//
+	// +required
+	Problem Problem `json:"problem,omitzero"`
+
+	// retryTime is the earliest time at which pods of that revision are created again.
+	//
+	// +required
+	RetryTime metav1.Time `json:"retryTime,omitzero"`
 }
 
 // WorkerShortage describes a pool whose workers cannot all be created, scheduled or started.
