@@ -2,10 +2,14 @@ package pool
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -14,9 +18,10 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
+const configKey = "config.json"
+
 // configOf is the ConfigMap that the workers of pool read, and re-read. There are so many of them at most.
-func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error) {
-	document := podbuilder.WorkerDocument(pool)
+func configOf(pool *v1alpha1.WorkerPool, document runtimeconfig.Worker, workers int) (*corev1.ConfigMap, error) {
 	interval := runtimeconfig.LeaseInterval(workers)
 	document.LeaseRenewSec = int64(interval / time.Second)
 	document.LeaseRenewBoundSec = int64(runtimeconfig.BoundLeaseInterval(interval) / time.Second)
@@ -29,13 +34,71 @@ func configOf(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error)
 			Namespace: pool.Namespace, Name: podbuilder.ConfigName(pool), Labels: podbuilder.WorkerLabels(pool),
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
 		},
-		Data: map[string]string{"config.json": text},
+		Data: map[string]string{configKey: text},
 	}, nil
+}
+
+func revisionConfigName(pool *v1alpha1.WorkerPool, revision string) string {
+	return podbuilder.ConfigName(pool) + "." + revision
+}
+
+// storedConfig returns the name of the ConfigMap that a revision reads, its own or else the shared
+// one, and the document in it. The spec stands in for a missing or damaged document.
+func (r *Reconciler) storedConfig(ctx context.Context, pool *v1alpha1.WorkerPool, revision string) (name string, stored runtimeconfig.Worker, _ error) {
+	for _, name = range []string{revisionConfigName(pool, revision), podbuilder.ConfigName(pool)} {
+		var config corev1.ConfigMap
+		err := r.Client.Get(ctx, client.ObjectKey{Namespace: pool.Namespace, Name: name}, &config)
+		if apierrors.IsNotFound(err) {
+			continue
+		}
+		if err != nil {
+			return "", stored, fmt.Errorf("reading the configuration %s: %w", name, err)
+		}
+		if json.Unmarshal([]byte(config.Data[configKey]), &stored) == nil {
+			return name, stored, nil
+		}
+		break
+	}
+	return name, podbuilder.WorkerDocument(pool), nil
+}
+
+// ensureConfigs writes the documents of the revisions in use. They share one, unless the handler's
+// kind, port or path changes together with the template. The older apps still listen where they did,
+// so the new revision then gets its own.
+func (r *Reconciler) ensureConfigs(ctx context.Context, o *observation) error {
+	s := o.snapshot
+	fresh := o.revisionChanged() && !slices.ContainsFunc(s.Workers, func(w Worker) bool { return w.Revision == s.Revision })
+	o.configHashes = map[string]string{}
+	// The newest revision comes first, because it decides what a shared document says.
+	for _, revision := range slices.AppendSeq([]string{s.Revision}, maps.Keys(s.usedRevisions())) {
+		name, stored, err := r.storedConfig(ctx, o.pool, revision)
+		if err != nil {
+			return err
+		}
+		doc := podbuilder.WorkerDocument(o.pool)
+		switch {
+		case o.configHashes[name] != "":
+			continue
+		case revision != s.Revision:
+			doc.Handler, doc.HandlerPort, doc.HandlerPath = stored.Handler, stored.HandlerPort, stored.HandlerPath
+		case fresh && (doc.Handler != stored.Handler || doc.HandlerPort != stored.HandlerPort || doc.HandlerPath != stored.HandlerPath):
+			name = revisionConfigName(o.pool, revision)
+		}
+		config, err := configOf(o.pool, doc, s.most())
+		if err != nil {
+			return err
+		}
+		config.Name, o.configHashes[name] = name, runtimeconfig.Hash([]byte(config.Data[configKey]))
+		if _, err := o.ownership.Ensure(ctx, config); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // sweepConfigs deletes the documents that no worker reads any more.
 func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
-	used := map[string]bool{podbuilder.ConfigName(o.pool): true}
+	used := map[string]bool{podbuilder.ConfigName(o.pool): o.pool.DeletionTimestamp != nil}
 	for _, w := range o.snapshot.Workers {
 		used[podbuilder.ConfigOf(w.pod)] = true
 	}
@@ -45,7 +108,7 @@ func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
 	}
 	for i := range list.Items {
 		config := &list.Items[i]
-		if used[config.Name] || !metav1.IsControlledBy(config, o.pool) {
+		if used[config.Name] || o.configHashes[config.Name] != "" || !metav1.IsControlledBy(config, o.pool) {
 			continue
 		}
 		if err := client.IgnoreNotFound(r.Client.Delete(ctx, config)); err != nil {

@@ -164,15 +164,15 @@ func TestCountsOutliveTheOperator(t *testing.T) {
 }
 
 func TestConfigOfSeveralFlows(t *testing.T) {
-	one, err := configOf(builders.MakePool("packers", "shop", "orders").Obj(), 3)
+	one, err := specConfig(builders.MakePool("packers", "shop", "orders").Obj(), 3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := configOf(builders.MakePool("packers", "shop", "").Flows("returns", "orders").Dedup(64, 0).Obj(), 200)
+	two, err := specConfig(builders.MakePool("packers", "shop", "").Flows("returns", "orders").Dedup(64, 0).Obj(), 200)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := configOf(builders.MakePool("packers", "shop", "").Flows("orders", "returns").Dedup(64, 0).Obj(), 200)
+	other, err := specConfig(builders.MakePool("packers", "shop", "").Flows("orders", "returns").Dedup(64, 0).Obj(), 200)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func TestConfigOfAHandler(t *testing.T) {
 		"stream": {builders.MakePool("packers", "shop", "orders").Streams(30).Obj(), runtimeconfig.Worker{Handler: runtimeconfig.HandlerStream, HandlerTimeoutSec: 30}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config, err := configOf(tc.pool, 1)
+			config, err := specConfig(tc.pool, 1)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -238,7 +238,7 @@ func TestAWorkersConfigIsFoundInItsPod(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := configOf(pool, 1)
+	config, err := specConfig(pool, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -273,4 +273,8 @@ func TestEveryReasonOfFlowAcceptedIsInItsTable(t *testing.T) {
 			t.Errorf("%s is in no table of FlowAccepted", reason)
 		}
 	}
+}
+
+func specConfig(pool *v1alpha1.WorkerPool, workers int) (*corev1.ConfigMap, error) {
+	return configOf(pool, podbuilder.WorkerDocument(pool), workers)
 }

@@ -151,6 +151,22 @@ func historyOf(ctx context.Context, reader client.Reader, pool *v1alpha1.WorkerP
 	return podbuilder.History(pool, list.Items), nil
 }
 
+// findRevision returns the pool's revision with a hash, or nil.
+func (r *Reconciler) findRevision(ctx context.Context, pool *v1alpha1.WorkerPool, hash string) (*appsv1.ControllerRevision, error) {
+	for _, read := range []historyReader{r.cachedHistory, r.liveHistory} {
+		history, err := read(ctx, pool)
+		if err != nil {
+			return nil, err
+		}
+		for i := range history {
+			if history[i].Labels[v1alpha1.LabelRevision] == hash {
+				return &history[i], nil
+			}
+		}
+	}
+	return nil, nil
+}
+
 // noted is false where a revision of this name holds something else.
 func noted(history []appsv1.ControllerRevision, want *appsv1.ControllerRevision) (bool, error) {
 	for i := range history {
@@ -200,7 +216,7 @@ func (o *observation) collides(want *appsv1.ControllerRevision) {
 		"change anything in spec.template, for example an annotation, to get another one")
 }
 
-// sweepRevisions deletes the oldest revisions beyond the limit. That of the spec, that of a pause, and those of workers that are there, do not count.
+// sweepRevisions deletes the oldest revisions beyond the limit. Those in use do not count.
 func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 	if o.pool.DeletionTimestamp != nil {
 		return nil
@@ -218,12 +234,19 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 	return nil
 }
 
-// surplus are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
-func (s Snapshot) surplus(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
-	used := map[string]bool{s.Revision: true, s.making(): true}
+// usedRevisions returns the revisions that workers have or may get.
+func (s Snapshot) usedRevisions() map[string]bool {
+	used := map[string]bool{s.Revision: true, s.making(): true, s.lastGood: true}
 	for _, w := range s.Workers {
 		used[w.Revision] = true
 	}
+	delete(used, "")
+	return used
+}
+
+// surplus are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
+func (s Snapshot) surplus(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
+	used := s.usedRevisions()
 	free := slices.DeleteFunc(slices.Clone(history), func(c appsv1.ControllerRevision) bool {
 		return used[c.Labels[v1alpha1.LabelRevision]] || c.DeletionTimestamp != nil
 	})

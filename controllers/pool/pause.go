@@ -12,38 +12,35 @@ import (
 )
 
 // observePause finds the revision that a paused pool stays at: the one that its last rollout ended on. Without it, scaling and waking would
-// roll out what the pause holds back. Where that revision is not recorded, there is only the spec to go by; so too where it has other
-// flows, for producers admit workers by the flows of the spec, or where only one of the two has a command, for
-// a revision does not record the other handlers.
+// roll out what the pause holds back.
 func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 	current := o.pool.Status.CurrentRevision
 	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
 		return nil
 	}
-	for _, read := range []historyReader{r.cachedHistory, r.liveHistory} {
-		history, err := read(ctx, o.pool)
-		if err != nil {
-			return err
-		}
-		for i := range history {
-			if history[i].Labels[v1alpha1.LabelRevision] != current {
-				continue
-			}
-			var revision podbuilder.Revision
-			if err := json.Unmarshal(history[i].Data.Raw, &revision); err != nil {
-				return fmt.Errorf("decoding revision %s: %w", history[i].Name, err)
-			}
-			asked := podbuilder.RevisionOf(o.pool)
-			if !slices.Equal(revision.Flows, asked.Flows) || (revision.Command == nil) != (asked.Command == nil) {
-				return nil
-			}
-			o.snapshot.PausedAt, o.pausedAt = current, o.pool.DeepCopy()
-			o.pausedAt.Spec.Template = revision.Template
-			if command := o.pausedAt.Spec.Handler.Command; command != nil {
-				command.Argv = revision.Command
-			}
-			return nil
-		}
+	return r.holdAt(ctx, o, current)
+}
+
+// holdAt gives new workers an older revision. They get the spec's if that revision is not recorded;
+// if it has other flows, because producers admit workers by the flows of the spec; or if only one of
+// the two has a command, because a revision does not record the other handlers.
+func (r *Reconciler) holdAt(ctx context.Context, o *observation, hash string) error {
+	recorded, err := r.findRevision(ctx, o.pool, hash)
+	if recorded == nil {
+		return err
+	}
+	var revision podbuilder.Revision
+	if err := json.Unmarshal(recorded.Data.Raw, &revision); err != nil {
+		return fmt.Errorf("decoding revision %s: %w", recorded.Name, err)
+	}
+	asked := podbuilder.RevisionOf(o.pool)
+	if !slices.Equal(revision.Flows, asked.Flows) || (revision.Command == nil) != (asked.Command == nil) {
+		return nil
+	}
+	o.snapshot.PausedAt, o.pausedAt = hash, o.pool.DeepCopy()
+	o.pausedAt.Spec.Template = revision.Template
+	if command := o.pausedAt.Spec.Handler.Command; command != nil {
+		command.Argv = revision.Command
 	}
 	return nil
 }

@@ -98,6 +98,11 @@ func MakePlan(s Snapshot) Plan {
 	live := planDisplaced(&p, planHung(s, &p))
 	back := planReturn(s, &p, len(live))
 	planLeaving(s, &p, back)
+	if s.fallingBack {
+		planFallback(s, &p, live, len(back))
+		planUncordon(&p, live)
+		return p
+	}
 
 	rolling := s.rolling()
 	ceiling := s.desired()
@@ -186,8 +191,9 @@ func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
 	budget := len(live) + back - minAvailable - currentUnready
 	spare := count(live, ready) + back - minAvailable
 	for _, w := range old {
-		if budget <= 0 {
-			return
+		// An unschedulable old pod would take the room that is made for a new one.
+		if budget <= 0 && placed(w) {
+			break
 		}
 		if w.Ready {
 			if spare <= 0 {
@@ -198,9 +204,19 @@ func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
 		budget--
 		p.dismiss(w, "it is of an old revision")
 	}
+	// A pool without room for minAvailable workers replaces one at a time. The peak shows whether
+	// the previous one was replaced: the pods alone look like those of a smaller cluster.
+	if len(p.Steps) == 0 && len(old) > 0 && s.awaitsRoom() {
+		replaced := s.peakReady > 0 && count(live, ready) >= s.peakReady
+		if !old[0].Ready || s.mayMakeRoom && replaced {
+			p.dismiss(old[0], "a worker of the new revision needs its room")
+		}
+	}
 }
 
-func ready(w Worker) bool { return w.Ready }
+func ready(w Worker) bool    { return w.Ready }
+func placed(w Worker) bool   { return !w.unplaced }
+func unplaced(w Worker) bool { return w.unplaced }
 
 // dismiss makes a worker leave in the way its state allows.
 func (p *Plan) dismiss(w Worker, why string) {

@@ -183,6 +183,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		plan.Create = 0
 	}
 	known.cordons.planned(plan, o.now)
+	r.reloadWorkers(ctx, o, known)
 	out, applyErr := r.apply(ctx, o.model(), o.ownership.References(), plan, known)
 	if applyErr == nil && o.snapshot.Deleting && len(o.snapshot.Workers) == 0 {
 		return r.release(ctx, o)
@@ -193,7 +194,10 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	if !o.snapshot.wanting() {
 		known.refusal = flowstate.Problem{}
 	}
-	if o.healthy() {
+	// The replacement of a pod that has freed its quota need not wait out the back-off.
+	freed := o.snapshot.quotaFull && len(o.snapshot.Workers) < known.pods
+	known.pods, out.again = len(o.snapshot.Workers), out.again || freed
+	if o.healthy() || freed {
 		r.BackOff.DeleteEntry(string(pool.UID))
 	}
 	refusal := known.refusal
@@ -259,14 +263,13 @@ func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (ce
 	if o.unreadable() {
 		return issued, nil
 	}
-	config, err := configOf(pool, o.snapshot.most())
-	if err != nil {
-		return certs.Issued{}, err
-	}
-	for _, object := range append(Rights(pool, o.accounts()...), config) {
+	for _, object := range Rights(pool, o.accounts()...) {
 		if _, err := o.ownership.Ensure(ctx, object); err != nil {
 			return certs.Issued{}, err
 		}
+	}
+	if err := r.ensureConfigs(ctx, o); err != nil {
+		return certs.Issued{}, err
 	}
 	if err := r.ensureNetworkPolicy(ctx, o); err != nil {
 		return certs.Issued{}, err
@@ -407,7 +410,7 @@ func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duratio
 	if o.away() {
 		next = min(next, awayFor)
 	}
-	if out.again || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {
+	if out.again || o.reloading || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {
 		next = min(next, pollEvery)
 	}
 	if out.statusDue > 0 {

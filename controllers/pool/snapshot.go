@@ -20,7 +20,7 @@ type Snapshot struct {
 	// RollRuntime says that a worker with another runtime is out of date.
 	RollRuntime bool
 	Paused      bool
-	// PausedAt is the older revision that new workers get while a pause holds the newest back; empty where they get the newest.
+	// PausedAt is the older revision that new workers get while a pause or a fallback holds the newest back; empty where they get the newest.
 	PausedAt string
 	// Failing says how every job fails with the revision that new workers get; empty where it does not. A rollout is held then.
 	Failing string
@@ -42,6 +42,17 @@ type Snapshot struct {
 
 	// drainLimit is how long the spec lets a drain wait for extended jobs; 0 for no limit.
 	drainLimit time.Duration
+
+	// lastGood is the latest revision of which a worker was ready.
+	lastGood string
+	// fallingBack means that PausedAt is lastGood, because the newest revision fails to start.
+	fallingBack bool
+	// quotaFull means that a ResourceQuota refused the last pod.
+	quotaFull bool
+	// mayMakeRoom means that the spec's own maxUnavailable is at least one worker.
+	mayMakeRoom bool
+	// peakReady is status.rolloutPeakReady.
+	peakReady int
 }
 
 // Worker is one pod as the planner sees it.
@@ -85,6 +96,12 @@ type Worker struct {
 	blocked  bool  // its runtime cannot start
 	revoked  bool  // its ServiceAccount was recreated
 	restarts int32 // of the containers of the app
+	// unplaced means that the pod holds no room on a node. A live one is unschedulable.
+	unplaced bool
+	// startFailed means that a container cannot be started, or keeps crashing.
+	startFailed bool
+	// configHash identifies the document that the sidecar has loaded, if it answered.
+	configHash string
 	// calls is how earlier calls to its control port went.
 	calls callHistory
 	// reported is what the producers last said of it: only InFlight and Draining.
@@ -148,7 +165,7 @@ func (s Snapshot) unwanted(w Worker) bool {
 
 // rolling says whether a rollout goes on.
 func (s Snapshot) rolling() bool {
-	if s.Paused || s.Deleting {
+	if s.Paused || s.Deleting || s.fallingBack {
 		return false
 	}
 	for _, w := range s.Workers {
@@ -157,6 +174,19 @@ func (s Snapshot) rolling() bool {
 		}
 	}
 	return false
+}
+
+// awaitsRoom reports whether new workers lack a node or quota, while none is starting and no
+// leaving worker is about to free any.
+func (s Snapshot) awaitsRoom() bool {
+	lacking := s.quotaFull
+	for _, w := range s.Workers {
+		if placed(w) && (!w.live() || !w.Ready && !s.outdated(w)) {
+			return false
+		}
+		lacking = lacking || w.live() && w.unplaced
+	}
+	return lacking
 }
 
 // held says whether a rollout does not go on for now. Scaling and the replacement of lost workers do.

@@ -14,6 +14,7 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
 			first(!a.Ready && a.surelyIdle(), !b.Ready && b.surelyIdle()),
+			first(a.unplaced, b.unplaced),
 			first(!a.Started, !b.Started),
 			first(useless[a.UID], useless[b.UID]),
 			first(s.unwanted(a), s.unwanted(b)),

@@ -38,6 +38,15 @@ func rolling(status metav1.ConditionStatus, reason, message string) func(*v1alph
 	}
 }
 
+// rolledOut has some ready workers, and the condition RolledOut of a generation.
+func rolledOut(ready int32, generation int64, status metav1.ConditionStatus, reason string) func(*v1alpha1.WorkerPool) {
+	return func(p *v1alpha1.WorkerPool) {
+		p.Status.Ready = &ready
+		p.Status.Conditions = append(p.Status.Conditions,
+			metav1.Condition{Type: v1alpha1.ConditionRolledOut, Status: status, Reason: reason, Message: "why", ObservedGeneration: generation})
+	}
+}
+
 func TestJudge(t *testing.T) {
 	const isTrue, isFalse = metav1.ConditionTrue, metav1.ConditionFalse
 	for name, tc := range map[string]struct {
@@ -51,6 +60,16 @@ func TestJudge(t *testing.T) {
 				p.Status.Draining = ptr.To[int32](2)
 				says(p, isTrue, v1alpha1.ReasonScalingDown, "3 workers are wanted")
 			}), Done, "3 workers of revision new, 2 draining",
+		},
+		"done without room for all": {state(rolledOut(2, 4, isTrue, v1alpha1.ReasonWorkersUpdated)), Done, "no room for 1 more"},
+		"a condition left behind":   {state(rolledOut(2, 3, isTrue, v1alpha1.ReasonWorkersUpdated)), Waiting, "2 of 3"},
+		"an edit on its way":        {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonConfigurationPending)), Waiting, "why"},
+		"an edit not written":       {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonReconcileFailed)), Waiting, "to apply the spec"},
+		"failed and asleep": {
+			state(func(p *v1alpha1.WorkerPool) {
+				rolledOut(0, 4, isFalse, v1alpha1.ReasonImagePullFailed)(p)
+				p.Spec.Replicas, p.Status.Fallback.RetryTime = new(int32), metav1.Now()
+			}), Halted, "ImagePullFailed: why",
 		},
 		"done at zero": {
 			state(func(p *v1alpha1.WorkerPool) {

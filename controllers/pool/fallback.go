@@ -1,0 +1,105 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/podhealth"
+)
+
+// minRetry and maxRetry bound the wait before a failed revision is rolled out again.
+const minRetry, maxRetry = 2 * time.Minute, time.Hour
+
+// observeFallback gives new workers the last good revision while those of the newest fail to start.
+// The status records the failure, because the failed pods may have to give up their room.
+func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known *remembered) error {
+	s := &o.snapshot
+	s.lastGood = o.lastGoodRevision()
+	waiting := s.desired() > 0 && !slices.ContainsFunc(s.Workers, placed) && o.pool.Status.Fallback.RetryTime.IsZero()
+	if !waiting || known.strandedSince.IsZero() || o.revisionChanged() {
+		known.strandedSince = o.now
+	}
+	if s.lastGood == "" || s.lastGood == s.Revision || s.PausedAt != "" || s.Deleting || o.unreadable() {
+		return nil
+	}
+	fallback := o.pool.Status.Fallback
+	if o.revisionChanged() || o.retryDue(fallback) {
+		fallback = v1alpha1.RevisionFallback{}
+	}
+	if fallback.RetryTime.IsZero() {
+		failure := o.startFailure()
+		if o.now.Sub(known.strandedSince) > stuckAfter {
+			failure = o.obstacle(known.refusal)
+		}
+		if !failure.Found() {
+			return nil
+		}
+		newest, err := r.findRevision(ctx, o.pool, s.Revision)
+		if newest == nil {
+			return err
+		}
+		// Waiting for as long as the revision has existed doubles the wait with each failure.
+		wait := min(max(o.now.Sub(newest.CreationTimestamp.Time), minRetry), maxRetry)
+		fallback.RetryTime = metav1.NewTime(o.now.Add(wait))
+		fallback.Problem = conditions.FalseBecause(v1alpha1.ConditionRolledOut, failure).Problem.ToAPI()
+	}
+	err := r.holdAt(ctx, o, s.lastGood)
+	if s.PausedAt != "" {
+		s.fallingBack, o.fallback = true, fallback
+	}
+	return err
+}
+
+// revisionChanged reports whether the status is about another revision than the spec.
+func (o *observation) revisionChanged() bool {
+	return o.pool.Status.UpdateRevision != o.snapshot.Revision
+}
+
+func (o *observation) lastGoodRevision() string {
+	status := &o.pool.Status
+	good := status.LastGoodRevision
+	for _, w := range filter(o.snapshot.Workers, ready) {
+		if w.Revision == o.snapshot.Revision {
+			return w.Revision
+		}
+		good = cmp.Or(good, w.Revision)
+	}
+	// Earlier releases recorded no good revision, and a sleeping pool has no worker to go by.
+	upgraded := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRolledOut) == nil
+	if upgraded && meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReady) {
+		return cmp.Or(good, status.CurrentRevision)
+	}
+	return good
+}
+
+// trials returns the live pods of the newest revision that have a node, or may still get one.
+func (s Snapshot) trials() []Worker {
+	return filter(s.Workers, func(w Worker) bool { return w.live() && placed(w) && !s.outdated(w) })
+}
+
+// startFailure returns why the newest revision fails, unless one of its pods is still starting.
+func (o *observation) startFailure() flowstate.Problem {
+	trials := o.snapshot.trials()
+	if len(trials) == 0 || slices.ContainsFunc(trials, func(w Worker) bool { return !w.startFailed }) {
+		return flowstate.Problem{}
+	}
+	return podhealth.StartFailure(trials[0].pod)
+}
+
+// retryDue reports whether to roll out a failed revision again. One that got no pod onto a node
+// waits until the pool wakes, because each try would stop all jobs for stuckAfter.
+func (o *observation) retryDue(fallback v1alpha1.RevisionFallback) bool {
+	s := o.snapshot
+	neverPlaced := slices.Contains([]string{
+		v1alpha1.ReasonUnschedulable, v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonServiceAccountNotFound,
+	}, fallback.Problem.Reason)
+	return s.desired() > 0 && len(s.trials()) == 0 && o.now.After(fallback.RetryTime.Time) && (!neverPlaced || len(s.Workers) == 0)
+}

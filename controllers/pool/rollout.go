@@ -1,0 +1,99 @@
+package pool
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/conditions"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/podhealth"
+)
+
+// observeRoom notes what a rollout needs to know on a cluster that lacks room for some workers.
+func (o *observation) observeRoom(known *remembered) {
+	s, status := &o.snapshot, &o.pool.Status
+	for i, w := range s.Workers {
+		// A pod on a lost node terminates forever, and frees nothing worth waiting for.
+		overdue := w.Terminating && o.now.After(w.pod.DeletionTimestamp.Time)
+		s.Workers[i].unplaced = w.Terminal || overdue || podhealth.Diagnose(w.pod).Reason == v1alpha1.ReasonUnschedulable
+		s.Workers[i].startFailed = podhealth.StartFailure(w.pod).Found()
+	}
+	s.quotaFull = known.refusal.Reason == v1alpha1.ReasonQuotaExceeded
+	// With a surge, pace does not raise 0 to 1. It has accepted the field before.
+	_, unavailable, _ := pace(v1alpha1.UpdateSpec{MaxSurge: ptr.To(intstr.FromInt32(1)), MaxUnavailable: o.pool.Spec.Update.MaxUnavailable}, s.Desired)
+	s.mayMakeRoom = unavailable > 0
+	// An edit in mid-rollout keeps the peak, or each unschedulable revision would cost a worker.
+	if !o.revisionChanged() || !ptr.Equal(status.Updated, status.Replicas) {
+		s.peakReady = int(status.RolloutPeakReady)
+	}
+}
+
+// nextPeak returns status.rolloutPeakReady, which lasts until the last replacement is ready.
+func (s Snapshot) nextPeak(t tally) int {
+	peak := min(max(s.peakReady, t.ready), s.desired())
+	if t.outdated == 0 && t.ready >= peak {
+		return 0
+	}
+	return peak
+}
+
+// rolledOut reports whether the newest revision runs in all the workers that there is room for.
+func (s Snapshot) rolledOut(t tally) bool {
+	full := t.ready > 0 && s.awaitsRoom() && t.ready == count(s.Workers, placed) && t.ready >= s.peakReady
+	return t.outdated == 0 && s.PausedAt == "" && (t.ready >= s.desired() || full)
+}
+
+// recordRollout writes the revisions, and what a rollout must remember, into status.
+func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t tally) {
+	s := o.snapshot
+	status.UpdateRevision, status.LastGoodRevision = s.Revision, s.lastGood
+	status.Fallback, status.RolloutPeakReady = o.fallback, int32(s.nextPeak(t))
+	if t.outdated == 0 && (t.live >= s.desired() || s.rolledOut(t)) && !s.Deleting && s.PausedAt == "" {
+		status.CurrentRevision = s.Revision
+	}
+	const kind = v1alpha1.ConditionRolledOut
+	c := conditions.True(kind, v1alpha1.ReasonWorkersUpdated, "")
+	switch {
+	case s.fallingBack:
+		status.CurrentRevision = s.lastGood
+		c = conditions.FalseBecause(kind, o.fallbackProblem())
+	case o.unable.Found():
+		c = conditions.FalseBecause(kind, o.unable)
+	case !s.rolledOut(t):
+		c = conditions.False(kind, v1alpha1.ReasonRollingOut, "")
+	case o.configPending != "":
+		c = conditions.False(kind, v1alpha1.ReasonConfigurationPending, o.configPending)
+	}
+	conditions.Set(&status.Conditions, o.pool.Generation, c)
+}
+
+func (o *observation) fallbackProblem() flowstate.Problem {
+	p := cmp.Or(o.startFailure(), flowstate.FromAPI(o.fallback.Problem)).Causing(fmt.Sprintf(
+		"revision %s fails to start, so new workers get the last good revision %s", o.snapshot.Revision, o.snapshot.lastGood))
+	p.Remedy = fmt.Sprintf("%s; `workpulling rollout restart %s -n %s` tries again now", cmp.Or(p.Remedy, "remove the cause"), o.pool.Name, o.pool.Namespace)
+	return p
+}
+
+// makingRoom reports whether a rollout advances although some of its workers lack room.
+func (s Snapshot) makingRoom(obstacle flowstate.Problem) bool {
+	noRoom := obstacle.Reason == v1alpha1.ReasonUnschedulable || obstacle.Reason == v1alpha1.ReasonQuotaExceeded
+	failing := slices.ContainsFunc(s.trials(), func(w Worker) bool { return w.startFailed })
+	return noRoom && s.peakReady > 0 && !s.awaitsRoom() && !failing && !s.held() && !s.Paused
+}
+
+// explainRoom adds to a lack of room why the rollout does not make any.
+func (s Snapshot) explainRoom(p flowstate.Problem) flowstate.Problem {
+	switch {
+	case !s.rolling() || !s.awaitsRoom() || !slices.ContainsFunc(s.Workers, ready):
+	case !s.mayMakeRoom:
+		p.Remedy += "; or set spec.update.maxUnavailable, which is or rounds to 0, to 1 so that an old worker makes room"
+	case s.tally().ready < s.peakReady:
+		p.Remedy += "; or delete an old worker, because no other leaves until the previous one is replaced"
+	}
+	return p
+}

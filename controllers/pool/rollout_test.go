@@ -1,0 +1,271 @@
+package pool
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+)
+
+// scarceWorld is a world in which a pod starts only if one of a few GPUs is free.
+type scarceWorld struct {
+	*world
+	gpus int
+	// misfit is a revision that no node accepts.
+	misfit string
+}
+
+// run lets the planner, the scheduler, the kubelets and the jobs advance in random order, and
+// returns the fewest ready workers that it saw.
+func (w *scarceWorld) run(random *rand.Rand, steps int) (fewest int) {
+	fewest = w.gpus
+	for range steps {
+		s := w.snapshot()
+		fewest = min(fewest, s.tally().ready)
+		if len(w.pods) == 0 || random.IntN(4) == 0 {
+			w.reconcile()
+			w.spec.peakReady = s.nextPeak(s.tally())
+			continue
+		}
+		switch p := w.pods[random.IntN(len(w.pods))]; {
+		case p.Terminating:
+			w.kubelet(p)
+		case p.Draining:
+			w.finish(p)
+		case p.Started:
+			p.Ready, p.Work.InFlight = true, random.IntN(2)
+		case p.Revision == w.misfit || count(s.Workers, func(w Worker) bool { return w.Started }) == w.gpus:
+			p.unplaced = true
+		default:
+			p.Started, p.unplaced, p.Work = true, false, &Work{}
+		}
+	}
+	return fewest
+}
+
+func TestRolloutsOnScarceGPUsEndAndKeepTheirWorkers(t *testing.T) {
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 29))
+		w := &scarceWorld{world: newWorld(t, 1+random.IntN(6)), gpus: 1 + random.IntN(5)}
+		s := &w.spec
+		w.rollouts, s.MaxUnavailable = true, random.IntN(3)
+		s.MaxSurge, s.mayMakeRoom = max(random.IntN(3), 1-s.MaxUnavailable), s.MaxUnavailable > 0
+		w.run(random, 200)
+		floor := min(s.Desired-s.MaxUnavailable, w.gpus-min(s.MaxUnavailable, 1))
+		fewest := w.gpus
+		for i := range random.IntN(3) {
+			s.Revision = fmt.Sprint("misfit-", i)
+			w.misfit = s.Revision
+			fewest = min(fewest, w.run(random, 200))
+		}
+		s.Revision = "last"
+		if random.IntN(3) == 0 {
+			fewest = min(fewest, w.run(random, random.IntN(80)))
+			s.Desired = 1 + random.IntN(6)
+			floor = min(floor, s.Desired-s.MaxUnavailable)
+		}
+		fewest = min(fewest, w.run(random, 800))
+		end := w.snapshot()
+		finishes := s.mayMakeRoom || w.gpus > s.Desired
+		if fewest < floor || end.tally().ready != min(w.gpus, s.Desired) || finishes && !end.rolledOut(end.tally()) || t.Failed() {
+			t.Fatalf("seed %d: %d GPUs, %+v: fewest ready %d, want %d; ends with %+v:\n%s", seed, w.gpus, *s, fewest, floor, end.tally(), w.log.String())
+		}
+	}
+}
+
+// gpuSite is a site with room for a few pods. The image "huge" fits nowhere.
+type gpuSite struct {
+	*site
+	gpus int
+	// unready is the app's status for the images that do not become ready.
+	unready map[string]corev1.ContainerStatus
+}
+
+var pullFails = corev1.ContainerStatus{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}}
+
+func newGPUSite(t *testing.T, gpus int, replicas int32) *gpuSite {
+	t.Helper()
+	pool := packers()
+	pool.Spec.Replicas, pool.Spec.RevisionHistoryLimit, pool.Spec.Template.Spec.Containers[0].Image = &replicas, new(int32), "good"
+	return &gpuSite{newSite(t, pool), gpus, map[string]corev1.ContainerStatus{"typo": pullFails}}
+}
+
+func (s *gpuSite) useQuota() {
+	s.refuse = func(pod *corev1.Pod) error {
+		if len(s.pods()) < s.gpus && pod.Spec.Containers[0].Image != "huge" {
+			return nil
+		}
+		return apierrors.NewForbidden(corev1.Resource("pods"), pod.Name, errors.New("exceeded quota: gpus"))
+	}
+}
+
+// want lets the pool settle, and compares the images of the pods that have a GPU.
+func (s *gpuSite) want(images ...string) {
+	s.t.Helper()
+	var got []string
+	for range 12 {
+		s.clock.Step(5 * time.Second)
+		s.reconcile("packers")
+		got = nil
+		for _, pod := range s.pods() {
+			image := pod.Spec.Containers[0].Image
+			pod.Status = corev1.PodStatus{Conditions: []corev1.PodCondition{
+				{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable},
+			}}
+			if len(got) < s.gpus && image != "huge" {
+				got = append(got, image)
+				running(&pod)
+				if status, found := s.unready[image]; found {
+					pod.Status.Conditions, pod.Status.ContainerStatuses = nil, []corev1.ContainerStatus{status}
+				}
+			}
+			if err := s.c.Status().Update(s.t.Context(), &pod); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+	}
+	slices.Sort(got)
+	if diff := cmp.Diff(images, got); diff != "" {
+		s.t.Fatalf("images (-want +got):\n%s%+v", diff, s.get("packers").Status)
+	}
+}
+
+func (s *site) wantCondition(kind, text string) {
+	s.t.Helper()
+	c := meta.FindStatusCondition(s.get("packers").Status.Conditions, kind)
+	if c == nil || !strings.Contains(fmt.Sprintf("%s %s: %s", c.Status, c.Reason, c.Message), text) {
+		s.t.Fatalf("%s is %+v, want %q", kind, c, text)
+	}
+}
+
+func TestRolloutsWithoutRoom(t *testing.T) {
+	for name, story := range map[string]func(*gpuSite){
+		"finishes": func(s *gpuSite) {
+			s.image("packers", "new")
+			s.want("new", "new")
+			s.wantCondition(v1alpha1.ConditionRolledOut, "True")
+		},
+		"maxUnavailable rounds to 0": func(s *gpuSite) {
+			s.scaleTo(3)
+			s.image("packers", "new")
+			for _, surge := range []int32{1, 0} {
+				s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Update.MaxSurge = new(intstr.FromInt32(surge)) })
+				s.want("good", "good")
+				s.wantCondition(v1alpha1.ConditionProgressing, "spec.update.maxUnavailable")
+			}
+		},
+		"a revision that fits nowhere costs one worker": func(s *gpuSite) {
+			s.image("packers", "huge")
+			s.want("good")
+			s.r.memory = newMemory()
+			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.Hostname = "again" })
+			s.want("good")
+			s.image("packers", "new")
+			s.want("new", "new")
+		},
+		"and does not strand the pool": func(s *gpuSite) {
+			s.scaleTo(0)
+			s.want()
+			s.image("packers", "huge")
+			s.scaleTo(4)
+			s.want()
+			for range 2 {
+				s.clock.Step(maxRetry)
+				s.want("good", "good")
+			}
+		},
+		"a failing pod gives its room back, and is retried": func(s *gpuSite) {
+			s.image("packers", "typo")
+			s.want("good", "good")
+			s.r.memory, s.unready = newMemory(), nil
+			s.want("good", "good")
+			s.wantCondition(v1alpha1.ConditionProgressing, "last good revision")
+			s.clock.Step(maxRetry)
+			s.want("typo", "typo")
+		},
+	} {
+		for _, limit := range []string{"nodes", "quota"} {
+			t.Run(name+"/"+limit, func(t *testing.T) {
+				s := newGPUSite(t, 2, 4)
+				if limit == "quota" {
+					s.useQuota()
+				}
+				s.want("good", "good")
+				story(s)
+			})
+		}
+	}
+}
+
+func TestAPoolWakesOnTheLastGoodRevisionOnlyAfterAFailure(t *testing.T) {
+	runs := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}
+	for name, tc := range map[string]struct {
+		app  corev1.ContainerStatus
+		want string
+	}{
+		"a failed pull":  {pullFails, "good"},
+		"a slow start":   {corev1.ContainerStatus{State: runs}, "new"},
+		"one crash":      {corev1.ContainerStatus{State: runs, LastTerminationState: ended, RestartCount: 1}, "new"},
+		"a second crash": {corev1.ContainerStatus{State: ended, LastTerminationState: ended, RestartCount: 1}, "good"},
+		"a third start":  {corev1.ContainerStatus{State: runs, LastTerminationState: ended, RestartCount: 2}, "good"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newGPUSite(t, 1, 1)
+			s.unready["new"] = tc.app
+			s.want("good")
+			for range 2 {
+				s.scaleTo(0)
+				s.image("packers", "new")
+				s.want()
+				s.wantCondition(v1alpha1.ConditionReady, "True ScaledToZero")
+				s.scaleTo(1)
+				s.want(tc.want)
+			}
+		})
+	}
+}
+
+func TestAFallbackEnds(t *testing.T) {
+	for name, image := range map[string]string{"when the image appears": "typo", "with a correction": "new", "with an undo": "good"} {
+		t.Run(name, func(t *testing.T) {
+			s := newGPUSite(t, 9, 1)
+			s.want("good")
+			s.image("packers", "typo")
+			s.scaleTo(2)
+			s.want("good", "good", "typo")
+			s.wantCondition(v1alpha1.ConditionRolledOut, "False ImagePullFailed")
+			delete(s.unready, image)
+			s.image("packers", image)
+			s.want(image, image)
+			s.wantCondition(v1alpha1.ConditionRolledOut, "True")
+		})
+	}
+}
+
+func TestOnlyAnUpgradedPoolTrustsItsCurrentRevision(t *testing.T) {
+	for upgraded, want := range map[bool]string{true: "good", false: "typo"} {
+		s := newGPUSite(t, 1, 0)
+		s.want()
+		if pool := s.get("packers"); upgraded {
+			meta.RemoveStatusCondition(&pool.Status.Conditions, v1alpha1.ConditionRolledOut)
+			if err := s.c.Status().Update(t.Context(), pool); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.image("packers", "typo")
+		s.scaleTo(1)
+		s.want(want)
+	}
+}
