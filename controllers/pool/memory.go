@@ -43,6 +43,12 @@ type remembered struct {
 	refusedGeneration int64
 	// evictable is what was seen of the workers' jobs, for node autoscalers.
 	evictable evictableBook
+	// reloads are the workers that may lack an edit.
+	reloads reloads
+	// strandedSince is since when the newest revision is wanted and no pod has a node.
+	strandedSince time.Time
+	// pods is how many pods the last reconcile saw.
+	pods int
 	// heldSince is when the status that waits to be written was first held back.
 	heldSince time.Time
 	// scale is what was seen for spec.autoscaling or spec.scaleToZero.

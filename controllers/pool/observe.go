@@ -51,6 +51,13 @@ type observation struct {
 	hold          deletionHold
 	// pausedAt is the pool with the template of snapshot.PausedAt; nil without one.
 	pausedAt *v1alpha1.WorkerPool
+	// fallback is set while snapshot.fallingBack is.
+	fallback v1alpha1.RevisionFallback
+	// configHashes identify the documents in use, by the name of their ConfigMap.
+	configHashes map[string]string
+	// reloading means that a running worker may lack an edit. configPending names a ready one.
+	reloading     bool
+	configPending string
 	// scale is what was decided about replicas, by spec.autoscaling or spec.scaleToZero.
 	scale scalePlan
 	// unable is why nothing can be done for the pool now, its running workers aside.
@@ -114,6 +121,10 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	if err := r.observeNodes(ctx, o); err != nil {
+		return nil, err
+	}
+	o.observeRoom(known)
+	if err := r.observeFallback(ctx, o, known); err != nil {
 		return nil, err
 	}
 	o.observeHung()
@@ -370,7 +381,7 @@ func (r *Reconciler) ask(ctx context.Context, o *observation, known *remembered,
 			status, err := r.Control.Status(ctx, controlTarget(o.pool, w))
 			known.reach.record(w.UID, o.now, err)
 			if err == nil {
-				w.Work = workOf(status)
+				w.Work, w.configHash = workOf(status), status.GetConfigHash()
 			} else if grpcstatus.Code(err) == codes.DeadlineExceeded {
 				timedOut.Store(true)
 			}

@@ -23,5 +23,15 @@ func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool) (
 			return nil, err
 		}
 	}
-	return builder.WorkerPod(pool, r.NewName(pool.Name))
+	pod, err := builder.WorkerPod(pool, r.NewName(pool.Name))
+	if err != nil {
+		return nil, err
+	}
+	config, _, err := r.storedConfig(ctx, pool, pod.Labels[v1alpha1.LabelRevision])
+	for _, volume := range pod.Spec.Volumes {
+		if volume.ConfigMap != nil && volume.ConfigMap.Name == podbuilder.ConfigName(pool) {
+			volume.ConfigMap.Name = config
+		}
+	}
+	return pod, err
 }

@@ -74,10 +74,6 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	status.Ready = ptr.To(int32(t.ready))
 	status.Updated = ptr.To(int32(t.updated))
 	status.Draining = ptr.To(int32(t.leaving))
-	status.UpdateRevision = s.Revision
-	if t.outdated == 0 && t.live >= s.desired() && !s.Deleting && s.PausedAt == "" {
-		status.CurrentRevision = s.Revision
-	}
 	status.Registered, status.Busy = o.bound()
 	status.Shortage, status.ReplicaRange = o.shortage(refusal.Found()), o.replicaRange()
 	status.WorkerStartSeconds = cmp.Or(o.scale.StartSeconds, status.WorkerStartSeconds)
@@ -94,6 +90,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	if o.reachable.Type != "" {
 		changed = append(changed, conditions.Set(&status.Conditions, o.pool.Generation, o.reachable)...)
 	}
+	o.recordRollout(&status, t)
 	conditions.SetProgress(&status.Conditions, o.pool.Generation, o.progress(t, ready, progressing))
 	return status, changed
 }
@@ -106,7 +103,7 @@ func (o *observation) progress(t tally, ready, progressing conditions.Condition)
 		return conditions.Unfinished(ready.AsProblem())
 	case o.unable.Reason != "":
 		return conditions.Unfinished(o.unable)
-	case o.snapshot.rolling() || t.live != o.snapshot.desired():
+	case o.snapshot.rolling() || t.live != o.snapshot.desired() || o.snapshot.fallingBack || o.configPending != "":
 		return conditions.Unfinished(progressing.AsProblem())
 	}
 	return conditions.Condition{}
@@ -134,6 +131,8 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	case !o.served():
 		accepted.Type = kind
 		return accepted
+	case s.fallingBack && s.desired() == 0:
+		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "").Showing(o.fallbackProblem().AsWarning())
 	case s.desired() == 0 && t.live == 0 && (o.pool.Spec.ScaleToZero != nil || o.pool.HasAutoscaling()) && o.scale.Condition.Reason != v1alpha1.ReasonCannotWake:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0 until a job waits")
 	case s.desired() == 0 && t.live == 0:
@@ -141,7 +140,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	case s.Failing != "" && !s.rolling():
 		return conditions.FalseBecause(kind, o.revisionPaused())
 	case t.ready >= s.desired():
-		if obstacle := o.obstacle(refusal); s.rolling() && obstacle.Reason != "" {
+		if obstacle := o.obstacle(refusal); (s.rolling() || s.fallingBack) && obstacle.Reason != "" {
 			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").
 				Showing(obstacle.Causing("older workers serve, and the rollout does not go on").AsWarning())
 		}
@@ -173,11 +172,14 @@ func (o *observation) obstacle(refusal flowstate.Problem) flowstate.Problem {
 	if o.unable.Reason != "" {
 		return o.unable
 	}
+	if o.snapshot.fallingBack {
+		return o.fallbackProblem()
+	}
 	if refusal.Reason != "" && o.snapshot.wanting() {
-		return refusal
+		return o.snapshot.explainRoom(refusal)
 	}
 	if found := o.problemOf(filter(o.snapshot.Workers, func(w Worker) bool { return !o.snapshot.outdated(w) })); found.Reason != "" {
-		return found
+		return o.snapshot.explainRoom(found)
 	}
 	if o.snapshot.Failing != "" {
 		return o.revisionPaused()
@@ -234,8 +236,12 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 	const kind = v1alpha1.ConditionProgressing
 	s, obstacle := o.snapshot, o.obstacle(refusal)
 	switch {
+	case s.fallingBack:
+		return conditions.FalseBecause(kind, obstacle)
+	case s.makingRoom(obstacle) && !o.unable.Found():
+		return conditions.True(kind, v1alpha1.ReasonRollingOut, "workers are replaced as room becomes free; "+t.oldWorkers())
 	case refusal.Reason != "" && s.wanting():
-		return conditions.FalseBecause(kind, refusal)
+		return conditions.FalseBecause(kind, s.explainRoom(refusal))
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
 	case o.flowless() && t.live < s.desired():
@@ -255,6 +261,8 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 		return conditions.True(kind, v1alpha1.ReasonScalingUp, fmt.Sprintf("%d of %d workers exist", t.live, s.desired()))
 	case t.live > s.desired() || t.leaving > 0:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, flowstate.Count(s.desired(), "worker is wanted", "workers are wanted"))
+	case o.configPending != "":
+		return conditions.True(kind, v1alpha1.ReasonConfigurationPending, o.configPending)
 	}
 	if obstacle.Reason != "" {
 		return conditions.FalseBecause(kind, obstacle)
