@@ -94,6 +94,10 @@ const (
 	// ConditionWorkersReachable is False when the operator cannot reach the control
 	// port of ready workers, and absent until that first happens. Ready does not follow.
 	ConditionWorkersReachable = "WorkersReachable"
+	// ConditionWorkersDisrupted is True if a worker has crashed, run out of memory, or
+	// been evicted or rejected. It is removed about ten minutes after the pod has
+	// recovered or gone.
+	ConditionWorkersDisrupted = "WorkersDisrupted"
 )
 
 // Condition types of a source (besides Ready and FlowAccepted)
@@ -177,9 +181,18 @@ const (
 	// ReasonPodConfigInvalid: a container cannot be started, for example because a
 	// Secret or ConfigMap it names does not exist.
 	ReasonPodConfigInvalid = "PodConfigInvalid"
-	// ReasonPodsFailing: a container ends again and again. Look at its logs; the
+	// ReasonPodsFailing: a container has crashed or run out of memory. The
 	// message names pod, container and exit code.
 	ReasonPodsFailing = "PodsFailing"
+	// ReasonPodEvicted: a worker was evicted or preempted, and is replaced. The
+	// message says by whom.
+	ReasonPodEvicted = "PodEvicted"
+	// ReasonPodRejected: a kubelet refused to run a worker, which is replaced with a
+	// back-off. Check the node that the message names.
+	ReasonPodRejected = "PodRejected"
+	// ReasonJobOutOfMemory: a job ran out of memory, and its container survived.
+	// Raise the container's memory limit.
+	ReasonJobOutOfMemory = "JobOutOfMemory"
 	// ReasonHandlerNotListening: the app does not answer on handler.http.port, or
 	// has opened no stream where handler.stream is set, or fails its startup or
 	// readiness probe. No job is handed to it meanwhile.

@@ -70,6 +70,8 @@ type observation struct {
 	dedicated conditions.Condition
 	// accountMissing is set if the ServiceAccount of a live worker does not exist.
 	accountMissing flowstate.Problem
+	// failures are the recent ones of the workers.
+	failures workerFailures
 	// reachable is the condition WorkersReachable; it has no type if it stays as it is.
 	reachable conditions.Condition
 	// probeAgain is when to look at the results of probes; 0 if there are none.
@@ -128,6 +130,7 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	o.observeHung()
+	r.observeFailures(o, known)
 	o.observeReportedWork()
 	known.reach.observe(o)
 	o.snapshot.Failing = o.failing()

@@ -60,6 +60,7 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 	d.Payload = nil // the file counts against the container's memory too
 	stdout := &resultBuffer{limit: int64(d.GetMaxResultBytes())}
 	stderr := &errorLog{emit: func(line []byte) { l.log.Printf("%s %s", prefix, line) }}
+	killsBefore := oomKills(os.DirFS(cgroupRoot))
 	state, err := process{
 		argv: l.Argv, environ: environ, stdin: stdin, stdout: stdout, stderr: stderr,
 		grace: stopGrace(d), track: l.Track, logf: logf, signals: a.drain.signals, shutdown: l.shutdown,
@@ -92,6 +93,10 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 		} else if retryAfter != nil && state.Exited() {
 			outcome.Result, outcome.RetryAfterMilliseconds = appv1.Result_RESULT_DELAY, retryAfter.Milliseconds()
 			reason += " and asked for a later try"
+		}
+		if oomKills(os.DirFS(cgroupRoot)) > killsBefore {
+			outcome.OutOfMemory = true
+			reason += outOfMemory
 		}
 	}
 	logf("%s", reason)

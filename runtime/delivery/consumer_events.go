@@ -39,6 +39,8 @@ type (
 		Drained bool
 		// Interrupted qualifies Nacked; see protocol.Settlement.
 		Interrupted bool
+		// OutOfMemory says that the job failed for lack of memory, and the app survived.
+		OutOfMemory bool
 		// Output is the handler's answer, or nil. The Consumer applies its limits.
 		Output *protocol.Output
 	}

@@ -195,6 +195,7 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 	if e := r.entry; e != nil {
 		// An app may react to a cancellation by closing its connection, which is no crash.
 		said.Interrupted = ev.Interrupted && outcome == protocol.Nacked && !r.cancelled
+		said.OutOfMemory = ev.OutOfMemory
 		c.settleWith(now, e, said)
 		return
 	}

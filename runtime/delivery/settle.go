@@ -17,6 +17,7 @@ type settler struct {
 	bindings *bindingSet
 	fetcher  *fetcher
 	pacer    *pacer
+	causes   *causeWaiter
 
 	settling int // jobs whose end is not durable yet
 	// unclaimed are cancelled jobs that a worker of an earlier session may still claim.
@@ -140,7 +141,9 @@ func (s *settler) end(j *job, dead bool) {
 	s.jobs.unload(j)
 	j.place, j.dead = settling, dead
 	s.settling++
-	s.writes.queueEnd(j)
+	if !s.causes.holdDeadLetter(j) {
+		s.writes.queueEnd(j)
+	}
 }
 
 // failed counts a try and decides what comes next: a back-off or the dead letters.

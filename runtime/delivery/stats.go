@@ -101,6 +101,10 @@ type Stats struct {
 	Quarantined []QuarantineStats
 	// Stall says in one sentence why stored jobs do not move although workers are bound, or is empty.
 	Stall string
+	// WaitingSuspect is the id of a job that may crash its worker and waits for one that can be spared.
+	WaitingSuspect string
+	// UnexplainedWorkers are the UIDs of the pods that a WorkersExplained is awaited for.
+	UnexplainedWorkers []string
 	// Pauses counts how often a revision was paused.
 	Pauses uint64
 	// TrackedWorkers and TrackedStreams are how many pods and streams of workers are remembered.
@@ -118,6 +122,8 @@ type BindingStats struct {
 	Draining   bool
 	// RestartWanted is the worker's ConsumerStatus.RestartWanted.
 	RestartWanted bool
+	// OutOfMemory is set for a minute after a job failed there for lack of memory.
+	OutOfMemory bool
 	// Capabilities are the worker's.
 	Capabilities protocol.Capabilities
 }

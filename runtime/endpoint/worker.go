@@ -41,6 +41,8 @@ type Result struct {
 	RetryAfter time.Duration
 	// Interrupted qualifies Nacked: the app gave no complete answer and may have crashed.
 	Interrupted bool
+	// OutOfMemory says that the job failed for lack of memory, and the app survived.
+	OutOfMemory bool
 	// Output is the handler's answer, or nil. The worker applies the limits of protocol.Output.
 	Output *protocol.Output
 }
@@ -390,7 +392,7 @@ func (w *Worker) handled(r *runner) {
 	w.options.Running.End(start.Delivery.Job.MessageID)
 	w.group.Take(w.loop.last, delivery.HandlerDone{
 		Run: start.Run, Outcome: result.Outcome, Reason: result.Reason, RetryAfter: result.RetryAfter, Interrupted: result.Interrupted,
-		Output: result.Output, Drained: w.endedByDrain(result),
+		Output: result.Output, Drained: w.endedByDrain(result), OutOfMemory: result.OutOfMemory,
 	})
 }
 

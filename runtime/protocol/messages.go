@@ -259,6 +259,8 @@ type Settlement struct {
 	Drained bool
 	// Interrupted qualifies Nacked: the app gave no complete answer, so the job may have crashed it.
 	Interrupted bool
+	// OutOfMemory says that the job failed for lack of memory, and the app survived.
+	OutOfMemory bool
 	// Duration is how long the handler ran, or 0 if that is unknown.
 	Duration time.Duration
 	// Output is nil for a success unless the delivery had a MaxResultBytes, and for a failure without

@@ -78,6 +78,7 @@ func forwardedHeaders(headers map[string]string) []*appv1.Header {
 // resultOf is what an app's outcome means. known is false for a result that does not exist, which is a failure.
 func resultOf(outcome *appv1.Outcome) (result endpoint.Result, known bool) {
 	result.Reason = protocol.ClipReason(outcome.GetReason())
+	result.OutOfMemory = outcome.GetOutOfMemory()
 	if len(outcome.GetOutput()) > 0 || outcome.GetOutputSize() > 0 || outcome.GetOutputContentType() != "" {
 		result.Output = &protocol.Output{ContentType: outcome.GetOutputContentType(), Body: outcome.GetOutput(), Size: outcome.GetOutputSize()}
 	}

@@ -154,6 +154,7 @@ func (h *appHandler) Handle(ctx context.Context, d protocol.Delivery) endpoint.R
 	h.app.answered(ctx, result.Outcome, began)
 	if result.Interrupted {
 		<-time.After(exitPause)
+		h.app.suspect()
 	}
 	return result
 }

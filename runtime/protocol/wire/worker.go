@@ -82,6 +82,7 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		out.Drained = s.Drained
 		out.WorkerSeq, out.MessageId, out.Attempt, out.Outcome = s.WorkerSeq, s.MessageID, int32(s.Attempt), pb.Outcome(s.Outcome)
 		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, milliseconds(s.RetryAfter), s.Interrupted
+		out.OutOfMemory = s.OutOfMemory
 		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
 	}
 	return frames
@@ -167,9 +168,8 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 	}
 	out := protocol.Settlement{
 		WorkerSeq: s.GetWorkerSeq(), MessageID: s.GetMessageId(), Attempt: int(s.GetAttempt()), Outcome: protocol.Outcome(s.GetOutcome()),
-		Drained: s.GetDrained(),
-		Reason:  protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
-		Duration: ran, Output: decodeOutput(s.GetOutput()),
+		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
+		Duration: ran, Output: decodeOutput(s.GetOutput()), Drained: s.GetDrained(), OutOfMemory: s.GetOutOfMemory(),
 	}
 	return out, out.Validate()
 }
