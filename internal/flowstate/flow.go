@@ -65,7 +65,7 @@ func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	for _, source := range s.GetSources() {
 		all = append(all, f.sourceFailure(source), f.ReadAheadBlocked(source))
 	}
-	all = append(all, f.QueueWarning(s), f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s))
+	all = append(all, f.QueueWarning(s), f.waitingSuspect(s), f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s))
 	for _, source := range s.GetSources() {
 		all = append(all, setAside(source), SettingNotApplied(source))
 	}

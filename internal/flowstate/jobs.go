@@ -2,6 +2,7 @@ package flowstate
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -27,6 +28,16 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 		remedy = "see " + f.ListDeadLetters()
 	}
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
+}
+
+// waitingSuspect says that a job is kept off the last sound worker.
+func (f Flow) waitingSuspect(s *protocolv1.FlowStats) Problem {
+	if s.GetWaitingSuspect() == "" {
+		return Problem{}
+	}
+	return Warning("JobHeldBack",
+		fmt.Sprintf("job %q was running when its worker crashed, and is held back until a worker can be spared", s.GetWaitingSuspect()),
+		"add a worker, cancel the job, or start it with "+f.Command("workpulling jobs retry "+f.Name+" ID"))
 }
 
 // WorkersNotConnected describes ready workers of which none is bound, as after a producer's restart.

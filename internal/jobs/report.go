@@ -59,6 +59,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans,
 		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: s.Capabilities.Names(),
+		WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
 			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
@@ -78,7 +79,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		out.Workers = append(out.Workers, &protocolv1.BoundWorker{
 			PodUid: b.Worker.PodUID, PodName: b.Worker.PodName, Pool: b.Worker.Pool,
 			InFlight: int32(b.InFlight), Started: int32(b.Started), Draining: b.Draining,
-			Revision: b.Worker.Revision, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
+			Revision: b.Worker.Revision, OutOfMemory: b.OutOfMemory, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
 		})
 	}
 	out.CountsExecutions, out.Executions = true, map[string]*protocolv1.Executions{}

@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"slices"
+
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -20,6 +22,8 @@ type batch struct {
 	verify  bool       // that the jobs which a read did not find are lost
 	doubted uint64     // that this epoch, which a worker has seen, is not a successor's
 	newer   *watermark // that the queue fell behind this watermark
+
+	history []queue.JobAttempt // see causeWaiter.unwritten
 }
 
 // settleOp is one write about a stored job: its counters or its end (place settling), each with
@@ -66,7 +70,7 @@ func (op settleOp) isEnd() bool { return op.end }
 
 // write returns the batch as the queue takes it, and marks the counters in it as written.
 func (b batch) write() queue.Batch {
-	w := queue.Batch{Cursor: b.cursor, Accepts: b.accepts, Workers: b.members}
+	w := queue.Batch{Cursor: b.cursor, Accepts: b.accepts, Workers: b.members, History: slices.Clone(b.history)}
 	if len(b.stores) > 0 {
 		w.Stores = make([]queue.StoreRequest, len(b.stores))
 		for i, h := range b.stores {

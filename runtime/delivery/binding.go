@@ -35,6 +35,7 @@ type binding struct {
 
 	reported   protocol.Slots // zero from a worker of an older version
 	suspects   []*job         // bound jobs that may crash the app
+	openedAt   Now            // when its app last became ready
 	recalledAt Now
 	pace       pace
 	// startedAtCheck is started as of the last check for long jobs.

@@ -167,12 +167,16 @@ func (s *bindingSet) sendCancels(b *binding) {
 	}
 }
 
-// runNow ends the delay of a job. A job that is not delayed stays as it is.
+// runNow ends the delay of a job, and its wait for a second sound worker.
 func (s *settler) runNow(now Now, ev RunNowRequested) {
 	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanSchedule) {
 		return
 	}
-	if j := s.jobs.find(ev.Ref); j != nil && j.cancel == notCancelled && s.jobs.runNow(j) {
+	j := s.jobs.find(ev.Ref)
+	if j != nil && j.history != nil {
+		j.history.waitUntil = now
+	}
+	if j != nil && j.cancel == notCancelled && s.jobs.runNow(j) {
 		u := j.pending()
 		u.notBefore, u.runNowAudit = s.wall(now), ev.Audit
 		s.writes.queueParts(j)

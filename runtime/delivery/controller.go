@@ -21,6 +21,7 @@ type Controller struct {
 	loader     *loader
 	writes     *writeBatcher
 	members    *memberList
+	causes     *causeWaiter
 	intake     *intake
 	barrier    *recoveryBarrier
 	regression *regressionGuard
@@ -49,6 +50,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	}
 	c.roster.setDispatch(e.cfg.Dispatch)
 	c.pacer = &pacer{env: e, jobs: c.jobs}
+	c.causes = newCauseWaiter(e, c.writes, c.members)
 	c.intake = newIntake(e, c.writes)
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
@@ -63,7 +65,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	}
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
-		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer,
+		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
 	}
 	c.recovery = &recovery{
 		env: e, tickets: c.tickets, jobs: c.jobs, writes: c.writes, bindings: c.bindings, settler: c.settler,
@@ -238,6 +240,11 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.streams.reconfigure(now)
 	case SetIntake:
 		c.intake.open, c.dispatcher.enabled = ev.Open, ev.Dispatch
+		if !ev.Open { // the host may be about to stop
+			c.causes.releaseAll()
+		}
+	case WorkersExplained:
+		c.causes.explain(now, ev)
 	case ClaimsResolved:
 		for _, ref := range ev.Confirmed {
 			c.recovery.deadLetterGone(now, ref)

@@ -17,6 +17,9 @@ type dispatcher struct {
 	everStarted bool
 	oversize    []oversizeJob
 	redelivered uint64 // see Stats
+
+	postponed       Failure // the last one of the suspect that Stats names
+	firstSuspectDue Now     // when the postponed suspects of a single crash are placed again
 }
 
 // dispatch gives the next job to the next worker in turn, as long as there are both (G-053). A

@@ -24,6 +24,7 @@ type failureHistory struct {
 	firstAt   Now
 	suspicion suspicion
 	hungOn    []*pod // where abandoned tries may still run
+	waitUntil Now    // when a suspect may take the last sound worker at the latest
 }
 
 // Failures returns how often the job has failed, or 0 while no failure is known to be its own: its
@@ -50,8 +51,11 @@ func (s *settler) recordFailure(now Now, j *job, p *pod) {
 	j.history.last = Failure{Ref: j.Ref(), Attempt: j.attempt(), Worker: p.worker.PodName, Reason: j.reason, At: now}
 }
 
-// reportFailure passes the recorded failure to the host.
+// reportFailure passes the recorded failure to the host, and notes the time of a crash.
 func (s *settler) reportFailure(j *job) {
+	if j.isSuspect() {
+		s.jobs.crashedAt = s.now
+	}
 	j.history.last.DeadLettered = j.dead
 	s.todo.Failures = append(s.todo.Failures, j.history.last)
 }

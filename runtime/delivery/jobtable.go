@@ -21,6 +21,8 @@ type jobTable struct {
 	headerBytes int64
 	// backedOff counts the jobs of byID that have been in a back-off.
 	backedOff int
+	// crashedAt is when a suspect last failed.
+	crashedAt Now
 
 	deadLetters  int64 // in the queue
 	releaseTimer *timer

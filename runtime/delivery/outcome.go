@@ -50,6 +50,9 @@ func (s *settler) keepResult(j *job, answer *protocol.Output) {
 // recordAttempt adds the try that has just ended on p to the job's history. Call it before the try
 // is counted. A plain job's first success is left out, so that it costs no write.
 func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) {
+	if m.OutOfMemory {
+		p.outOfMemoryUntil = now + outOfMemoryFor
+	}
 	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
 	if plain || !s.capabilities.Has(protocol.CanInspect) || !s.writes.historyFits() {
 		return
@@ -67,6 +70,10 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 	}
 	if m.Output != nil && m.Outcome != protocol.Confirmed {
 		attempt.Output = m.Output.Clip(m.Outcome, 0)
+	}
+	if endedWithWorker(j, m) && s.causes.holdAttempt(j, p, attempt) {
+		j.hasHistory = true
+		return
 	}
 	u := j.pending()
 	if len(u.history) == queue.MaxHistory {

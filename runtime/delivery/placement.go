@@ -35,6 +35,7 @@ func (h *failureHistory) observe(s protocol.Settlement, p *pod) {
 	switch {
 	case s.Interrupted:
 		h.suspect(suspected)
+		p.doubtedUntil = h.last.At + probeLag
 	case s.Outcome == protocol.Abandoned:
 		h.hungOn = slices.DeleteFunc(h.hungOn, func(other *pod) bool { return other == p || !other.hasHungHandler() })
 		h.hungOn = append(h.hungOn, p)
@@ -45,6 +46,7 @@ func (h *failureHistory) observe(s protocol.Settlement, p *pod) {
 
 // suspect raises the suspicion after a try that ended with its process.
 func (h *failureHistory) suspect(first suspicion) {
+	h.waitUntil = h.last.At + maxSuspectWait
 	if h.suspicion == unsuspected {
 		h.suspicion = first
 	} else {
@@ -54,7 +56,7 @@ func (h *failureHistory) suspect(first suspicion) {
 
 // accepts reports whether j may be given to b.
 func (d *dispatcher) accepts(b *binding, j *job) bool {
-	return b.receives(j) && (j.history == nil || b.hasRoomForSuspect(j) && d.mayHang(b, j))
+	return b.receives(j) && (j.history == nil || b.hasRoomForSuspect(j) && d.mayHang(b, j) && d.mayCrash(b, j))
 }
 
 // acceptor returns a worker with free demand that accepts j, an idle one if possible, or nil.
@@ -85,6 +87,7 @@ func (d *dispatcher) postponeUnplaced(now Now, j *job) {
 		wait = placementRetryCold
 	}
 	d.jobs.delay(j, now+wait)
+	d.notePostponed(j, now+wait)
 }
 
 // hasRoomForSuspect keeps the jobs of one crash apart, so that the next crash identifies its cause.
@@ -125,10 +128,14 @@ func (d *dispatcher) mayHang(b *binding, j *job) bool {
 	})
 }
 
-// sparesLastSlot reports whether no job needs a worker, apart from the one that is being placed.
+// sparesLastSlot reports whether a job that hangs may take the last slot of the flow.
 func (d *dispatcher) sparesLastSlot() bool {
-	return d.cfg.LastSlotAfter > 0 && d.now-d.lastStart >= d.cfg.LastSlotAfter &&
-		d.bindings.inFlight == 0 && d.jobs.backlog.Counts().Runnable <= 1
+	return d.cfg.LastSlotAfter > 0 && d.idleFor(d.cfg.LastSlotAfter)
+}
+
+// idleFor reports whether no other job needs a worker, and none was dispatched for that long.
+func (d *dispatcher) idleFor(quiet time.Duration) bool {
+	return d.now-d.lastStart >= quiet && d.bindings.inFlight == 0 && d.jobs.backlog.Counts().Runnable <= 1
 }
 
 func (p *pod) hasHungHandler() bool { return p.binding != nil && p.binding.reported.Hung > 0 }

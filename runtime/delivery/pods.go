@@ -30,6 +30,9 @@ type pod struct {
 
 	unboundAt Now
 	queued    bool
+
+	outOfMemoryUntil Now // see BindingStats.OutOfMemory
+	doubtedUntil     Now // its app may have crashed, although it still reports open slots
 }
 
 const (

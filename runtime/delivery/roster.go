@@ -209,13 +209,13 @@ func nextBit(set []uint64, at int) int {
 	return -1
 }
 
-func (r *roster) stats(into []BindingStats) []BindingStats {
+func (r *roster) stats(now Now, into []BindingStats) []BindingStats {
 	into = slices.Grow(into, len(r.ring))
 	for _, b := range r.ring {
 		_, waiting := b.waitingJobs(b.bound)
 		into = append(into, BindingStats{
 			BindingID: b.id, Worker: b.worker, InFlight: b.bound, Started: b.bound - waiting, FreeDemand: b.free,
-			Connected: b.conn != nil, Draining: b.draining, RestartWanted: b.reported.RestartWanted,
+			Connected: b.conn != nil, Draining: b.draining, OutOfMemory: now < b.pod.outOfMemoryUntil, RestartWanted: b.reported.RestartWanted,
 			Capabilities: b.capabilities,
 		})
 	}

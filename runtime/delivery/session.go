@@ -48,6 +48,7 @@ func (c *Controller) reload(now Now) {
 		c.settler.unbind(now, b, kept)
 	}
 	c.intake.endSession(now)
+	c.causes.releaseAll()
 	c.writes.endSession()
 	c.loader.load()
 }

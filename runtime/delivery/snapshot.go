@@ -94,11 +94,13 @@ func (c *Controller) Snapshot(s *Stats) {
 		Claimed:               c.recovery.claimed,
 		AwaitedWorkers:        len(c.barrier.awaited),
 		Dropped:               dropped,
-		Bindings:              c.roster.stats(s.Bindings[:0]),
+		Bindings:              c.roster.stats(c.now, s.Bindings[:0]),
 		Executions:            c.breakers.executions(s.Executions),
 		Paused:                c.breakers.pausedRevisions(),
 		Quarantined:           c.pods.quarantined(),
 		Stall:                 c.dispatcher.stall(),
+		WaitingSuspect:        c.dispatcher.waitingSuspect(),
+		UnexplainedWorkers:    c.causes.pods(),
 		Pauses:                c.breakers.pauses,
 		TrackedWorkers:        len(c.pods.byUID),
 		TrackedStreams:        len(c.streams.conns),
@@ -135,7 +137,7 @@ func (c *Controller) wantedSlots() int {
 	for _, o := range c.dispatcher.oversize {
 		wanted += oneIf(o.job.Delayed() && o.job.Due() > horizon)
 	}
-	return min(wanted, c.dispatcher.slotLimit())
+	return min(max(wanted, c.dispatcher.slotsForSuspect()), c.dispatcher.slotLimit())
 }
 
 // Fullness returns when the queue last refused a new job, and why. The error is nil while it has room.

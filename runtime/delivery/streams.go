@@ -160,7 +160,7 @@ func (ws *workerStreams) request(now Now, b *binding, m protocol.Request) {
 		return
 	}
 	b.noteStarted(m.StartedSeq)
-	b.reported = m.Slots
+	b.report(now, m.Slots)
 	ws.bindings.received(b, m.Slots.ReceivedSeq)
 	b.demand = max(b.demand, m.RequestUpTo)
 	ws.bindings.refresh(now, b)
@@ -179,7 +179,7 @@ func (ws *workerStreams) noteStarted(now Now, b *binding, started int64, slots p
 		return false
 	}
 	b.noteStarted(started)
-	b.reported = slots
+	b.report(now, slots)
 	ws.bindings.received(b, slots.ReceivedSeq)
 	return true
 }

@@ -20,6 +20,7 @@ func (c *Controller) write() {
 		return
 	}
 	b.members = c.members.take(c.roster.ring, c.barrier.awaited)
+	b.history = c.causes.unwritten
 	b.verify = c.fetcher.needsWrite()
 	c.regression.stamp(&b)
 	c.writes.send(b)
@@ -61,6 +62,7 @@ func (c *Controller) written(now Now, b batch, result queue.Result) {
 	for _, op := range b.settles {
 		c.settler.written(now, op)
 	}
+	c.causes.unwritten = c.causes.unwritten[len(b.history):]
 	c.writes.written(b, result)
 	if b.members != nil {
 		c.members.written()

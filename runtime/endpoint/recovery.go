@@ -81,5 +81,8 @@ func (p *Producer) failed(f delivery.Failed) {
 // CheckWatermark fails the flow if its queue is behind a watermark of an earlier session.
 func (p *Producer) CheckWatermark(seen delivery.WatermarkSeen) { p.loop.post(func() { p.step(seen) }) }
 
+// ExplainWorkers adds the causes of workers' failures to the attempts that those have ended.
+func (p *Producer) ExplainWorkers(ev delivery.WorkersExplained) { p.loop.post(func() { p.step(ev) }) }
+
 // LastWatermark returns the watermark that Run ended with. Call it after Run has returned.
 func (p *Producer) LastWatermark() string { return p.lastWatermark }

@@ -376,6 +376,7 @@ func (v *controllerView) checkAnswer(e delivery.Applied) {
 	case !calm || e.Err != nil || v.applying != 0 || v.loading || len(v.owed)+len(v.owedDelay) == 0 || v.stats().IsolatedConfirms > 0:
 	case len(v.owed) == 0:
 		v.w.violate("early", "%s does not write the delays of the jobs %v", v.p.name, sortedKeys(v.owedDelay))
+	case len(v.stats().UnexplainedWorkers) > 0: // a dead letter waits for its cause
 	default:
 		v.w.violate("attempts", "%s has %d failed tries that it does not write", v.p.name, len(v.owed))
 	}

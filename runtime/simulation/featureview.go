@@ -229,7 +229,7 @@ func (v *controllerView) checkCounts(s *delivery.Stats) {
 	}
 	waiting := s.BacklogJobs + s.DelayedJobs + s.InFlight
 	if min(n.Scheduled, n.Blocked, n.Runnable, n.Running) < 0 || total < max(told, waiting) || total > waiting+s.DirtyConfirms ||
-		s.WantedSlots < s.InFlight || s.WantedSlots > total {
+		s.WantedSlots < s.InFlight || s.WantedSlots > total && s.WaitingSuspect == "" { // a suspect wants a second worker
 		v.w.violate("counts", "%s was told of %d open jobs, and counts %s", v.p.name, told, describe(*s))
 	}
 }

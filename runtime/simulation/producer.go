@@ -161,6 +161,10 @@ func (p *producer) tick() {
 		p.arm(nil)
 		return
 	}
+	if p.config.MaxAttempts%2 == 1 { // some flows have an operator, for which dead letters wait
+		p.take(delivery.WorkersExplained{})
+		return
+	}
 	p.take(delivery.Tick{})
 }
 

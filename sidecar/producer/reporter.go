@@ -94,13 +94,30 @@ func (r *reporter) session(ctx context.Context) error {
 				broken <- err
 				return
 			}
-			if p := r.member.producer(); p != nil && ack.GetWatermark() != "" {
-				// A Local queue with another secret is a replaced volume, which the operator reports.
-				p.CheckWatermark(delivery.WatermarkSeen{Watermark: ack.GetWatermark(), Trusted: r.member.shared})
-			}
+			r.takeAck(ack)
 		}
 	}()
 	return r.push(ctx, stream, broken, cancel, address)
+}
+
+func (r *reporter) takeAck(ack *protocolv1.FlowStatsAck) {
+	p := r.member.producer()
+	if p == nil {
+		return
+	}
+	if ack.GetWatermark() != "" {
+		// A Local queue with another secret is a replaced volume, which the operator reports.
+		p.CheckWatermark(delivery.WatermarkSeen{Watermark: ack.GetWatermark(), Trusted: r.member.shared})
+	}
+	if ack.GetExplainsWorkers() {
+		var ev delivery.WorkersExplained
+		for _, f := range ack.GetWorkerFailures() {
+			ev.Failures = append(ev.Failures, delivery.WorkerFailure{
+				PodUID: f.PodUid, Cause: f.Cause, Remedy: f.Remedy, Age: time.Duration(f.AgeMilliseconds) * time.Millisecond,
+			})
+		}
+		p.ExplainWorkers(ev)
+	}
 }
 
 func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollector_ReportClient, broken <-chan error, cancel func(), address string) error {
@@ -116,7 +133,7 @@ func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollecto
 		}
 		if next, err := r.member.report(ctx, document, hash); err == nil {
 			now := time.Now() //nolint:forbidigo // pacing of reports
-			if now.Sub(sent) >= reportAtLeast || !proto.Equal(last, next) {
+			if now.Sub(sent) >= reportAtLeast || len(next.UnexplainedWorkers) > 0 || !proto.Equal(last, next) {
 				limit := time.AfterFunc(reportSendLimit, cancel)
 				err := stream.Send(next)
 				limit.Stop()

@@ -1,0 +1,93 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// A suspect stays off the last sound worker, because an app that loads a model is away for minutes
+// after a crash.
+
+const (
+	// restartLimit is how long after the flow's latest crash suspects wait for a second worker. It
+	// covers the kubelet's longest back-off of five minutes, and a start of ten.
+	restartLimit = 15 * time.Minute
+	// maxSuspectWait bounds the wait of one job while others keep crashing.
+	maxSuspectWait = time.Hour
+	// idleLimit is how long an idle flow waits for a worker that has gone and may not be replaced.
+	idleLimit = time.Minute
+	// probeLag is how long a worker may take to notice that its app is gone.
+	probeLag = 3 * time.Second
+)
+
+// sound reports whether the worker takes jobs and holds none that may crash it.
+func (b *binding) sound() bool { return b.open() && !b.revision.open && len(b.suspects) == 0 }
+
+// report takes the slots that the worker has reported.
+func (b *binding) report(now Now, slots protocol.Slots) {
+	if b.reported.Closed && !slots.Closed {
+		b.openedAt, b.pod.doubtedUntil = now, 0
+	}
+	b.reported = slots
+}
+
+// mayCrash reports whether the flow can afford that j crashes b.
+func (d *dispatcher) mayCrash(b *binding, j *job) bool {
+	h, crashedAt := j.history, d.jobs.crashedAt
+	if !j.isSuspect() || !b.sound() || d.now >= min(h.waitUntil, crashedAt+restartLimit) {
+		return true
+	}
+	if h.suspicion == repeated && d.now <= d.firstSuspectDue {
+		return false // the jobs that merely ran beside it go first
+	}
+	alone := true
+	for _, other := range d.roster.ring {
+		if other == b || other.draining {
+			continue
+		}
+		if other.sound() && d.now >= other.pod.doubtedUntil {
+			return true
+		}
+		alone = false
+	}
+	switch {
+	case !alone:
+		return false
+	case b.openedAt < crashedAt && b.pod.number != j.last: // the worker that crashed has gone
+		return d.idleFor(idleLimit)
+	}
+	// A flow's only worker serves the other jobs for as long as it was away.
+	return d.idleFor(0) || d.now-b.openedAt >= b.openedAt-crashedAt
+}
+
+// notePostponed remembers a job that no worker accepts, if it is a suspect.
+func (d *dispatcher) notePostponed(j *job, due Now) {
+	if !j.isSuspect() {
+		return
+	}
+	if j.history.suspicion < repeated {
+		d.firstSuspectDue = due
+	}
+	if d.waitingSuspect() == "" {
+		d.postponed = j.history.last
+	}
+}
+
+// waitingSuspect returns Stats.WaitingSuspect.
+func (d *dispatcher) waitingSuspect() string {
+	j := d.jobs.named(d.postponed.Ref.MessageID)
+	if j == nil || !j.Queued() || !j.isSuspect() || j.history.last.At != d.postponed.At {
+		return ""
+	}
+	return j.Body.MessageID
+}
+
+// slotsForSuspect returns the demand that makes an autoscaler run the second worker that a suspect
+// waits for, or 0.
+func (d *dispatcher) slotsForSuspect() int {
+	if d.roster.len() == 0 || d.waitingSuspect() == "" {
+		return 0
+	}
+	return d.roster.ring[0].usableSlots() + 1
+}
