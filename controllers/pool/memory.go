@@ -55,6 +55,8 @@ type remembered struct {
 	scale scaleMemory
 	// demand has its own lock, because reports update it between reconciles.
 	demand demandTracker
+	// failures outlive their pods, which are deleted as soon as they have ended.
+	failures workerFailures
 }
 
 func newMemory() *memory {
@@ -67,7 +69,7 @@ func (m *memory) of(pool types.UID) *remembered {
 	r, found := m.pools[pool]
 	if !found {
 		r = &remembered{known: map[types.UID]string{}, drainingSince: map[types.UID]time.Time{}, leases: leaseBook{seen: map[types.UID]leaseSeen{}}}
-		r.reach = newReachability()
+		r.reach, r.failures = newReachability(), workerFailures{}
 		m.pools[pool] = r
 	}
 	return r

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -82,8 +83,15 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
 	scaling, draining := o.scalingActive(), drained(s, t)
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, drainCoversJobs(o.pool))
+	var disrupted conditions.Condition
+	if failure := o.recentFailure(); failure.Found() {
+		disrupted = conditions.TrueWith(v1alpha1.ConditionWorkersDisrupted, failure.AsWarning())
+		changed = append(changed, conditions.Set(&status.Conditions, o.pool.Generation, disrupted)...)
+	} else {
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionWorkersDisrupted)
+	}
 	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
-	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining)
+	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, disrupted)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
 	}
@@ -115,6 +123,10 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	s := o.snapshot
 	short := fmt.Sprintf("%d of %d workers are ready", t.ready, s.desired())
 	problem := o.problem(refusal)
+	if t.ready < s.desired() && (!problem.Found() || problem.Reason == v1alpha1.ReasonHandlerNotListening) {
+		// A replacement that is still loading is not the cause.
+		problem = cmp.Or(o.lostPod(v1alpha1.ReasonPodEvicted, v1alpha1.ReasonPodRejected), problem)
+	}
 	flapping := flowstate.New(v1alpha1.ReasonWorkersFlapping, o.flapping(), "read the workers' logs and fix the cause")
 	switch {
 	case o.hold.active() && problem.Reason != "":
@@ -181,6 +193,9 @@ func (o *observation) obstacle(refusal flowstate.Problem) flowstate.Problem {
 	if found := o.problemOf(filter(o.snapshot.Workers, func(w Worker) bool { return !o.snapshot.outdated(w) })); found.Reason != "" {
 		return o.snapshot.explainRoom(found)
 	}
+	if rejected := o.lostPod(v1alpha1.ReasonPodRejected); rejected.Found() && o.snapshot.wanting() {
+		return rejected
+	}
 	if o.snapshot.Failing != "" {
 		return o.revisionPaused()
 	}
@@ -196,7 +211,7 @@ func (o *observation) revisionPaused() flowstate.Problem {
 func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 	workers = filter(workers, func(w Worker) bool { return w.live() && w.pod != nil })
 	for _, w := range workers {
-		if found := podhealth.Diagnose(w.pod); found.Reason != "" {
+		if found := cmp.Or(podhealth.Diagnose(w.pod), podhealth.Unrecovered(w.pod)); found.Reason != "" {
 			return found
 		}
 	}

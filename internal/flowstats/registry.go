@@ -59,6 +59,8 @@ type entry struct {
 	writtenAt time.Time
 	// pending means that live differs from published and waits for the interval.
 	pending bool
+	// failures are those of the workers, by pool and pod UID.
+	failures map[string]map[string]WorkerFailure
 }
 
 // NewRegistry returns a Registry that publishes a mere change of numbers at most once an interval.
@@ -215,7 +217,7 @@ func (r *Registry) update(flow types.NamespacedName, change func(*entry)) {
 	r.mu.Lock()
 	e, found := r.flows[flow]
 	if !found {
-		e = &entry{}
+		e = &entry{failures: map[string]map[string]WorkerFailure{}}
 		r.flows[flow] = e
 	}
 	now, before := r.clock.Now(), e.live
@@ -296,7 +298,7 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v, _ := proto.Clone(stats).(*protocolv1.FlowStats)
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
-	v.Watermark, v.Executions = "", nil
+	v.Watermark, v.WaitingSuspect, v.UnexplainedWorkers, v.Executions = "", "", nil, nil
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}

@@ -46,17 +46,11 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) flowstate
 			"pod %s: container %s cannot be started: %s", pod.Name, status.Name, said(waiting)),
 			"create what the pod template refers to, or correct it")
 	case "CrashLoopBackOff":
-		exit := "it ends again and again"
-		remedy := fmt.Sprintf("see `kubectl logs -n %s %s -c %s --previous`", pod.Namespace, pod.Name, status.Name)
-		if last := status.LastTerminationState.Terminated; last != nil {
-			exit = fmt.Sprintf("it ended with exit code %d (%s)", last.ExitCode, last.Reason)
-			if last.Reason == "OOMKilled" && (status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway) {
-				remedy = runtimeconfig.MemoryRemedy
-			}
+		exit, last := "it ends again and again", status.LastTerminationState.Terminated
+		if last != nil {
+			exit = "it " + describeExit(last)
 		}
-		if status.Name == runtimeconfig.ContainerInstall && runsCommand(pod) {
-			remedy = fmt.Sprintf("if the runtime image %q predates spec.handler.command, upgrade it to the operator's version; %s", status.Image, remedy)
-		}
+		remedy := exitRemedy(pod, status, last)
 		return flowstate.New(v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing: %s", pod.Name, status.Name, exit), remedy)
 	}
 	return flowstate.Problem{}

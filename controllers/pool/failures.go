@@ -1,0 +1,128 @@
+package pool
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/flowstats"
+	"github.com/workpulling/workpulling/internal/podhealth"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+// failureShownFor is how long a failure stays in the status after its pod has recovered or gone.
+const failureShownFor = 10 * time.Minute
+
+// workerFailure is the latest failure of a worker, whose pod may be gone.
+type workerFailure struct {
+	podhealth.Failure
+	revision string
+	// The failure was first seen at since, and the pod last suffered from it at until.
+	since, until time.Time
+	// replaced says that the pool has had all its workers since.
+	replaced bool
+}
+
+// workerFailures are the recent failures of a pool by pod UID. That of a job has a key of its own,
+// so that it does not replace that of its pod.
+type workerFailures map[string]workerFailure
+
+// observeFailures notes why workers have failed, for the status and for the producers.
+func (r *Reconciler) observeFailures(o *observation, known *remembered) {
+	known.failures.update(o)
+	o.failures = known.failures
+	answers := map[string]flowstats.WorkerFailure{}
+	for uid, f := range o.failures {
+		switch {
+		case f.Reason == v1alpha1.ReasonJobOutOfMemory: // the job's own reason says so
+		case f.ExitedAt.IsZero():
+			answers[uid] = flowstats.WorkerFailure{Problem: f.Problem}
+		default:
+			answers[uid] = flowstats.WorkerFailure{Problem: f.Problem, At: f.since}
+		}
+	}
+	for _, s := range o.sources {
+		r.Stats.SetWorkerFailures(s.key(o.pool.Namespace), o.pool.Name, answers)
+	}
+}
+
+func (fs workerFailures) update(o *observation) {
+	for _, w := range o.snapshot.Workers {
+		last := podhealth.LastFailure(w.pod)
+		fs.note(w.UID, w, last, podhealth.Unrecovered(w.pod).Found(), o.now)
+	}
+	for _, s := range o.sources {
+		for _, bound := range s.stats.Stats.GetWorkers() {
+			if s.stats.Connected && bound.GetOutOfMemory() {
+				fs.noteOutOfMemory(o, bound)
+			}
+		}
+	}
+	healthy := len(fs) > 0 && o.healthy()
+	for key, f := range fs {
+		f.replaced = f.replaced || healthy
+		fs[key] = f
+		if o.now.Sub(f.until) >= failureShownFor {
+			delete(fs, key)
+		}
+	}
+}
+
+// noteOutOfMemory notes a kill that the container has survived, so that its pod does not show it.
+func (fs workerFailures) noteOutOfMemory(o *observation, bound *protocolv1.BoundWorker) {
+	i := slices.IndexFunc(o.snapshot.Workers, func(w Worker) bool { return w.UID == bound.PodUid })
+	if i < 0 {
+		return
+	}
+	w := o.snapshot.Workers[i]
+	problem := flowstate.New(v1alpha1.ReasonJobOutOfMemory, "a job in pod "+w.Name+" ran out of memory",
+		"raise the container's resources.limits.memory, or run fewer jobs at once")
+	fs.note(w.UID+"/job", w, podhealth.Failure{Problem: problem}, true, o.now)
+}
+
+func (fs workerFailures) note(key string, w Worker, failure podhealth.Failure, lasts bool, now time.Time) {
+	if !failure.Found() {
+		return
+	}
+	f := fs[key]
+	if f.Problem != failure.Problem || !f.ExitedAt.Equal(failure.ExitedAt) {
+		f = workerFailure{Failure: failure, revision: w.Revision, since: now, until: now}
+		// The node's clock only dates what happened before this process looked.
+		if !f.ExitedAt.IsZero() && now.Sub(f.ExitedAt) > podhealth.StatusLag {
+			f.since, f.until = f.ExitedAt, f.ExitedAt
+		}
+	}
+	if lasts {
+		f.until = now
+	}
+	fs[key] = f
+}
+
+// latest returns the newest of the failures that match.
+func (fs workerFailures) latest(matches func(workerFailure) bool) flowstate.Problem {
+	var last workerFailure
+	for _, key := range slices.Sorted(maps.Keys(fs)) {
+		if f := fs[key]; matches(f) && f.since.After(last.since) {
+			last = f
+		}
+	}
+	return last.Problem
+}
+
+// recentFailure is the problem of the condition WorkersDisrupted. An eviction may be routine, so it
+// hides no other failure.
+func (o *observation) recentFailure() flowstate.Problem {
+	return cmp.Or(
+		o.failures.latest(func(f workerFailure) bool { return f.Reason != v1alpha1.ReasonPodEvicted }),
+		o.failures.latest(func(workerFailure) bool { return true }))
+}
+
+// lostPod returns why a pod of the revision that new workers get is missing, if for one of the reasons.
+func (o *observation) lostPod(reasons ...string) flowstate.Problem {
+	return o.failures.latest(func(f workerFailure) bool {
+		return !f.replaced && f.revision == o.snapshot.making() && slices.Contains(reasons, f.Reason)
+	})
+}
