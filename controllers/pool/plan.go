@@ -100,10 +100,16 @@ func MakePlan(s Snapshot) Plan {
 	planLeaving(s, &p, back)
 	if s.fallingBack {
 		planFallback(s, &p, live, len(back))
-		planUncordon(&p, live)
-		return p
+	} else {
+		planSize(s, &p, live, back)
 	}
+	planUncordon(&p, live)
+	planDeadlines(s, &p)
+	return p
+}
 
+// planSize brings the pool to its replicas of the newest revision.
+func planSize(s Snapshot, p *Plan, live, back []Worker) {
 	rolling := s.rolling()
 	ceiling := s.desired()
 	if rolling && s.Queued == "" && s.desired() > 0 {
@@ -111,16 +117,13 @@ func MakePlan(s Snapshot) Plan {
 	}
 	p.Create = s.creations(live, back, rolling, ceiling)
 	excess := len(live) + len(back) - ceiling
-	chosen := planScaleDown(s, &p, live, excess)
+	chosen := planScaleDown(s, p, live, excess)
 	if (!rolling || s.held()) && excess <= 0 {
-		planLapsed(s, &p, live)
+		planLapsed(s, p, live)
 	}
 	if rolling && !s.held() {
-		planRollout(s, &p, without(live, chosen), len(back))
+		planRollout(s, p, without(live, chosen), len(back))
 	}
-	planUncordon(&p, live)
-	planDeadlines(s, &p)
-	return p
 }
 
 // planReturn takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.

@@ -119,7 +119,7 @@ func (v scaleView) planMove() scalePlan {
 	switch {
 	case !v.Set:
 		return scalePlan{}
-	case v.Replicas == 0 && (v.Demand == nil || v.Demand.Min == 0 && (v.Demand.Current == 0 || !slices.ContainsFunc(v.Workers, Worker.losesJobs))):
+	case v.asleep():
 		return v.planWake()
 	case len(v.Autoscalers) > 0:
 		return scalePlan{}
@@ -136,6 +136,14 @@ func (v scaleView) planMove() scalePlan {
 		return hold(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.TrapUnknown).again(scaleRetry)
 	}
 	return v.planSleep()
+}
+
+// asleep reports whether only a waiting job may bring the first worker. A last worker that is
+// evicted while it drains is replaced before its jobs wait.
+func (v scaleView) asleep() bool {
+	d := v.Demand
+	wanted := d != nil && (d.Min > 0 || d.Current > 0 && slices.ContainsFunc(v.Workers, Worker.losesJobs))
+	return v.Replicas == 0 && !wanted
 }
 
 // lastWorkerMayGo reports whether the step from 1 to 0 is the next one, and the operator's.

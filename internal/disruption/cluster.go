@@ -7,6 +7,7 @@ import (
 	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -43,7 +44,7 @@ func Inspect(ctx context.Context, c client.Client) (*Cluster, error) {
 	for _, verb := range []string{"list", "watch"} {
 		review := &authorizationv1.SelfSubjectAccessReview{}
 		review.Spec.ResourceAttributes = &authorizationv1.ResourceAttributes{Verb: verb, Resource: "nodes"}
-		if err := c.Create(ctx, review); err != nil {
+		if err := c.Create(ctx, review); err != nil && !apierrors.IsForbidden(err) {
 			return nil, fmt.Errorf("checking the operator's right to %s nodes: %w", verb, err)
 		}
 		cluster.watched = cluster.watched && review.Status.Allowed

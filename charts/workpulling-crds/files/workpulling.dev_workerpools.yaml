@@ -197,7 +197,10 @@ spec:
                       timeoutSeconds is how long a draining worker may take to finish the jobs it
                       runs. Jobs it has not started go back at once. Absent means the handler's
                       timeout plus 10 s, at least 120 s, and at most the template's
-                      terminationGracePeriodSeconds minus 30 s if that is set.
+                      terminationGracePeriodSeconds minus 30 s if that is set. If it is absent,
+                      scale-downs and rollouts also wait for a job that extends its timeout: without
+                      limit, or up to that grace period minus 30 s. Evictions and the pool's deletion
+                      do not.
                     format: int32
                     maximum: 86400
                     minimum: 1
@@ -3792,8 +3795,8 @@ spec:
                 type: integer
               conditions:
                 description: |-
-                  conditions are Ready, FlowAccepted, Progressing, ScalingActive, Drained and
-                  DrainCoversJobs.
+                  conditions are Ready, FlowAccepted, Progressing, ScalingActive, Drained,
+                  DrainCoversJobs and RolledOut.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -3866,6 +3869,50 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              fallback:
+                description: fallback is present while new workers get lastGoodRevision.
+                properties:
+                  problem:
+                    description: problem is how they failed.
+                    properties:
+                      cause:
+                        description: cause says what is wrong.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      reason:
+                        description: reason is one of the reasons of conditions.
+                        maxLength: 64
+                        minLength: 1
+                        type: string
+                      remedy:
+                        description: remedy says what to do, if that is known.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      severity:
+                        description: |-
+                          severity is Error if the object does not work until a person acts, Warning if
+                          it works but needs a person, and Transient if the problem should end by itself.
+                        enum:
+                        - Error
+                        - Warning
+                        - Transient
+                        type: string
+                    required:
+                    - cause
+                    - reason
+                    - severity
+                    type: object
+                  retryTime:
+                    description: retryTime is the earliest time at which pods of that
+                      revision are created again.
+                    format: date-time
+                    type: string
+                required:
+                - problem
+                - retryTime
+                type: object
               lastGoodRevision:
                 description: |-
                   lastGoodRevision is the latest revision of which a worker was ready. New
@@ -3959,6 +4006,13 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              rolloutPeakReady:
+                description: |-
+                  rolloutPeakReady is the most workers that were ready during the present rollout.
+                  An old worker makes room for a new one only while as many are ready.
+                format: int32
+                minimum: 1
+                type: integer
               selector:
                 description: |-
                   selector selects the workers that replicas counts, in the text form of a
@@ -3999,6 +4053,13 @@ spec:
                   revision.
                 format: int32
                 minimum: 0
+                type: integer
+              workerStartSeconds:
+                description: |-
+                  workerStartSeconds is how long recent workers took from creation to readiness.
+                  It is recorded for spec.autoscaling.targetWaitSeconds.
+                format: int32
+                minimum: 1
                 type: integer
             type: object
         required:

@@ -2216,8 +2216,10 @@ type Settlement struct {
 	Drained              bool    `protobuf:"varint,20,opt,name=drained,proto3" json:"drained,omitempty"`
 	DurationMilliseconds int64   `protobuf:"varint,8,opt,name=duration_milliseconds,json=durationMilliseconds,proto3" json:"duration_milliseconds,omitempty"`
 	Output               *Output `protobuf:"bytes,9,opt,name=output,proto3" json:"output,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// out_of_memory says that the job failed for lack of memory, and the app survived.
+	OutOfMemory   bool `protobuf:"varint,25,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settlement) Reset() {
@@ -2318,6 +2320,13 @@ func (x *Settlement) GetOutput() *Output {
 		return x.Output
 	}
 	return nil
+}
+
+func (x *Settlement) GetOutOfMemory() bool {
+	if x != nil {
+		return x.OutOfMemory
+	}
+	return false
 }
 
 // Output is a handler's answer: the result of a success, or the start of a failure's answer.
@@ -3335,6 +3344,7 @@ type StartDrainRequest struct {
 	// waits for them. The operator repeats the request when the deadline changes.
 	DeadlineMilliseconds *int64 `protobuf:"varint,2,opt,name=deadline_milliseconds,json=deadlineMilliseconds,proto3,oneof" json:"deadline_milliseconds,omitempty"`
 	// terminating says that the pod is being deleted, and that the kubelet kills it at the deadline.
+	// Without a deadline, it says that the node is being removed, which can be withdrawn.
 	Terminating   bool `protobuf:"varint,3,opt,name=terminating,proto3" json:"terminating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3715,6 +3725,10 @@ type FlowStats struct {
 	OldSnapshot *OldSnapshot `protobuf:"bytes,60,opt,name=old_snapshot,json=oldSnapshot,proto3" json:"old_snapshot,omitempty"`
 	// callback_remedy goes with callback_message. If it is empty, the receiver needs repair.
 	CallbackRemedy string `protobuf:"bytes,61,opt,name=callback_remedy,json=callbackRemedy,proto3" json:"callback_remedy,omitempty"`
+	// waiting_suspect is the id of a job that may crash its worker, and waits for one that can be spared.
+	WaitingSuspect string `protobuf:"bytes,62,opt,name=waiting_suspect,json=waitingSuspect,proto3" json:"waiting_suspect,omitempty"`
+	// unexplained_workers are the UIDs of pods on which an attempt has just ended for an unknown cause.
+	UnexplainedWorkers []string `protobuf:"bytes,63,rep,name=unexplained_workers,json=unexplainedWorkers,proto3" json:"unexplained_workers,omitempty"`
 	// executions are by pool. A total falls when the producer forgets a revision without workers.
 	Executions map[string]*Executions `protobuf:"bytes,66,rep,name=executions,proto3" json:"executions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// counts_executions is false in the reports of earlier releases.
@@ -4122,6 +4136,20 @@ func (x *FlowStats) GetCallbackRemedy() string {
 		return x.CallbackRemedy
 	}
 	return ""
+}
+
+func (x *FlowStats) GetWaitingSuspect() string {
+	if x != nil {
+		return x.WaitingSuspect
+	}
+	return ""
+}
+
+func (x *FlowStats) GetUnexplainedWorkers() []string {
+	if x != nil {
+		return x.UnexplainedWorkers
+	}
+	return nil
 }
 
 func (x *FlowStats) GetExecutions() map[string]*Executions {
@@ -5120,6 +5148,8 @@ type BoundWorker struct {
 	// restart_wanted asks the operator to replace the pod, because a handler hangs.
 	RestartWanted bool     `protobuf:"varint,8,opt,name=restart_wanted,json=restartWanted,proto3" json:"restart_wanted,omitempty"`
 	Capabilities  []string `protobuf:"bytes,9,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
+	// out_of_memory is set for a minute after a settlement with that field.
+	OutOfMemory   bool `protobuf:"varint,25,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5217,12 +5247,22 @@ func (x *BoundWorker) GetCapabilities() []string {
 	return nil
 }
 
+func (x *BoundWorker) GetOutOfMemory() bool {
+	if x != nil {
+		return x.OutOfMemory
+	}
+	return false
+}
+
 type FlowStatsAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// watermark is the one in the flow's status. It answers the first report of each session.
-	Watermark     string `protobuf:"bytes,1,opt,name=watermark,proto3" json:"watermark,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Watermark string `protobuf:"bytes,1,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	// explains_workers says that the operator answers unexplained_workers. Earlier releases do not.
+	ExplainsWorkers bool             `protobuf:"varint,25,opt,name=explains_workers,json=explainsWorkers,proto3" json:"explains_workers,omitempty"`
+	WorkerFailures  []*WorkerFailure `protobuf:"bytes,26,rep,name=worker_failures,json=workerFailures,proto3" json:"worker_failures,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FlowStatsAck) Reset() {
@@ -5262,6 +5302,90 @@ func (x *FlowStatsAck) GetWatermark() string {
 	return ""
 }
 
+func (x *FlowStatsAck) GetExplainsWorkers() bool {
+	if x != nil {
+		return x.ExplainsWorkers
+	}
+	return false
+}
+
+func (x *FlowStatsAck) GetWorkerFailures() []*WorkerFailure {
+	if x != nil {
+		return x.WorkerFailures
+	}
+	return nil
+}
+
+// WorkerFailure says what ended a worker's pod or one of its containers.
+type WorkerFailure struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	PodUid string                 `protobuf:"bytes,1,opt,name=pod_uid,json=podUid,proto3" json:"pod_uid,omitempty"`
+	Cause  string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Remedy string                 `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// age_milliseconds is the time since a container ended, and 0 for a whole pod.
+	AgeMilliseconds int64 `protobuf:"varint,4,opt,name=age_milliseconds,json=ageMilliseconds,proto3" json:"age_milliseconds,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *WorkerFailure) Reset() {
+	*x = WorkerFailure{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkerFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkerFailure) ProtoMessage() {}
+
+func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
+func (*WorkerFailure) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *WorkerFailure) GetPodUid() string {
+	if x != nil {
+		return x.PodUid
+	}
+	return ""
+}
+
+func (x *WorkerFailure) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *WorkerFailure) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *WorkerFailure) GetAgeMilliseconds() int64 {
+	if x != nil {
+		return x.AgeMilliseconds
+	}
+	return 0
+}
+
 type LookRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -5270,7 +5394,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5282,7 +5406,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5295,7 +5419,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 type MemberStatus struct {
@@ -5312,7 +5436,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5324,7 +5448,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5337,7 +5461,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -5376,7 +5500,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5388,7 +5512,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5401,7 +5525,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 type ScaleMetricsUpdate struct {
@@ -5420,7 +5544,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5556,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5569,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -5503,7 +5627,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5639,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5652,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -5780,7 +5904,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\x12!\n" +
 	"\fwindow_bytes\x18\x0e \x01(\x03R\vwindowBytes\x12!\n" +
 	"\freceived_seq\x18\x0f \x01(\x03R\vreceivedSeq\x12 \n" +
-	"\vterminating\x18\x14 \x01(\bR\vterminating\"\x8a\x03\n" +
+	"\vterminating\x18\x14 \x01(\bR\vterminating\"\xae\x03\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -5794,7 +5918,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
 	"\adrained\x18\x14 \x01(\bR\adrained\x123\n" +
 	"\x15duration_milliseconds\x18\b \x01(\x03R\x14durationMilliseconds\x12.\n" +
-	"\x06output\x18\t \x01(\v2\x16.workpulling.v1.OutputR\x06output\"S\n" +
+	"\x06output\x18\t \x01(\v2\x16.workpulling.v1.OutputR\x06output\x12\"\n" +
+	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\"S\n" +
 	"\x06Output\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
@@ -5917,7 +6042,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xda\x12\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xb4\x13\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -5975,7 +6100,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x06volume\x18: \x01(\v2\x1b.workpulling.v1.VolumeUsageR\x06volume\x12-\n" +
 	"\x12connection_message\x18; \x01(\tR\x11connectionMessage\x12>\n" +
 	"\fold_snapshot\x18< \x01(\v2\x1b.workpulling.v1.OldSnapshotR\voldSnapshot\x12'\n" +
-	"\x0fcallback_remedy\x18= \x01(\tR\x0ecallbackRemedy\x12I\n" +
+	"\x0fcallback_remedy\x18= \x01(\tR\x0ecallbackRemedy\x12'\n" +
+	"\x0fwaiting_suspect\x18> \x01(\tR\x0ewaitingSuspect\x12/\n" +
+	"\x13unexplained_workers\x18? \x03(\tR\x12unexplainedWorkers\x12I\n" +
 	"\n" +
 	"executions\x18B \x03(\v2).workpulling.v1.FlowStats.ExecutionsEntryR\n" +
 	"executions\x12+\n" +
@@ -6064,7 +6191,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x1a\n" +
-	"\bflapping\x18\x04 \x01(\bR\bflapping\"\x8f\x02\n" +
+	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xb3\x02\n" +
 	"\vBoundWorker\x12\x17\n" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
@@ -6074,9 +6201,17 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x1a\n" +
 	"\brevision\x18\a \x01(\tR\brevision\x12%\n" +
 	"\x0erestart_wanted\x18\b \x01(\bR\rrestartWanted\x12\"\n" +
-	"\fcapabilities\x18\t \x03(\tR\fcapabilities\",\n" +
+	"\fcapabilities\x18\t \x03(\tR\fcapabilities\x12\"\n" +
+	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\"\x9f\x01\n" +
 	"\fFlowStatsAck\x12\x1c\n" +
-	"\twatermark\x18\x01 \x01(\tR\twatermark\"\r\n" +
+	"\twatermark\x18\x01 \x01(\tR\twatermark\x12)\n" +
+	"\x10explains_workers\x18\x19 \x01(\bR\x0fexplainsWorkers\x12F\n" +
+	"\x0fworker_failures\x18\x1a \x03(\v2\x1d.workpulling.v1.WorkerFailureR\x0eworkerFailures\"\x81\x01\n" +
+	"\rWorkerFailure\x12\x17\n" +
+	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x14\n" +
+	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12)\n" +
+	"\x10age_milliseconds\x18\x04 \x01(\x03R\x0fageMilliseconds\"\r\n" +
 	"\vLookRequest\"\x8f\x01\n" +
 	"\fMemberStatus\x12\x17\n" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x1d\n" +
@@ -6154,7 +6289,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -6218,13 +6353,14 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*QuarantinedWorker)(nil),        // 59: workpulling.v1.QuarantinedWorker
 	(*BoundWorker)(nil),              // 60: workpulling.v1.BoundWorker
 	(*FlowStatsAck)(nil),             // 61: workpulling.v1.FlowStatsAck
-	(*LookRequest)(nil),              // 62: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 63: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 64: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 65: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 66: workpulling.v1.ScaleNumbers
-	nil,                              // 67: workpulling.v1.Job.HeadersEntry
-	nil,                              // 68: workpulling.v1.FlowStats.ExecutionsEntry
+	(*WorkerFailure)(nil),            // 62: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 63: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 64: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 65: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 66: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 67: workpulling.v1.ScaleNumbers
+	nil,                              // 68: workpulling.v1.Job.HeadersEntry
+	nil,                              // 69: workpulling.v1.FlowStats.ExecutionsEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -6255,7 +6391,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	67, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	68, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -6285,35 +6421,36 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	51, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
 	49, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
 	48, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	68, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	69, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
 	53, // 59: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
 	54, // 60: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	66, // 61: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	66, // 62: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	47, // 63: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 64: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 65: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 66: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 67: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 68: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 69: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	62, // 70: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 71: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	64, // 72: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 73: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 74: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 75: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 76: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 77: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 78: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	63, // 79: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	61, // 80: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	65, // 81: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	73, // [73:82] is the sub-list for method output_type
-	64, // [64:73] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	62, // 61: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	67, // 62: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	67, // 63: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	47, // 64: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 65: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 66: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 67: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 68: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 69: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 70: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	63, // 71: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	46, // 72: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	65, // 73: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 74: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 75: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 76: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 77: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 78: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 79: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	64, // 80: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	61, // 81: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	66, // 82: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	74, // [74:83] is the sub-list for method output_type
+	65, // [65:74] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -6362,7 +6499,7 @@ func file_protocol_v1_workpulling_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -367,8 +367,10 @@ type SidecarFrame struct {
 	Refusals []*Refusal `protobuf:"bytes,4,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// checkpoint_replies answer each report that has a checkpoint.
 	CheckpointReplies []*CheckpointReply `protobuf:"bytes,5,rep,name=checkpoint_replies,json=checkpointReplies,proto3" json:"checkpoint_replies,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// drain is sent to an app with the capability drain whenever the notice changes.
+	Drain         *DrainNotice `protobuf:"bytes,20,opt,name=drain,proto3" json:"drain,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SidecarFrame) Reset() {
@@ -436,6 +438,77 @@ func (x *SidecarFrame) GetCheckpointReplies() []*CheckpointReply {
 	return nil
 }
 
+func (x *SidecarFrame) GetDrain() *DrainNotice {
+	if x != nil {
+		return x.Drain
+	}
+	return nil
+}
+
+// DrainNotice says that the worker is leaving. It concerns every delivery, and cancels none.
+type DrainNotice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// draining is false if the drain was withdrawn.
+	Draining bool `protobuf:"varint,1,opt,name=draining,proto3" json:"draining,omitempty"`
+	// deadline_milliseconds is the time until the app is told to stop. It is absent if that is unknown.
+	DeadlineMilliseconds *int64 `protobuf:"varint,2,opt,name=deadline_milliseconds,json=deadlineMilliseconds,proto3,oneof" json:"deadline_milliseconds,omitempty"`
+	// signal is the pool's handler.command.drainSignal.
+	Signal        string `protobuf:"bytes,3,opt,name=signal,proto3" json:"signal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainNotice) Reset() {
+	*x = DrainNotice{}
+	mi := &file_protocol_app_v1_app_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainNotice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainNotice) ProtoMessage() {}
+
+func (x *DrainNotice) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_app_v1_app_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainNotice.ProtoReflect.Descriptor instead.
+func (*DrainNotice) Descriptor() ([]byte, []int) {
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DrainNotice) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *DrainNotice) GetDeadlineMilliseconds() int64 {
+	if x != nil && x.DeadlineMilliseconds != nil {
+		return *x.DeadlineMilliseconds
+	}
+	return 0
+}
+
+func (x *DrainNotice) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
 // Welcome answers a hello.
 type Welcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -456,7 +529,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[3]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +541,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[3]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +554,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{3}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Welcome) GetVersion() uint32 {
@@ -558,7 +631,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[4]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +643,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[4]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +656,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{4}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Delivery) GetId() uint64 {
@@ -681,7 +754,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[5]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +766,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[5]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +779,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{5}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Header) GetKey() string {
@@ -734,7 +807,7 @@ type Cancellation struct {
 
 func (x *Cancellation) Reset() {
 	*x = Cancellation{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[6]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +819,7 @@ func (x *Cancellation) String() string {
 func (*Cancellation) ProtoMessage() {}
 
 func (x *Cancellation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[6]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +832,7 @@ func (x *Cancellation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancellation.ProtoReflect.Descriptor instead.
 func (*Cancellation) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{6}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Cancellation) GetDeliveryId() uint64 {
@@ -789,14 +862,16 @@ type Outcome struct {
 	Output            []byte `protobuf:"bytes,5,opt,name=output,proto3" json:"output,omitempty"`
 	OutputContentType string `protobuf:"bytes,6,opt,name=output_content_type,json=outputContentType,proto3" json:"output_content_type,omitempty"`
 	// output_size is the length of an output that was left out or cut, because it exceeds its limit. Otherwise it may be 0.
-	OutputSize    int64 `protobuf:"varint,7,opt,name=output_size,json=outputSize,proto3" json:"output_size,omitempty"`
+	OutputSize int64 `protobuf:"varint,7,opt,name=output_size,json=outputSize,proto3" json:"output_size,omitempty"`
+	// out_of_memory says that the job failed for lack of memory. The pool's status then shows it.
+	OutOfMemory   bool `protobuf:"varint,25,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[7]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +883,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[7]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +896,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{7}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Outcome) GetDeliveryId() uint64 {
@@ -873,6 +948,13 @@ func (x *Outcome) GetOutputSize() int64 {
 	return 0
 }
 
+func (x *Outcome) GetOutOfMemory() bool {
+	if x != nil {
+		return x.OutOfMemory
+	}
+	return false
+}
+
 // Report tells the sidecar about a delivery that is still running. Each part is optional.
 type Report struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -888,7 +970,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +982,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[8]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +995,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{8}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Report) GetDeliveryId() uint64 {
@@ -957,7 +1039,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1051,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[9]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1064,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{9}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Progress) GetPercent() float64 {
@@ -1013,7 +1095,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1107,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1120,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{10}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckpointReply) GetDeliveryId() uint64 {
@@ -1075,7 +1157,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1169,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1182,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{11}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Refusal) GetDeliveryId() uint64 {
@@ -1139,7 +1221,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12%\n" +
 	"\x0emax_deliveries\x18\x02 \x01(\rR\rmaxDeliveries\x12\x10\n" +
 	"\x03app\x18\x03 \x01(\tR\x03app\x12\"\n" +
-	"\fcapabilities\x18\x04 \x03(\tR\fcapabilities\"\xd8\x02\n" +
+	"\fcapabilities\x18\x04 \x03(\tR\fcapabilities\"\x8f\x03\n" +
 	"\fSidecarFrame\x125\n" +
 	"\awelcome\x18\x01 \x01(\v2\x1b.workpulling.app.v1.WelcomeR\awelcome\x12<\n" +
 	"\n" +
@@ -1147,7 +1229,13 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"deliveries\x12F\n" +
 	"\rcancellations\x18\x03 \x03(\v2 .workpulling.app.v1.CancellationR\rcancellations\x127\n" +
 	"\brefusals\x18\x04 \x03(\v2\x1b.workpulling.app.v1.RefusalR\brefusals\x12R\n" +
-	"\x12checkpoint_replies\x18\x05 \x03(\v2#.workpulling.app.v1.CheckpointReplyR\x11checkpointReplies\"\xc3\x01\n" +
+	"\x12checkpoint_replies\x18\x05 \x03(\v2#.workpulling.app.v1.CheckpointReplyR\x11checkpointReplies\x125\n" +
+	"\x05drain\x18\x14 \x01(\v2\x1f.workpulling.app.v1.DrainNoticeR\x05drain\"\x95\x01\n" +
+	"\vDrainNotice\x12\x1a\n" +
+	"\bdraining\x18\x01 \x01(\bR\bdraining\x128\n" +
+	"\x15deadline_milliseconds\x18\x02 \x01(\x03H\x00R\x14deadlineMilliseconds\x88\x01\x01\x12\x16\n" +
+	"\x06signal\x18\x03 \x01(\tR\x06signalB\x18\n" +
+	"\x16_deadline_milliseconds\"\xc3\x01\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1178,7 +1266,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\fCancellation\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
-	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\x99\x02\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .workpulling.app.v1.CancelReasonR\x06reason\"\xbd\x02\n" +
 	"\aOutcome\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x122\n" +
@@ -1188,7 +1276,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x06output\x18\x05 \x01(\fR\x06output\x12.\n" +
 	"\x13output_content_type\x18\x06 \x01(\tR\x11outputContentType\x12\x1f\n" +
 	"\voutput_size\x18\a \x01(\x03R\n" +
-	"outputSize\"\xd7\x01\n" +
+	"outputSize\x12\"\n" +
+	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\"\xd7\x01\n" +
 	"\x06Report\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
@@ -1243,7 +1332,7 @@ func file_protocol_app_v1_app_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_app_v1_app_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_protocol_app_v1_app_proto_goTypes = []any{
 	(CancelReason)(0),       // 0: workpulling.app.v1.CancelReason
 	(Result)(0),             // 1: workpulling.app.v1.Result
@@ -1251,37 +1340,39 @@ var file_protocol_app_v1_app_proto_goTypes = []any{
 	(*AppFrame)(nil),        // 3: workpulling.app.v1.AppFrame
 	(*Hello)(nil),           // 4: workpulling.app.v1.Hello
 	(*SidecarFrame)(nil),    // 5: workpulling.app.v1.SidecarFrame
-	(*Welcome)(nil),         // 6: workpulling.app.v1.Welcome
-	(*Delivery)(nil),        // 7: workpulling.app.v1.Delivery
-	(*Header)(nil),          // 8: workpulling.app.v1.Header
-	(*Cancellation)(nil),    // 9: workpulling.app.v1.Cancellation
-	(*Outcome)(nil),         // 10: workpulling.app.v1.Outcome
-	(*Report)(nil),          // 11: workpulling.app.v1.Report
-	(*Progress)(nil),        // 12: workpulling.app.v1.Progress
-	(*CheckpointReply)(nil), // 13: workpulling.app.v1.CheckpointReply
-	(*Refusal)(nil),         // 14: workpulling.app.v1.Refusal
+	(*DrainNotice)(nil),     // 6: workpulling.app.v1.DrainNotice
+	(*Welcome)(nil),         // 7: workpulling.app.v1.Welcome
+	(*Delivery)(nil),        // 8: workpulling.app.v1.Delivery
+	(*Header)(nil),          // 9: workpulling.app.v1.Header
+	(*Cancellation)(nil),    // 10: workpulling.app.v1.Cancellation
+	(*Outcome)(nil),         // 11: workpulling.app.v1.Outcome
+	(*Report)(nil),          // 12: workpulling.app.v1.Report
+	(*Progress)(nil),        // 13: workpulling.app.v1.Progress
+	(*CheckpointReply)(nil), // 14: workpulling.app.v1.CheckpointReply
+	(*Refusal)(nil),         // 15: workpulling.app.v1.Refusal
 }
 var file_protocol_app_v1_app_proto_depIdxs = []int32{
 	4,  // 0: workpulling.app.v1.AppFrame.hello:type_name -> workpulling.app.v1.Hello
-	10, // 1: workpulling.app.v1.AppFrame.outcomes:type_name -> workpulling.app.v1.Outcome
-	11, // 2: workpulling.app.v1.AppFrame.reports:type_name -> workpulling.app.v1.Report
-	6,  // 3: workpulling.app.v1.SidecarFrame.welcome:type_name -> workpulling.app.v1.Welcome
-	7,  // 4: workpulling.app.v1.SidecarFrame.deliveries:type_name -> workpulling.app.v1.Delivery
-	9,  // 5: workpulling.app.v1.SidecarFrame.cancellations:type_name -> workpulling.app.v1.Cancellation
-	14, // 6: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
-	13, // 7: workpulling.app.v1.SidecarFrame.checkpoint_replies:type_name -> workpulling.app.v1.CheckpointReply
-	8,  // 8: workpulling.app.v1.Delivery.headers:type_name -> workpulling.app.v1.Header
-	0,  // 9: workpulling.app.v1.Cancellation.reason:type_name -> workpulling.app.v1.CancelReason
-	1,  // 10: workpulling.app.v1.Outcome.result:type_name -> workpulling.app.v1.Result
-	12, // 11: workpulling.app.v1.Report.progress:type_name -> workpulling.app.v1.Progress
-	2,  // 12: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
-	3,  // 13: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
-	5,  // 14: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
-	14, // [14:15] is the sub-list for method output_type
-	13, // [13:14] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 1: workpulling.app.v1.AppFrame.outcomes:type_name -> workpulling.app.v1.Outcome
+	12, // 2: workpulling.app.v1.AppFrame.reports:type_name -> workpulling.app.v1.Report
+	7,  // 3: workpulling.app.v1.SidecarFrame.welcome:type_name -> workpulling.app.v1.Welcome
+	8,  // 4: workpulling.app.v1.SidecarFrame.deliveries:type_name -> workpulling.app.v1.Delivery
+	10, // 5: workpulling.app.v1.SidecarFrame.cancellations:type_name -> workpulling.app.v1.Cancellation
+	15, // 6: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
+	14, // 7: workpulling.app.v1.SidecarFrame.checkpoint_replies:type_name -> workpulling.app.v1.CheckpointReply
+	6,  // 8: workpulling.app.v1.SidecarFrame.drain:type_name -> workpulling.app.v1.DrainNotice
+	9,  // 9: workpulling.app.v1.Delivery.headers:type_name -> workpulling.app.v1.Header
+	0,  // 10: workpulling.app.v1.Cancellation.reason:type_name -> workpulling.app.v1.CancelReason
+	1,  // 11: workpulling.app.v1.Outcome.result:type_name -> workpulling.app.v1.Result
+	13, // 12: workpulling.app.v1.Report.progress:type_name -> workpulling.app.v1.Progress
+	2,  // 13: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
+	3,  // 14: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
+	5,  // 15: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
+	15, // [15:16] is the sub-list for method output_type
+	14, // [14:15] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_protocol_app_v1_app_proto_init() }
@@ -1289,14 +1380,15 @@ func file_protocol_app_v1_app_proto_init() {
 	if File_protocol_app_v1_app_proto != nil {
 		return
 	}
-	file_protocol_app_v1_app_proto_msgTypes[8].OneofWrappers = []any{}
+	file_protocol_app_v1_app_proto_msgTypes[3].OneofWrappers = []any{}
+	file_protocol_app_v1_app_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_app_v1_app_proto_rawDesc), len(file_protocol_app_v1_app_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
