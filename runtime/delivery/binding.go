@@ -36,6 +36,8 @@ type binding struct {
 	reported   protocol.Slots // zero from a worker of an older version
 	suspects   []*job         // bound jobs that may crash the app
 	openedAt   Now            // when its app last became ready
+	closedAt   Now
+	loadTime   time.Duration // how long it was closed before openedAt
 	recalledAt Now
 	pace       pace
 	// startedAtCheck is started as of the last check for long jobs.

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -24,9 +25,21 @@ const (
 // sound reports whether the worker takes jobs and holds none that may crash it.
 func (b *binding) sound() bool { return b.open() && !b.revision.open && len(b.suspects) == 0 }
 
+// standsInFor reports whether b can be expected to take jobs while other restarts. A suspect on b
+// stops counting once it has outlasted two loads, so that a long job does not hold up the others.
+func (b *binding) standsInFor(now Now, other *binding) bool {
+	probation := 2*max(b.loadTime, other.loadTime) + probeLag
+	return b.open() && !b.revision.open && now >= b.pod.doubtedUntil &&
+		!slices.ContainsFunc(b.suspects, func(j *job) bool { return now-j.sentAt < probation })
+}
+
 // report takes the slots that the worker has reported.
 func (b *binding) report(now Now, slots protocol.Slots) {
-	if b.reported.Closed && !slots.Closed {
+	switch {
+	case slots.Closed && !b.reported.Closed:
+		b.closedAt = now
+	case b.reported.Closed && !slots.Closed:
+		b.loadTime = now - b.closedAt
 		b.openedAt, b.pod.doubtedUntil = now, 0
 	}
 	b.reported = slots
@@ -46,7 +59,7 @@ func (d *dispatcher) mayCrash(b *binding, j *job) bool {
 		if other == b || other.draining {
 			continue
 		}
-		if other.sound() && d.now >= other.pod.doubtedUntil {
+		if other.standsInFor(d.now, b) {
 			return true
 		}
 		alone = false
