@@ -15,7 +15,7 @@ const (
 	overdue = 4
 )
 
-// cohort counts the jobs that became runnable at a time or shortly after it.
+// cohort counts the jobs that became runnable, or started, at a time or shortly after it.
 type cohort struct {
 	at   time.Time
 	jobs int
@@ -47,6 +47,15 @@ func (c cohorts) keepNewest(jobs int) cohorts {
 		jobs -= c[i].jobs
 	}
 	return c[i:]
+}
+
+// ends counts the jobs that the slots of running cohorts end within some seconds, if all jobs have
+// the same length.
+func (c cohorts) ends(now time.Time, within, length float64) (ends float64) {
+	for _, started := range c {
+		ends += float64(started.jobs) * math.Floor((min(now.Sub(started.at).Seconds(), length)+within)/length)
+	}
+	return ends
 }
 
 // lengths estimates how long a job occupies a slot.

@@ -47,6 +47,8 @@ type waitRule struct {
 	// waiting are the runnable jobs. Their ages are inferred from the counts, because brokers report
 	// none, and a job's own age includes the time for which it was scheduled or blocked.
 	waiting cohorts
+	// running are the jobs by their start, assuming that they end in that order.
+	running cohorts
 	// recent are the arrivals within two start times.
 	recent  cohorts
 	lengths lengths
@@ -56,7 +58,7 @@ type waitRule struct {
 }
 
 func newWaitRule(o Observation) *waitRule {
-	o.Runnable = 0 // the backlog counts as new
+	o.Runnable, o.Running = 0, 0 // the jobs count as new
 	return &waitRule{first: o, last: o}
 }
 
@@ -64,7 +66,7 @@ func newWaitRule(o Observation) *waitRule {
 func (r *waitRule) lower(d Decision, s Settings, o Observation) Decision {
 	start := cmp.Or(o.StartTime, s.TargetWait/2)
 	r.record(o, s.TargetWait, 2*start)
-	need := r.slotsNeeded(s, o, start)
+	need := r.slotsNeeded(s, o, start, 0)
 	if d.Demand > 0 {
 		d.Demand = s.workersFor(need)
 	}
@@ -79,6 +81,10 @@ func (r *waitRule) lower(d Decision, s Settings, o Observation) Decision {
 	}
 	busy := min(o.Ready*s.Concurrency, o.Running+o.Runnable)
 	keep := max(d.Demand, s.workersFor(max(busy, r.recentLoad(2*start))))
+	if len(o.Starting) > 0 {
+		// Workers that are on their way can help jobs for which a new worker would come too late.
+		keep = max(keep, s.workersFor(r.slotsNeeded(s, o, start, slices.Min(o.Starting))))
+	}
 	// The previous operator knew the ages of the backlog, so its plan stays until they are known here.
 	if left := s.TargetWait - o.Now.Sub(r.first.Now); left > 0 && r.first.Replicas > keep {
 		keep = r.first.Replicas
@@ -105,16 +111,18 @@ func (r *waitRule) record(o Observation, target, span time.Duration) {
 	started := max(o.Running-r.last.Running+ended, 0)
 	arrived := max(o.Runnable-r.last.Runnable+started, 0)
 	r.waiting = r.waiting.add(arrived, o.Now, target).keepNewest(o.Runnable)
+	r.running = r.running.add(started, o.Now, max(target, duration(r.lengths.mean))).keepNewest(o.Running)
 	r.recent = slices.DeleteFunc(r.recent.add(arrived, o.Now, span), func(c cohort) bool { return o.Now.Sub(c.at) >= span })
 	r.last = o
 }
 
 // slotsNeeded returns the fewest slots with which every waiting cohort starts in time. A slot takes
-// one job when it is ready, and another whenever a job ends.
-func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime time.Duration) int {
+// one job when it is ready, and another whenever a job ends. New workers count as created headStart ago.
+func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime, headStart time.Duration) int {
 	target := s.TargetWait.Seconds()
 	start := min(startTime.Seconds(), (1-catchUp)*target) // a slower start must not lengthen the queue
-	horizon := start + catchUp*target
+	readyIn := max(start-headStart.Seconds(), 0)
+	horizon := readyIn + catchUp*target
 	length := cmp.Or(r.lengths.mean, max(r.lengths.sinceEnd-2*reportDelay.Seconds(), minLength))
 	trialLeft := max(trial*target-r.lengths.sinceEnd, 0)
 	ages := slices.Sorted(slices.Values(o.Starting))
@@ -125,15 +133,19 @@ func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime time.Duratio
 			n := min(missing, s.Concurrency)
 			lost, missing = lost+float64(n)*max(start-age.Seconds(), 0), missing-n
 		}
-		lost += float64(missing) * start
+		lost += float64(missing) * readyIn
 
 		jobs := o.Running
 		for _, c := range r.waiting {
 			jobs += c.jobs
 			left := target - (o.Now.Sub(c.at) + reportDelay + s.period()).Seconds()
-			ends := (float64(slots)*max(left, horizon) - lost) / length
+			within := max(left, horizon)
+			ends := (float64(slots)*within - lost) / length
 			// Only chance within the horizon needs a margin. More workers can make up for the rest.
 			ends -= margin * math.Sqrt(min(ends, float64(slots)*horizon/length))
+			// Jobs of equal length that start together also end together, and none before.
+			free := float64(slots - o.Running)
+			ends = min(ends, r.running.ends(o.Now, within, length)+free*math.Floor((within-lost/max(free, 1))/length))
 			if !r.lengths.known && left+trialLeft <= start {
 				ends = 0 // this is the last moment to start workers, and the jobs may take hours
 			}
