@@ -89,12 +89,14 @@ func (t *Tracker) Plan(in *time.Duration) {
 // Displace records that the worker's node is being removed. Plan and Withdraw undo it.
 func (t *Tracker) Displace() { t.update(func() { t.displaced, t.planned = true, time.Time{} }) }
 
-// Planned reports whether the operator has set a limit to its drain.
-func (t *Tracker) Planned() bool {
+// Due reports whether the operator's drain has reached its limit.
+func (t *Tracker) Due() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.planned.IsZero()
+	return t.due()
 }
+
+func (t *Tracker) due() bool { return !t.planned.IsZero() && t.planned.Sub(t.clock.Now()) <= tolerance }
 
 // HookEndsIn records how much longer a preStop hook delays the app's SIGTERM.
 func (t *Tracker) HookEndsIn(d time.Duration) {
@@ -120,8 +122,7 @@ func (t *Tracker) Terminating() bool {
 // terminating includes a hook at the planned time, which can be faster than the operator's report
 // of the deletion.
 func (t *Tracker) terminating() bool {
-	due := !t.planned.IsZero() && t.planned.Sub(t.clock.Now()) <= tolerance
-	return t.displaced || !t.stopAt.IsZero() || due && !t.hookEnd.IsZero()
+	return t.displaced || !t.stopAt.IsZero() || t.due() && !t.hookEnd.IsZero()
 }
 
 // Expired reports whether a terminating worker has reached its deadline.

@@ -16,7 +16,7 @@ type hookWorker struct {
 // subtract it from its timeout, and an eviction would stop the job without warning.
 func (w hookWorker) Status() delivery.ConsumerStatus {
 	status := w.Worker.Status()
-	if status.ExtendedMessageID != "" && !w.tracker.Planned() {
+	if status.ExtendedMessageID != "" && !w.tracker.Due() {
 		status.DrainingFor = 0
 	}
 	return status
