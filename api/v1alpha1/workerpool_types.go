@@ -616,7 +616,6 @@ type WorkerPoolStatus struct {
 	RolloutPeakReady int32 `json:"rolloutPeakReady,omitempty"`
 
 	// workerStartSeconds is how long recent workers took from creation to readiness.
-	// It is recorded for spec.autoscaling.targetWaitSeconds.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

@@ -43,6 +43,8 @@ type remembered struct {
 	refusedGeneration int64
 	// evictable is what was seen of the workers' jobs, for node autoscalers.
 	evictable evictableBook
+	// starts measures how long new workers take.
+	starts startTimes
 	// reloads are the workers that may lack an edit.
 	reloads reloads
 	// strandedSince is since when the newest revision is wanted and no pod has a node.

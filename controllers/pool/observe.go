@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,6 +52,8 @@ type observation struct {
 	hold          deletionHold
 	// pausedAt is the pool with the template of snapshot.PausedAt; nil without one.
 	pausedAt *v1alpha1.WorkerPool
+	// startTime is how long recent workers took to become ready, or 0.
+	startTime time.Duration
 	// fallback is set while snapshot.fallingBack is.
 	fallback v1alpha1.RevisionFallback
 	// configHashes identify the documents in use, by the name of their ConfigMap.
@@ -129,6 +132,8 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 	if err := r.observeFallback(ctx, o, known); err != nil {
 		return nil, err
 	}
+	known.starts.observe(o.snapshot.Workers)
+	o.startTime = cmp.Or(known.starts.median(), time.Duration(pool.Status.WorkerStartSeconds)*time.Second)
 	o.observeHung()
 	r.observeFailures(o, known)
 	o.observeReportedWork()

@@ -88,8 +88,6 @@ type scalePlan struct {
 	Why string
 	// Again is when to look again without anything that tells of a change. 0 is never.
 	Again time.Duration
-	// StartSeconds is status.workerStartSeconds, or 0 to leave it as it is.
-	StartSeconds int32
 }
 
 // planScale decides on replicas. It is pure. Whatever is not known holds what there is.
@@ -102,11 +100,8 @@ func planScale(v scaleView) scalePlan {
 		v.IdleFor = 0 // the planner has chosen the delay
 	}
 	plan := v.planMove()
-	if target.Active {
-		plan.StartSeconds = int32(v.Demand.StartTime / time.Second)
-		if plan.Move == resize || plan.Move == sleep {
-			plan.Why = fmt.Sprintf("it was %d; %s", v.Replicas, target.Explanation)
-		}
+	if target.Active && (plan.Move == resize || plan.Move == sleep) {
+		plan.Why = fmt.Sprintf("it was %d; %s", v.Replicas, target.Explanation)
 	}
 	if size := plan.Condition; target.Problem.Found() && size.Status == metav1.ConditionTrue {
 		plan.Condition = conditions.TrueWith(size.Type, target.Problem)

@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,9 +31,8 @@ type demandView struct {
 	PeakFor time.Duration
 	// Sharing says how other pools affect the demand, or is empty.
 	Sharing string
-	// StartTime and Target are zero without a wait target.
-	StartTime time.Duration
-	Target    targetView
+	// Target is zero without a wait target.
+	Target targetView
 }
 
 // active says why the pool keeps its replicas. Each change of the message is a status write, so it
@@ -92,15 +90,15 @@ type demandTracker struct {
 	planner *sizing.Planner
 	// floor sizes a pool with a wait target while a flow holds late jobs back.
 	floor      sizing.Planner
-	starts     startTimes
 	executions executionTotals
 	status     targetStatus
 	// The rest is what the last reconcile saw. starting has the creation times of unready replicas.
-	flows    []v1alpha1.WorkPullingFlow
-	draining map[string]bool
-	ready    int
-	starting []time.Time
-	planned  demandView
+	flows     []v1alpha1.WorkPullingFlow
+	draining  map[string]bool
+	ready     int
+	starting  []time.Time
+	startTime time.Duration
+	planned   demandView
 }
 
 // observeDemand returns nil for a pool whose demand the operator does not follow.
@@ -114,10 +112,9 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 	}
 	if t.planner == nil {
 		t.planner, t.floor = &sizing.Planner{}, sizing.Planner{}
-		t.starts, t.executions, t.status = startTimes{}, executionTotals{}, targetStatus{}
+		t.executions, t.status = executionTotals{}, targetStatus{}
 	}
-	t.starts.observe(o.snapshot.Workers)
-	t.flows = o.flows()
+	t.flows, t.startTime = o.flows(), o.startTime
 	// The report of a drain comes a second late, when a replacement that no job needs would exist.
 	t.draining = map[string]bool{}
 	for _, w := range o.snapshot.Workers {
@@ -184,7 +181,7 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 		Now: r.Clock.Now(), Replicas: int(pool.DesiredReplicas()), Ready: t.ready, Unknown: numbers.Unknown != "",
 		Runnable: int(numbers.Runnable) + buffered, Running: int(numbers.Held) - buffered,
 		Ended: t.executions.count, EndedSeconds: t.executions.seconds,
-		StartTime: cmp.Or(t.starts.median(), time.Duration(pool.Status.WorkerStartSeconds)*time.Second),
+		StartTime: t.startTime,
 	}
 	for _, created := range t.starting {
 		o.Starting = append(o.Starting, o.Now.Sub(created))
@@ -193,7 +190,6 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	var decision sizing.Decision
 	if s.TargetWait > 0 {
 		decision, d.Target = t.planForTarget(s, o, reports)
-		d.StartTime = o.StartTime
 	} else {
 		decision = t.planner.Plan(s, o)
 		d.PeakFor = decision.Again

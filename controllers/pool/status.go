@@ -77,7 +77,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	status.Draining = ptr.To(int32(t.leaving))
 	status.Registered, status.Busy = o.bound()
 	status.Shortage, status.ReplicaRange = o.shortage(refusal.Found()), o.replicaRange()
-	status.WorkerStartSeconds = cmp.Or(o.scale.StartSeconds, status.WorkerStartSeconds)
+	status.WorkerStartSeconds = int32(o.startTime / time.Second)
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
@@ -225,6 +225,7 @@ func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 }
 
 // startingApp is how long the app of a worker may take until it answers before that is called a problem.
+// An app that is known to load for longer gets twice its usual time.
 const startingApp = 10 * time.Second
 
 // silence says whether only the answer of the app is missing in a worker, and how long it may still be.
@@ -233,7 +234,7 @@ func (o *observation) silence(w Worker) (wait time.Duration, silent bool) {
 		return 0, false
 	}
 	since, silent := podhealth.AppSilent(w.pod)
-	return max(startingApp-o.now.Sub(since), 0), silent
+	return max(max(startingApp, 2*o.startTime)-o.now.Sub(since), 0), silent
 }
 
 // omission is what an app does that takes no jobs.

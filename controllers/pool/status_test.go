@@ -315,12 +315,14 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 	}
 	r := &Reconciler{BackOff: flowcontrol.NewBackOff(time.Second, time.Minute)}
 	for _, tc := range []struct {
-		ran, look time.Duration
-		want      string
+		ran, look, usual time.Duration
+		want             string
 	}{
 		{ran: time.Second, look: startingApp - time.Second, want: "True/RollingOut"},
 		{ran: startingApp, look: restEvery, want: "False/HandlerNotListening"},
+		{ran: time.Minute, usual: time.Minute, look: time.Minute, want: "True/RollingOut"},
 	} {
+		o.startTime = tc.usual
 		ran(tc.ran)
 		status, _ := makeStatus(o, flowstate.Problem{})
 		c := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionProgressing)

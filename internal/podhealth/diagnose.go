@@ -58,7 +58,8 @@ func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) flowstate
 
 // NotListening describes an app that runs, but takes no jobs.
 func NotListening(cause string) flowstate.Problem {
-	return flowstate.New(v1alpha1.ReasonHandlerNotListening, cause, "make the app serve the handler and pass its probes, or correct spec.handler")
+	return flowstate.New(v1alpha1.ReasonHandlerNotListening, cause,
+		"unless it is still loading, make the app serve the handler and pass its probes, or correct spec.handler")
 }
 
 // runsCommand looks at the volumes, because the operator caches pods without their containers.
@@ -85,6 +86,9 @@ func pullFailure(pod *corev1.Pod, status corev1.ContainerStatus) flowstate.Probl
 	if len(secrets) > 0 {
 		remedy = fmt.Sprintf("check the image name, and that each pull secret (%s) exists in namespace %s and is valid",
 			strings.Join(secrets, ", "), pod.Namespace)
+	}
+	if status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway {
+		remedy += "; if only the operator's image was copied, set the chart's runtimeImage to that"
 	}
 	cause := fmt.Sprintf("pod %s: image %q of container %s cannot be pulled: %s",
 		pod.Name, status.Image, status.Name, pullWrapper.ReplaceAllString(said(status.State.Waiting), ""))

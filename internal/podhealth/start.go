@@ -1,11 +1,10 @@
 package podhealth
 
 import (
-	"fmt"
+	"cmp"
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/flowstate"
 )
 
@@ -15,17 +14,13 @@ func StartFailure(pod *corev1.Pod) flowstate.Problem {
 	if IsReady(pod) {
 		return flowstate.Problem{}
 	}
-	problem := Diagnose(pod)
+	problem := cmp.Or(Diagnose(pod), LastFailure(pod).Problem)
 	for _, status := range statuses(pod) {
 		exits := status.RestartCount
 		if status.State.Running == nil {
 			exits++
 		}
 		completed := status.Ready && status.State.Terminated != nil // an init container
-		if exits >= 2 && !completed && !problem.Found() {
-			return flowstate.New(v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing", pod.Name, status.Name),
-				fmt.Sprintf("see `kubectl logs -n %s %s -c %s --previous`", pod.Namespace, pod.Name, status.Name))
-		}
 		if exits >= 2 && !completed || status.State.Waiting != nil && diagnoseContainer(pod, status).Found() {
 			return problem
 		}
