@@ -209,7 +209,8 @@ func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
 	}
 	// A pool without room for minAvailable workers replaces one at a time. The peak shows whether
 	// the previous one was replaced: the pods alone look like those of a smaller cluster.
-	if len(p.Steps) == 0 && len(old) > 0 && s.awaitsRoom() {
+	acting := slices.ContainsFunc(p.Steps, func(step Step) bool { return step.Worker.live() })
+	if !acting && len(old) > 0 && s.awaitsRoom() {
 		replaced := s.peakReady > 0 && count(live, ready) >= s.peakReady
 		if !old[0].Ready || s.mayMakeRoom && replaced {
 			p.dismiss(old[0], "a worker of the new revision needs its room")

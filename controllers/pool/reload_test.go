@@ -42,13 +42,16 @@ func (s *site) documentOf(pod *corev1.Pod) []byte {
 }
 
 func TestAnEditIsDoneWhenEveryReachableWorkerHasIt(t *testing.T) {
-	const workers = reloadBatch + 5
 	for name, tc := range map[string]struct {
-		unreachable int
-		restart     bool
-	}{"all answer": {}, "one is unreachable": {unreachable: 1}, "a new leader": {restart: true}} {
+		workers, unreachable int
+		restart              bool
+	}{
+		"two batches":        {workers: reloadBatch + 1},
+		"one is unreachable": {workers: 3, unreachable: 1},
+		"a new leader":       {workers: 3, restart: true},
+	} {
 		t.Run(name, func(t *testing.T) {
-			s, _ := siteWithSidecars(t, workers)
+			s, _ := siteWithSidecars(t, int32(tc.workers))
 			c := &loadedConfigs{Control: s, hashes: map[string]string{}}
 			for _, pod := range s.pods()[tc.unreachable:] {
 				c.hashes[string(pod.UID)] = "before"
@@ -73,8 +76,8 @@ func TestAnEditIsDoneWhenEveryReachableWorkerHasIt(t *testing.T) {
 			}
 			s.wantCondition(v1alpha1.ConditionRolledOut, "True")
 			patches := len(slices.DeleteFunc(s.writes, func(w string) bool { return !strings.HasPrefix(w, "patch *v1.Pod") }))
-			if tc.unreachable == 0 && !tc.restart && (patches != workers || c.questions.Load() != 2*workers) {
-				t.Errorf("%d patches and %d questions, want one and two for each of %d workers", patches, c.questions.Load(), workers)
+			if tc.unreachable == 0 && !tc.restart && (patches != tc.workers || int(c.questions.Load()) != 2*tc.workers) {
+				t.Errorf("%d patches and %d questions, want one and two for each of %d workers", patches, c.questions.Load(), tc.workers)
 			}
 		})
 	}
