@@ -238,5 +238,5 @@ func (s Snapshot) standing() standing {
 
 // complete says whether a rollout is over: nothing is left to replace, and the new workers are ready.
 func (s Snapshot) complete() bool {
-	return !s.rolling() && (s.Paused || s.Deleting || s.tally().ready >= s.desired())
+	return !s.rolling() && (s.Paused || s.Deleting || s.tally().ready >= s.desired() || s.rolledOut(s.tally()))
 }
