@@ -4055,9 +4055,8 @@ spec:
                 minimum: 0
                 type: integer
               workerStartSeconds:
-                description: |-
-                  workerStartSeconds is how long recent workers took from creation to readiness.
-                  It is recorded for spec.autoscaling.targetWaitSeconds.
+                description: workerStartSeconds is how long recent workers took from
+                  creation to readiness.
                 format: int32
                 minimum: 1
                 type: integer
