@@ -148,3 +148,18 @@ func (c *causeWaiter) pods() (uids []string) {
 	slices.Sort(uids)
 	return slices.Compact(uids)
 }
+
+// HeldAttempts returns the attempts of a job that the queue may lack, because they wait for a cause.
+func (c *Controller) HeldAttempts(ref queue.JobRef) (held []queue.Attempt) {
+	for i := range c.causes.unwritten {
+		if a := &c.causes.unwritten[i]; a.JobRef == ref {
+			held = append(held, a.Attempt)
+		}
+	}
+	for i := range c.causes.waiting {
+		if a := &c.causes.waiting[i].attempt; a.JobRef == ref {
+			held = append(held, a.Attempt)
+		}
+	}
+	return held
+}

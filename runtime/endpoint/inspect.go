@@ -52,11 +52,35 @@ func queueAs[T any](ctx context.Context, p *Producer, capability protocol.Capabi
 // protocol.CanInspect or is not loaded, it returns what Lookup knows.
 func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, error) {
 	stored, err := p.inspectQueue(ctx, messageID)
+	if err == nil {
+		err = p.addHeldAttempts(ctx, &stored)
+	}
 	if err != nil || stored.Status != queue.StatusStored {
 		return JobDetails{JobDetails: stored}, err
 	}
 	progress, err := p.Progress(ctx, stored.JobRef)
 	return JobDetails{JobDetails: stored, JobProgress: progress}, err
+}
+
+// addHeldAttempts shows an interrupted attempt at once, although its record waits for the cause.
+func (p *Producer) addHeldAttempts(ctx context.Context, job *queue.JobDetails) error {
+	var held []queue.Attempt
+	if err := p.loop.call(ctx, func() {
+		if p.controller != nil {
+			held = p.controller.HeldAttempts(job.JobRef)
+		}
+	}); err != nil {
+		return err
+	}
+	order := func(a, b queue.Attempt) int {
+		return cmp.Or(a.StartedAt.Compare(b.StartedAt), cmp.Compare(a.Number, b.Number))
+	}
+	for _, a := range held {
+		if at, stored := slices.BinarySearchFunc(job.History, a, order); !stored {
+			job.History = slices.Insert(slices.Clip(job.History), at, a)
+		}
+	}
+	return nil
 }
 
 func (p *Producer) inspectQueue(ctx context.Context, messageID string) (queue.JobDetails, error) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -38,10 +39,12 @@ func TestAnAppsDeathIsFreeOnlyAfterAnAnnouncedDrain(t *testing.T) {
 					t.Fatalf("the hook ended with %v", err)
 				}
 			}
+			r.flow.ExplainWorkers(delivery.WorkersExplained{})
 			r.server.CloseClientConnections()
 			transporttest.Eventually(t, "the history says "+tc.want.String(), func() bool {
 				job, err := r.flow.Inspect(t.Context(), "a")
-				return err == nil && len(job.History) == 1 && job.History[0].Outcome == tc.want
+				return err == nil && len(job.History) == 1 && job.History[0].Outcome == tc.want &&
+					len(r.flow.stats(t).UnexplainedWorkers) == 1 // before the record is written
 			})
 		})
 	}
