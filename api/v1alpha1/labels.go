@@ -123,6 +123,9 @@ const (
 	// The operator copies it from the pool to the newest revision, where the history
 	// of rollouts shows it.
 	AnnotationChangeCause = "kubernetes.io/change-cause"
+	// AnnotationHTTPHandler is the port and the path that a pool last had with a
+	// revision, as JSON on its ControllerRevision. An undo restores them.
+	AnnotationHTTPHandler = "workpulling.dev/http-handler"
 )
 
 // Annotations of a flow's Lease.

@@ -38,7 +38,14 @@ func revisionOf(pool *v1alpha1.WorkerPool, hash string) (*appsv1.ControllerRevis
 		Data: runtime.RawExtension{Raw: data},
 	}
 	if cause, found := pool.Annotations[v1alpha1.AnnotationChangeCause]; found {
-		revision.Annotations = map[string]string{v1alpha1.AnnotationChangeCause: cause}
+		metav1.SetMetaDataAnnotation(&revision.ObjectMeta, v1alpha1.AnnotationChangeCause, cause)
+	}
+	if http := pool.Spec.Handler.HTTP; http != nil {
+		address, err := json.Marshal(v1alpha1.HTTPHandlerSpec{Port: http.Port, Path: http.Path})
+		if err != nil {
+			return nil, fmt.Errorf("encoding the handler: %w", err)
+		}
+		metav1.SetMetaDataAnnotation(&revision.ObjectMeta, v1alpha1.AnnotationHTTPHandler, string(address))
 	}
 	return revision, nil
 }
@@ -204,8 +211,12 @@ func upToDate(history []appsv1.ControllerRevision, want *appsv1.ControllerRevisi
 			return false
 		}
 	}
-	cause, found := want.Annotations[v1alpha1.AnnotationChangeCause]
-	return !found || history[i].Annotations[v1alpha1.AnnotationChangeCause] == cause
+	for key, value := range want.Annotations {
+		if history[i].Annotations[key] != value {
+			return false
+		}
+	}
+	return true
 }
 
 // collides notes that the hash is taken, so that a worker of the revision could not be told from one of the other.

@@ -35,8 +35,8 @@ func Same(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) (bool, error
 	return podbuilder.SameRevision(asked, to.Data.Raw)
 }
 
-// UndoPatch is the JSON patch that gives pool the template, the flows, the command and the change cause of a revision, as long as nobody has written the
-// pool since it was read.
+// UndoPatch is the JSON patch that gives pool the template, the flows, the command or the handler's
+// address, and the change cause of a revision, as long as nobody has written the pool since it was read.
 func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte, error) {
 	var held struct {
 		Template json.RawMessage `json:"template"`
@@ -54,10 +54,19 @@ func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte
 	switch handler := pool.Spec.Handler; {
 	case held.Command != nil:
 		command := &v1alpha1.CommandHandlerSpec{Argv: held.Command, TimeoutSeconds: pool.HandlerTimeoutSeconds()}
+		if handler.Command != nil {
+			command.DrainSignal = handler.Command.DrainSignal
+		}
 		patch = append(patch, operation{"add", "/spec/handler", v1alpha1.HandlerSpec{Command: command, HangPolicy: handler.HangPolicy}})
 	case handler.Command != nil:
 		return nil, fmt.Errorf("revision %d used an http or stream handler, whose settings a revision does not record: apply the earlier manifest instead",
 			to.Revision)
+	case handler.HTTP != nil && to.Annotations[v1alpha1.AnnotationHTTPHandler] != "":
+		http := *handler.HTTP
+		if err := json.Unmarshal([]byte(to.Annotations[v1alpha1.AnnotationHTTPHandler]), &http); err != nil {
+			return nil, fmt.Errorf("reading the annotation %s of ControllerRevision %s: %w", v1alpha1.AnnotationHTTPHandler, to.Name, err)
+		}
+		patch = append(patch, operation{"replace", "/spec/handler/http", http})
 	}
 	const path = "/metadata/annotations/kubernetes.io~1change-cause"
 	_, has := pool.Annotations[v1alpha1.AnnotationChangeCause]
