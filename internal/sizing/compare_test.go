@@ -13,7 +13,7 @@ import (
 var (
 	traceFile = flag.String("trace", "", "a further trace for BenchmarkAgainstHPA: a header, then arrival,duration in order")
 	plotFile  = flag.String("plot", "", "where BenchmarkAgainstHPA writes its SVG")
-	traceSeed = flag.Uint64("seed", 2, "the seed of BenchmarkAgainstHPA's traces")
+	traceSeed = flag.Uint64("seed", 3, "the seed of BenchmarkAgainstHPA's traces")
 
 	starts = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute}
 	// targetFactors are multiples of the start time.
@@ -69,6 +69,7 @@ func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
 // BenchmarkAgainstHPA prints the table of docs/sizing.md, with misses in bold.
 func BenchmarkAgainstHPA(b *testing.B) {
 	var plotted []comparison
+	strictMisses := 0
 	row := func(name string, jobs []Job, plot bool) {
 		fmt.Printf("| %s |", name)
 		for _, start := range starts {
@@ -76,6 +77,9 @@ func BenchmarkAgainstHPA(b *testing.B) {
 			for i := range targetFactors {
 				wait, cost, missed := c.ratios(i)
 				cell := strings.Replace(fmt.Sprintf("%.0f/%.0f", 100*wait, 100*cost), "/0", "/none", 1)
+				if c.ours[i].Cost > 1.1*cheapest(c.hpa, 1.25*(targetFactors[i]*start).Seconds()) {
+					strictMisses++
+				}
 				if missed {
 					cell = "**" + cell + "**"
 				}
@@ -95,6 +99,7 @@ func BenchmarkAgainstHPA(b *testing.B) {
 			row(fmt.Sprintf("%s, %g s", s.name, length), s.generate(*traceSeed, length), i < 4 && length == 20)
 		}
 	}
+	fmt.Println("Cells over 110 % of an HPA that may wait 1.25 times the target:", strictMisses)
 	if *plotFile != "" {
 		if err := os.WriteFile(*plotFile, []byte(plot(plotted)), 0o600); err != nil {
 			b.Fatal(err)

@@ -65,6 +65,8 @@ type lengths struct {
 	// sinceEnd is the seconds for which jobs have run since the latest end, and busySinceEnd their
 	// slot time.
 	sinceEnd, busySinceEnd float64
+	// longest is a lower bound for the longest recent execution.
+	longest float64
 	// mean is in seconds, and 0 before the first end.
 	mean float64
 	// known says that jobs have ended, and that the running ones resemble them.
@@ -85,12 +87,24 @@ func (l *lengths) record(seconds float64, running, ended int, endedSeconds, minS
 			ends:         l.ends*decay + float64(ended),
 			endedSeconds: l.endedSeconds*decay + endedSeconds,
 			busy:         l.busy*decay + l.busySinceEnd,
+			longest:      max(l.longest*math.Sqrt(decay), endedSeconds/float64(ended), l.sinceEnd),
 			known:        true,
 		}
-		l.mean = max(l.endedSeconds/l.ends, l.busy/l.ends, minLength) // short jobs end first
+		l.mean = l.estimate(running)
 	case l.ends > 0 && l.sinceEnd > minSample:
-		l.mean = max(l.mean, (l.busy+l.busySinceEnd)/l.ends, l.busySinceEnd/overdue)
+		l.mean = l.estimate(running)
+		if l.sinceEnd <= l.longest {
+			return // such a pause is usual for these jobs
+		}
+		l.mean = max(l.mean, l.busySinceEnd/overdue)
 		// One long job may be an exception. Several, with no short one between them, are a change.
 		l.known = running < overdue || l.sinceEnd < overdue*l.endedSeconds/l.ends
 	}
+}
+
+// estimate returns the mean length. Short jobs end first, so the time of running jobs counts too.
+// Those that outnumber the ended jobs may just have started, and count only beyond the usual length.
+func (l *lengths) estimate(running int) float64 {
+	ended := l.endedSeconds / l.ends
+	return max(ended, (l.busy+l.busySinceEnd-max(float64(running)-l.ends, 0)*ended)/l.ends, minLength)
 }

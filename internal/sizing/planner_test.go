@@ -107,7 +107,7 @@ func TestInconsistentObservationsKeepPlansAndMemoryBounded(t *testing.T) {
 		if d.Replicas < min(jobs, 1) || d.Replicas > s.Max || d.Demand > jobs || d.Again < 0 {
 			t.Fatalf("%+v gave %+v", o, d)
 		}
-		if n := max(len(p.wait.waiting), len(p.wait.recent)); n > 2*cohortsPerSpan {
+		if n := max(len(p.wait.waiting), len(p.wait.running), len(p.wait.recent)); n > 2*cohortsPerSpan {
 			t.Fatalf("%d cohorts after %d observations", n, i)
 		}
 	}

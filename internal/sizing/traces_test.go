@@ -21,11 +21,12 @@ var shapes = []shape{
 	{"bursts", 4, bursts(60, 60, 900, 0.2), logNormal(0.5)},
 	{"heavy tail", 3, constant(8), pareto},
 	{"sparse", 6, constant(0.4), logNormal(0.5)},
-	// The rule's constants were chosen on the shapes above, with seed 1.
 	{"batches", 4, bursts(3000, 1, 1200, 0), func(*rand.Rand) float64 { return 1 }},
 	{"on and off", 2, bursts(20, 120, 300, 0), (*rand.Rand).ExpFloat64},
 	{"large waves", 1, wave(60, 1800), logNormal(1)},
 	{"two lengths", 4, constant(3), twoLengths},
+	{"spikes", 3, bursts(150, 10, 600, 2), logNormal(1)},
+	{"long tail", 3, wave(4, 5400), logNormal(1.5)},
 }
 
 func (s shape) generate(seed uint64, meanLength float64) []Job {

@@ -124,7 +124,10 @@ func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime, headStart t
 	readyIn := max(start-headStart.Seconds(), 0)
 	horizon := readyIn + catchUp*target
 	length := cmp.Or(r.lengths.mean, max(r.lengths.sinceEnd-2*reportDelay.Seconds(), minLength))
-	trialLeft := max(trial*target-r.lengths.sinceEnd, 0)
+	lastCall := start
+	if r.lengths.sinceEnd < trial*target {
+		lastCall -= trial * target
+	}
 	ages := slices.Sorted(slices.Values(o.Starting))
 
 	suffices := func(slots int) bool {
@@ -139,14 +142,15 @@ func (r *waitRule) slotsNeeded(s Settings, o Observation, startTime, headStart t
 		for _, c := range r.waiting {
 			jobs += c.jobs
 			left := target - (o.Now.Sub(c.at) + reportDelay + s.period()).Seconds()
-			within := max(left, horizon)
+			// The time to catch up shrinks, by up to half, for jobs that no new worker reaches in time.
+			within := max(left, horizon-min(max(readyIn-left, 0), catchUp*target/2))
 			ends := (float64(slots)*within - lost) / length
 			// Only chance within the horizon needs a margin. More workers can make up for the rest.
 			ends -= margin * math.Sqrt(min(ends, float64(slots)*horizon/length))
 			// Jobs of equal length that start together also end together, and none before.
 			free := float64(slots - o.Running)
 			ends = min(ends, r.running.ends(o.Now, within, length)+free*math.Floor((within-lost/max(free, 1))/length))
-			if !r.lengths.known && left+trialLeft <= start {
+			if !r.lengths.known && left <= lastCall {
 				ends = 0 // this is the last moment to start workers, and the jobs may take hours
 			}
 			if float64(slots)+max(ends, 0) < float64(jobs) {
