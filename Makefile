@@ -256,6 +256,11 @@ bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployment
 bench-console: workpulling ## Measure the console's pages over a million jobs, and its cost to the flow (ARGS='-jobs n -rounds n')
 	@go test -C test/console -tags browser -timeout 0 -run '^$$' -bench . -benchtime 1x . $(ARGS)
 
+.PHONY: bench-sizing
+bench-sizing: ## Compare wait targets with the best HPA settings in simulation, and draw bin/sizing.svg (ARGS='-trace /path/to/jobs.csv -seed n')
+	@mkdir -p bin
+	@go test -C internal/sizing -timeout 0 -run '^$$' -bench AgainstHPA -benchtime 1x -plot $(abspath bin/sizing.svg) $(ARGS)
+
 .PHONY: microbench
 microbench: ## Run the benchmarks of single packages
 	@go test -run '^$$' -bench . -benchmem ./runtime/... ./sidecar/...
