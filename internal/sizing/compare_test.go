@@ -68,6 +68,9 @@ func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
 
 // BenchmarkAgainstHPA prints the table of docs/sizing.md, with misses in bold.
 func BenchmarkAgainstHPA(b *testing.B) {
+	if *plotFile == "" {
+		b.Skip("it takes minutes; run make bench-sizing")
+	}
 	var plotted []comparison
 	strictMisses := 0
 	row := func(name string, jobs []Job, plot bool) {
@@ -100,10 +103,8 @@ func BenchmarkAgainstHPA(b *testing.B) {
 		}
 	}
 	fmt.Println("Cells over 110 % of an HPA that may wait 1.25 times the target:", strictMisses)
-	if *plotFile != "" {
-		if err := os.WriteFile(*plotFile, []byte(plot(plotted)), 0o600); err != nil {
-			b.Fatal(err)
-		}
+	if err := os.WriteFile(*plotFile, []byte(plot(plotted)), 0o600); err != nil {
+		b.Fatal(err)
 	}
 }
 
