@@ -242,8 +242,8 @@ type AutoscalingSpec struct {
 	// +kubebuilder:validation:Maximum=86400
 	TargetWaitSeconds int32 `json:"targetWaitSeconds,omitempty"`
 
-	// spareSlots is how many idle slots are kept while the pool has jobs. They do not
-	// keep it from scaling to zero. Absent means 0.
+	// spareSlots is how many idle slots are kept until the pool has had no job for
+	// scaleDownDelaySeconds. Absent means 0.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
