@@ -24,6 +24,8 @@ type workerFailure struct {
 	since, until time.Time
 	// replaced says that the pool has had all its workers since.
 	replaced bool
+	// ended says that a kubelet ended the pod, which nobody had deleted.
+	ended bool
 }
 
 // workerFailures are the recent failures of a pool by pod UID. That of a job has a key of its own,
@@ -52,6 +54,10 @@ func (r *Reconciler) observeFailures(o *observation, known *remembered) {
 func (fs workerFailures) update(o *observation) {
 	for _, w := range o.snapshot.Workers {
 		last := podhealth.LastFailure(w.pod)
+		if w.displaced && w.Draining && !last.Found() {
+			last.Problem = flowstate.New(v1alpha1.ReasonPodEvicted, "pod "+w.Name+" was drained because node "+w.pod.Spec.NodeName+" was to be removed",
+				"let long jobs save checkpoints")
+		}
 		fs.note(w.UID, w, last, podhealth.Unrecovered(w.pod).Found(), o.now)
 	}
 	for _, s := range o.sources {
@@ -88,13 +94,14 @@ func (fs workerFailures) note(key string, w Worker, failure podhealth.Failure, l
 		return
 	}
 	f := fs[key]
-	if f.Problem != failure.Problem || !f.ExitedAt.Equal(failure.ExitedAt) {
+	if f.Cause != failure.Cause || !f.ExitedAt.Equal(failure.ExitedAt) {
 		f = workerFailure{Failure: failure, revision: w.Revision, since: now, until: now}
 		// The node's clock only dates what happened before this process looked.
 		if !f.ExitedAt.IsZero() && now.Sub(f.ExitedAt) > podhealth.StatusLag {
 			f.since, f.until = f.ExitedAt, f.ExitedAt
 		}
 	}
+	f.Remedy, f.ended = failure.Remedy, f.ended || w.Terminal && !w.Terminating
 	if lasts {
 		f.until = now
 	}
@@ -110,6 +117,16 @@ func (fs workerFailures) latest(matches func(workerFailure) bool) flowstate.Prob
 		}
 	}
 	return last.Problem
+}
+
+// endedRepeatedly returns why kubelets have evicted or rejected at least two pods of a revision.
+func (fs workerFailures) endedRepeatedly(revision string) flowstate.Problem {
+	ended := maps.Clone(fs)
+	maps.DeleteFunc(ended, func(_ string, f workerFailure) bool { return !f.ended || f.revision != revision })
+	if len(ended) < 2 {
+		return flowstate.Problem{}
+	}
+	return ended.latest(func(workerFailure) bool { return true })
 }
 
 // recentFailure is the problem of the condition WorkersDisrupted. An eviction may be routine, so it

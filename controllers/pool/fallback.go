@@ -35,7 +35,7 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known 
 		fallback = v1alpha1.RevisionFallback{}
 	}
 	if fallback.RetryTime.IsZero() {
-		failure := o.startFailure()
+		failure := cmp.Or(o.startFailure(), known.failures.endedRepeatedly(s.Revision))
 		if o.now.Sub(known.strandedSince) > stuckAfter {
 			failure = o.obstacle(known.refusal)
 		}
@@ -91,7 +91,11 @@ func (o *observation) startFailure() flowstate.Problem {
 	if len(trials) == 0 || slices.ContainsFunc(trials, func(w Worker) bool { return !w.startFailed }) {
 		return flowstate.Problem{}
 	}
-	return podhealth.StartFailure(trials[0].pod)
+	return o.startFailureOf(trials[0])
+}
+
+func (o *observation) startFailureOf(w Worker) flowstate.Problem {
+	return cmp.Or(podhealth.StartFailure(w.pod), podhealth.NotSetUp(w.pod, o.now.Add(-stuckAfter)))
 }
 
 // retryDue reports whether to roll out a failed revision again. One that got no pod onto a node

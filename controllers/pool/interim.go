@@ -24,6 +24,11 @@ var scalingReasons = []string{
 // is about to follow: a new worker exists, becomes ready and registers in three steps. changed are
 // the transitions from before.
 func interim(before, after *v1alpha1.WorkerPoolStatus, changed []conditions.Transition) bool {
+	// The next plan reads these from the status, and would undo this one without them.
+	if before.LastGoodRevision != after.LastGoodRevision || before.RolloutPeakReady != after.RolloutPeakReady ||
+		!equality.Semantic.DeepEqual(before.Fallback, after.Fallback) || !before.Shortage.Since.Equal(&after.Shortage.Since) {
+		return false
+	}
 	moving := meta.IsStatusConditionTrue(after.Conditions, v1alpha1.ConditionReconciling) || *after.Draining > 0 ||
 		ptr.Deref(after.Registered, *after.Replicas) != *after.Replicas
 	if before.UpdateRevision == "" { // the first status of a pool

@@ -21,7 +21,7 @@ func (o *observation) observeRoom(known *remembered) {
 		// A pod on a lost node terminates forever, and frees nothing worth waiting for.
 		overdue := w.Terminating && o.now.After(w.pod.DeletionTimestamp.Time)
 		s.Workers[i].unplaced = w.Terminal || overdue || podhealth.Diagnose(w.pod).Reason == v1alpha1.ReasonUnschedulable
-		s.Workers[i].startFailed = podhealth.StartFailure(w.pod).Found()
+		s.Workers[i].startFailed = o.startFailureOf(w).Found()
 	}
 	s.quotaFull = known.refusal.Reason == v1alpha1.ReasonQuotaExceeded
 	// With a surge, pace does not raise 0 to 1. It has accepted the field before.

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -267,5 +268,50 @@ func TestOnlyAnUpgradedPoolTrustsItsCurrentRevision(t *testing.T) {
 		s.image("packers", "typo")
 		s.scaleTo(1)
 		s.want(want)
+	}
+}
+
+func TestAFallbackIsRecordedAlthoughStatusWritesWait(t *testing.T) {
+	s := newGPUSite(t, 1, 1)
+	s.want("good")
+	s.edit("packers", func(p *v1alpha1.WorkerPool) {
+		p.Spec.Update = v1alpha1.UpdateSpec{MaxSurge: new(intstr.FromInt32(0)), MaxUnavailable: new(intstr.FromInt32(1))}
+	})
+	crashed := corev1.ContainerStatus{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}}
+	s.unready["new"] = crashed
+	s.image("packers", "new")
+	s.want("new")
+	crashed.RestartCount++
+	s.unready["new"], s.r.StatusDelay = crashed, time.Hour
+	s.want("good")
+	if name := s.pods()[0].Name; name != "packers-03" {
+		t.Errorf("the worker is %s, want the third pod", name)
+	}
+}
+
+func TestRevisionsWhosePodsNeverRunFallBack(t *testing.T) {
+	unmounted := corev1.PodStatus{
+		Conditions:            []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(1, 0)}},
+		InitContainerStatuses: []corev1.ContainerStatus{{Name: "init", State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{}}}},
+	}
+	for want, status := range map[string]corev1.PodStatus{
+		"False PodEvicted":  {Phase: corev1.PodFailed, Reason: "Evicted"},
+		"False PodRejected": {Phase: corev1.PodFailed, Reason: "OutOfcpu"},
+		"ended by the":      {Phase: corev1.PodSucceeded},
+		"a missing Secret":  unmounted,
+	} {
+		s := newGPUSite(t, 9, 1)
+		s.want("good")
+		s.image("packers", "new")
+		for range 8 {
+			s.after(10 * time.Second)
+			for _, pod := range s.pods()[1:] {
+				pod.Status = status
+				if err := s.c.Status().Update(t.Context(), &pod); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		s.wantCondition(v1alpha1.ConditionRolledOut, want)
 	}
 }

@@ -211,7 +211,7 @@ func (o *observation) revisionPaused() flowstate.Problem {
 func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 	workers = filter(workers, func(w Worker) bool { return w.live() && w.pod != nil })
 	for _, w := range workers {
-		if found := cmp.Or(podhealth.Diagnose(w.pod), podhealth.Unrecovered(w.pod)); found.Reason != "" {
+		if found := cmp.Or(podhealth.Diagnose(w.pod), podhealth.Unrecovered(w.pod), podhealth.NotSetUp(w.pod, o.now.Add(-setUpTime))); found.Reason != "" {
 			return found
 		}
 	}
@@ -223,6 +223,9 @@ func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 	}
 	return flowstate.Problem{}
 }
+
+// setUpTime is how long a pod's volumes and network may take before that is called a problem.
+const setUpTime = 90 * time.Second
 
 // startingApp is how long the app of a worker may take until it answers before that is called a problem.
 // An app that is known to load for longer gets twice its usual time.

@@ -19,6 +19,9 @@ const (
 	StatusLag = time.Minute
 )
 
+// stoppedCodes are the usual exit codes of a container that the kubelet has stopped.
+var stoppedCodes = []int32{0, 137, 143}
+
 // Failure is the unplanned end of a pod or of one of its containers.
 type Failure struct {
 	flowstate.Problem
@@ -68,7 +71,11 @@ func describeExit(exit *corev1.ContainerStateTerminated) string {
 
 // exitRemedy says what to do about a container that has ended. exit may be nil.
 func exitRemedy(pod *corev1.Pod, status corev1.ContainerStatus, exit *corev1.ContainerStateTerminated) string {
-	logs := fmt.Sprintf("see `kubectl logs -n %s %s -c %s --previous`", pod.Namespace, pod.Name, status.Name)
+	previous := " --previous"
+	if status.State.Terminated != nil {
+		previous = "" // the kubelet has removed the run before this one
+	}
+	logs := fmt.Sprintf("see `kubectl logs -n %s %s -c %s%s`", pod.Namespace, pod.Name, status.Name, previous)
 	oom := exit != nil && exit.Reason == oomKilled
 	switch {
 	case oom && (status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway):
@@ -77,6 +84,8 @@ func exitRemedy(pod *corev1.Pod, status corev1.ContainerStatus, exit *corev1.Con
 		return fmt.Sprintf("if the runtime image %q predates spec.handler.command, upgrade it to the operator's version; %s", status.Image, logs)
 	case oom:
 		return "raise the container's resources.limits.memory, or " + logs
+	case exit != nil && slices.Contains(stoppedCodes, exit.ExitCode):
+		return logs + ", and the pod's events for an eviction or a failed liveness probe (a slow load needs a startupProbe)"
 	}
 	return logs
 }
@@ -107,8 +116,10 @@ func disruption(pod *corev1.Pod) flowstate.Problem {
 		return problem(v1alpha1.ReasonPodEvicted, "evicted from node "+pod.Spec.NodeName, c.Reason+": "+c.Message,
 			"check the node unless this was planned, and let long jobs save checkpoints")
 	}
-	if IsTerminal(pod) && pod.Status.Reason != "" {
-		return problem(v1alpha1.ReasonPodEvicted, "ended by "+kubelet, TerminalCause(pod), "see `kubectl describe node "+pod.Spec.NodeName+"`")
+	// Containers always restart, so only the kubelet ends a pod that was not deleted.
+	if IsTerminal(pod) && (pod.Status.Reason != "" || pod.DeletionTimestamp == nil) {
+		return problem(v1alpha1.ReasonPodEvicted, "ended by "+kubelet, TerminalCause(pod),
+			fmt.Sprintf("look for an eviction in `kubectl events -n %s --for pod/%s`", pod.Namespace, pod.Name))
 	}
 	return flowstate.Problem{}
 }
