@@ -179,11 +179,17 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
 }
 
-// dismiss deletes a worker with its full grace period. An idle one is not marked first, because the
+// dismiss deletes a worker. An idle one is not marked first, because the
 // deletion shows as well that it leaves, and a pod that ends quickly then needs no patch at all.
 func (r *Reconciler) dismiss(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
 	w := step.Worker
-	if err := r.delete(ctx, w); err != nil {
+	var options []client.DeleteOption
+	// A drained worker does not need the part of the default grace period that is for jobs. An app
+	// that ignores SIGTERM, as process 1 does by default, would hold its GPU for all of it.
+	if drained := w.Started && step.Verb != terminate; drained && pool.Spec.Template.Spec.TerminationGracePeriodSeconds == nil {
+		options = append(options, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
+	}
+	if err := r.delete(ctx, w, options...); err != nil {
 		return err
 	}
 	known.written.end(w.Name, writtenPod{uid: w.pod.UID, deleted: true})

@@ -1,12 +1,15 @@
 package pool
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/workercontrol"
@@ -142,6 +145,31 @@ func TestAnAwaitedJobHoldsUpNoOtherRollout(t *testing.T) {
 		q.now = q.now.Add(step.after)
 		if got := q.look(step.pool, step.state); got != step.rolls {
 			t.Fatalf("step %d: %s may roll: %v", i, step.pool, got)
+		}
+	}
+}
+
+func TestOnlyADrainedWorkerGetsAShortGracePeriod(t *testing.T) {
+	for name, tc := range map[string]struct {
+		verb           Verb
+		worker         *workerBuilder
+		template, want *int64
+	}{
+		"drained":               {Delete, make1("a"), nil, new(int64(30))},
+		"its template sets one": {Delete, make1("a"), new(int64(600)), nil},
+		"it may just begin":     {Delete, make1("a").pending(), nil, nil},
+		"unreachable":           {terminate, make1("a"), nil, nil},
+	} {
+		var got client.DeleteOptions
+		s, o := newSite(t), observed(snapshotOf(0, tc.worker))
+		s.r.Client = interceptor.NewClient(s.c, interceptor.Funcs{Delete: func(_ context.Context, _ client.WithWatch, _ client.Object, options ...client.DeleteOption) error {
+			got.ApplyOptions(options)
+			return nil
+		}})
+		o.pool.Spec.Template.Spec.TerminationGracePeriodSeconds = tc.template
+		err := s.r.step(t.Context(), o.pool, Step{Verb: tc.verb, Worker: o.snapshot.Workers[0]}, s.r.memory.of(o.pool.UID), &outcome{})
+		if diff := cmp.Diff(tc.want, got.GracePeriodSeconds); diff != "" || err != nil {
+			t.Errorf("%s: error %v, grace (-want +got):\n%s", name, err, diff)
 		}
 	}
 }
