@@ -58,7 +58,6 @@ func (a *attempt) saveCheckpoint(data []byte) error {
 		}
 	}
 	a.checkpoint = data
-	a.drain.checkpointSaved()
 	return nil
 }
 

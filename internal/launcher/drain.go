@@ -12,7 +12,7 @@ import (
 )
 
 // exitSignalBase plus a signal's number is how a shell reports that the signal ended a program.
-const exitSignalBase = 128
+const exitSignalBase, maxSignal = 128, 64
 
 var errNotDraining = errors.New("the worker is not draining")
 
@@ -24,7 +24,6 @@ type drainState struct {
 	draining bool
 	deadline time.Time      // zero if unknown
 	signal   syscall.Signal // 0 until one is sent
-	saved    bool           // a checkpoint has followed the signal
 }
 
 // notify sends the signal at the start of a drain, and not again when its deadline changes.
@@ -58,14 +57,8 @@ func (d *drainState) secondsLeft() ([]byte, error) {
 	return fmt.Appendln(nil, int64(max(time.Until(d.deadline), 0).Seconds())), nil //nolint:forbidigo // only shown
 }
 
-func (d *drainState) checkpointSaved() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.saved = d.signal != 0
-}
-
-// handedBack reports whether a failed command has ended in answer to the drain signal. Another
-// signal, such as that of an out-of-memory kill, is a failure even after a checkpoint.
+// handedBack reports whether a failed command has ended in answer to the drain signal. Programs
+// answer with any code, FFmpeg with 255. Only the end by another signal is a failure.
 func (d *drainState) handedBack(state *os.ProcessState) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,5 +67,6 @@ func (d *drainState) handedBack(state *os.ProcessState) bool {
 		code = exitSignalBase + int(status.Signal())
 	}
 	answered := code == exitRetry || code == exitSignalBase+int(d.signal)
-	return d.signal != 0 && answered || d.draining && d.saved && code < exitSignalBase
+	signalled := code > exitSignalBase && code <= exitSignalBase+maxSignal
+	return d.signal != 0 && (answered || d.draining && !signalled)
 }

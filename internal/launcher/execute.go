@@ -66,6 +66,7 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 		grace: stopGrace(d), track: l.Track, logf: logf, signals: a.drain.signals, shutdown: l.shutdown,
 	}.run(ctx)
 	stderr.flush()
+	ranOutOfMemory := func() bool { return oomKills(os.DirFS(cgroupRoot)) > killsBefore }
 
 	retryAfter := a.retryAfter.Load()
 	if code := state.ExitCode(); retryAfter != nil && (code == 0 || code == exitReject) {
@@ -84,7 +85,7 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 		reason = fmt.Sprintf("%v, and %s", context.Cause(ctx), describeExit(state))
 	case state.ExitCode() == exitReject && isClosed(l.shutdown):
 		reason = "the worker stopped, and " + describeExit(state)
-	case state.ExitCode() != exitReject && retryAfter == nil && a.drain.handedBack(state):
+	case state.ExitCode() != exitReject && retryAfter == nil && a.drain.handedBack(state) && !ranOutOfMemory():
 		outcome.Result, reason = appv1.Result_RESULT_DELAY, describeExit(state)+" after the drain signal"
 	default:
 		reason = describeExit(state)
@@ -94,7 +95,7 @@ func (l *launcher) execute(ctx context.Context, a *attempt, d *appv1.Delivery, e
 			outcome.Result, outcome.RetryAfterMilliseconds = appv1.Result_RESULT_DELAY, retryAfter.Milliseconds()
 			reason += " and asked for a later try"
 		}
-		if oomKills(os.DirFS(cgroupRoot)) > killsBefore {
+		if ranOutOfMemory() {
 			outcome.OutOfMemory = true
 			reason += outOfMemory
 		}
