@@ -93,3 +93,15 @@ func TestSeveralCrashingJobsLeaveAWorker(t *testing.T) {
 	}
 	w.equal("dead letters", w.ctl.Stats().DeadLetters, 3)
 }
+
+func TestAHandBackEndsTheSuspicion(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", nil)
+	w.submit(w.producer(1), "", 1)
+	a.crashApp()
+	a.loadApp()
+	w.advance(time.Minute)
+	a.step(Cordon{Force: true})
+	a.answer("1", HandlerDone{Outcome: protocol.Delayed, Drained: true})
+	w.same("suspect", w.job("1").isSuspect(), false)
+}

@@ -76,6 +76,9 @@ func (s *settler) crashed(now Now, j *job, p *pod) {
 // drained puts back a job whose try a drain has ended. It has started, so it no longer expires.
 func (s *settler) drained(now Now, j *job, wait time.Duration) {
 	j.Expires, j.drained = 0, true
+	if j.history != nil {
+		j.history.suspicion = unsuspected // the app survived the job until the drain
+	}
 	s.retryUncounted(now, j, wait)
 }
 
