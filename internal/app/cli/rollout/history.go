@@ -38,6 +38,10 @@ func (h History) Find(number int64) (*appsv1.ControllerRevision, error) {
 // history: the operator may not have noted yet what the pool asks for.
 func (h History) Previous(pool *v1alpha1.WorkerPool) (*appsv1.ControllerRevision, error) {
 	for i := range slices.Backward(h) {
+		// During a fallback, the revisions after the last good one have never worked.
+		if !pool.Status.Fallback.RetryTime.IsZero() && h[i].Labels[v1alpha1.LabelRevision] != pool.Status.LastGoodRevision {
+			continue
+		}
 		if same, err := Same(pool, &h[i]); err != nil || !same {
 			return &h[i], err
 		}

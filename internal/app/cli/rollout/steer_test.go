@@ -115,6 +115,12 @@ func TestUndo(t *testing.T) {
 			change: func(p *v1alpha1.WorkerPool) { p.Spec.Paused = v1alpha1.SwitchEnabled },
 			to:     2, wantImage: "app:2", wantCause: "two", did: "goes back", notes: "workpulling rollout resume packers",
 		},
+		"after two failed revisions": {
+			change: func(p *v1alpha1.WorkerPool) {
+				p.Status.Fallback.RetryTime.Time, p.Status.LastGoodRevision = time.Unix(1e9, 0), revision(t, 1, "app:1", "").Labels[v1alpha1.LabelRevision]
+			},
+			wantImage: "app:1", did: "goes back to revision 1",
+		},
 		"applied": {
 			change: func(p *v1alpha1.WorkerPool) {
 				p.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: "{}", v1alpha1.AnnotationChangeCause: "three"}
