@@ -38,7 +38,7 @@ func TestStartTimeComesFromSoundFirstStarts(t *testing.T) {
 	crashed.restarts, updated.Revision = 3, "new"
 	for name, tc := range map[string]struct {
 		observations [][]Worker
-		seconds      time.Duration
+		seconds      float64
 	}{
 		"a new node":            {[][]Worker{nil, {pending}, {ready("a", 90, 120)}}, 120},
 		"pending for an hour":   {[][]Worker{nil, {pending}, {ready("a", 3600, 3630)}}, 30},
@@ -55,7 +55,7 @@ func TestStartTimeComesFromSoundFirstStarts(t *testing.T) {
 		for _, workers := range tc.observations {
 			s.observe(workers)
 		}
-		if diff := cmp.Diff(tc.seconds*time.Second, s.median()); diff != "" {
+		if diff := cmp.Diff(tc.seconds, s.median().Seconds()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

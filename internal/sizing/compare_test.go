@@ -17,7 +17,7 @@ var (
 
 	starts = []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute}
 	// targetFactors are multiples of the start time.
-	targetFactors = []time.Duration{2, 4, 10}
+	targetFactors = []float64{2, 4, 10}
 )
 
 // comparison has the results for one trace and start time. ours has a point for each target factor.
@@ -30,7 +30,7 @@ type comparison struct {
 func compare(tb testing.TB, name string, jobs []Job, start time.Duration, step float64) comparison {
 	c := comparison{name: name, start: start, hpa: hpaFrontier(jobs, start, step)}
 	for _, factor := range targetFactors {
-		c.ours = append(c.ours, pointOf(simulate(tb, jobs, withTarget(factor*start), start)))
+		c.ours = append(c.ours, pointOf(simulate(tb, jobs, withTarget(duration(factor*start.Seconds())), start)))
 	}
 	return c
 }
@@ -38,7 +38,7 @@ func compare(tb testing.TB, name string, jobs []Job, start time.Duration, step f
 // ratios relates the wait to the target, and the cost to that of the cheapest HPA. The HPA may use
 // the whole target, or the planner's wait if that is longer.
 func (c comparison) ratios(i int) (wait, cost float64, missed bool) {
-	target, p := (targetFactors[i] * c.start).Seconds(), c.ours[i]
+	target, p := targetFactors[i]*c.start.Seconds(), c.ours[i]
 	wait, cost = p.Wait/target, p.Cost/cheapest(c.hpa, max(target, p.Wait))
 	return wait, cost, wait > 1.25 || cost > 1.1
 }
@@ -60,7 +60,7 @@ func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
 		c := compare(t, s.name, s.generate(7, 60), 30*time.Second, 2)
 		for i, factor := range targetFactors {
 			if wait, cost, missed := c.ratios(i); missed || cost == 0 {
-				t.Errorf("%s, target %s: p95 is %.2f of the target at %.2f of the HPA's cost", s.name, factor*c.start, wait, cost)
+				t.Errorf("%s, target %g s: p95 is %.2f of the target at %.2f of the HPA's cost", s.name, factor*c.start.Seconds(), wait, cost)
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func BenchmarkAgainstHPA(b *testing.B) {
 			for i := range targetFactors {
 				wait, cost, missed := c.ratios(i)
 				cell := strings.Replace(fmt.Sprintf("%.0f/%.0f", 100*wait, 100*cost), "/0", "/none", 1)
-				if c.ours[i].Cost > 1.1*cheapest(c.hpa, 1.25*(targetFactors[i]*start).Seconds()) {
+				if c.ours[i].Cost > 1.1*cheapest(c.hpa, 1.25*targetFactors[i]*start.Seconds()) {
 					strictMisses++
 				}
 				if missed {
@@ -109,6 +109,7 @@ func BenchmarkAgainstHPA(b *testing.B) {
 }
 
 func recordedTrace(b *testing.B) []Job {
+	b.Helper()
 	text, err := os.ReadFile(*traceFile)
 	if err != nil {
 		b.Fatal(err)

@@ -74,7 +74,7 @@ func TestLongJobsAfterShortOnesAreLateByAtMostTwoStarts(t *testing.T) {
 func TestAnySettingsRunEveryJobAndReturnToTheMinimum(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		seconds := func() time.Duration { return []time.Duration{0, 1, 7, 60, 600}[r.IntN(5)] * time.Second }
+		seconds := func() time.Duration { return duration([]float64{0, 1, 7, 60, 600}[r.IntN(5)]) }
 		s := Settings{Min: r.IntN(2), Max: 1 + r.IntN(20), Concurrency: 1 + r.IntN(3), SpareSlots: r.IntN(2), ScaleDownDelay: seconds(), TargetWait: seconds()}
 		var jobs []Job
 		for range 4 {
