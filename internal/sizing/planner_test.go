@@ -41,7 +41,7 @@ func TestPlansFollowObservations(t *testing.T) {
 		}, explanation: "the number of jobs is not known, so the pool keeps 4 workers"},
 		"a restart keeps the replicas, and long jobs get slots in time": {target: time.Minute, replicas: 8, steps: []step{
 			{at: 0, seen: Observation{Runnable: 20, Running: 2, Ready: 2, Ended: 900, EndedSeconds: 9}, replicas: 8},
-			{at: 29, seen: Observation{Runnable: 20, Running: 2, Ready: 2, Ended: 900, EndedSeconds: 9}, replicas: 10, unmet: unmetMax},
+			{at: 29, seen: Observation{Runnable: 20, Running: 2, Ready: 2, Ended: 900, EndedSeconds: 9}, replicas: 10, unmet: UnmetMax},
 		}, explanation: "2 running and 20 runnable jobs need 22 workers for a wait of 1m0s (job length not measured yet, worker start 30s), but maxReplicas is 10"},
 		"a reset keeps the job length": {target: time.Minute, replicas: 1, steps: []step{
 			{at: 0, seen: Observation{Runnable: 40, Running: 1, Ready: 1}, replicas: 1},

@@ -48,7 +48,7 @@ func Simulate(ctx context.Context, jobs []Job, s Settings, start time.Duration) 
 		d := planner.Plan(s, c.withWorkers(previous))
 		changed = changed || d.Replicas != len(c.workers)
 		c.resize(d.Replicas)
-		if unmet != unmetMax {
+		if unmet != UnmetMax {
 			unmet = cmp.Or(d.Unmet, unmet)
 		}
 		if c.done() && d.Replicas == s.Min {

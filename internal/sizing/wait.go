@@ -26,7 +26,8 @@ const (
 )
 
 var (
-	unmetMax = Unmet{
+	// UnmetMax says that the pool is too small.
+	UnmetMax = Unmet{
 		"the jobs need more workers than maxReplicas allows to start within targetWaitSeconds",
 		"raise maxReplicas or targetWaitSeconds",
 	}
@@ -84,6 +85,10 @@ func (r *waitRule) lower(d Decision, s Settings, o Observation) Decision {
 	if len(o.Starting) > 0 {
 		// Workers that are on their way can help jobs for which a new worker would come too late.
 		keep = max(keep, s.workersFor(r.slotsNeeded(s, o, start, slices.Min(o.Starting))))
+		// The need wavers by a worker from one report to the next, and each dip would end a start.
+		if o.Runnable > 0 && keep < s.workersFor(o.Running+o.Runnable) {
+			keep++
+		}
 	}
 	// The previous operator knew the ages of the backlog, so its plan stays until they are known here.
 	if left := s.TargetWait - o.Now.Sub(r.first.Now); left > 0 && r.first.Replicas > keep {
@@ -185,7 +190,7 @@ func (r *waitRule) diagnose(s Settings, o Observation, needed int) Unmet {
 	late := r.late(s, o)
 	switch {
 	case o.Runnable > 0 && needed > s.Max, late && o.Ready >= s.Max:
-		r.unmet, r.unmetAt = unmetMax, o.Now
+		r.unmet, r.unmetAt = UnmetMax, o.Now
 	case o.StartTime >= s.TargetWait && (s.Min == 0 || late):
 		r.unmet, r.unmetAt = unmetStart, o.Now
 	case late && o.Ready < needed:
