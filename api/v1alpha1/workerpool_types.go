@@ -345,7 +345,7 @@ type WorkerRuntimeSpec struct {
 // command. Adding or removing command, or changing its argv, replaces the workers
 // by a rollout. Other changes replace no worker: running jobs end as they began.
 //
-// +kubebuilder:validation:XValidation:rule="[has(self.http), has(self.stream), has(self.command)].exists_one(set, set)",message="exactly one handler must be set: http or stream or command"
+// +kubebuilder:validation:XValidation:rule="[has(self.http), has(self.stream), has(self.command)].exists_one(set, set)",message="exactly one handler must be set: http or stream or command; to replace the default, set http to null"
 type HandlerSpec struct {
 	// http posts each job to the app as a CloudEvent in binary mode. A 2xx answer
 	// confirms the job.

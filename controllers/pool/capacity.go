@@ -16,6 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/podhealth"
 )
 
@@ -140,6 +141,11 @@ func (r *Reconciler) peerRequests(ctx context.Context, o client.Object) (request
 // capacityChanged passes the changes of a pool that may change its peers' parts.
 var capacityChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
 	a, b := &e.ObjectOld.(*v1alpha1.WorkerPool).Status, &e.ObjectNew.(*v1alpha1.WorkerPool).Status
-	return e.ObjectOld.GetGeneration() != e.ObjectNew.GetGeneration() || (ptr.Deref(a.Ready, 0) > 0) != (ptr.Deref(b.Ready, 0) > 0) ||
+	scaling := func(s *v1alpha1.WorkerPoolStatus) string {
+		c, _ := conditions.Find(s.Conditions, nil, v1alpha1.ConditionScalingActive)
+		return c.Reason
+	}
+	return e.ObjectOld.GetGeneration() != e.ObjectNew.GetGeneration() || scaling(a) != scaling(b) ||
+		(ptr.Deref(a.Ready, 0) > 0) != (ptr.Deref(b.Ready, 0) > 0) ||
 		!equality.Semantic.DeepEqual(a.Shortage, b.Shortage) || !equality.Semantic.DeepEqual(a.ReplicaRange, b.ReplicaRange)
 }}

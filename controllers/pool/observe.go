@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -132,8 +131,7 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 	if err := r.observeFallback(ctx, o, known); err != nil {
 		return nil, err
 	}
-	known.starts.observe(o.snapshot.Workers)
-	o.startTime = cmp.Or(known.starts.median(), time.Duration(pool.Status.WorkerStartSeconds)*time.Second)
+	o.observeStarts(&known.starts)
 	o.observeHung()
 	r.observeFailures(o, known)
 	o.observeReportedWork()

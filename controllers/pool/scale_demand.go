@@ -88,8 +88,9 @@ type demandTracker struct {
 	mu sync.Mutex
 	// planner is nil while the operator does not follow the pool's demand.
 	planner *sizing.Planner
-	// floor sizes a pool with a wait target while a flow holds late jobs back.
+	// floor keeps the workers that a wait target does not see the need for.
 	floor      sizing.Planner
+	floorWhy   string
 	executions executionTotals
 	status     targetStatus
 	// The rest is what the last reconcile saw. starting has the creation times of unready replicas.
@@ -189,8 +190,9 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	d := demandView{Min: s.Min, Max: s.Max, SpareSlots: s.SpareSlots, Unknown: numbers.Unknown, Sharing: numbers.Sharing}
 	var decision sizing.Decision
 	if s.TargetWait > 0 {
-		decision, d.Target = t.planForTarget(s, o, reports)
+		decision, d.Target = t.planForTarget(s, o, reports, int(numbers.Claimed), pool.Status.Shortage.Workers != nil)
 	} else {
+		o.Running += int(numbers.Claimed)
 		decision = t.planner.Plan(s, o)
 		d.PeakFor = decision.Again
 	}

@@ -1,12 +1,14 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/autoscale"
 	"github.com/workpulling/workpulling/internal/podhealth"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -26,11 +28,26 @@ type startTimes struct {
 	// samples are of workers of revision, oldest first.
 	samples  []time.Duration
 	revision string
+	// shortUntil is when the pool last lacked capacity. No wait for a node before that counts.
+	shortUntil time.Time
+}
+
+// observeStarts sets o.startTime. A pool with peers says itself how long a node may take.
+func (o *observation) observeStarts(s *startTimes) {
+	nodeStart := maxNodeStart
+	if len(o.peers) > 0 {
+		nodeStart = autoscale.FallbackAfter(o.pool.Spec.Autoscaling.FallbackAfterSeconds)
+	}
+	if since := o.pool.Status.Shortage.Since; !since.IsZero() && o.now.Sub(since.Time) > nodeStart {
+		s.shortUntil = o.now
+	}
+	s.observe(o.snapshot.Workers, nodeStart)
+	o.startTime = cmp.Or(s.median(), time.Duration(o.pool.Status.WorkerStartSeconds)*time.Second)
 }
 
 // observe samples each worker when it is first ready. A pod records only its latest change of
 // readiness, so the workers that a new leader finds give no sample. Nor does a start that failed.
-func (s *startTimes) observe(workers []Worker) {
+func (s *startTimes) observe(workers []Worker, nodeStart time.Duration) {
 	done := make(map[string]bool, len(workers))
 	for _, w := range workers {
 		if s.done == nil || s.done[w.UID] || w.pod == nil || w.restarts > 0 {
@@ -45,7 +62,7 @@ func (s *startTimes) observe(workers []Worker) {
 		if w.Revision != s.revision {
 			s.revision, s.samples = w.Revision, nil
 		}
-		s.samples = append(s.samples[max(0, len(s.samples)+1-startSamples):], startTime(w.pod))
+		s.samples = append(s.samples[max(0, len(s.samples)+1-startSamples):], s.of(w.pod, nodeStart))
 	}
 	s.done = done
 }
@@ -58,12 +75,12 @@ func (s *startTimes) median() time.Duration {
 	return slices.Sorted(slices.Values(s.samples))[len(s.samples)/2]
 }
 
-// startTime returns how long a ready pod took to start.
-func startTime(pod *corev1.Pod) time.Duration {
+// of returns how long a ready pod took to start.
+func (s *startTimes) of(pod *corev1.Pod, nodeStart time.Duration) time.Duration {
 	var from, until time.Duration
 	for _, c := range pod.Status.Conditions {
 		switch age := c.LastTransitionTime.Sub(pod.CreationTimestamp.Time); {
-		case c.Type == corev1.PodScheduled && age > maxNodeStart:
+		case c.Type == corev1.PodScheduled && (age > nodeStart || s.shortUntil.After(pod.CreationTimestamp.Time)):
 			from = age
 		case c.Type == corev1.PodReady:
 			until = age
@@ -75,8 +92,7 @@ func startTime(pod *corev1.Pod) time.Duration {
 // flowReports are the newest reports of a pool's flows, by name.
 type flowReports map[string]*protocolv1.FlowStats
 
-// buffered returns how many of a pool's held slots are for jobs that wait at its workers. Slots that
-// it takes over from a pool of a lower preference are for jobs that run.
+// buffered returns how many of a pool's held slots are for jobs that wait at its workers.
 func (f flowReports) buffered(pool string, held int, draining map[string]bool) int {
 	unstarted := 0
 	for _, report := range f {

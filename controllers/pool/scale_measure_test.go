@@ -3,7 +3,6 @@ package pool
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -53,7 +52,7 @@ func TestStartTimeComesFromSoundFirstStarts(t *testing.T) {
 	} {
 		var s startTimes
 		for _, workers := range tc.observations {
-			s.observe(workers)
+			s.observe(workers, maxNodeStart)
 		}
 		if diff := cmp.Diff(tc.seconds, s.median().Seconds()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)

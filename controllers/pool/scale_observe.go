@@ -70,7 +70,7 @@ func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 	if len(o.peers) > 0 && v.Replicas <= 1 {
 		world := scalemetrics.World{Now: now, Report: r.Stats.Live, Flows: o.flows(), Pools: append(slices.Clip(o.peers), *o.pool)}
 		part := world.PoolNumbers(o.pool)
-		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Held > part.InFlight
+		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Claimed > 0
 		v.PeerReady = slices.ContainsFunc(o.peers, func(p v1alpha1.WorkerPool) bool { return ptr.Deref(p.Status.Ready, 0) > 0 })
 	}
 	return v

@@ -49,30 +49,42 @@ func (r *Reconciler) poolsWithNewAnswer(ctx context.Context, _ client.Object) []
 	return r.requestsFor(ctx, changed, client.MatchingFields{indexWaitTarget: "true"})
 }
 
-// planForTarget plans a pool that has a wait target. The caller holds t.mu.
-func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, reports flowReports) (sizing.Decision, targetView) {
+// planForTarget plans a pool that has a wait target. claimed are the slots that it takes over from
+// other pools, and short says that it has a shortage. The caller holds t.mu.
+func (t *demandTracker) planForTarget(s sizing.Settings, o sizing.Observation, reports flowReports, claimed int, short bool) (sizing.Decision, targetView) {
 	if t.status.settings != s { // the edit may be the remedy
 		t.status = targetStatus{settings: s}
 	}
-	heldBack, due := sizing.Observation{Now: o.Now}, false
+	heldBack, due := false, false
 	for _, name := range slices.Sorted(maps.Keys(reports)) {
 		if !reports[name].CountsExecutions {
-			s.TargetWait = 0
+			s.TargetWait, o.Running = 0, o.Running+claimed
 			return t.planner.Plan(s, o), targetView{Problem: flowstate.Warning(v1alpha1.ReasonWaitTargetIgnored,
 				fmt.Sprintf("the producer of flow %q is too old to measure jobs for spec.autoscaling.targetWaitSeconds, so each job gets a slot", name),
 				"replace it by setting the flow's spec.runtime.updatePolicy to Rolling, with a Memory queue only while that is empty")}
 		}
 		due = due || reports[name].Jobs.GetRunnable() > 0
-		if !o.Unknown && reports.holdsBack(name, s.TargetWait-o.StartTime) {
-			heldBack.Runnable = o.Runnable + o.Running
-		}
+		heldBack = heldBack || !o.Unknown && reports.holdsBack(name, s.TargetWait-o.StartTime)
 	}
 	d := t.planner.Plan(s, o)
 	// The delay keeps a worker that is still starting when the wanted slots dip.
 	perJob := sizing.Settings{Max: s.Max, Concurrency: s.Concurrency, ScaleDownDelay: min(s.ScaleDownDelay, s.TargetWait+o.StartTime)}
-	if floor := t.floor.Plan(perJob, heldBack).Peak; floor > d.Replicas {
-		d.Replicas = floor
-		d.Explanation = "jobs have waited behind a flow's limits or keys, so each job that can start gets a slot"
+	wanted := sizing.Observation{Now: o.Now}
+	switch {
+	case heldBack:
+		wanted.Runnable, t.floorWhy = o.Runnable+o.Running+claimed, "jobs have waited behind a flow's limits or keys, so each job that can start gets a slot"
+		if o.Runnable > 0 && o.Runnable+o.Running > s.Max*s.Concurrency {
+			d.Unmet = sizing.UnmetMax
+		}
+	case short:
+		// Without its Pending pods, the pool would get no node and would wait for its fallback again.
+		perJob.ScaleDownDelay = s.ScaleDownDelay
+		wanted.Runnable, t.floorWhy = max(d.Demand*s.Concurrency, o.Running+claimed), "the pool keeps the workers that it lacked for its recent jobs"
+	case claimed > 0:
+		wanted.Runnable, t.floorWhy = o.Running+claimed, "each running job gets a slot, so that other pools can shrink"
+	}
+	if floor := t.floor.Plan(perJob, wanted).Peak; floor > d.Replicas {
+		d.Replicas, d.Explanation = floor, t.floorWhy
 	}
 	if !due && o.StartTime < s.TargetWait {
 		d.Unmet = sizing.Unmet{} // jobs within wakeAheadSeconds ask for workers, but are not late

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -171,5 +172,21 @@ func TestTargetStatusDoesNotFlap(t *testing.T) {
 		if got.Explanation != step.explanation || got.Problem.Cause != step.cause {
 			t.Errorf("%+v: got %+v", step, got)
 		}
+	}
+}
+
+func TestAShortPoolKeepsItsPendingPodsAndItsEstimates(t *testing.T) {
+	tracker := demandTracker{planner: &sizing.Planner{}}
+	s := sizing.Settings{Max: 4, Concurrency: 1, TargetWait: time.Minute, ScaleDownDelay: 5 * time.Minute}
+	var d sizing.Decision
+	for _, step := range []struct{ at, claimed, want int }{{0, 2, 2}, {1, 1, 2}, {200, 0, 2}, {400, 0, 1}, {500, 0, 0}} {
+		d, _ = tracker.planForTarget(s, sizing.Observation{Now: time.Unix(int64(step.at), 0), Replicas: d.Replicas}, nil, step.claimed, true)
+		if d.Replicas != step.want {
+			t.Errorf("%+v: got %+v", step, d)
+		}
+	}
+	d, _ = tracker.planForTarget(s, sizing.Observation{Now: time.Unix(510, 0), Running: 1, Ended: 1, EndedSeconds: 10}, nil, 0, false)
+	if !strings.Contains(d.Explanation, "job length 10s") {
+		t.Errorf("another pool's jobs were measured: %s", d.Explanation)
 	}
 }

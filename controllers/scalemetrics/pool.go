@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/autoscale"
 	"github.com/workpulling/workpulling/internal/decoding"
 	"github.com/workpulling/workpulling/internal/panics"
 )
@@ -35,7 +36,7 @@ func (w World) Snapshot() Snapshot {
 
 // served leaves out what the scaler does not receive, so that a change of it sends no update.
 func served(n Numbers) Numbers {
-	n.Runnable, n.Held, n.Sharing, n.Outranked = 0, 0, "", false
+	n.Part = autoscale.Part{}
 	return n
 }
 
@@ -94,6 +95,7 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 			sum.Backlog += max(part.runnable+notRunnable, 0)
 			sum.Deferred += max(notRunnable, 0)
 			sum.Runnable += part.runnable
+			sum.Claimed += part.claimed
 			sum.Sharing, sum.Outranked = cmp.Or(sum.Sharing, part.why), sum.Outranked || part.outranked
 			needed = part.held
 			sum.OldestAge = max(sum.OldestAge, of.OldestAge)
@@ -107,7 +109,7 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 	case len(why) > 0:
 		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
 	}
-	sum.Desired = ceil(sum.Runnable+sum.Held, max(int64(pool.Spec.Concurrency), 1))
+	sum.Desired = ceil(sum.Runnable+sum.Held+sum.Claimed, max(int64(pool.Spec.Concurrency), 1))
 	// Without a depth the numbers are a lower bound. They may add workers, but must remove none.
 	if adds := sum.Backlog > 0 && sum.Desired > int64(pool.DesiredReplicas()); len(unknownDepths) > 0 && !adds {
 		return Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}

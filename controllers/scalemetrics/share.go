@@ -19,7 +19,7 @@ type taker struct {
 
 // share is the part of a flow's demand that one pool is sized for.
 type share struct {
-	runnable, held int64
+	runnable, held, claimed int64
 	// outranked says that the flow has a pool of a higher preference.
 	outranked bool
 	why       string
@@ -47,7 +47,7 @@ func divide(runnable int64, takers []taker) map[string]share {
 		}
 		waiting, wanted := split(runnable, equals), split(runnable+movable, equals)
 		for i, t := range equals {
-			s := share{runnable: waiting[i], held: t.held + max(wanted[i]-waiting[i], 0), outranked: len(rest) < len(takers)}
+			s := share{runnable: waiting[i], held: t.held, claimed: max(wanted[i]-waiting[i], 0), outranked: len(rest) < len(takers)}
 			switch {
 			case s.outranked:
 				s.why = "it is sized only for the jobs that pools of a higher preference have no room for"

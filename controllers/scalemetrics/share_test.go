@@ -25,6 +25,9 @@ func TestPoolsOfOneFlow(t *testing.T) {
 	shortDrain := func(p *v1alpha1.WorkerPool) {
 		p.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionDrainCoversJobs, Status: metav1.ConditionFalse}}
 	}
+	unmet := func(p *v1alpha1.WorkerPool) {
+		p.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionScalingActive, Reason: v1alpha1.ReasonWaitTargetUnmet}}
+	}
 	short := func(workers int32, seconds int) edit {
 		return func(p *v1alpha1.WorkerPool) {
 			p.Status.Shortage = v1alpha1.WorkerShortage{Since: metav1.NewTime(noon.Add(-time.Duration(seconds) * time.Second)), Workers: &workers}
@@ -51,7 +54,9 @@ func TestPoolsOfOneFlow(t *testing.T) {
 		"up to its maximum":                   {x: []edit{preferred}, waiting: 4, running: [2]int{9, 0}, want: [2]int64{13, 3}},
 		"which its other flows use too":       {x: []edit{preferred, twoFlows}, waiting: 4, want: [2]int64{12, 2}},
 		"a wait target lets jobs queue":       {x: []edit{preferred, targeted}, waiting: 40, want: [2]int64{40, 0}},
-		"until the maximum is reached":        {x: []edit{preferred, targeted, full}, waiting: 40, want: [2]int64{40, 30}},
+		"also at the maximum":                 {x: []edit{preferred, targeted, full}, waiting: 40, want: [2]int64{40, 0}},
+		"until it is missed":                  {x: []edit{preferred, targeted, full, unmet}, waiting: 40, want: [2]int64{40, 30}},
+		"a full pool takes nothing back":      {x: []edit{preferred, targeted, full, ready}, running: [2]int{10, 2}, want: [2]int64{12, 2}},
 		"a node has two minutes":              {x: []edit{preferred, short(0, 119)}, waiting: 4, want: [2]int64{4, 0}},
 		"then the demand passes on":           {x: []edit{preferred, short(0, 120)}, waiting: 4, want: [2]int64{4, 4}},
 		"or when the user says":               {x: []edit{preferred, impatient, short(1, 20)}, waiting: 4, want: [2]int64{4, 3}},
@@ -93,7 +98,7 @@ func TestEveryJobIsOfferedToAPoolWithRoom(t *testing.T) {
 		for _, p := range takers {
 			jobs += p.held
 			capacity += p.held + p.roomBeforeFallback
-			slots += min(shares[p.name].held+shares[p.name].runnable, p.held+p.roomBeforeFallback)
+			slots += min(shares[p.name].held+shares[p.name].claimed+shares[p.name].runnable, p.held+p.roomBeforeFallback)
 		}
 		if slots < min(jobs, capacity) {
 			t.Fatalf("%d jobs get %d of %d slots: %+v", jobs, slots, capacity, shares)

@@ -55,18 +55,20 @@ func (w World) taker(pool *v1alpha1.WorkerPool, h heard) taker {
 	if !meta.IsStatusConditionFalse(pool.Status.Conditions, v1alpha1.ConditionDrainCoversJobs) {
 		t.movable = min(t.held, bounded(used-fewest*concurrency))
 	}
-	room := func(tolerated time.Duration) int64 {
-		workers := limit
+	room := func(workers int64, tolerated time.Duration) int64 {
 		if s := pool.Status.Shortage; s.Workers != nil && !w.Now.Before(s.Since.Add(tolerated)) {
 			workers = min(workers, int64(*s.Workers))
 		}
 		return bounded(workers*concurrency - used)
 	}
-	fallback := autoscale.FallbackAfter(spec.FallbackAfterSeconds)
-	t.roomAmongEquals, t.roomBeforeFallback = room(min(autoscale.OfferAfter, fallback)), room(fallback)
 	if ptr.Deref(pool.Status.Ready, 0) > 0 {
-		t.provenRoom = room(0)
+		t.provenRoom = room(limit, 0)
 	}
+	if queuesOnPurpose(pool) {
+		limit = most
+	}
+	fallback := autoscale.FallbackAfter(spec.FallbackAfterSeconds)
+	t.roomAmongEquals, t.roomBeforeFallback = room(limit, min(autoscale.OfferAfter, fallback)), room(limit, fallback)
 	return t
 }
 
@@ -77,9 +79,19 @@ func replicaRange(pool *v1alpha1.WorkerPool) (fewest, limit int64) {
 	}
 	spec := pool.Spec.Autoscaling
 	fewest = int64(ptr.Deref(spec.MinReplicas, 0))
-	// A pool with a wait target lets jobs queue on purpose, and lacks room only at its maximum.
-	if !pool.HasAutoscaling() || spec.TargetWaitSeconds > 0 && pool.DesiredReplicas() < spec.MaxReplicas {
+	if !pool.HasAutoscaling() {
 		return fewest, most
 	}
 	return fewest, int64(spec.MaxReplicas)
+}
+
+// queuesOnPurpose reports whether a pool with a wait target can still grow, or meets the target.
+func queuesOnPurpose(pool *v1alpha1.WorkerPool) bool {
+	spec := pool.Spec.Autoscaling
+	if spec.TargetWaitSeconds == 0 || pool.Status.ReplicaRange.Max != nil {
+		return false
+	}
+	scaling := meta.FindStatusCondition(pool.Status.Conditions, v1alpha1.ConditionScalingActive)
+	unmet := scaling != nil && (scaling.Reason == v1alpha1.ReasonWaitTargetUnmet || scaling.Reason == v1alpha1.ReasonWaitTargetIgnored)
+	return !unmet || pool.DesiredReplicas() < spec.MaxReplicas
 }

@@ -14,17 +14,24 @@ type Numbers struct {
 	Backlog, InFlight, OldestAge, Desired int64
 	// Deferred is the part of Backlog that no worker could start now or shortly.
 	Deferred int64
-	// Runnable is a pool's part of the jobs that could start, and Held the slots for the jobs that its
-	// replicas hold. Sharing says how other pools affect that part, or is empty. Outranked says that
-	// one of them has a higher preference. The scaler receives none of the four.
-	Runnable, Held int64
-	Sharing        string
-	Outranked      bool
+	// Part is not sent to the scaler.
+	Part
 	// Unknown is why the numbers are not known; empty where they are.
 	Unknown string
 	// Unheard says of numbers that are not known that no report has come since this operator leads, so that what the leader before it knew may
 	// still hold.
 	Unheard bool
+}
+
+// Part is a pool's part of its flows' demand. Desired covers its three counts.
+type Part struct {
+	// Runnable counts the jobs that could start, Held the slots for the jobs that the pool's replicas
+	// hold, and Claimed those that it would take over from pools of a lower preference.
+	Runnable, Held, Claimed int64
+	// Sharing says how other pools affect the part, or is empty.
+	Sharing string
+	// Outranked says that one of them has a higher preference.
+	Outranked bool
 }
 
 // Snapshot holds the numbers of all flows and pools at one moment.
