@@ -130,8 +130,8 @@ spec:
                     type: integer
                   spareSlots:
                     description: |-
-                      spareSlots is how many idle slots are kept while the pool has jobs. They do not
-                      keep it from scaling to zero. Absent means 0.
+                      spareSlots is how many idle slots are kept until the pool has had no job for
+                      scaleDownDelaySeconds. Absent means 0.
                     format: int32
                     maximum: 10000
                     minimum: 0
@@ -344,7 +344,8 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'exactly one handler must be set: http or stream or command'
+                - message: 'exactly one handler must be set: http or stream or command;
+                    to replace the default, set http to null'
                   rule: '[has(self.http), has(self.stream), has(self.command)].exists_one(set,
                     set)'
               paused:
