@@ -48,6 +48,11 @@ func TestPlansFollowObservations(t *testing.T) {
 			{at: 10, seen: Observation{Runnable: 30, Running: 1, Ready: 1, Ended: 10, EndedSeconds: 10}, replicas: 1},
 			{at: 11, seen: Observation{Runnable: 29, Running: 1, Ready: 1}, replicas: 1},
 		}, explanation: "1 running and 29 runnable jobs need 1 worker for a wait of 1m0s (job length 1s, worker start 30s)"},
+		"a starting worker stays when the need dips by one": {target: time.Minute, steps: []step{
+			{at: 0, seen: Observation{Runnable: 1, Running: 2, Ready: 2}, replicas: 2},
+			{at: 10, seen: Observation{Runnable: 1, Running: 1, Ready: 1, Starting: []time.Duration{0}, Ended: 20, EndedSeconds: 20}, replicas: 2},
+			{at: 99, seen: Observation{Running: 1, Ready: 1, Starting: []time.Duration{0}, Ended: 21, EndedSeconds: 21}, replicas: 1},
+		}, explanation: "1 running and 0 runnable jobs need 1 worker for a wait of 1m0s (job length 5.2s, worker start 30s)"},
 		"workers never start, and the jobs are cancelled": {target: time.Minute, steps: []step{
 			{at: 0, seen: Observation{Runnable: 5}, replicas: 1},
 			{at: 60, seen: Observation{Runnable: 5, Starting: []time.Duration{time.Minute}}, replicas: 5, unmet: unmetNotReady},
