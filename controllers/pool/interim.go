@@ -24,8 +24,9 @@ var scalingReasons = []string{
 // is about to follow: a new worker exists, becomes ready and registers in three steps. changed are
 // the transitions from before.
 func interim(before, after *v1alpha1.WorkerPoolStatus, changed []conditions.Transition) bool {
-	// The next plan reads these from the status, and would undo this one without them.
-	if before.LastGoodRevision != after.LastGoodRevision || before.RolloutPeakReady != after.RolloutPeakReady ||
+	// The next plan reads these from the status, and would undo this one without them. The first good
+	// revision can wait, because any ready worker shows it.
+	if before.LastGoodRevision != "" && before.LastGoodRevision != after.LastGoodRevision || before.RolloutPeakReady != after.RolloutPeakReady ||
 		!equality.Semantic.DeepEqual(before.Fallback, after.Fallback) || !before.Shortage.Since.Equal(&after.Shortage.Since) {
 		return false
 	}

@@ -25,9 +25,15 @@ import (
 // start of 30 s.
 func newTargetSite(t *testing.T, edit func(*v1alpha1.WorkerPool)) *site {
 	pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Replicas(1).Obj()
-	pool.Spec.Concurrency, pool.Status.WorkerStartSeconds = 1, 30
+	pool.Spec.Concurrency = 1
 	s := newSite(t, pool)
 	s.settle("packers")
+	pool = s.get("packers")
+	pool.Status.WorkerStartSeconds = 30
+	if err := s.c.Status().Update(t.Context(), pool); err != nil {
+		t.Fatal(err)
+	}
+	s.r.memory = newMemory()
 	s.r.Direct, s.r.Confined = &answering{}, true
 	s.r.Client = interceptor.NewClient(s.c, interceptor.Funcs{
 		SubResourceUpdate: func(_ context.Context, _ client.Client, _ string, _ client.Object, options ...client.SubResourceUpdateOption) error {
