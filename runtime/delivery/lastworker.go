@@ -60,7 +60,7 @@ func (d *dispatcher) mayCrash(b *binding, j *job) bool {
 			continue
 		}
 		if other.standsInFor(d.now, b) {
-			return true
+			return d.now >= b.pod.doubtedUntil // b's app may be gone, and a retry belongs elsewhere
 		}
 		alone = false
 	}

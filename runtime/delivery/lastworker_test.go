@@ -54,7 +54,9 @@ func TestWorkerIsNotSoundBeforeItNoticesACrash(t *testing.T) {
 	b := w.worker("b", nil)
 	a.answer("bad1", HandlerDone{Outcome: protocol.Nacked, Interrupted: true})
 	w.advance(2 * time.Second)
-	w.same("jobs on the other worker", len(b.running), 0)
+	w.same("running jobs", len(a.running)+len(b.running), 0)
+	w.advance(2 * time.Second)
+	w.same("jobs on the other worker", len(b.running), 1)
 }
 
 func TestOnlyWorkerServesOtherJobsBetweenCrashes(t *testing.T) {
