@@ -257,7 +257,7 @@ bench-console: workpulling ## Measure the console's pages over a million jobs, a
 	@go test -C test/console -tags browser -timeout 0 -run '^$$' -bench . -benchtime 1x . $(ARGS)
 
 .PHONY: bench-sizing
-bench-sizing: ## Compare wait targets with the best HPA settings in simulation, and draw bin/sizing.svg (ARGS='-trace /path/to/jobs.csv -seed n')
+bench-sizing: ## Compare wait targets with the best HPA settings in simulation, and draw bin/sizing.svg (ARGS='-jobs /path/to/jobs.csv -seed n')
 	@mkdir -p bin
 	@go test -C internal/sizing -timeout 0 -run '^$$' -bench AgainstHPA -benchtime 1x -plot $(abspath bin/sizing.svg) $(ARGS)
 

@@ -11,7 +11,8 @@ import (
 )
 
 var (
-	traceFile = flag.String("trace", "", "a further trace for BenchmarkAgainstHPA: a header, then arrival,duration in order")
+	// The flag is not called -trace, because go test would take that one and overwrite the file.
+	traceFile = flag.String("jobs", "", "a further trace for BenchmarkAgainstHPA: a header, then arrival,duration in order")
 	plotFile  = flag.String("plot", "", "where BenchmarkAgainstHPA writes its SVG")
 	traceSeed = flag.Uint64("seed", 3, "the seed of BenchmarkAgainstHPA's traces")
 
