@@ -80,14 +80,7 @@ func (p *podLogs) list(ctx context.Context) (logs []containerLog, err error) {
 	}
 	for i := range pods.Items {
 		pod := &pods.Items[i]
-		var statuses []corev1.ContainerStatus
-		if !p.sidecar {
-			statuses = pod.Status.ContainerStatuses
-		}
-		if p.sidecar || p.producer {
-			statuses = slices.Concat(statuses, slices.DeleteFunc(pod.Status.InitContainerStatuses,
-				func(s corev1.ContainerStatus) bool { return s.Name != runtimeconfig.ContainerSidecar }))
-		}
+		statuses := p.containers(pod)
 		for _, status := range statuses {
 			log := containerLog{pod: pod.Name, container: status.Name, id: status.ContainerID, prefix: pod.Name}
 			if len(statuses) > 1 {
@@ -99,6 +92,24 @@ func (p *podLogs) list(ctx context.Context) (logs []containerLog, err error) {
 		}
 	}
 	return logs, nil
+}
+
+// containers selects a pod's containers. The template's init containers count until the app starts,
+// because one that fails, such as a model's download, is then the only one with output.
+func (p *podLogs) containers(pod *corev1.Pod) (selected []corev1.ContainerStatus) {
+	if !p.sidecar {
+		selected = slices.Clone(pod.Status.ContainerStatuses)
+	}
+	for _, s := range pod.Status.InitContainerStatuses {
+		wanted := !p.sidecar && pod.Status.Phase == corev1.PodPending
+		if s.Name == runtimeconfig.ContainerSidecar {
+			wanted = p.sidecar || p.producer
+		}
+		if wanted {
+			selected = append(selected, s)
+		}
+	}
+	return selected
 }
 
 func (p *podLogs) print(ctx context.Context, logs []containerLog) (err error) {

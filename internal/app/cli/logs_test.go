@@ -4,6 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 func TestFollowingSurvivesRotation(t *testing.T) {
@@ -27,6 +32,27 @@ func TestFollowingSurvivesRotation(t *testing.T) {
 		step.do()
 		if got, err := log.read(); got != step.want || err != nil {
 			t.Errorf("read %d: %q, %v, want %q", i, got, err, step.want)
+		}
+	}
+}
+
+func TestLogsShowInitContainersUntilTheAppStarts(t *testing.T) {
+	for _, c := range []struct {
+		phase corev1.PodPhase
+		flags logsFlags
+		want  []corev1.ContainerStatus
+	}{
+		{corev1.PodPending, logsFlags{}, []corev1.ContainerStatus{{Name: "app"}, {Name: "download"}}},
+		{corev1.PodRunning, logsFlags{}, []corev1.ContainerStatus{{Name: "app"}}},
+		{corev1.PodPending, logsFlags{sidecar: true}, []corev1.ContainerStatus{{Name: runtimeconfig.ContainerSidecar}}},
+	} {
+		got := (&podLogs{logsFlags: &c.flags}).containers(&corev1.Pod{Status: corev1.PodStatus{
+			Phase:                 c.phase,
+			ContainerStatuses:     []corev1.ContainerStatus{{Name: "app"}},
+			InitContainerStatuses: []corev1.ContainerStatus{{Name: "download"}, {Name: runtimeconfig.ContainerSidecar}},
+		}})
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", c.phase, diff)
 		}
 	}
 }
