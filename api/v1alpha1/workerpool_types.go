@@ -660,7 +660,7 @@ type RevisionFallback struct {
 	// retryTime is the earliest time at which pods of that revision are created again.
 	//
 	// +required
-	RetryTime metav1.Time `json:"retryTime,omitzero"`
+	RetryTime metav1.Time `json:"retryTime,omitempty,omitzero"`
 }
 
 // WorkerShortage describes a pool whose workers cannot all be created, scheduled or started.
@@ -668,7 +668,7 @@ type WorkerShortage struct {
 	// since is when the shortage began.
 	//
 	// +required
-	Since metav1.Time `json:"since,omitzero"`
+	Since metav1.Time `json:"since,omitempty,omitzero"`
 
 	// workers is the number of workers that are ready or are starting on a node.
 	//
