@@ -42,7 +42,7 @@ type scaleView struct {
 	Autoscalers []string
 	Flows       []flowLoad
 	// Outranked says that pools of a higher preference have room for all jobs, and TakesOver that this
-	// pool asks for the slots of a lower one. PeerReady says that another pool has a ready worker.
+	// pool asks for jobs that another one holds. PeerReady says that another pool has a ready worker.
 	Outranked, TakesOver, PeerReady bool
 	// Strict names the flows that take a job only while a worker has room for it.
 	Strict []string
@@ -162,7 +162,7 @@ func (v scaleView) planWake() scalePlan {
 			"the first job that pools of a higher preference have no room for wakes the pool")}
 	}
 	if v.TakesOver && v.PausedBy == "" {
-		return scalePlan{Move: wake, To: 1, Why: "a pool of a lower preference runs jobs"}
+		return scalePlan{Move: wake, To: 1, Why: "it takes work over from another pool"}
 	}
 	var asleep []string
 	for _, f := range v.Flows {

@@ -70,7 +70,8 @@ func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 	if len(o.peers) > 0 && v.Replicas <= 1 {
 		world := scalemetrics.World{Now: now, Report: r.Stats.Live, Flows: o.flows(), Pools: append(slices.Clip(o.peers), *o.pool)}
 		part := world.PoolNumbers(o.pool)
-		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Claimed > 0
+		prefetched := part.Runnable > 0 && !slices.ContainsFunc(v.Flows, func(f flowLoad) bool { return f.Waiting > 0 })
+		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Claimed > 0 || prefetched
 		v.PeerReady = slices.ContainsFunc(o.peers, func(p v1alpha1.WorkerPool) bool { return ptr.Deref(p.Status.Ready, 0) > 0 })
 	}
 	return v

@@ -13,7 +13,8 @@ type taker struct {
 	// held is for the jobs that its replicas hold. Removing workers could free movable of them.
 	held, movable int64
 	// The rooms are how many more jobs the pool is trusted with before they are offered to equal
-	// pools, before they pass to lower pools, and when lower pools give up workers for it.
+	// pools, before they pass to lower pools, and when lower pools give up workers for it. The
+	// first two are negative if its workers have prefetched more jobs than it can have slots.
 	roomAmongEquals, roomBeforeFallback, provenRoom int64
 }
 

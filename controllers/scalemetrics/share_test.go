@@ -42,7 +42,9 @@ func TestPoolsOfOneFlow(t *testing.T) {
 		x, y    []edit
 		waiting int64
 		running [2]int
-		want    [2]int64
+		// prefetched jobs wait at the workers of x.
+		prefetched int32
+		want       [2]int64
 	}{
 		"equals share evenly":                 {waiting: 5, want: [2]int64{3, 3}},
 		"an equal has ten seconds":            {x: []edit{short(0, 9)}, waiting: 4, want: [2]int64{2, 2}},
@@ -56,6 +58,9 @@ func TestPoolsOfOneFlow(t *testing.T) {
 		"a wait target lets jobs queue":       {x: []edit{preferred, targeted}, waiting: 40, want: [2]int64{40, 0}},
 		"also at the maximum":                 {x: []edit{preferred, targeted, full}, waiting: 40, want: [2]int64{40, 0}},
 		"until it is missed":                  {x: []edit{preferred, targeted, full, unmet}, waiting: 40, want: [2]int64{40, 30}},
+		"also if its workers hold the queue":  {x: []edit{preferred, targeted, full, unmet}, running: [2]int{10, 0}, prefetched: 7, want: [2]int64{17, 7}},
+		"prefetched jobs pass to an equal":    {x: []edit{short(1, 10)}, running: [2]int{1, 0}, prefetched: 7, want: [2]int64{8, 7}},
+		"but not while their pool can grow":   {x: []edit{preferred}, running: [2]int{1, 0}, prefetched: 7, want: [2]int64{8, 0}},
 		"a full pool takes nothing back":      {x: []edit{preferred, targeted, full, ready}, running: [2]int{10, 2}, want: [2]int64{12, 2}},
 		"a node has two minutes":              {x: []edit{preferred, short(0, 119)}, waiting: 4, want: [2]int64{4, 0}},
 		"then the demand passes on":           {x: []edit{preferred, short(0, 120)}, waiting: 4, want: [2]int64{4, 4}},
@@ -71,7 +76,7 @@ func TestPoolsOfOneFlow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			scaled := []edit{func(p *v1alpha1.WorkerPool) { p.Spec.Autoscaling.MaxReplicas = 10 }}
-			s := newStage().reported("a", c.waiting, slices.Concat(holding("x", c.running[0], 1, 1), holding("y", c.running[1], 1, 1))).
+			s := newStage().reported("a", c.waiting, slices.Concat(holding("x", c.running[0], 1, 1), holding("x", 1, c.prefetched, 0), holding("y", c.running[1], 1, 1))).
 				reported("b", 0, holding("x", 8, 1, 1)).
 				pool("x", 1, []string{"a"}, slices.Concat(scaled, c.x)...).pool("y", 1, []string{"a"}, slices.Concat(scaled, c.y)...)
 			got := s.world.Snapshot()

@@ -55,14 +55,20 @@ func (w World) taker(pool *v1alpha1.WorkerPool, h heard) taker {
 	if !meta.IsStatusConditionFalse(pool.Status.Conditions, v1alpha1.ConditionDrainCoversJobs) {
 		t.movable = min(t.held, bounded(used-fewest*concurrency))
 	}
+	var prefetched int64
+	for _, worker := range h.report.GetWorkers() {
+		if worker.Pool == pool.Name {
+			prefetched += bounded(int64(worker.InFlight) - int64(worker.Started))
+		}
+	}
 	room := func(workers int64, tolerated time.Duration) int64 {
 		if s := pool.Status.Shortage; s.Workers != nil && !w.Now.Before(s.Since.Add(tolerated)) {
 			workers = min(workers, int64(*s.Workers))
 		}
-		return bounded(workers*concurrency - used)
+		return min(max(workers*concurrency-used, -min(prefetched, t.held)), most)
 	}
 	if ptr.Deref(pool.Status.Ready, 0) > 0 {
-		t.provenRoom = room(limit, 0)
+		t.provenRoom = max(room(limit, 0), 0)
 	}
 	if queuesOnPurpose(pool) {
 		limit = most
