@@ -129,6 +129,14 @@ func (fs workerFailures) endedRepeatedly(revision string) flowstate.Problem {
 	return ended.latest(func(workerFailure) bool { return true })
 }
 
+// resetEnded makes endedRepeatedly count from zero, for a new try of a revision.
+func (fs workerFailures) resetEnded() {
+	for key, f := range fs {
+		f.ended = false
+		fs[key] = f
+	}
+}
+
 // recentFailure is the problem of the condition WorkersDisrupted. An eviction may be routine, so it
 // hides no other failure.
 func (o *observation) recentFailure() flowstate.Problem {

@@ -31,8 +31,9 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known 
 		return nil
 	}
 	fallback := o.pool.Status.Fallback
-	if o.revisionChanged() || o.retryDue(fallback) {
+	if !fallback.RetryTime.IsZero() && (o.revisionChanged() || o.retryDue(fallback)) {
 		fallback = v1alpha1.RevisionFallback{}
+		known.failures.resetEnded()
 	}
 	if fallback.RetryTime.IsZero() {
 		failure := cmp.Or(o.startFailure(), known.failures.endedRepeatedly(s.Revision))
@@ -102,6 +103,14 @@ func (o *observation) startFailureOf(w Worker) flowstate.Problem {
 // waits until the pool wakes, because each try would stop all jobs for stuckAfter.
 func (o *observation) retryDue(fallback v1alpha1.RevisionFallback) bool {
 	s := o.snapshot
+	// A try may take the room of the pool's only worker, so that worker must be ready and idle. A
+	// model that loads for longer than the wait would otherwise never get to a job.
+	good := filter(s.Workers, func(w Worker) bool { return w.live() && placed(w) && !w.startFailed })
+	idle := slices.ContainsFunc(good, func(w Worker) bool { return w.Ready && w.reported.InFlight == 0 }) &&
+		!slices.ContainsFunc(o.sources, func(flow pullSource) bool { return flow.stats.Stats.GetJobs().GetRunnable() > 0 })
+	if len(good) > 0 && count(good, ready) < 2 && !idle {
+		return false
+	}
 	neverPlaced := slices.Contains([]string{
 		v1alpha1.ReasonUnschedulable, v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonServiceAccountNotFound,
 	}, fallback.Problem.Reason)

@@ -128,13 +128,13 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		return nil, err
 	}
 	o.observeRoom(known)
+	o.observeReportedWork()
 	if err := r.observeFallback(ctx, o, known); err != nil {
 		return nil, err
 	}
 	o.observeStarts(&known.starts)
 	o.observeHung()
 	r.observeFailures(o, known)
-	o.observeReportedWork()
 	known.reach.observe(o)
 	o.snapshot.Failing = o.failing()
 	o.snapshot.MayCreate = o.mayCreate() && !r.BackOff.IsInBackOffSinceUpdate(string(pool.UID), r.Clock.Now())

@@ -75,6 +75,10 @@ func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t tally) 
 func (o *observation) fallbackProblem() flowstate.Problem {
 	p := cmp.Or(o.startFailure(), flowstate.FromAPI(o.fallback.Problem)).Causing(fmt.Sprintf(
 		"revision %s fails to start, so new workers get the last good revision %s", o.snapshot.Revision, o.snapshot.lastGood))
+	if p.Reason == v1alpha1.ReasonPodsFailing && len(o.snapshot.trials()) == 0 {
+		p.Remedy = fmt.Sprintf("that pod and its log are gone, so watch the next try with `workpulling logs %s -n %s --follow`",
+			o.pool.Spec.Flows[0], o.pool.Namespace)
+	}
 	p.Remedy = fmt.Sprintf("%s; `workpulling rollout restart %s -n %s` tries again now", cmp.Or(p.Remedy, "remove the cause"), o.pool.Name, o.pool.Namespace)
 	return p
 }

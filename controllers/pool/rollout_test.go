@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // scarceWorld is a world in which a pod starts only if one of a few GPUs is free.
@@ -287,6 +288,30 @@ func TestAFallbackIsRecordedAlthoughStatusWritesWait(t *testing.T) {
 	if name := s.pods()[0].Name; name != "packers-03" {
 		t.Errorf("the worker is %s, want the third pod", name)
 	}
+	s.wantCondition(v1alpha1.ConditionRolledOut, "`workpulling logs orders -n shop --follow`")
+}
+
+func TestARetryLeavesTheOnlyWorkerToItsJobs(t *testing.T) {
+	idle, busy, loading := Worker{Ready: true}, Worker{Ready: true, reported: Work{InFlight: 1}}, Worker{}
+	for name, tc := range map[string]struct {
+		workers  []Worker
+		runnable int64
+		want     bool
+	}{
+		"waking":           {nil, 1, true},
+		"idle":             {[]Worker{idle}, 0, true},
+		"about to get one": {[]Worker{idle}, 1, false},
+		"busy":             {[]Worker{busy, loading}, 0, false},
+		"loading":          {[]Worker{loading}, 0, false},
+		"failing too":      {[]Worker{{startFailed: true}}, 1, true},
+		"one of two":       {[]Worker{busy, busy}, 1, true},
+	} {
+		o := observation{now: time.Unix(2, 0), snapshot: Snapshot{Desired: 2, Revision: "new", Workers: tc.workers}, sources: make([]pullSource, 1)}
+		o.sources[0].stats.Stats = &protocolv1.FlowStats{Jobs: &protocolv1.JobCounts{Runnable: tc.runnable}}
+		if got := o.retryDue(v1alpha1.RevisionFallback{RetryTime: metav1.Unix(1, 0)}); got != tc.want {
+			t.Errorf("%s: got %v, want %v", name, got, tc.want)
+		}
+	}
 }
 
 func TestRevisionsWhosePodsNeverRunFallBack(t *testing.T) {
@@ -313,5 +338,10 @@ func TestRevisionsWhosePodsNeverRunFallBack(t *testing.T) {
 			}
 		}
 		s.wantCondition(v1alpha1.ConditionRolledOut, want)
+		if first := s.get("packers").Status.Problems[0]; !strings.Contains(first.Cause, "last good revision") {
+			t.Errorf("%s: the first problem is %+v, want the fallback", want, first)
+		}
+		s.clock.SetTime(s.get("packers").Status.Fallback.RetryTime.Time)
+		s.want("new")
 	}
 }

@@ -91,7 +91,8 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionWorkersDisrupted)
 	}
 	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
-	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, disrupted)
+	// A past failure comes last, or it would hide the stopped rollout that it has caused.
+	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, ready, disrupted)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
 	}

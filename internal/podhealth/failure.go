@@ -119,7 +119,7 @@ func disruption(pod *corev1.Pod) flowstate.Problem {
 	// Containers always restart, so only the kubelet ends a pod that was not deleted.
 	if IsTerminal(pod) && (pod.Status.Reason != "" || pod.DeletionTimestamp == nil) {
 		return problem(v1alpha1.ReasonPodEvicted, "ended by "+kubelet, TerminalCause(pod),
-			fmt.Sprintf("look for an eviction in `kubectl events -n %s --for pod/%s`", pod.Namespace, pod.Name))
+			fmt.Sprintf("look for an eviction, such as for a full emptyDir, in `kubectl events -n %s --for pod/%s`", pod.Namespace, pod.Name))
 	}
 	return flowstate.Problem{}
 }
