@@ -271,6 +271,11 @@ func (o observation) noWorkers() Diagnosis {
 	if bound && (ready || len(o.pools) == 0 || counts.Running > 0) {
 		return Diagnosis{}
 	}
+	// A pool in trouble stops no job while a sleeping one can take over.
+	asleep := func(p *v1alpha1.WorkerPool) bool { return p.DesiredReplicas() == 0 && wakes(p) }
+	if len(o.pools) > 1 && !ready && counts.Runnable == 0 && slices.ContainsFunc(o.pools, asleep) {
+		return Diagnosis{}
+	}
 	if d := o.worstPool(); d != (Diagnosis{}) {
 		return d
 	}

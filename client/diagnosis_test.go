@@ -72,6 +72,14 @@ var diagnoses = map[string]struct {
 		func(o *observation) { o.pools, o.report.Workers = nil, nil },
 		"Warning NoPool: No pool pulls from the flow; create a WorkerPool with f in spec.flows.",
 	},
+	"a pool without nodes beside a sleeping one": {
+		func(o *observation) {
+			o.sleep()
+			o.pools = append(o.pools, o.pools[0].DeepCopy())
+			o.failPool(0, v1alpha1.ReasonUnschedulable, "no node fits", "add one")
+		},
+		"Warning Unschedulable: Pool p is short of workers: no node fits; add one.",
+	},
 	"unknown-flow.yaml": {
 		func(o *observation) { o.flow, o.report, o.others = nil, nil, []string{"g"} },
 		"Error FlowNotFound: There is no flow f in namespace shop, although pool p pulls from it; create it, or correct the pool's spec.flows (flows here: g).",
