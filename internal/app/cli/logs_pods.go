@@ -33,7 +33,10 @@ const (
 )
 
 // containerLog is the output of one run of a container.
-type containerLog struct{ pod, container, id, prefix string }
+type containerLog struct {
+	pod, container, id, prefix string
+	previous                   bool
+}
 
 // podLogs prints the logs of a flow's pods.
 type podLogs struct {
@@ -86,7 +89,9 @@ func (p *podLogs) list(ctx context.Context) (logs []containerLog, err error) {
 			if len(statuses) > 1 {
 				log.prefix += "/" + status.Name
 			}
-			if log.id != "" && (!p.previous || status.LastTerminationState.Terminated != nil) {
+			// The kubelet keeps one ended run. Until the restart, that is the current one.
+			log.previous = p.previous && status.State.Terminated == nil
+			if log.id != "" && (!log.previous || status.LastTerminationState.Terminated != nil) {
 				logs = append(logs, log)
 			}
 		}
@@ -113,7 +118,7 @@ func (p *podLogs) containers(pod *corev1.Pod) (selected []corev1.ContainerStatus
 }
 
 func (p *podLogs) print(ctx context.Context, logs []containerLog) (err error) {
-	options := corev1.PodLogOptions{Follow: p.follow, Previous: p.previous}
+	options := corev1.PodLogOptions{Follow: p.follow}
 	if p.tail >= 0 {
 		options.TailLines = &p.tail
 	}
@@ -178,7 +183,7 @@ func (p *podLogs) followAll(parent context.Context, logs []containerLog, options
 }
 
 func (p *podLogs) copy(ctx context.Context, log containerLog, options corev1.PodLogOptions) error {
-	options.Container = log.container
+	options.Container, options.Previous = log.container, log.previous
 	stream, err := p.pods.GetLogs(log.pod, &options).Stream(ctx)
 	if apierrors.IsNotFound(err) { // the worker has left
 		return nil

@@ -167,9 +167,9 @@ func (f *rolloutFlags) undoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undo",
 		Short: "Go back to an earlier revision",
-		Long: `Undo gives a WorkerPool the template and the flows of an earlier revision, which is a rollout like any other. Everything else in the spec
-stays as it is. A pool that is paused is changed too, and its workers are replaced when it is resumed.`,
-		Example: `  # Back to the revision before
+		Long: `Undo gives a WorkerPool the template, the flows and the handler's command, or port and path, of an earlier revision.
+This is a rollout like any other. A pool that is paused is changed too, and its workers are replaced when it is resumed.`,
+		Example: `  # Back to the revision before, or to the last good one if the newest never started
   workpulling rollout undo packers
 
   # Back to one of the history
@@ -185,7 +185,7 @@ stays as it is. A pool that is paused is changed too, and its workers are replac
 		}
 		return output.change(cmd, change, err)
 	})
-	cmd.Flags().Int64Var(&number, "to-revision", 0, "the revision to go back to; 0 means the one before the newest")
+	cmd.Flags().Int64Var(&number, "to-revision", 0, "the revision to go back to; 0 means the previous one, or the last good one")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "let the API server check the change, and store nothing")
 	output.add(cmd)
 	return cmd

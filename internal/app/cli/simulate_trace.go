@@ -47,11 +47,12 @@ func readTrace(content io.Reader) ([]sizing.Job, error) {
 	// The two columns are ASCII, and Latin-1 accepts any bytes in the others.
 	for row := range rows.CSV(content, rows.Options{Encoding: charmap.ISO8859_1}) {
 		if row.Err != nil {
-			return nil, fmt.Errorf("%s%w (simulate has no CSV flags; save the trace with the header arrival,duration)", unlessZero("line %d: ", row.Line), row.Err)
+			return nil, fmt.Errorf("%s%w (simulate has no CSV flags; it needs the header arrival,duration and two numbers in each row)",
+				unlessZero("line %d: ", row.Line), row.Err)
 		}
 		var cells struct{ Arrival, Duration *string }
 		if json.Unmarshal(row.Payload, &cells) != nil || cells.Arrival == nil || cells.Duration == nil {
-			return nil, errors.New("the header must name the columns arrival and duration")
+			return nil, errors.New("the header must name the columns arrival and duration, and each row must have both")
 		}
 		arrival, arrivalErr := parseSeconds("arrival", *cells.Arrival, maxArrival)
 		duration, durationErr := parseSeconds("duration", *cells.Duration, maxDuration)
