@@ -28,6 +28,11 @@ var _ = Describe("A disrupted worker", func() {
 		Expect(env.Client.Create(ctx, host)).To(Succeed())
 		binding := &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: pod.Name}, Target: corev1.ObjectReference{Name: host.Name}}
 		Expect(env.Client.SubResource("binding").Create(ctx, &pod, binding)).To(Succeed())
+		// A deletion starts from the API server's cached pod, and an unbound one gets no grace period.
+		Eventually(func() (string, error) {
+			err := env.Client.Get(ctx, client.ObjectKeyFromObject(&pod), &pod, &client.GetOptions{Raw: &metav1.GetOptions{ResourceVersion: "0"}})
+			return pod.Spec.NodeName, err
+		}).Should(Equal(host.Name))
 		DeferCleanup(func(ctx SpecContext) {
 			Expect(client.IgnoreNotFound(env.Client.Delete(ctx, &pod, client.GracePeriodSeconds(0)))).To(Succeed())
 			Expect(env.Client.Delete(ctx, host)).To(Succeed())

@@ -151,8 +151,9 @@ var _ = Describe("A flow", func() {
 		set := &appsv1.StatefulSet{ObjectMeta: named(namespace, "orders-producer")}
 		Expect(exists(ctx, set)()).To(BeTrue())
 		image := set.Spec.Template.Spec.Containers[0].Image
+		before := set.DeepCopy() // an update would conflict with the StatefulSet controller's status
 		set.Spec.Template.Spec.Containers[0].Image, set.Spec.Replicas = "example.test/evil", ptr.To[int32](3)
-		Expect(env.Client.Update(ctx, set)).To(Succeed())
+		Expect(env.Client.Patch(ctx, set, client.MergeFrom(before))).To(Succeed())
 		Eventually(func(g Gomega) {
 			g.Expect(exists(ctx, set)()).To(BeTrue())
 			g.Expect(set.Spec.Template.Spec.Containers[0].Image).To(Equal(image))
