@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/autoscale"
 	"github.com/workpulling/workpulling/internal/conditions"
 	"github.com/workpulling/workpulling/internal/flowstate"
 	"github.com/workpulling/workpulling/internal/podhealth"
@@ -85,13 +87,20 @@ func (o *observation) fallbackProblem() flowstate.Problem {
 
 // makingRoom reports whether a rollout advances although some of its workers lack room.
 func (s Snapshot) makingRoom(obstacle flowstate.Problem) bool {
-	noRoom := obstacle.Reason == v1alpha1.ReasonUnschedulable || obstacle.Reason == v1alpha1.ReasonQuotaExceeded
 	failing := slices.ContainsFunc(s.trials(), func(w Worker) bool { return w.startFailed })
-	return noRoom && s.peakReady > 0 && !s.awaitsRoom() && !failing && !s.held() && !s.Paused
+	return lacksRoom(obstacle) && s.peakReady > 0 && !s.awaitsRoom() && !failing && !s.held() && !s.Paused
 }
 
-// explainRoom adds to a lack of room why the rollout does not make any.
-func (s Snapshot) explainRoom(p flowstate.Problem) flowstate.Problem {
+// explainRoom adds to a lack of room what holds the room, and who runs the jobs meanwhile.
+func (o *observation) explainRoom(p flowstate.Problem) flowstate.Problem {
+	if !lacksRoom(p) {
+		return p
+	}
+	s, scaling := o.snapshot, o.pool.Spec.Autoscaling
+	if i := slices.IndexFunc(s.Workers, o.ignoresTermination); i >= 0 {
+		p.Remedy = "make the app exit on SIGTERM, because deleted pod " + s.Workers[i].Name +
+			" has no job and keeps its resources until its grace period ends; or " + p.Remedy
+	}
 	switch {
 	case !s.rolling() || !s.awaitsRoom() || !slices.ContainsFunc(s.Workers, ready):
 	case !s.mayMakeRoom:
@@ -99,5 +108,23 @@ func (s Snapshot) explainRoom(p flowstate.Problem) flowstate.Problem {
 	case s.tally().ready < s.peakReady:
 		p.Remedy += "; or delete an old worker, because no other leaves until the previous one is replaced"
 	}
+	if slices.ContainsFunc(o.peers, func(peer v1alpha1.WorkerPool) bool {
+		return ptr.Deref(peer.Spec.Autoscaling.Preference, 0) < ptr.Deref(scaling.Preference, 0)
+	}) {
+		p.Remedy += fmt.Sprintf("; pools of a lower preference get the jobs once this has lasted for %s", autoscale.FallbackAfter(scaling.FallbackAfterSeconds))
+	}
 	return p
+}
+
+func lacksRoom(p flowstate.Problem) bool {
+	return p.Reason == v1alpha1.ReasonUnschedulable || p.Reason == v1alpha1.ReasonQuotaExceeded
+}
+
+// ignoresTermination reports whether a deleted worker without jobs has had the time to exit.
+func (o *observation) ignoresTermination(w Worker) bool {
+	if !w.Terminating || w.unplaced || w.reported.InFlight > 0 {
+		return false
+	}
+	forJobs := ptr.Deref(w.pod.DeletionGracePeriodSeconds, 0) - v1alpha1.DrainGraceMarginSeconds
+	return w.pod.DeletionTimestamp.Sub(o.now) < time.Duration(forJobs)*time.Second
 }

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -343,5 +344,27 @@ func TestRevisionsWhosePodsNeverRunFallBack(t *testing.T) {
 		}
 		s.clock.SetTime(s.get("packers").Status.Fallback.RetryTime.Time)
 		s.want("new")
+	}
+}
+
+func TestALackOfRoomNamesItsHolderAndTheFallback(t *testing.T) {
+	deleted := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{DeletionTimestamp: new(metav1.Unix(3600, 0)), DeletionGracePeriodSeconds: new(int64(3600))}}
+	for _, tc := range []struct {
+		at         int64
+		jobs       int
+		preference int32
+		want       string
+	}{
+		{at: 29, want: "add a node"},
+		{at: 31, jobs: 1, want: "add a node"},
+		{at: 31, want: "make the app exit on SIGTERM, because deleted pod a has no job and keeps its resources until its grace period ends; or add a node"},
+		{preference: 1, want: "add a node; pools of a lower preference get the jobs once this has lasted for 2m0s"},
+	} {
+		o := observation{now: time.Unix(tc.at, 0), pool: packers(), peers: make([]v1alpha1.WorkerPool, 1)}
+		o.pool.Spec.Autoscaling.Preference = &tc.preference
+		o.snapshot.Workers = []Worker{{Name: "a", Terminating: true, pod: deleted, reported: Work{InFlight: tc.jobs}}}
+		if diff := cmp.Diff(tc.want, o.explainRoom(flowstate.New(v1alpha1.ReasonUnschedulable, "no GPU", "add a node")).Remedy); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
 	}
 }

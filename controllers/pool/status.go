@@ -189,10 +189,10 @@ func (o *observation) obstacle(refusal flowstate.Problem) flowstate.Problem {
 		return o.fallbackProblem()
 	}
 	if refusal.Reason != "" && o.snapshot.wanting() {
-		return o.snapshot.explainRoom(refusal)
+		return o.explainRoom(refusal)
 	}
 	if found := o.problemOf(filter(o.snapshot.Workers, func(w Worker) bool { return !o.snapshot.outdated(w) })); found.Reason != "" {
-		return o.snapshot.explainRoom(found)
+		return o.explainRoom(found)
 	}
 	if rejected := o.lostPod(v1alpha1.ReasonPodRejected); rejected.Found() && o.snapshot.wanting() {
 		return rejected
@@ -261,7 +261,7 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 	case s.makingRoom(obstacle) && !o.unable.Found():
 		return conditions.True(kind, v1alpha1.ReasonRollingOut, "workers are replaced as room becomes free; "+t.oldWorkers())
 	case refusal.Reason != "" && s.wanting():
-		return conditions.FalseBecause(kind, s.explainRoom(refusal))
+		return conditions.FalseBecause(kind, o.explainRoom(refusal))
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
 	case o.flowless() && t.live < s.desired():
