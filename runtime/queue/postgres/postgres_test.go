@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -129,6 +130,22 @@ func TestContract(t *testing.T) {
 	queuetest.Run(t, queuetest.Backend{New: places(t, func(o postgres.Options) (queue.WorkQueue, error) {
 		return postgres.New(t.Context(), o)
 	})})
+}
+
+// The conformance suite leaves this out, because users' queues may predate AttemptRecord.Started.
+func TestAStartedJobLosesItsExpiry(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, postgres.Options{ConnString: postgrestest.URLAt(server.Address(), server.Database(t)), FlowUID: "started"})
+	defer q.Close()
+	_, _, epoch := load(t, q)
+	apply(t, q, epoch, queue.Batch{Stores: []queue.StoreRequest{{
+		Job:      protocol.Job{MessageID: "a", Payload: []byte("x")},
+		Schedule: &protocol.Schedule{Key: "k", Expires: time.Unix(4e9, 0)},
+	}}})
+	apply(t, q, epoch, queue.Batch{Attempts: []queue.AttemptRecord{{JobRef: queue.JobRef{MessageID: "a", StoreSeq: 1}, Uncounted: 1, Started: true}}})
+	if rows, _, _ := load(t, q); rows[0].Schedule != (protocol.Schedule{Key: "k"}) {
+		t.Errorf("the schedule is %+v, want only the key", rows[0].Schedule)
+	}
 }
 
 // Whole flows over the database; who takes over has a handle of its own, as another process has (B.2, B.4, B.14).
