@@ -80,7 +80,7 @@ func (d *dispatcher) notePostponed(j *job, due Now) {
 		return
 	}
 	if j.history.suspicion < repeated {
-		d.firstSuspectDue = due
+		d.firstSuspectDue = max(d.firstSuspectDue, due)
 	}
 	if d.waitingSuspect() == "" {
 		d.postponed = j.history.last

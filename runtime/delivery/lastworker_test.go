@@ -107,3 +107,20 @@ func TestAHandBackEndsTheSuspicion(t *testing.T) {
 	a.answer("1", HandlerDone{Outcome: protocol.Delayed, Drained: true})
 	w.same("suspect", w.job("1").isSuspect(), false)
 }
+
+func TestShortSuspectsDoNotTakeARetryPeriodEach(t *testing.T) {
+	const jobs = slotsPerSuspect // so that one runs at a time
+	w := newWorld(t, nil)
+	a := w.worker("a", concurrency(jobs))
+	w.submit(w.producer(jobs), "", jobs)
+	a.crashApp()
+	w.advance(time.Minute) // all of them are due at once
+	a.loadApp()
+	for range 2 * placementRetry / time.Millisecond {
+		w.advance(time.Millisecond)
+		for _, id := range w.runningJobs() {
+			a.finish(id, protocol.Confirmed)
+		}
+	}
+	w.equal("confirmed", w.ctl.Stats().Confirmed, jobs)
+}

@@ -28,6 +28,8 @@ const (
 	// how long if its payload has to be read again.
 	placementRetry     = 200 * time.Millisecond
 	placementRetryCold = 2 * time.Second
+	// placementSteps is the number of different waits, which range from all of that time down to half.
+	placementSteps = 32
 )
 
 // observe updates where the job may run after a try that p settled as failed.
@@ -86,6 +88,8 @@ func (d *dispatcher) postponeUnplaced(now Now, j *job) {
 		d.jobs.unload(j)
 		wait = placementRetryCold
 	}
+	// Suspects that were all due together would start one at a time, a whole wait apart.
+	wait -= wait / 2 * time.Duration(j.Ref().StoreSeq%placementSteps) / placementSteps
 	d.jobs.delay(j, now+wait)
 	d.notePostponed(j, now+wait)
 }
