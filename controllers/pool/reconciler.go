@@ -400,6 +400,9 @@ func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duratio
 		if wait, silent := o.silence(w); silent && wait > 0 {
 			next = min(next, wait)
 		}
+		if wait, exiting := o.timeToExit(w); exiting && wait > 0 {
+			next = min(next, wait)
+		}
 	}
 	if o.scale.Again > 0 {
 		next = min(next, o.scale.Again)

@@ -122,9 +122,15 @@ func lacksRoom(p flowstate.Problem) bool {
 
 // ignoresTermination reports whether a deleted worker without jobs has had the time to exit.
 func (o *observation) ignoresTermination(w Worker) bool {
+	left, exiting := o.timeToExit(w)
+	return exiting && left <= 0
+}
+
+// timeToExit returns how much longer a deleted worker without jobs may take to exit.
+func (o *observation) timeToExit(w Worker) (left time.Duration, exiting bool) {
 	if !w.Terminating || w.unplaced || w.reported.InFlight > 0 {
-		return false
+		return 0, false
 	}
 	forJobs := ptr.Deref(w.pod.DeletionGracePeriodSeconds, 0) - v1alpha1.DrainGraceMarginSeconds
-	return w.pod.DeletionTimestamp.Sub(o.now) < time.Duration(forJobs)*time.Second
+	return w.pod.DeletionTimestamp.Sub(o.now) - time.Duration(forJobs)*time.Second, true
 }

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/client-go/util/flowcontrol"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/flowstate"
@@ -366,5 +367,15 @@ func TestALackOfRoomNamesItsHolderAndTheFallback(t *testing.T) {
 		if diff := cmp.Diff(tc.want, o.explainRoom(flowstate.New(v1alpha1.ReasonUnschedulable, "no GPU", "add a node")).Remedy); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
+	}
+}
+
+func TestAPoolIsCheckedWhenADeletedWorkerShouldHaveExited(t *testing.T) {
+	o := observed(snapshotOf(1, make1("a").terminating(), make1("b")))
+	pod := o.snapshot.Workers[0].pod
+	pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(o.now.Add(time.Hour))), new(int64(3600))
+	r := &Reconciler{BackOff: flowcontrol.NewBackOff(time.Second, time.Minute)}
+	if got, want := r.nextLook(o, &outcome{}, 0), v1alpha1.DrainGraceMarginSeconds*time.Second; got != want {
+		t.Errorf("the next check is in %s, want %s", got, want)
 	}
 }
