@@ -101,6 +101,8 @@ func disruption(pod *corev1.Pod) flowstate.Problem {
 	case strings.HasPrefix(status.Message, "Pod was rejected"), strings.HasPrefix(status.Reason, "OutOf"), status.Reason == "UnexpectedAdmissionError":
 		return problem(v1alpha1.ReasonPodRejected, "rejected by "+kubelet, TerminalCause(pod),
 			"repair or cordon the node, check its device plugins, or correct the template's nodeName, constraints and requests")
+	case status.Reason == "Evicted" && strings.Contains(status.Message, "EmptyDir volume"):
+		return problem(v1alpha1.ReasonPodEvicted, "evicted by "+kubelet, status.Message, "raise the volume's sizeLimit, or write less to it")
 	case status.Reason == "Evicted":
 		return problem(v1alpha1.ReasonPodEvicted, "evicted by "+kubelet, status.Message,
 			"raise the template's requests and limits to what a job uses, or free that resource on the node")

@@ -174,3 +174,15 @@ func TestASidecarWithoutMemoryNamesItsLimitAndHoldsNoJobBeforeTheApp(t *testing.
 		}
 	}
 }
+
+func TestTheRemedyOfAnEvictionNamesTheLimit(t *testing.T) {
+	for message, want := range map[string]string{
+		`Usage of EmptyDir volume "scratch" exceeds the limit "5Mi". `: "sizeLimit",
+		"The node was low on resource: memory. ":                       "requests and limits",
+	} {
+		got := disruption(&corev1.Pod{Status: corev1.PodStatus{Reason: "Evicted", Message: message}}).Remedy
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: the remedy is %q, want one with %q", message, got, want)
+		}
+	}
+}
