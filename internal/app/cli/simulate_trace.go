@@ -52,7 +52,7 @@ func readTrace(content io.Reader) ([]sizing.Job, error) {
 		}
 		var cells struct{ Arrival, Duration *string }
 		if json.Unmarshal(row.Payload, &cells) != nil || cells.Arrival == nil || cells.Duration == nil {
-			return nil, errors.New("the header must name the columns arrival and duration, and each row must have both")
+			return nil, fmt.Errorf("line %d has no arrival or no duration; the header must name the columns arrival and duration", row.Line)
 		}
 		arrival, arrivalErr := parseSeconds("arrival", *cells.Arrival, maxArrival)
 		duration, durationErr := parseSeconds("duration", *cells.Duration, maxDuration)
