@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
 
-	"github.com/workpulling/workpulling/internal/admission"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
 	"github.com/workpulling/workpulling/test/integration/apicases"
 )
 

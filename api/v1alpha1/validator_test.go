@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/admission"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
 )
 
 func newValidator(t *testing.T, file string) *admission.Validator {

@@ -5,7 +5,7 @@ package compat
 import (
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 )
 
 // manifest.Load applies this tree's CRDs with the API server's own defaulting, schema and CEL code.

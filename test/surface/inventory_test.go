@@ -41,7 +41,7 @@ var elsewhere = map[string]string{
 	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
 	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
 	"internal/launcher/helperserver.go":             "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
-	"internal/console/server.go":                    "TestRequestsNeedTokenHostAndOrigin",   // on the loopback, with a token for each launch
+	"internal/app/console/server.go":                "TestRequestsNeedTokenHostAndOrigin",   // on the loopback, with a token for each launch
 	"producer.go":                                   "TestStrangersStayOutside",             // of the library
 }
 

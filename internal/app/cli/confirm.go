@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 var errDeclined = errors.New("not confirmed, so nothing was changed")

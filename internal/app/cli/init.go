@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/workpulling/workpulling/internal/app/cli/scaffold"
 	"github.com/workpulling/workpulling/internal/app/standalone"
-	"github.com/workpulling/workpulling/internal/scaffold"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 // maxFlowName is the limit of the CRDs on the names of flows and pools.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 func listJobs(jobs []client.Job) table {

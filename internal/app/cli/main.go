@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 	"github.com/workpulling/workpulling/internal/launcher"
-	"github.com/workpulling/workpulling/internal/terminal"
 )
 
 // Main runs the command line in os.Args and exits the process if it fails. version is the release

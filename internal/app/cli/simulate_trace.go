@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 
-	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/internal/sizing"
 )
 

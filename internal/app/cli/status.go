@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 // rateWindow is the time over which --watch averages rates.

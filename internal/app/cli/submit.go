@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

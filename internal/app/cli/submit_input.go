@@ -20,7 +20,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/rows"
+	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 // targetFlags select a namespace of a cluster, or with --data a standalone run.

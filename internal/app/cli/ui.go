@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/workpulling/workpulling/internal/console"
+	"github.com/workpulling/workpulling/internal/app/console"
 )
 
 const consoleAddressUsage = "loopback `address` of the web console (default " + console.DefaultAddress + ", or a free port if that is taken)"

@@ -31,7 +31,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/pool"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/controllers/source"
-	"github.com/workpulling/workpulling/internal/access/accounts"
+	"github.com/workpulling/workpulling/internal/app/operator/accounts"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/certs"
 	"github.com/workpulling/workpulling/internal/children"

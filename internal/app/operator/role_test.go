@@ -98,7 +98,7 @@ func TestOperatorHoldsEveryVerbOnJobs(t *testing.T) {
 	rules := allRoles(t)["config/rbac/role.yaml"]
 	i := slices.IndexFunc(rules, func(rule rbacv1.PolicyRule) bool { return slices.Contains(rule.Resources, "workpullingflows/jobs") })
 	if want := slices.Sorted(slices.Values(access.Admin.Verbs())); i < 0 || !slices.Equal(rules[i].Verbs, want) {
-		t.Errorf("the operator's verbs on workpullingflows/jobs are not %v; change the marker in internal/access/accounts", want)
+		t.Errorf("the operator's verbs on workpullingflows/jobs are not %v; change the marker in internal/app/operator/accounts", want)
 	}
 }
 

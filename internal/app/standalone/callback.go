@@ -3,8 +3,8 @@ package standalone
 import (
 	"fmt"
 
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/callback"
-	"github.com/workpulling/workpulling/internal/manifest"
 )
 
 // signingSecret returns the secret that signs a flow's callbacks, or nil if the flow names none.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 )
 
 // Sources of a connection string. It is never an argument of its own, because everybody on the machine can read those.

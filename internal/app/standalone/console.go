@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/console"
+	"github.com/workpulling/workpulling/internal/app/console"
 )
 
 var quotedCommand = regexp.MustCompile("`workpulling [^`]*`")

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/atomicfile"
-	"github.com/workpulling/workpulling/internal/manifest"
 	"github.com/workpulling/workpulling/internal/posix"
 )
 

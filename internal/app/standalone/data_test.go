@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 )
 
 func opens(t *testing.T, dir string) *data {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 )
 
 const testFlow = `apiVersion: workpulling.dev/v1alpha1

@@ -13,7 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/position"
 	"github.com/workpulling/workpulling/internal/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/manifest"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 // Screen shows a run to a person, and to a program if one listens.

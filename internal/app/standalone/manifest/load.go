@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/config/crd"
-	"github.com/workpulling/workpulling/internal/admission"
+	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
 	"github.com/workpulling/workpulling/internal/textenc"
 )
 

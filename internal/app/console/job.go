@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 //go:embed templates

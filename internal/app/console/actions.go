@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/terminal"
+	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
 // maxPayloadBytes is above the limit of any flow, which gives the more helpful refusal.
