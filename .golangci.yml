@@ -106,10 +106,10 @@ linters:
             - pkg: github.com/workpulling/workpulling/runtime/endpoint
               desc: the endpoints are built on this layer
         tracing-sdk:
-          files: ["!$test", "!**/internal/tracing/otlp/**", "!**/internal/tracing/tracingtest/**"]
+          files: ["!$test", "!**/internal/process/otlp/**", "!**/internal/runtime/tracing/tracingtest/**"]
           deny:
             - pkg: go.opentelemetry.io/otel/sdk
-              desc: users of the Go API choose their own SDK; ours is in internal/tracing/otlp
+              desc: users of the Go API choose their own SDK; ours is in internal/process/otlp
         sidecars:
           files: ["**/sidecar/**"]
           deny:
@@ -124,14 +124,14 @@ linters:
           files: ["**/controllers/flow/**"]
           deny:
             - pkg: github.com/workpulling/workpulling/controllers/pool
-              desc: what both controllers need belongs in internal/children
+              desc: what both controllers need belongs in internal/operator/children
         scaler:
           files: ["**/internal/app/scaler/**", "**/cmd/scaler/**"]
           deny:
             - pkg: github.com/workpulling/workpulling/sidecar
               desc: what the scaler shares with the sidecars belongs in internal/
             - pkg: github.com/workpulling/workpulling/controllers
-              desc: what the scaler shares with the operator belongs in internal/autoscale
+              desc: what the scaler shares with the operator belongs in internal/scaling/autoscale
         libraries:
           files: ["**/internal/**", "!**/internal/app/**", "!**/test/**", "!$test"]
           deny:

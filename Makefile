@@ -136,7 +136,7 @@ test-monitoring: ## Provoke the job alerts and run the dashboard's queries with 
 
 # The state machines, their simulator and the manifest reader start no goroutine, and the CLI's tests
 # run other packages' code in child processes.
-RACE_TESTS = $$(go list $(SLOW_TESTS) . ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/(manifest|app/cli)$$')
+RACE_TESTS = $$(go list $(SLOW_TESTS) . ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/app/(standalone/manifest|cli)$$')
 
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (SKIP=regexp of tests; needs a C compiler)
@@ -259,7 +259,7 @@ bench-console: workpulling ## Measure the console's pages over a million jobs, a
 .PHONY: bench-sizing
 bench-sizing: ## Compare wait targets with the best HPA settings in simulation, and draw bin/sizing.svg (ARGS='-jobs /path/to/jobs.csv -seed n')
 	@mkdir -p bin
-	@go test -C internal/sizing -timeout 0 -run '^$$' -bench AgainstHPA -benchtime 1x -plot $(abspath bin/sizing.svg) $(ARGS)
+	@go test -C internal/scaling/sizing -timeout 0 -run '^$$' -bench AgainstHPA -benchtime 1x -plot $(abspath bin/sizing.svg) $(ARGS)
 
 .PHONY: microbench
 microbench: ## Run the benchmarks of single packages

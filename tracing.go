@@ -3,7 +3,7 @@ package workpulling
 import (
 	"errors"
 
-	"github.com/workpulling/workpulling/internal/tracing"
+	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )

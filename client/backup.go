@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/workpulling/workpulling/internal/access"
-	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/producer/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 // Job describes a job without its payload.

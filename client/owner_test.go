@@ -12,7 +12,7 @@ import (
 	"k8s.io/client-go/rest"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 // The end-to-end specs with the label access try the roles against a real API server.

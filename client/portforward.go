@@ -27,7 +27,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

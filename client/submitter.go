@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
 	"github.com/workpulling/workpulling/internal/app/operator"
-	"github.com/workpulling/workpulling/internal/complaints"
+	"github.com/workpulling/workpulling/internal/process/complaints"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/mesh"
+	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/usermetadata"
 )
 
 // annotationNamespace tells the namespace of the flow on an object that has none itself.

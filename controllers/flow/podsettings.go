@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/operator/children"
 )
 
 // builder returns the builder of the flow's producer.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/usermetadata"
 )
 
 // AnnotationVolume, on a flow, remembers the claim and the volume that its jobs are on, as "<claim UID>/<volume name>". Removing it

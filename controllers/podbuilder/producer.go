@@ -11,9 +11,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/mesh"
+	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/internal/operator/usermetadata"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/usermetadata"
 )
 
 // AnnotationTemplateHash, on the StatefulSet, is the hash of the pod template as it was built and applied. It tells drift, which is

@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/mesh"
+	"github.com/workpulling/workpulling/internal/operator/mesh"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

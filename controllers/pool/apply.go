@@ -18,11 +18,11 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/children"
-	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/flowstate"
-	"github.com/workpulling/workpulling/internal/panics"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/podhealth"
+	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/operator/panics"
 )
 
 // young is the age below which a pod that ended makes the next creation back off.

@@ -15,9 +15,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/autoscale"
-	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/podhealth"
+	"github.com/workpulling/workpulling/internal/kube/podhealth"
+	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // Pools that share a flow are peers. Each publishes in its status how many workers it can get, and

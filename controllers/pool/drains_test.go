@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/workercontrol"
+	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

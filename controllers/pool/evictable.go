@@ -10,7 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/operator/panics"
 )
 
 // movableRate is how many idle workers of all pools are marked per second. A large fleet that falls

@@ -16,7 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
 // revisionOf is the ControllerRevision of what pool asks for now, called hash, without its number.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

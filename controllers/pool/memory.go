@@ -6,7 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
 // memory is what this process knows of its pools and no object holds. All of it may be lost: a new leader asks again.

@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // disruptionChanged ignores new nodes: at startup every pool is reconciled anyway.

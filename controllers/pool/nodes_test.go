@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 func (b *workerBuilder) displaced() *workerBuilder { b.w.displaced = true; return b }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
 // Verb is what is done to one worker.

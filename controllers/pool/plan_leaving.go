@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // planLeaving moves on those that were chosen to leave before.

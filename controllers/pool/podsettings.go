@@ -7,7 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/operator/children"
 )
 
 func (r *Reconciler) builder() podbuilder.Builder {

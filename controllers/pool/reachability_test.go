@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/workercontrol"
+	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

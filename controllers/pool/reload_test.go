@@ -12,8 +12,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/workercontrol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

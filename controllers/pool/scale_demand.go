@@ -12,10 +12,10 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
-	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/flowstate"
-	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/sizing"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
 // demandView is how many workers the jobs of a pool with spec.autoscaling need.

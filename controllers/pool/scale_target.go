@@ -14,11 +14,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/flowstate"
-	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/operator/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/sizing"
+	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
 const (

@@ -1,6 +1,6 @@
 package scalemetrics
 
-import "github.com/workpulling/workpulling/internal/autoscale"
+import "github.com/workpulling/workpulling/internal/scaling/autoscale"
 
 // The types that the operator shares with the scaler.
 type (

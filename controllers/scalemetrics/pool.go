@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/autoscale"
-	"github.com/workpulling/workpulling/internal/decoding"
-	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/kube/decoding"
+	"github.com/workpulling/workpulling/internal/operator/panics"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // Snapshot computes all numbers.

@@ -8,8 +8,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/autoscale"
-	"github.com/workpulling/workpulling/internal/decoding"
+	"github.com/workpulling/workpulling/internal/kube/decoding"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // shares divides the demand of each flow among the pools that can take its jobs.

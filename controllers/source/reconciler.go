@@ -26,13 +26,13 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/children"
-	"github.com/workpulling/workpulling/internal/conditions"
-	"github.com/workpulling/workpulling/internal/flowstate"
-	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/metrics"
-	"github.com/workpulling/workpulling/internal/panics"
-	"github.com/workpulling/workpulling/internal/patch"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/internal/operator/panics"
+	"github.com/workpulling/workpulling/internal/operator/patch"
 )
 
 // +kubebuilder:rbac:groups=workpulling.dev,resources=jobsources,verbs=get;list;watch

@@ -10,7 +10,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 func main() {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
 	"github.com/workpulling/workpulling/internal/app/scaler"
-	"github.com/workpulling/workpulling/internal/certs"
-	"github.com/workpulling/workpulling/internal/metrics"
+	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/internal/operator/metrics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/delivery"

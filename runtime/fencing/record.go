@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/workpulling/workpulling/internal/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
 )
 
 // recordFormat is the version of the envelope and of every body. Another one is ignored, which costs no more than a question to the API

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )

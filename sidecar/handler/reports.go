@@ -16,7 +16,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/workpulling/workpulling/internal/drainnotice"
+	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )

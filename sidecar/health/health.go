@@ -6,7 +6,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/process/health"
 )
 
 // Check returns nil when fine, otherwise an error that says what is missing.

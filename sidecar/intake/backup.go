@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/backup"
-	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/process/heap"
 )
 
 // structuredOverhead is what JSON and base64 may add to a payload.

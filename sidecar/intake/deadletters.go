@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/jobs"
-	"github.com/workpulling/workpulling/internal/textenc"
+	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/cloudevents"
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 )
 
 // FuzzBinaryHeaders checks that both encodings of a header value are undone, and that an id never

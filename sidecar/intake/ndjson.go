@@ -7,7 +7,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/workpulling/workpulling/internal/textenc"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // isStream reports whether an NDJSON request is a stream of events rather than one job whose payload

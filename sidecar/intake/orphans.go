@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

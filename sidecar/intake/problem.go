@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/heap"
-	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/process/heap"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"

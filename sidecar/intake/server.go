@@ -11,8 +11,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/complaints"
-	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/process/complaints"
+	"github.com/workpulling/workpulling/internal/process/heap"
 )
 
 // Bounds of one listener.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 

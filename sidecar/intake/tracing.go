@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/tracing"
+	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 

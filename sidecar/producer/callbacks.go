@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/callback"
+	"github.com/workpulling/workpulling/internal/producer/callback"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/process/health"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/workpulling/workpulling/internal/atomicfile"
-	"github.com/workpulling/workpulling/internal/jobs"
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/flowstate"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/position"
+	"github.com/workpulling/workpulling/internal/producer/position"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/queuespec"
+	"github.com/workpulling/workpulling/internal/producer/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 )

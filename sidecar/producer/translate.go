@@ -3,7 +3,7 @@ package producer
 import (
 	"time"
 
-	"github.com/workpulling/workpulling/internal/queuespec"
+	"github.com/workpulling/workpulling/internal/producer/queuespec"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"

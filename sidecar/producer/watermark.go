@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"github.com/workpulling/workpulling/internal/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )

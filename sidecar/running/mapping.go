@@ -7,7 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
 // surface is a file with room that is there already.

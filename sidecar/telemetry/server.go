@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/workpulling/workpulling/internal/servermetrics"
+	"github.com/workpulling/workpulling/internal/process/servermetrics"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

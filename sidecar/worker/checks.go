@@ -3,7 +3,7 @@ package worker
 import (
 	"errors"
 
-	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/process/health"
 )
 
 // checks are the answers to kubelet's probes.

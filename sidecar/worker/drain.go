@@ -1,7 +1,7 @@
 package worker
 
 import (
-	"github.com/workpulling/workpulling/internal/drainnotice"
+	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )

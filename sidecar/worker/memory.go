@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
-	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 	"github.com/workpulling/workpulling/test/bench/internal/report"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )

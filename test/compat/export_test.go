@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/onsi/gomega"
 
-	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/internal/producer/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

@@ -29,10 +29,10 @@ func (r tree) read(t *testing.T, name string) []byte {
 	return data
 }
 
-// isFirstRelease reports whether the tree is that of 6f75045, which has neither exports nor job
+// isFirstRelease reports whether the tree is that of 6f75045, which has no client package, exports or job
 // features.
 func (r tree) isFirstRelease() bool {
-	_, err := os.Stat(r.path("internal/backup"))
+	_, err := os.Stat(r.path("client"))
 	return err != nil
 }
 

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 // The scenarios. Each writes the section of its name.

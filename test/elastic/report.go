@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 // table returns the figures of all systems in Markdown. It fails if a system lost a job.

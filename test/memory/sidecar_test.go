@@ -20,7 +20,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr/funcr"
 
-	"github.com/workpulling/workpulling/internal/heap"
+	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"

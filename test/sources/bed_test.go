@@ -14,7 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling"
 	app "github.com/workpulling/workpulling/internal/app/source"
-	"github.com/workpulling/workpulling/internal/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"

@@ -24,12 +24,12 @@ const root = "../.."
 
 // openings are the files of the code that listen on anything, with what they open.
 var openings = map[string][]listener{
-	"sidecar/producer/run.go":      {producerStreams},
-	"sidecar/intake/server.go":     {producerIntake, intakeSocket},
-	"internal/health/server.go":    {producerHealth, producerMetrics, workerHealth, workerMetrics},
-	"sidecar/socket/listen.go":     {producerSocket, drainSocket, appSocket},
-	"sidecar/worker/run.go":        {workerControl},
-	"internal/flowstats/server.go": {operatorReports},
+	"sidecar/producer/run.go":               {producerStreams},
+	"sidecar/intake/server.go":              {producerIntake, intakeSocket},
+	"internal/process/health/server.go":     {producerHealth, producerMetrics, workerHealth, workerMetrics},
+	"sidecar/socket/listen.go":              {producerSocket, drainSocket, appSocket},
+	"sidecar/worker/run.go":                 {workerControl},
+	"internal/operator/flowstats/server.go": {operatorReports},
 }
 
 // elsewhere are the openings that the table does not try, with the tests that do.
@@ -40,17 +40,17 @@ var elsewhere = map[string]string{
 	"internal/app/standalone/listener.go":           "TestDoor",                             // of the command workpulling, on the loopback alone
 	"internal/app/standalone/ports.go":              "TestPorts",                            // looks whether a port is free
 	"sidecar/handler/reports.go":                    "TestJobURLNeedsItsToken",              // on the pod's loopback, with a token for each delivery
-	"internal/launcher/helperserver.go":             "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
+	"internal/worker/launcher/helperserver.go":      "TestHelperReportsAndKeepsCheckpoints", // inside the pod, with a token for each attempt
 	"internal/app/console/server.go":                "TestRequestsNeedTokenHostAndOrigin",   // on the loopback, with a token for each launch
 	"producer.go":                                   "TestStrangersStayOutside",             // of the library
 }
 
 // routes are the HTTP listeners of each package that has routes.
 var routes = map[string][]listener{
-	"sidecar/intake":         {producerIntake, intakeSocket},
-	"internal/health":        {producerHealth, workerHealth},
-	"internal/servermetrics": {producerMetrics, workerMetrics},
-	"sidecar/drain":          {drainSocket},
+	"sidecar/intake":                 {producerIntake, intakeSocket},
+	"internal/process/health":        {producerHealth, workerHealth},
+	"internal/process/servermetrics": {producerMetrics, workerMetrics},
+	"sidecar/drain":                  {drainSocket},
 }
 
 // source visits every call.
@@ -72,7 +72,7 @@ func nodes(t *testing.T, visit func(file string, node ast.Node)) {
 		}
 		name, _ := filepath.Rel(root, path)
 		switch {
-		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "runtime/transport/transporttest", "sidecar/handler/apptest", "internal/tracing/tracingtest"}, filepath.ToSlash(name)) ||
+		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "runtime/transport/transporttest", "sidecar/handler/apptest", "internal/runtime/tracing/tracingtest"}, filepath.ToSlash(name)) ||
 			strings.HasPrefix(entry.Name(), ".") && name != "." || entry.Name() == "testdata"):
 			return filepath.SkipDir
 		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || strings.HasSuffix(name, ".pb.go"):

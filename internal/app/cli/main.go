@@ -19,7 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/launcher"
+	"github.com/workpulling/workpulling/internal/worker/launcher"
 )
 
 // Main runs the command line in os.Args and exits the process if it fails. version is the release

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/backup"
+	"github.com/workpulling/workpulling/internal/producer/backup"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 

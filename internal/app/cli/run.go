@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
-	"github.com/workpulling/workpulling/internal/tracing/otlp"
+	"github.com/workpulling/workpulling/internal/process/otlp"
 )
 
 const runLong = `Run starts the flows and the worker pools of Kubernetes manifests on this machine: each flow with its queue and intake in this

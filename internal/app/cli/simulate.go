@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/workpulling/workpulling/internal/sizing"
+	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
 func simulateCommand() *cobra.Command {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/encoding/charmap"
 
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
-	"github.com/workpulling/workpulling/internal/sizing"
+	"github.com/workpulling/workpulling/internal/scaling/sizing"
 )
 
 const (

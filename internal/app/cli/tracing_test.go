@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/tracing/tracingtest"
+	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 

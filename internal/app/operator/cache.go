@@ -16,9 +16,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/children"
-	"github.com/workpulling/workpulling/internal/disruption"
-	"github.com/workpulling/workpulling/internal/panics"
+	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
+	"github.com/workpulling/workpulling/internal/operator/panics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
-	"github.com/workpulling/workpulling/internal/certs"
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // Flags are all flags of the operator's command. Parsing them changes the options and the settings of the log; what those hold before is

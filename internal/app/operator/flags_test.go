@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
-	"github.com/workpulling/workpulling/internal/certs"
+	"github.com/workpulling/workpulling/internal/operator/certs"
 )
 
 func TestFlags(t *testing.T) {

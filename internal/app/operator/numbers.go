@@ -14,7 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/scalemetrics"
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // observeNumbers prepares the numbers that autoscalers go by, and learns of everything that may change them.

@@ -33,12 +33,12 @@ import (
 	"github.com/workpulling/workpulling/controllers/source"
 	"github.com/workpulling/workpulling/internal/app/operator/accounts"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
-	"github.com/workpulling/workpulling/internal/certs"
-	"github.com/workpulling/workpulling/internal/children"
-	"github.com/workpulling/workpulling/internal/disruption"
-	"github.com/workpulling/workpulling/internal/flowstats"
-	"github.com/workpulling/workpulling/internal/metrics"
-	"github.com/workpulling/workpulling/internal/workercontrol"
+	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
+	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 )
 
 // The metrics endpoint asks who scrapes it, and whether they may. The rights in the operator's own namespace (the leader's Lease and the

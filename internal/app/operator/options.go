@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
-	"github.com/workpulling/workpulling/internal/certs"
+	"github.com/workpulling/workpulling/internal/operator/certs"
 )
 
 // Options configure an operator.

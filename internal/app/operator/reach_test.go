@@ -28,7 +28,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/certs"
+	"github.com/workpulling/workpulling/internal/operator/certs"
 )
 
 // slowServer is as much of an API server as an operator needs to start. It refuses the next requests like one that is not ready, and some

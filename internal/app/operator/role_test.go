@@ -17,7 +17,7 @@ import (
 
 	"github.com/workpulling/workpulling/controllers/flow"
 	"github.com/workpulling/workpulling/controllers/pool"
-	"github.com/workpulling/workpulling/internal/access"
+	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/test/builders"
 )
 

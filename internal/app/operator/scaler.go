@@ -9,8 +9,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
-	"github.com/workpulling/workpulling/internal/certs"
-	"github.com/workpulling/workpulling/internal/children"
+	"github.com/workpulling/workpulling/internal/operator/certs"
+	"github.com/workpulling/workpulling/internal/operator/children"
 )
 
 // The rights that a scaler needs are no markers, since most installations have none: config/scaler and the chart add them, by the names of

@@ -9,7 +9,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/filters"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
-	"github.com/workpulling/workpulling/internal/complaints"
+	"github.com/workpulling/workpulling/internal/process/complaints"
 )
 
 // scrapers lets callers get metrics who prove to the API server that they may. Its filter logs an error for each token that is none, and anybody

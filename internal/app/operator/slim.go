@@ -3,7 +3,7 @@ package operator
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/workpulling/workpulling/internal/disruption"
+	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
 // slim is the transform of cached pods: it leaves what the reconcilers read. Most of a pod is its containers, of which the operator has no need

@@ -16,7 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
 	"github.com/workpulling/workpulling/internal/app/scaler/externalmetrics"
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // placeEvery is how often it is looked whose the APIService is, placeLimit how long that may take.

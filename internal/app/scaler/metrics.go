@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // RequestMetrics counts the numbers that autoscalers ask for. Its labels name no flow or pool,

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/autoscale"
-	"github.com/workpulling/workpulling/internal/health"
-	"github.com/workpulling/workpulling/internal/servermetrics"
+	"github.com/workpulling/workpulling/internal/process/health"
+	"github.com/workpulling/workpulling/internal/process/servermetrics"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 

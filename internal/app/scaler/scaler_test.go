@@ -22,7 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/workpulling/workpulling/internal/health"
+	"github.com/workpulling/workpulling/internal/process/health"
+	"github.com/workpulling/workpulling/internal/process/servermetrics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/servermetrics"
 	"github.com/workpulling/workpulling/internal/source"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"

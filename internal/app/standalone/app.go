@@ -12,7 +12,7 @@ import (
 
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/proctree"
+	"github.com/workpulling/workpulling/internal/worker/proctree"
 )
 
 // Waits between the end of an app and its next start. They double, with a jitter, and begin anew after an app that ran for steady.

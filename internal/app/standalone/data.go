@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
-	"github.com/workpulling/workpulling/internal/atomicfile"
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
 // data is the directory of a run.

@@ -13,8 +13,8 @@ import (
 
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/internal/posix"
-	"github.com/workpulling/workpulling/internal/proctree"
+	"github.com/workpulling/workpulling/internal/base/posix"
+	"github.com/workpulling/workpulling/internal/worker/proctree"
 )
 
 // Guard is the program that outlives a run by a moment, so that a killed run leaves no app behind.

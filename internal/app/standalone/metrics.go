@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/workpulling/workpulling/internal/process/servermetrics"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/internal/servermetrics"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 )
 

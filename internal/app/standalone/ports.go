@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
 // Ports of apps lie below those that Linux gives to outgoing connections, so that nobody takes one while its app starts again.

@@ -11,7 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
 // makeDir creates a directory and its missing parents, each synced into its own parent.

@@ -6,7 +6,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
 // mappedBytes is the address space that a tree gets at once, or 0 where that is scarce. bbolt

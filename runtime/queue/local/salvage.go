@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/posix"
+	"github.com/workpulling/workpulling/internal/base/posix"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/codec"

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/workpulling/workpulling/internal/pgconfig"
+	"github.com/workpulling/workpulling/internal/base/pgconfig"
 )
 
 // connect makes the pool; it does not wait for a connection.

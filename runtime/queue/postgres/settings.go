@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/workpulling/workpulling/internal/pgconfig"
+	"github.com/workpulling/workpulling/internal/base/pgconfig"
 )
 
 // allowFsyncOff is the connection string's parameter that accepts a server with fsync off, and the

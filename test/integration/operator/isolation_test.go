@@ -23,7 +23,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	workpulling "github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rollout"
-	"github.com/workpulling/workpulling/internal/decoding/decodingtest"
+	"github.com/workpulling/workpulling/internal/kube/decoding/decodingtest"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/seeds"

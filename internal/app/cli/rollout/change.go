@@ -10,7 +10,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/decoding"
+	"github.com/workpulling/workpulling/internal/kube/decoding"
 )
 
 // AnnotationRestartedAt, in a template, is what a restart changes. It is that of kubectl.

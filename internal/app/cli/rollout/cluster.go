@@ -19,7 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
-	"github.com/workpulling/workpulling/internal/decoding"
+	"github.com/workpulling/workpulling/internal/kube/decoding"
 )
 
 // Cluster is one namespace of a cluster. Its client is the dynamic one, because one with types would add those of all of Kubernetes to the

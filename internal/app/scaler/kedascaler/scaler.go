@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/clock"
 
 	pb "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // Register adds the external scaler to a server. Who calls is for the server to decide.

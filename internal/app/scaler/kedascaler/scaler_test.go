@@ -15,7 +15,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	pb "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // Keys of a trigger's metadata.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 )
 
 // raw is a codec that leaves bytes as they are.

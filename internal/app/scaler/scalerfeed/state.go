@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/autoscale"
+	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 

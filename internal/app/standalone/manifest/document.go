@@ -9,7 +9,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	sigsyaml "sigs.k8s.io/yaml"
 
-	"github.com/workpulling/workpulling/internal/textenc"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // document is one YAML or JSON document of a file.

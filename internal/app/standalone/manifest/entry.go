@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/decoding"
+	"github.com/workpulling/workpulling/internal/kube/decoding"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/config/crd"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
-	"github.com/workpulling/workpulling/internal/textenc"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // DefaultNamespace is the namespace of objects that name none.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 const (

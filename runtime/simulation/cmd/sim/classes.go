@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 	"github.com/workpulling/workpulling/runtime/simulation"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 func TestSweepContinuesAfterTheRecordedSeeds(t *testing.T) {

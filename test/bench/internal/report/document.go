@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 	"github.com/workpulling/workpulling/test/bench/internal/breakdown"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )

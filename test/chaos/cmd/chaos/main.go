@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/workpulling/workpulling/internal/docgen"
+	"github.com/workpulling/workpulling/internal/base/docgen"
 	"github.com/workpulling/workpulling/test/chaos"
 )
 

@@ -1,0 +1,184 @@
+package podhealth
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+// Diagnose returns the first problem of a pod that is not ready. A pod that merely starts has none.
+func Diagnose(pod *corev1.Pod) flowstate.Problem {
+	if IsReady(pod) || pod.DeletionTimestamp != nil {
+		return flowstate.Problem{}
+	}
+	for _, c := range pod.Status.Conditions {
+		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse && c.Reason == corev1.PodReasonUnschedulable {
+			return flowstate.New(v1alpha1.ReasonUnschedulable, fmt.Sprintf("pod %s fits on no node: %s", pod.Name, c.Message),
+				"add a node, or lower the pod's requests and constraints")
+		}
+	}
+	for _, status := range statuses(pod) {
+		if problem := diagnoseContainer(pod, status); problem.Found() {
+			return problem
+		}
+	}
+	return flowstate.Problem{}
+}
+
+func diagnoseContainer(pod *corev1.Pod, status corev1.ContainerStatus) flowstate.Problem {
+	waiting := status.State.Waiting
+	if waiting == nil {
+		return flowstate.Problem{}
+	}
+	switch waiting.Reason {
+	case "ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError":
+		return pullFailure(pod, status)
+	case "CreateContainerConfigError", "CreateContainerError", "RunContainerError":
+		return flowstate.New(v1alpha1.ReasonPodConfigInvalid, fmt.Sprintf(
+			"pod %s: container %s cannot be started: %s", pod.Name, status.Name, said(waiting)),
+			"create what the pod template refers to, or correct it")
+	case "CrashLoopBackOff":
+		exit, last := "it ends again and again", status.LastTerminationState.Terminated
+		if last != nil {
+			exit = "it " + describeExit(last)
+		}
+		remedy := exitRemedy(pod, status, last)
+		return flowstate.New(v1alpha1.ReasonPodsFailing, fmt.Sprintf("pod %s: container %s keeps failing: %s", pod.Name, status.Name, exit), remedy)
+	}
+	return flowstate.Problem{}
+}
+
+// NotListening describes an app that runs, but takes no jobs.
+func NotListening(cause string) flowstate.Problem {
+	return flowstate.New(v1alpha1.ReasonHandlerNotListening, cause,
+		"unless it is still loading, make the app serve the handler and pass its probes, or correct spec.handler")
+}
+
+// runsCommand looks at the volumes, because the operator caches pods without their containers.
+func runsCommand(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
+		return strings.HasPrefix(v.Name, runtimeconfig.ReservedPrefix) && v.ConfigMap != nil &&
+			strings.HasSuffix(v.ConfigMap.Name, runtimeconfig.CommandConfigSuffix)
+	})
+}
+
+var (
+	// pullWrapper matches what the kubelet and containerd put before the cause of a failed pull.
+	pullWrapper = regexp.MustCompile(`(Back-off pulling image|failed to pull and unpack image|failed to resolve \w+) "[^"]*": |ErrImagePull: |rpc error: code = \w+ desc = `)
+	longDigest  = regexp.MustCompile(`(sha256:[0-9a-f]{12})[0-9a-f]{52}\b`)
+)
+
+// pullFailure describes a failed pull, with digests cut to 12 digits.
+func pullFailure(pod *corev1.Pod, status corev1.ContainerStatus) flowstate.Problem {
+	remedy := "check the name and the tag, and whether the registry needs a pull secret"
+	var secrets []string
+	for _, secret := range pod.Spec.ImagePullSecrets {
+		secrets = append(secrets, secret.Name)
+	}
+	if len(secrets) > 0 {
+		remedy = fmt.Sprintf("check the image name, and that each pull secret (%s) exists in namespace %s and is valid",
+			strings.Join(secrets, ", "), pod.Namespace)
+	}
+	if status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway {
+		remedy += "; if only the operator's image was copied, set the chart's runtimeImage to that"
+	}
+	cause := fmt.Sprintf("pod %s: image %q of container %s cannot be pulled: %s",
+		pod.Name, status.Image, status.Name, pullWrapper.ReplaceAllString(said(status.State.Waiting), ""))
+	return flowstate.New(v1alpha1.ReasonImagePullFailed, longDigest.ReplaceAllString(cause, "$1..."), remedy)
+}
+
+func said(waiting *corev1.ContainerStateWaiting) string {
+	if waiting.Message != "" {
+		return waiting.Message
+	}
+	return waiting.Reason
+}
+
+// IsReady says whether the pod has the Ready condition.
+func IsReady(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+// IsTerminal says whether no container of the pod will run again.
+func IsTerminal(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
+}
+
+// TerminalCause is why a terminal pod ended, for an Event.
+func TerminalCause(pod *corev1.Pod) string {
+	cause := string(pod.Status.Phase)
+	if pod.Status.Reason != "" {
+		cause = pod.Status.Reason
+	}
+	if pod.Status.Message != "" {
+		cause += ": " + pod.Status.Message
+	}
+	return cause
+}
+
+// RuntimeStarted says whether the runtime's container has ever run in this pod. Where it has not, no job has been there.
+func RuntimeStarted(pod *corev1.Pod) bool {
+	status, found := runtimeStatus(pod)
+	return found && hasRun(status)
+}
+
+func hasRun(status corev1.ContainerStatus) bool {
+	return status.State.Running != nil || status.State.Terminated != nil || status.LastTerminationState.Terminated != nil || status.RestartCount > 0
+}
+
+// MayHoldJobs is RuntimeStarted, but false for a runtime that keeps crashing before the app has
+// ever run. Such a worker cannot answer a drain, and has nothing to finish.
+func MayHoldJobs(pod *corev1.Pod) bool {
+	return RuntimeStarted(pod) && (!RuntimeBlocked(pod) || slices.ContainsFunc(pod.Status.ContainerStatuses, hasRun))
+}
+
+// RuntimeBlocked reports whether the runtime of a pod cannot start or keeps crashing. Such a pod
+// does no work, so replacing it interrupts nothing. A failing app alone does not count.
+func RuntimeBlocked(pod *corev1.Pod) bool {
+	if !Diagnose(pod).Found() {
+		return false
+	}
+	status, _ := runtimeStatus(pod)
+	return !RuntimeStarted(pod) || diagnoseContainer(pod, status).Found()
+}
+
+// AppSilent says since when everything in a worker runs and only the answer of the app is missing. silent is false where it does not.
+func AppSilent(pod *corev1.Pod) (since time.Time, silent bool) {
+	status, found := runtimeStatus(pod)
+	if !found || status.State.Running == nil || status.Ready || status.Started == nil || !*status.Started || len(pod.Status.ContainerStatuses) == 0 {
+		return time.Time{}, false
+	}
+	since = status.State.Running.StartedAt.Time
+	for _, c := range pod.Status.ContainerStatuses {
+		if c.State.Running == nil {
+			return time.Time{}, false
+		}
+		if at := c.State.Running.StartedAt.Time; at.After(since) {
+			since = at
+		}
+	}
+	return since, true
+}
+
+func runtimeStatus(pod *corev1.Pod) (corev1.ContainerStatus, bool) {
+	for _, status := range statuses(pod) {
+		if slices.Contains([]string{runtimeconfig.ContainerSidecar, runtimeconfig.ContainerGateway, runtimeconfig.ContainerSource}, status.Name) {
+			return status, true
+		}
+	}
+	return corev1.ContainerStatus{}, false
+}
+
+func statuses(pod *corev1.Pod) []corev1.ContainerStatus {
+	return append(slices.Clone(pod.Status.InitContainerStatuses), pod.Status.ContainerStatuses...)
+}

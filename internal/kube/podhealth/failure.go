@@ -1,0 +1,127 @@
+package podhealth
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+)
+
+const (
+	oomKilled = "OOMKilled"
+	// StatusLag is how long the kubelet may take to report that a container has ended.
+	StatusLag = time.Minute
+)
+
+// stoppedCodes are the usual exit codes of a container that the kubelet has stopped.
+var stoppedCodes = []int32{0, 137, 143}
+
+// Failure is the unplanned end of a pod or of one of its containers.
+type Failure struct {
+	flowstate.Problem
+	// ExitedAt is when the container ended, by its node's clock. It is zero for a whole pod.
+	ExitedAt time.Time
+}
+
+// LastFailure returns the latest failure that a pod's status shows, even if the pod has recovered.
+func LastFailure(pod *corev1.Pod) (last Failure) {
+	if problem := disruption(pod); problem.Found() {
+		return Failure{Problem: problem}
+	}
+	for i, status := range statuses(pod) {
+		exit := status.State.Terminated
+		if exit == nil || pod.DeletionTimestamp != nil && exit.Reason != oomKilled { // a deletion ends every container
+			exit = status.LastTerminationState.Terminated
+		}
+		if exit == nil || exit.ExitCode == 0 && i < len(pod.Status.InitContainerStatuses) || exit.FinishedAt.Time.Before(last.ExitedAt) {
+			continue
+		}
+		cause := fmt.Sprintf("pod %s: container %s %s", pod.Name, status.Name, describeExit(exit))
+		last = Failure{flowstate.New(v1alpha1.ReasonPodsFailing, cause, exitRemedy(pod, status, exit)), exit.FinishedAt.Time}
+	}
+	return last
+}
+
+// Unrecovered returns the failure since which a pod has not been ready. Unlike Diagnose, it also
+// finds that of a container that has just ended, or that runs again and is still loading.
+func Unrecovered(pod *corev1.Pod) flowstate.Problem {
+	last := LastFailure(pod)
+	readySince := !last.ExitedAt.IsZero() && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.LastTransitionTime.Sub(last.ExitedAt) > StatusLag
+	})
+	if IsReady(pod) || readySince {
+		return flowstate.Problem{}
+	}
+	return last.Problem
+}
+
+func describeExit(exit *corev1.ContainerStateTerminated) string {
+	text := fmt.Sprintf("ended with exit code %d (%s)", exit.ExitCode, exit.Reason)
+	if exit.Reason == oomKilled {
+		return "ran out of memory and " + text
+	}
+	return text
+}
+
+// exitRemedy says what to do about a container that has ended. exit may be nil.
+func exitRemedy(pod *corev1.Pod, status corev1.ContainerStatus, exit *corev1.ContainerStateTerminated) string {
+	previous := " --previous"
+	if status.State.Terminated != nil {
+		previous = "" // the kubelet has removed the run before this one
+	}
+	logs := fmt.Sprintf("see `kubectl logs -n %s %s -c %s%s`", pod.Namespace, pod.Name, status.Name, previous)
+	oom := exit != nil && exit.Reason == oomKilled
+	switch {
+	case oom && (status.Name == runtimeconfig.ContainerSidecar || status.Name == runtimeconfig.ContainerGateway):
+		return runtimeconfig.MemoryRemedy
+	case status.Name == runtimeconfig.ContainerInstall && runsCommand(pod):
+		return fmt.Sprintf("if the runtime image %q predates spec.handler.command, upgrade it to the operator's version; %s", status.Image, logs)
+	case oom:
+		return "raise the container's resources.limits.memory, or " + logs
+	case exit != nil && slices.Contains(stoppedCodes, exit.ExitCode):
+		return logs + ", and the pod's events for an eviction or a failed liveness probe (a slow load needs a startupProbe)"
+	}
+	return logs
+}
+
+// disruption says why Kubernetes ends a whole pod. A plain deletion is no disruption.
+func disruption(pod *corev1.Pod) flowstate.Problem {
+	problem := func(reason, what, why, remedy string) flowstate.Problem {
+		return flowstate.New(reason, fmt.Sprintf("pod %s was %s: %s", pod.Name, what, strings.TrimRight(why, ".: ")), remedy)
+	}
+	kubelet := "the kubelet of node " + pod.Spec.NodeName
+	switch status := pod.Status; {
+	// Each admission check has a reason of its own, and Evicted is one. They share only this prefix.
+	case strings.HasPrefix(status.Message, "Pod was rejected"), strings.HasPrefix(status.Reason, "OutOf"), status.Reason == "UnexpectedAdmissionError":
+		return problem(v1alpha1.ReasonPodRejected, "rejected by "+kubelet, TerminalCause(pod),
+			"repair or cordon the node, check its device plugins, or correct the template's nodeName, constraints and requests")
+	case status.Reason == "Evicted" && strings.Contains(status.Message, "EmptyDir volume"):
+		return problem(v1alpha1.ReasonPodEvicted, "evicted by "+kubelet, status.Message, "raise the volume's sizeLimit, or write less to it")
+	case status.Reason == "Evicted":
+		return problem(v1alpha1.ReasonPodEvicted, "evicted by "+kubelet, status.Message,
+			"raise the template's requests and limits to what a job uses, or free that resource on the node")
+	}
+	for _, c := range pod.Status.Conditions {
+		// The condition is set before the deletion, which may never follow.
+		if c.Type != corev1.DisruptionTarget || c.Status != corev1.ConditionTrue || pod.DeletionTimestamp == nil && !IsTerminal(pod) {
+			continue
+		}
+		if c.Reason == corev1.PodReasonPreemptionByScheduler {
+			return problem(v1alpha1.ReasonPodEvicted, "preempted", c.Message, "give the template a higher priorityClassName, or add nodes")
+		}
+		return problem(v1alpha1.ReasonPodEvicted, "evicted from node "+pod.Spec.NodeName, c.Reason+": "+c.Message,
+			"check the node unless this was planned, and let long jobs save checkpoints")
+	}
+	// Containers always restart, so only the kubelet ends a pod that was not deleted.
+	if IsTerminal(pod) && (pod.Status.Reason != "" || pod.DeletionTimestamp == nil) {
+		return problem(v1alpha1.ReasonPodEvicted, "ended by "+kubelet, TerminalCause(pod),
+			fmt.Sprintf("look for an eviction, such as for a full emptyDir, in `kubectl events -n %s --for pod/%s`", pod.Namespace, pod.Name))
+	}
+	return flowstate.Problem{}
+}

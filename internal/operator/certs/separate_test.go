@@ -1,0 +1,258 @@
+package certs
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	certutil "k8s.io/client-go/util/cert"
+	clocktesting "k8s.io/utils/clock/testing"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/test/seeds"
+)
+
+var separateKey = types.NamespacedName{Namespace: "workpulling-system", Name: "workpulling-scaler-tls"}
+
+const separateHost = "workpulling-scaler.workpulling-system.svc"
+
+func newSeparate(c client.Client, authority *Authority, clock *clocktesting.FakeClock) *Separate {
+	return &Separate{
+		Authority: authority, Keeper: children.Keeper{Client: c, Live: c}, Secret: separateKey, Hosts: []string{separateHost}, Clock: clock,
+		Log: logr.Discard(),
+	}
+}
+
+func ensureSeparate(t *testing.T, s *Separate) (wrote bool) {
+	t.Helper()
+	wrote, err := s.Ensure(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return wrote
+}
+
+func readSeparate(t *testing.T, c client.Client) (data map[string][]byte, leaf *x509.Certificate) {
+	t.Helper()
+	var secret corev1.Secret
+	if err := c.Get(t.Context(), separateKey, &secret); err != nil {
+		t.Fatal(err)
+	}
+	have, err := decode(secret.Data["tls.crt"], secret.Data["tls.key"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return secret.Data, have.cert
+}
+
+func TestASeparateCertificate(t *testing.T) {
+	c, clock := newWorld(t)
+	authority := newAuthority(t, c, clock)
+	s := newSeparate(c, authority, clock)
+	if !ensureSeparate(t, s) {
+		t.Error("it says that it wrote nothing")
+	}
+	first, leaf := readSeparate(t, c)
+	if err := leaf.VerifyHostname(separateHost); err != nil {
+		t.Error(err)
+	}
+	if !bytes.Equal(first["ca.crt"], trustedPEM(t, authority)) {
+		t.Error("ca.crt does not verify the authority's servers")
+	}
+	if ensureSeparate(t, s) {
+		t.Error("it writes what is there")
+	}
+	clock.Step(leafLife/2 + backdate)
+	ensureSeparate(t, s)
+	renewed, _ := readSeparate(t, c)
+	if bytes.Equal(renewed["tls.crt"], first["tls.crt"]) {
+		t.Error("half of the life is over and the certificate was not renewed")
+	}
+	s.Hosts = []string{"another.host"}
+	ensureSeparate(t, s)
+	if _, leaf := readSeparate(t, c); leaf.VerifyHostname("another.host") != nil {
+		t.Error("a certificate for the wrong host was kept")
+	}
+	for name, damage := range map[string]func(map[string][]byte){
+		"key":    func(data map[string][]byte) { data["tls.key"] = []byte("x") },
+		"bundle": func(data map[string][]byte) { delete(data, "ca.crt") },
+	} {
+		var secret corev1.Secret
+		if err := c.Get(t.Context(), separateKey, &secret); err != nil {
+			t.Fatal(err)
+		}
+		damage(secret.Data)
+		if err := c.Update(t.Context(), &secret); err != nil {
+			t.Fatal(err)
+		}
+		ensureSeparate(t, s)
+		if data, _ := readSeparate(t, c); !bytes.Equal(data["ca.crt"], first["ca.crt"]) {
+			t.Errorf("the %s was damaged, and is", name)
+		}
+	}
+}
+
+func TestASecretOfSomebodyElseIsLeftAlone(t *testing.T) {
+	c, clock := newWorld(t)
+	theirs := &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: separateKey.Namespace, Name: separateKey.Name}, Data: map[string][]byte{"password": []byte("x")},
+	}
+	if err := c.Create(t.Context(), theirs); err != nil {
+		t.Fatal(err)
+	}
+	_, err := newSeparate(c, newAuthority(t, c, clock), clock).Ensure(t.Context())
+	if taken := (*children.NameConflictError)(nil); !errors.As(err, &taken) {
+		t.Errorf("error %v", err)
+	}
+	var after corev1.Secret
+	if err := c.Get(t.Context(), separateKey, &after); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(theirs.Data, after.Data); diff != "" {
+		t.Errorf("(-before +after):\n%s", diff)
+	}
+}
+
+// Who verifies the server is told first, and is no reason for the server to have no certificate.
+func TestWhoVerifiesIsToldFirst(t *testing.T) {
+	c, clock := newWorld(t)
+	s := newSeparate(c, newAuthority(t, c, clock), clock)
+	s.Trust = func(ctx context.Context, bundle []byte) (bool, error) {
+		if err := c.Get(ctx, separateKey, &corev1.Secret{}); err == nil {
+			t.Error("the server has a certificate before anybody can verify it")
+		}
+		if !bytes.Equal(bundle, trustedPEM(t, s.Authority)) {
+			t.Error("told of something else than the authority")
+		}
+		return false, errors.New("refused")
+	}
+	if _, err := s.Ensure(t.Context()); err == nil {
+		t.Error("no word of who could not be told")
+	}
+	readSeparate(t, c)
+	s.Trust = func(context.Context, []byte) (bool, error) { return true, nil }
+	if !ensureSeparate(t, s) {
+		t.Error("it says that it wrote nothing")
+	}
+}
+
+// apart is the server of a separate certificate, which kubelet brings it late, and whoever verifies it by what it is told.
+type apart struct {
+	told  []byte
+	leaf  *x509.Certificate
+	roots *x509.CertPool
+	every time.Duration
+	next  time.Time
+}
+
+// At no moment of a rotation is the server refused, or does it refuse the operator; and what it serves with holds up the end.
+func TestRotationOfASeparateCertificate(t *testing.T) {
+	for range 2 {
+		seed := seeds.New(t)
+		f := newFabric(t, seed, 3*time.Minute)
+		a := &apart{every: f.upTo(kubeletLag)}
+		f.separate = func(authority *Authority) *Separate {
+			s := newSeparate(f.c, authority, f.clock)
+			s.Trust = func(_ context.Context, bundle []byte) (bool, error) {
+				wrote := !bytes.Equal(a.told, bundle)
+				a.told = bundle
+				return wrote, nil
+			}
+			return s
+		}
+		f.lead()
+		ensureSeparate(t, f.rotation.Separate)
+		f.also = func() {
+			if f.random.IntN(3) == 0 {
+				ensureSeparate(t, f.rotation.Separate)
+			}
+			f.meetApart(a)
+		}
+		first := f.current()
+		f.ask(f.clock.Now().UTC().Format(time.RFC3339))
+		f.pass(40*time.Minute, true)
+		if len(f.refused) > 0 {
+			t.Errorf("seed %d: refused: %v", seed, f.refused)
+		}
+		if phase := f.rotation.Issuer.Authority.Phase(); phase != PhaseNone || f.current().Equal(first) {
+			t.Errorf("seed %d: phase %s", seed, phase)
+		}
+		if a.leaf.CheckSignatureFrom(f.current()) != nil {
+			t.Errorf("seed %d: it serves with a certificate of the former authority", seed)
+		}
+		if told := rootsIn(a.told); len(told) != 1 || !told[0].Equal(f.current()) {
+			t.Errorf("seed %d: %d authorities are trusted in the end", seed, len(told))
+		}
+	}
+}
+
+// A rotation waits for a certificate that cannot be replaced.
+func TestRotationWaitsForASeparateCertificate(t *testing.T) {
+	f := newFabric(t, 1, 3*time.Minute)
+	f.separate = func(authority *Authority) *Separate { return newSeparate(f.c, authority, f.clock) }
+	f.lead()
+	ensureSeparate(t, f.rotation.Separate)
+	f.ask(f.clock.Now().UTC().Format(time.RFC3339))
+	f.pass(20*time.Minute, false)
+	if phase := f.rotation.Issuer.Authority.Phase(); phase != PhaseNone {
+		t.Fatalf("phase %s", phase)
+	}
+	data, _ := readSeparate(t, f.c)
+	f.ask(f.clock.Now().UTC().Format(time.RFC3339))
+	f.rotation.Separate.Keeper.Client = keeping{f.c}
+	for range 600 {
+		f.clock.Step(syncEvery)
+		_ = f.rotation.Step(t.Context()) // it says that it cannot write
+	}
+	if phase := f.rotation.Issuer.Authority.Phase(); phase == PhaseNone {
+		t.Error("the authority was withdrawn that signed what serves")
+	}
+	if after, _ := readSeparate(t, f.c); !bytes.Equal(data["tls.crt"], after["tls.crt"]) {
+		t.Error("it was written")
+	}
+}
+
+// keeping lets nobody patch the separate Secret.
+type keeping struct{ client.Client }
+
+func (k keeping) Patch(ctx context.Context, obj client.Object, patch client.Patch, options ...client.PatchOption) error {
+	if client.ObjectKeyFromObject(obj) == separateKey {
+		return errors.New("refused")
+	}
+	return k.Client.Patch(ctx, obj, patch, options...)
+}
+
+// meetApart lets kubelet bring the Secret, and server, operator and whoever verifies the server meet.
+func (f *fabric) meetApart(a *apart) {
+	f.t.Helper()
+	now := f.clock.Now()
+	if !now.Before(a.next) {
+		data, leaf := readSeparate(f.t, f.c)
+		roots, err := certutil.NewPoolFromBytes(data["ca.crt"])
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		a.leaf, a.roots, a.next = leaf, roots, now.Add(a.every)
+	}
+	if _, err := a.leaf.Verify(x509.VerifyOptions{DNSName: separateHost, Roots: poolOf(rootsIn(a.told)), CurrentTime: now}); err != nil {
+		f.refused["the separate server"] = true
+	}
+	for _, replica := range []*Authority{f.rotation.Issuer.Authority, f.second} {
+		own, err := replica.Certificate(Leaf{CommonName: "operator", Hosts: []string{"operator"}, Usage: x509.ExtKeyUsageServerAuth})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		if _, err := own.Leaf.Verify(x509.VerifyOptions{DNSName: "operator", Roots: a.roots, CurrentTime: now}); err != nil {
+			f.refused["the operator, by the separate server"] = true
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package callback
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+const (
+	requestTimeout = 10 * time.Second
+	maxRetryAfter  = time.Hour
+	// maxInlineBytes keeps a request below the 100 kB that common frameworks accept by default.
+	maxInlineBytes = 64 << 10
+	// omittedNotInline marks a stored result that is too large for a request.
+	omittedNotInline queue.Omission = "not-inline"
+)
+
+var (
+	errTimeout     = fmt.Errorf("the receiver did not answer within %.0f seconds", requestTimeout.Seconds())
+	errRateLimited = errors.New("the receiver is unavailable: it answered 429")
+)
+
+// outcome is the body of a request.
+type outcome struct {
+	Namespace string    `json:"namespace"`
+	Flow      string    `json:"flow"`
+	ID        string    `json:"id"`
+	Sequence  int64     `json:"sequence"`
+	Key       string    `json:"key,omitempty"`
+	State     string    `json:"state"`
+	Attempts  int       `json:"attempts"`
+	Reason    string    `json:"reason,omitempty"`
+	At        time.Time `json:"at"`
+	Result    *result   `json:"result,omitempty"`
+}
+
+// result has Text or Base64, unless it is empty or Omitted.
+type result struct {
+	ContentType string         `json:"contentType,omitempty"`
+	Size        int64          `json:"size"`
+	Text        string         `json:"text,omitempty"`
+	Base64      []byte         `json:"base64,omitempty"`
+	Omitted     queue.Omission `json:"omitted,omitempty"`
+}
+
+// encode returns the body for an outcome, with the job's result if the flow still has it.
+func encode(ctx context.Context, flow Flow, options Options, c queue.Callback) ([]byte, error) {
+	body := outcome{
+		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key,
+		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(),
+	}
+	if c.Status == queue.StatusConfirmed {
+		switch stored, err := flow.Result(ctx, c.MessageID); {
+		case err == nil && stored.StoreSeq == c.StoreSeq: // otherwise a later job has reused the id
+			body.Result = resultOf(stored.JobResult)
+		case errors.Is(err, endpoint.ErrUnavailable):
+			return nil, queueError(err)
+		}
+	}
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(body)
+	return encoded.Bytes(), err
+}
+
+func queueError(err error) error { return fmt.Errorf("the queue is unavailable: %w", err) }
+
+func resultOf(stored queue.JobResult) *result {
+	r := &result{ContentType: stored.ContentType, Size: stored.Size, Omitted: stored.Omitted}
+	switch {
+	case len(stored.Body) > maxInlineBytes:
+		r.Omitted = omittedNotInline
+	case utf8.Valid(stored.Body):
+		r.Text = string(stored.Body)
+	default:
+		r.Base64 = stored.Body
+	}
+	return r
+}
+
+// post sends one outcome as a CloudEvent in binary mode.
+func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.Callback, body []byte) answer {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
+	if err != nil {
+		return answer{err: errors.New("spec.callback.url is not a valid URL"), outage: true}
+	}
+	header := request.Header
+	header.Set("Content-Type", "application/json")
+	header.Set("User-Agent", "workpulling")
+	header.Set("Ce-Specversion", "1.0")
+	header.Set("Ce-Type", "dev.workpulling.job."+c.Status)
+	header.Set("Ce-Source", "/namespaces/"+s.options.Namespace+"/workpullingflows/"+s.options.Flow)
+	// A recreated or restored queue issues numbers again, but not at the same time.
+	header.Set("Ce-Id", fmt.Sprintf("%d-%d", c.Number, c.At.UnixMicro()))
+	header.Set("Ce-Subject", cloudevents.EncodeAttribute(c.MessageID))
+	header.Set("Ce-Time", c.At.UTC().Format(time.RFC3339Nano))
+	if s.options.Token != "" {
+		header.Set("Authorization", "Bearer "+s.options.Token)
+	}
+	if len(keys) > 0 {
+		// The id must differ between flows and have no full stop, which a queue's id may have.
+		origin := sha256.Sum256([]byte(s.options.Flow + "/" + s.options.QueueID))
+		keys.sign(header, fmt.Sprintf("msg_%x-%s", origin[:8], header.Get("Ce-Id")), s.clock.Now(), body)
+	}
+	response, err := s.client.Do(request)
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		if withURL.Timeout() {
+			return answer{err: errTimeout}
+		}
+		return answer{err: fmt.Errorf("the receiver is unavailable: %w", withURL.Err), outage: true}
+	} else if err != nil {
+		return answer{err: err}
+	}
+	defer response.Body.Close()
+	_, _ = io.CopyN(io.Discard, response.Body, 4<<10) // so that the connection can be reused
+	switch status := response.StatusCode; {
+	case status/100 == 2:
+		return answer{}
+	case status == http.StatusTooManyRequests:
+		return answer{err: errRateLimited, pause: retryAfter(response.Header, s.clock.Now())}
+	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		return answer{err: fmt.Errorf("the receiver is unavailable: it answered %d", status), outage: true}
+	case status/100 == 3:
+		return answer{err: fmt.Errorf("the receiver answered %d, and redirects are not followed", status)}
+	default:
+		err := fmt.Errorf("the receiver answered %d to the outcome of the job with sequence %d", status, c.StoreSeq)
+		return answer{err: err, outage: status/100 == 5}
+	}
+}
+
+// retryAfter returns the pause that a response asks for, or 0.
+func retryAfter(header http.Header, now time.Time) time.Duration {
+	text := header.Get("Retry-After")
+	seconds, _ := strconv.ParseFloat(text, 64) // some rate limiters send fractions
+	if at, err := http.ParseTime(text); err == nil {
+		if sent, err := http.ParseTime(header.Get("Date")); err == nil {
+			now = sent // the receiver's clock may differ from ours
+		}
+		seconds = at.Sub(now).Seconds()
+	}
+	if seconds > 0 {
+		return time.Duration(min(max(seconds, 1), maxRetryAfter.Seconds()) * float64(time.Second))
+	}
+	return 0
+}

@@ -1,0 +1,231 @@
+// Package position remembers how far a flow's queue has come, so that a producer refuses a queue
+// that lost writes, and records the loss when a person accepts it.
+//
+// A position belongs to the spec.recoverNonce under which the queue last had it. A queue that is
+// behind is refused under that nonce, and accepted under any other.
+package position
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/go-logr/logr"
+
+	"github.com/workpulling/workpulling/internal/base/atomicfile"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// FileName is the name of the file that holds a Record.
+const FileName = "position.json"
+
+const (
+	saveInterval = time.Second
+	// noNonce differs from every spec.recoverNonce.
+	noNonce = -1
+)
+
+// Record is what is known of one queue.
+type Record struct {
+	Queue        string         `json:"queue"`
+	RecoverNonce int64          `json:"recoverNonce"`
+	Position     queue.Position `json:"position"`
+	// Used says that the queue has stored jobs, even if Position does not say how many.
+	Used     bool `json:"used,omitempty"`
+	LastLoss Loss `json:"lastLoss,omitzero"`
+	// LostJobs is the sum over all accepted losses.
+	LostJobs int64 `json:"lostJobs,omitempty"`
+}
+
+// Loss is what was missing when a regression was accepted.
+type Loss struct {
+	RecoverNonce int64  `json:"recoverNonce"`
+	Jobs         int64  `json:"jobs"`
+	Message      string `json:"message"`
+}
+
+// Guard implements queue.PositionGuard. The zero value knows nothing and has no file.
+type Guard struct {
+	log  logr.Logger
+	path string
+
+	mu     sync.Mutex
+	nonce  int64 // the flow's current one
+	record Record
+
+	saving     sync.Mutex // taken before mu, and held during I/O
+	saved      Record
+	saveFailed bool
+}
+
+// Open reads the record of the named queue from a file. Call it before any other method.
+func (g *Guard) Open(log logr.Logger, path, name string) {
+	record, err := read(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Error(err, "Cannot read the queue's last position; this start may miss lost writes", "file", path)
+	}
+	if err != nil || record.Queue != name {
+		record = Record{Queue: name}
+	}
+	g.log, g.path, g.record, g.saved = log, path, record, record
+}
+
+// Configure sets the flow's nonce, and adds what the operator knows of the queue, if anything.
+func (g *Guard) Configure(nonce int64, known *runtimeconfig.QueuePosition) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.nonce = nonce
+	if known != nil {
+		g.merge(*known)
+	}
+}
+
+// Expect adds what another source knows of the queue.
+func (g *Guard) Expect(known runtimeconfig.QueuePosition) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.merge(known)
+}
+
+func (g *Guard) merge(known runtimeconfig.QueuePosition) {
+	r := &g.record
+	blank := !r.Used && r.Position == queue.Position{}
+	// If the queue was loaded under the current nonce, another producer has accepted any loss.
+	if known.RecoverNonce != r.RecoverNonce && (blank || known.RecoverNonce == g.nonce) {
+		r.RecoverNonce, r.Position, r.Used = known.RecoverNonce, queue.Position{}, false
+	}
+	if known.RecoverNonce == r.RecoverNonce {
+		r.Position.Cursor = max(r.Position.Cursor, known.LastSequence)
+		r.Used = r.Used || known.Used || known.LastSequence > 0
+	}
+}
+
+// Observe implements queue.PositionGuard.
+func (g *Guard) Observe(p queue.Position) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if p.Behind(g.record.Position) == nil {
+		g.moveTo(p)
+	}
+}
+
+func (g *Guard) moveTo(p queue.Position) {
+	g.record.RecoverNonce, g.record.Position, g.record.Used = g.nonce, p, p.Cursor > 0
+}
+
+// Admit implements queue.PositionGuard. It saves a loss before new jobs can hide it. A higher
+// position is left to Observe, because it may not be replicated until the load has committed.
+func (g *Guard) Admit(p queue.Position) error {
+	lost, accepted := g.compare(p)
+	switch {
+	case lost == nil:
+		return nil
+	case !accepted:
+		return lost
+	}
+	g.log.Error(errors.New(lost.Missing()), "The flow resumes with a queue that has lost writes")
+	g.save()
+	return nil
+}
+
+// compare returns what a queue at p has lost, and records that if the nonce accepts it.
+func (g *Guard) compare(p queue.Position) (lost *queue.RegressedError, accepted bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	lost = p.Behind(g.record.Position)
+	if lost == nil || g.record.RecoverNonce == g.nonce {
+		return lost, false
+	}
+	g.record.LastLoss = Loss{RecoverNonce: g.nonce, Jobs: lost.Lost(), Message: lost.Missing()}
+	g.record.LostJobs += lost.Lost()
+	g.moveTo(p)
+	return lost, true
+}
+
+// AdmitAbsent returns a *queue.RegressedError if a queue that does not exist must not be created.
+// That includes one that was seen without jobs: its new tables would spoil the restore of other flows.
+func (g *Guard) AdmitAbsent() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	existed := g.record.Used || g.record.Position != queue.Position{}
+	if existed && g.record.RecoverNonce == g.nonce {
+		return &queue.RegressedError{SeenCursor: g.record.Position.Cursor, Absent: true}
+	}
+	return nil
+}
+
+// Record returns what is known now.
+func (g *Guard) Record() Record {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.record
+}
+
+// KeepSaved saves the record regularly, and once more when stop is called.
+func (g *Guard) KeepSaved() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(saveInterval):
+				g.save()
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+		g.save()
+	}
+}
+
+// save only logs a failure, because the jobs that would make room on a full disk have to run.
+func (g *Guard) save() {
+	g.saving.Lock()
+	defer g.saving.Unlock()
+	record := g.Record()
+	if g.path == "" || record == g.saved {
+		return
+	}
+	err := write(g.path, record)
+	if err == nil {
+		g.saved = record
+	} else if !g.saveFailed {
+		g.log.Info("Cannot save the queue's position; a restart will use an older one", "cause", err.Error())
+	}
+	g.saveFailed = err != nil
+}
+
+// AcceptNext makes the next Guard of the file accept and record a loss, as a new nonce would.
+func AcceptNext(path string) error {
+	record, err := read(path)
+	if err != nil {
+		return os.RemoveAll(path)
+	}
+	record.RecoverNonce = noNonce
+	return write(path, record)
+}
+
+func read(path string) (record Record, err error) {
+	raw, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(raw, &record)
+	}
+	return record, err
+}
+
+func write(path string, record Record) error {
+	raw, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, append(raw, '\n'), 0o600)
+}
