@@ -229,7 +229,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Programs and tests measure; they decide nothing by the clock.
-      - path: (^|/)(cmd|hack|test|internal/app/cli|examples/sample-app)/|runtime/simulation/cmd/|transporttest/|queuetest/|postgrestest/
+      - path: (^|/)(cmd|hack|test|internal/app/cli|examples/sample-app)/|runtime/simulation/cmd/|internal/testkit/|transporttest/|queuetest/|postgrestest/
         linters: [forbidigo]
         text: time\.(Now|Since|Until)
       - path: _test\.go$

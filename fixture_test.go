@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func waitFor(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	transporttest.Eventually(t, what, condition)
+	testkit.Eventually(t, what, condition)
 }
 
 func stats(t testing.TB, p *workpulling.Producer) workpulling.ProducerStats {
@@ -84,7 +84,7 @@ func store(t testing.TB, to interface {
 	for _, id := range ids {
 		jobs = append(jobs, job(id))
 	}
-	deadline := time.Now().Add(transporttest.Patience)
+	deadline := time.Now().Add(testkit.Timeout)
 	for len(jobs) > 0 {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d jobs could not be stored", len(jobs))

@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // inBubble runs a subtest in virtual time, which rules out sockets.
@@ -103,7 +103,7 @@ func numberedJobs(prefix string, n int) []workpulling.Job {
 
 func awaitConfirmed(t *testing.T, p *workpulling.Producer, receipt workpulling.Receipt) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), transporttest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
 	wantError(t, p.WaitConfirmed(ctx, receipt), nil)
 }

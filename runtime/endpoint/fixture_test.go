@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -28,7 +29,7 @@ const serverName = "flow-producer.test.svc"
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	transporttest.Eventually(t, what, condition)
+	testkit.Eventually(t, what, condition)
 }
 
 // flow is a producer behind real gRPC and TLS, and a proxy that clients dial.
@@ -205,7 +206,7 @@ func submit(t *testing.T, f *flow, from, n int) {
 			job := jobNamed(fmt.Sprintf("job-%05d", i))
 			entries = append(entries, endpoint.Submission{Job: job, Digest: endpoint.Digest(job)})
 		}
-		deadline := time.Now().Add(transporttest.Patience)
+		deadline := time.Now().Add(testkit.Timeout)
 		for len(entries) > 0 {
 			if time.Now().After(deadline) {
 				t.Fatalf("%d jobs could not be stored", len(entries))

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // word is what one waiting caller was told.
@@ -45,7 +45,7 @@ func heard(t *testing.T, words chan word, n int) (all []word) {
 		select {
 		case w := <-words:
 			all = append(all, w)
-		case <-time.After(transporttest.Patience):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("%d of %d callers were answered", len(all), n)
 		}
 	}
@@ -75,7 +75,7 @@ func TestA008_StopAnswersEveryWaitingCaller(t *testing.T) {
 // A stop that gives jobs in flight time to end tells their callers how they ended.
 func TestA008_StopTellsWhatEndedInItsGrace(t *testing.T) {
 	f := newFlow(t, memoryQueue(t))
-	f.options.StopGrace = transporttest.Patience
+	f.options.StopGrace = testkit.Timeout
 	f.start(t)
 	c, begun, release := newCrew(), make(chan struct{}), make(chan struct{})
 	c.join(t, f, "w", func(context.Context, protocol.Delivery) endpoint.Result {

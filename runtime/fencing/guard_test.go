@@ -26,10 +26,10 @@ import (
 	"k8s.io/client-go/rest"
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -310,7 +310,7 @@ func TestReviewsAreRememberedForSecondsAndCoalesced(t *testing.T) {
 			}
 		})
 	}
-	transporttest.Eventually(t, "a review has begun", func() bool { return c.reviews.Load() > 0 })
+	testkit.Eventually(t, "a review has begun", func() bool { return c.reviews.Load() > 0 })
 	close(c.slow)
 	all.Wait()
 	_ = c.worker(t, "worker/worker-uid/app")
@@ -357,7 +357,7 @@ func TestPodsComeAndGo(t *testing.T) {
 	if err := live.Delete(t.Context(), "fresh", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "the deletion is noticed", func() bool { return len(c.gone) > 0 })
+	testkit.Eventually(t, "the deletion is noticed", func() bool { return len(c.gone) > 0 })
 	if uid := <-c.gone; uid != "fresh-uid" {
 		t.Errorf("%s reported gone", uid)
 	}

@@ -13,9 +13,9 @@ import (
 	metadatafake "k8s.io/client-go/metadata/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 var leased = protocol.WorkerIdentity{PodUID: "leased-uid", PodName: "leased", Pool: "pool"}
@@ -29,7 +29,7 @@ func withLeases(t *testing.T) *cluster {
 	if _, err := c.metadata.Resource(pods).Namespace("shop").(metadatafake.MetadataClient).CreateFake(p, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "the pod is seen", func() bool { return c.incarnation(leased, "nobody") == transport.LabelLeaseMissing })
+	testkit.Eventually(t, "the pod is seen", func() bool { return c.incarnation(leased, "nobody") == transport.LabelLeaseMissing })
 	return c
 }
 
@@ -103,9 +103,9 @@ func TestOnlyTheHolderOfTheLeaseMayBind(t *testing.T) {
 func TestTheDeletionOfALeaseEndsItsHolder(t *testing.T) {
 	c := withLeases(t)
 	c.makeLease(t, leaseObject("l", "leased-uid/a", 1))
-	transporttest.Eventually(t, "the holder may bind", func() bool { return c.incarnation(leased, "a") == "" })
+	testkit.Eventually(t, "the holder may bind", func() bool { return c.incarnation(leased, "a") == "" })
 	there := true
-	transporttest.Eventually(t, "the deletion is noticed", func() bool { // the fake drops an event of before the watch
+	testkit.Eventually(t, "the deletion is noticed", func() bool { // the fake drops an event of before the watch
 		if there {
 			_ = c.dynamic.Resource(leases).Namespace("shop").Delete(t.Context(), "workpulling-leased-uid", metav1.DeleteOptions{})
 		} else if len(c.over) == 0 {
@@ -130,7 +130,7 @@ func TestTheDeletionOfALeaseEndsItsHolder(t *testing.T) {
 func TestASilentAPIServerKeepsNoWorkerAway(t *testing.T) {
 	c := withLeases(t)
 	c.makeLease(t, leaseObject("l", "leased-uid/a", 1))
-	transporttest.Eventually(t, "the holder may bind", func() bool { return c.incarnation(leased, "a") == "" })
+	testkit.Eventually(t, "the holder may bind", func() bool { return c.incarnation(leased, "a") == "" })
 	c.writeLease(t, leaseObject("l", "leased-uid/b", 2))
 	if got := c.incarnation(leased, "b"); got != "" {
 		t.Fatal(got)

@@ -18,9 +18,9 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // town is a namespace with pods, and Neighbours that watch it.
@@ -89,7 +89,7 @@ func (w *town) from(address string) string {
 
 func (w *town) until(address, want string) {
 	w.t.Helper()
-	transporttest.Eventually(w.t, address+" is "+want, func() bool { return w.from(address) == want })
+	testkit.Eventually(w.t, address+" is "+want, func() bool { return w.from(address) == want })
 }
 
 func TestNobodyIsANeighbourBeforeTheWatchHasToldOfAll(t *testing.T) {

@@ -27,11 +27,11 @@ import (
 	"k8s.io/client-go/rest"
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/fencing/tokentest"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 const issuer = "https://kubernetes.default.svc"
@@ -351,7 +351,7 @@ func (p *process) pass(d time.Duration) { p.clock.SetTime(p.clock.Now().Add(d)) 
 
 func (p *process) eventually(what string, done func() bool) {
 	p.t.Helper()
-	transporttest.Eventually(p.t, what, done)
+	testkit.Eventually(p.t, what, done)
 }
 
 // Workers are verified without a question for each, however many there are.

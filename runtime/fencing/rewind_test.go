@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // restorable is as much of an API server as an informer of pods sees, with a store that can be put back: as the real one does, it sends a
@@ -60,7 +60,7 @@ func (a *restorable) make(pod string) {
 // restore puts the store back to a version, which ends every watch; there has to be one.
 func (a *restorable) restore(t *testing.T, version int) {
 	t.Helper()
-	transporttest.Eventually(t, "there is a watch", func() bool {
+	testkit.Eventually(t, "there is a watch", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return len(a.watching) > 0
@@ -170,11 +170,11 @@ func TestAPodThatARestoredServerForgotIsGone(t *testing.T) {
 			return ok && found.UID == types.UID("uid of "+pod)
 		}
 	}
-	transporttest.Eventually(t, "the pod of before is known", knows("kept"))
+	testkit.Eventually(t, "the pod of before is known", knows("kept"))
 	for n := range 20 {
 		api.make(fmt.Sprint("later ", n))
 	}
-	transporttest.Eventually(t, "the newest pod is known", knows("later 19"))
+	testkit.Eventually(t, "the newest pod is known", knows("later 19"))
 	began := time.Now()
 	api.restore(t, 1)
 	forgotten := map[string]bool{}
@@ -182,7 +182,7 @@ func TestAPodThatARestoredServerForgotIsGone(t *testing.T) {
 		select {
 		case uid := <-gone:
 			forgotten[uid] = true
-		case <-time.After(transporttest.Patience):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("%d of 20 forgotten pods are gone", len(forgotten))
 		}
 	}
@@ -192,7 +192,7 @@ func TestAPodThatARestoredServerForgotIsGone(t *testing.T) {
 	}
 	// What is made under versions that were given out before is seen.
 	api.make("new")
-	transporttest.Eventually(t, "a pod made after the restoration is known", knows("new"))
+	testkit.Eventually(t, "a pod made after the restoration is known", knows("new"))
 }
 
 // Whose an address is would not be told for hours, until the API server has come to the version of before: a forgotten pod would let the next
@@ -213,11 +213,11 @@ func TestAddressesThatARestoredServerForgotAreNobodys(t *testing.T) {
 	for n := range 20 {
 		api.make(fmt.Sprint("later ", n))
 	}
-	transporttest.Eventually(t, "the newest pod is known", at(21, "later 19"))
+	testkit.Eventually(t, "the newest pod is known", at(21, "later 19"))
 	api.restore(t, 1)
-	transporttest.Eventually(t, "nobody has the address of a forgotten pod", at(21, ""))
+	testkit.Eventually(t, "nobody has the address of a forgotten pod", at(21, ""))
 	api.make("new")
-	transporttest.Eventually(t, "a pod made after the restoration is known", at(2, "new"))
+	testkit.Eventually(t, "a pod made after the restoration is known", at(2, "new"))
 	if !at(1, "kept")() {
 		t.Error("the pod that the server knows is gone, too")
 	}

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/drain"
 )
 
@@ -142,7 +142,7 @@ func TestDrainIsAnsweredAtItsEnd(t *testing.T) {
 			t.Error("answered before the end")
 		}
 	}()
-	transporttest.Eventually(t, "the drain has begun", func() bool { return w.starts() == 1 })
+	testkit.Eventually(t, "the drain has begun", func() bool { return w.starts() == 1 })
 	giveUp()
 	<-gone
 	done := make(chan int, 1)
@@ -150,7 +150,7 @@ func TestDrainIsAnsweredAtItsEnd(t *testing.T) {
 		code, _ := ask(t, client, "POST", "/drain")
 		done <- code
 	}()
-	transporttest.Eventually(t, "it is asked for again", func() bool { return w.starts() == 2 })
+	testkit.Eventually(t, "it is asked for again", func() bool { return w.starts() == 2 })
 	close(w.drained)
 	if code := <-done; code != 200 {
 		t.Errorf("answered %d", code)

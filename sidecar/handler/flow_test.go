@@ -8,12 +8,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	machine "github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // resultLimit is the largest result that a flow keeps.
@@ -36,7 +36,7 @@ func newFlow(t *testing.T, h endpoint.Handler, timeout time.Duration) *flow {
 	config.BackoffInitial, config.MaxResultBytes = time.Millisecond, resultLimit
 	f := &flow{t: t, producer: endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: config, Queue: store, Intake: machine.SetIntake{Open: true, Dispatch: true}, HandOver: true,
-		Results: queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, CreditWait: transporttest.Patience,
+		Results: queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, CreditWait: testkit.Timeout,
 	})}
 	f.worker = endpoint.NewWorker(endpoint.WorkerOptions{
 		Config: machine.ConsumerConfig{HandlerTimeout: timeout}, Incarnation: protocol.Incarnation{PodUID: "w", BootNonce: "b"},
@@ -48,7 +48,7 @@ func newFlow(t *testing.T, h endpoint.Handler, timeout time.Duration) *flow {
 		running.Go(func() { _ = run(t.Context()) })
 	}
 	t.Cleanup(running.Wait)
-	transporttest.Eventually(t, "the worker registers", func() bool { return f.worker.Status().Registered })
+	testkit.Eventually(t, "the worker registers", func() bool { return f.worker.Status().Registered })
 	return f
 }
 
@@ -72,7 +72,7 @@ func (f *flow) cancel(ref queue.JobRef) {
 
 func (f *flow) wait(ref queue.JobRef) endpoint.Settled {
 	f.t.Helper()
-	ctx, stop := context.WithTimeout(f.t.Context(), transporttest.Patience)
+	ctx, stop := context.WithTimeout(f.t.Context(), testkit.Timeout)
 	defer stop()
 	settled, err := f.producer.Wait(ctx, ref)
 	if err != nil {
@@ -101,5 +101,5 @@ func (f *flow) inspect(ref queue.JobRef) endpoint.JobDetails {
 
 func (f *flow) awaitProgress(ref queue.JobRef, want protocol.Progress) {
 	f.t.Helper()
-	transporttest.Eventually(f.t, "the look-up shows the progress", func() bool { return f.inspect(ref).Reported.Progress == want })
+	testkit.Eventually(f.t, "the look-up shows the progress", func() bool { return f.inspect(ref).Reported.Progress == want })
 }

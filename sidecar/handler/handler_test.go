@@ -14,9 +14,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler"
 )
 
@@ -197,7 +197,7 @@ func TestAnotherPortIsNoRestart(t *testing.T) {
 	}
 	defer listener.Close()
 	var where atomic.Pointer[handler.Target]
-	right, wrong := target(t, listener.Addr().String())(), target(t, transporttest.FreeAddress(t))()
+	right, wrong := target(t, listener.Addr().String())(), target(t, testkit.FreeAddress(t))()
 	where.Store(&right)
 	reports := make(chan handler.Sight)
 	ctx, cancel := context.WithCancel(t.Context())

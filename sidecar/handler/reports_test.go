@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler"
 )
 
@@ -198,7 +198,7 @@ func TestHandlerThatIgnoresACancellationFallsUnderTheHangPolicy(t *testing.T) {
 	if got := f.wait(ref); !got.Cancelled {
 		t.Errorf("ended as %+v", got)
 	}
-	transporttest.Eventually(t, "the slot is free", func() bool { return f.worker.Status().Running == 0 })
+	testkit.Eventually(t, "the slot is free", func() bool { return f.worker.Status().Running == 0 })
 	call(t, http.MethodPut, r.url("/checkpoint"), "late", http.StatusGone)
 }
 
@@ -232,7 +232,7 @@ func TestCancelledNodeHandlerKeepsItsSlotUntilItAnswers(t *testing.T) {
 	f.submit("b", nil)
 	lines.Scan()
 	f.cancel(ref)
-	transporttest.Eventually(t, "the worker knows of the cancellation", func() bool {
+	testkit.Eventually(t, "the worker knows of the cancellation", func() bool {
 		return strings.Contains(call(t, http.MethodPost, lines.Text()+"/progress", "", http.StatusOK), "true")
 	})
 	in.Close()

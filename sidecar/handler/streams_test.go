@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler"
 	"github.com/workpulling/workpulling/sidecar/handler/apptest"
 	"github.com/workpulling/workpulling/sidecar/socket"
@@ -78,7 +78,7 @@ func (a *attempt) want(t *testing.T, want endpoint.Result) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("result (-want +got):\n%s", diff)
 		}
-	case <-time.After(transporttest.Patience):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("no result")
 	}
 }
@@ -144,7 +144,7 @@ func TestTheAppSeesTheWholeDelivery(t *testing.T) {
 	}
 	a := begin(streams.For("orders"), delivery())
 	got := app.Next(t)
-	if left := time.Duration(got.GetTimeoutMilliseconds()) * time.Millisecond; left <= time.Hour-transporttest.Patience || left > time.Hour {
+	if left := time.Duration(got.GetTimeoutMilliseconds()) * time.Millisecond; left <= time.Hour-testkit.Timeout || left > time.Hour {
 		t.Errorf("%v are left of an hour", left)
 	}
 	got.TimeoutMilliseconds = 0
@@ -183,7 +183,7 @@ func TestFramesHoldWhatIsReady(t *testing.T) {
 		d.Job.MessageID, d.Job.Payload = fmt.Sprint("job-", i), make([]byte, 4<<10)
 		attempts = append(attempts, begin(streams.For("orders"), d))
 	}
-	transporttest.Eventually(t, "all wait", func() bool { return handler.Load(streams) == jobs })
+	testkit.Eventually(t, "all wait", func() bool { return handler.Load(streams) == jobs })
 	largest, frames := 0, 0
 	var all []*appv1.Delivery
 	for len(all) < jobs {
@@ -235,7 +235,7 @@ func TestAnAbandonedAttemptIsToldAndKeepsItsSlot(t *testing.T) {
 	a := begin(streams.For("orders"), delivery())
 	d := app.Next(t)
 	waiting := begin(streams.For("orders"), delivery())
-	transporttest.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
+	testkit.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
 	a.abandon(endpoint.ErrAbandoned)
 	want := []*appv1.Cancellation{{DeliveryId: d.GetId(), Reason: appv1.CancelReason_CANCEL_REASON_TIMEOUT}}
 	frame := app.Receive(t)
@@ -259,7 +259,7 @@ func TestAnAttemptThatIsAbandonedUnsentIsHandedBack(t *testing.T) {
 	a := begin(streams.For("orders"), delivery())
 	first := app.Next(t)
 	b := begin(streams.For("orders"), delivery())
-	transporttest.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
+	testkit.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
 	b.abandon(endpoint.ErrAbandoned)
 	b.want(t, endpoint.Result{Outcome: protocol.HandedBack, Reason: "its time was over before the app could be given it"})
 	app.Confirm(t, first)
@@ -297,7 +297,7 @@ func TestADeadApp(t *testing.T) {
 	app.Next(t)
 	app.Next(t)
 	waiting := begin(streams.For("orders"), delivery())
-	transporttest.Eventually(t, "the third waits for a slot", func() bool { return handler.Load(streams) == 3 })
+	testkit.Eventually(t, "the third waits for a slot", func() bool { return handler.Load(streams) == 3 })
 	app.Kill()
 	for _, a := range given {
 		a.want(t, endpoint.Result{Outcome: protocol.Nacked, Reason: "the stream to the app broke", Interrupted: true})
@@ -321,14 +321,14 @@ func TestADeadApp(t *testing.T) {
 func TestStreamsShareTheJobs(t *testing.T) {
 	streams, path := serve(t, handler.StreamsOptions{})
 	one, two := apptest.Start(t, path, atMost(3)), apptest.Start(t, path, atMost(1))
-	transporttest.Eventually(t, "both are open", func() bool { return streams.Capacity() == 4 })
+	testkit.Eventually(t, "both are open", func() bool { return streams.Capacity() == 4 })
 	attempts := make([]*attempt, 0, 5)
 	for range 5 {
 		attempts = append(attempts, begin(streams.For("orders"), delivery()))
 	}
 	first := []*appv1.Delivery{one.Next(t), one.Next(t), one.Next(t)}
 	two.Next(t)
-	transporttest.Eventually(t, "one waits", func() bool { return handler.Load(streams) == 5 })
+	testkit.Eventually(t, "one waits", func() bool { return handler.Load(streams) == 5 })
 	two.Kill() // what it had failed, and nobody else gets it
 	var failed int
 	one.Confirm(t, first[0])
@@ -353,7 +353,7 @@ func TestLeaving(t *testing.T) {
 	a := begin(streams.For("orders"), delivery())
 	d := app.Next(t)
 	waiting := begin(streams.For("orders"), delivery())
-	transporttest.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
+	testkit.Eventually(t, "the second waits for a slot", func() bool { return handler.Load(streams) == 2 })
 	app.Send(t, &appv1.AppFrame{Leaving: true})
 	waiting.want(t, endpoint.Result{Outcome: protocol.HandedBack, Reason: "no process of the app has a stream open"})
 	if streams.Ready() {
@@ -374,7 +374,7 @@ func TestAStreamThatIsHungUp(t *testing.T) {
 	if err := idle.End(); !errors.Is(err, io.EOF) {
 		t.Errorf("an idle stream ended with %v", err)
 	}
-	transporttest.Eventually(t, "it is gone", func() bool { return !streams.Ready() })
+	testkit.Eventually(t, "it is gone", func() bool { return !streams.Ready() })
 	busy := apptest.Start(t, path)
 	a := begin(streams.For("orders"), delivery())
 	busy.Next(t)
@@ -445,7 +445,7 @@ func TestStreamsThatAreEnded(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			patience := transporttest.Patience
+			patience := testkit.Timeout
 			if tc.frames == nil {
 				patience = time.Millisecond
 			}
@@ -457,7 +457,7 @@ func TestStreamsThatAreEnded(t *testing.T) {
 			if err := app.End(); status.Code(err) != tc.code || !strings.Contains(err.Error(), tc.text) {
 				t.Errorf("it ended with %v", err)
 			}
-			transporttest.Eventually(t, "nothing is left of it", func() bool { return !streams.Ready() && handler.Visitors(streams) == 0 })
+			testkit.Eventually(t, "nothing is left of it", func() bool { return !streams.Ready() && handler.Visitors(streams) == 0 })
 		})
 	}
 }
@@ -472,7 +472,7 @@ func TestTheNumberOfStreamsIsBounded(t *testing.T) {
 		t.Errorf("one stream more ended with %v", err)
 	}
 	apps[0].Kill()
-	transporttest.Eventually(t, "there is room again", func() bool { return handler.Visitors(streams) < handler.MaxAppStreams })
+	testkit.Eventually(t, "there is room again", func() bool { return handler.Visitors(streams) < handler.MaxAppStreams })
 	apptest.Start(t, path)
 }
 
@@ -503,9 +503,9 @@ func TestTheAppSaysThatEarlierHandlersEnded(t *testing.T) {
 		t.Fatal("told without a word of the app")
 	}
 	app.Send(t, &appv1.AppFrame{EarlierEnded: true})
-	transporttest.Eventually(t, "told by a later frame", func() bool { return told.Load() == 1 })
+	testkit.Eventually(t, "told by a later frame", func() bool { return told.Load() == 1 })
 	apptest.Start(t, path, func(f *appv1.AppFrame) { f.EarlierEnded = true })
-	transporttest.Eventually(t, "told by the first frame", func() bool { return told.Load() == 2 })
+	testkit.Eventually(t, "told by the first frame", func() bool { return told.Load() == 2 })
 }
 
 func TestDisconnectFreesTheSlotOfAHungDelivery(t *testing.T) {

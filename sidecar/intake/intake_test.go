@@ -19,6 +19,7 @@ import (
 	"github.com/go-logr/logr"
 	"go.uber.org/goleak"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -86,7 +87,7 @@ func (w *world) stats() endpoint.ProducerStats {
 
 func (w *world) until(what string, condition func() bool) {
 	w.t.Helper()
-	transporttest.Eventually(w.t, what, condition)
+	testkit.Eventually(w.t, what, condition)
 }
 
 // reply is an answer with its body read.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -222,7 +223,7 @@ func TestNothingIsLostBetweenClientAndApp(t *testing.T) {
 			t.Logf("left: %v\nproducer: %+v, %v\nworker: %+v", left(), stats, err, worker.Status())
 		}
 	}()
-	transporttest.Eventually(t, "every job is confirmed", func() bool { return len(left()) == 0 })
+	testkit.Eventually(t, "every job is confirmed", func() bool { return len(left()) == 0 })
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	repeats := 0

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/process/heap"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // One address has its share of connections and no more; another has its own, and what is closed can be had again.
@@ -64,7 +64,7 @@ func TestOneAddressHasItsShareOfConnections(t *testing.T) {
 		_ = other.Close()
 	}
 	_, _ = first.Close(), first.Close() // the second counts for nothing
-	transporttest.Eventually(t, "there is room again", func() bool {
+	testkit.Eventually(t, "there is room again", func() bool {
 		conn := dial("127.0.0.2")
 		select {
 		case got := <-accepted:

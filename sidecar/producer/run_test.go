@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -71,7 +72,7 @@ func newPodOf(t testing.TB, authority *transporttest.Authority) *pod {
 		TokenFile: transporttest.TokenFile(t, "producer"), APIDir: dir, DataDir: filepath.Join(dir, "data"),
 		IntakeSocket: filepath.Join(dir, "intake.sock"), ProducerSocket: filepath.Join(dir, "producer.sock"), LossFile: filepath.Join(dir, "loss"),
 		HaltFile:      filepath.Join(dir, "failure.json"),
-		HealthAddress: transporttest.FreeAddress(t), MetricsAddress: transporttest.FreeAddress(t), TransportAddress: transporttest.FreeAddress(t), IntakeAddress: transporttest.FreeAddress(t),
+		HealthAddress: testkit.FreeAddress(t), MetricsAddress: testkit.FreeAddress(t), TransportAddress: testkit.FreeAddress(t), IntakeAddress: testkit.FreeAddress(t),
 		ConfigPoll: 10 * time.Millisecond, Authenticator: p.tokens,
 	}
 	p.client = &http.Client{Transport: &http.Transport{
@@ -137,7 +138,7 @@ func (p *pod) run(ctx context.Context) error { return producer.Run(ctx, p.option
 
 func (p *pod) until(what string, condition func() bool) {
 	p.t.Helper()
-	transporttest.Eventually(p.t, what, condition)
+	testkit.Eventually(p.t, what, condition)
 }
 
 func (p *pod) get(url string) (int, string) {

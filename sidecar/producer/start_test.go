@@ -7,12 +7,12 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // The nonce may change after it was looked whether the flow has failed under the old one, and before anybody finds the producer to tell it so.
@@ -39,7 +39,7 @@ func TestTheNonceChangesWhileTheFlowStarts(t *testing.T) {
 	running.Go(func() { _ = m.run(ctx) })
 	defer running.Wait()
 	defer cancel()
-	transporttest.Eventually(t, "the queue is loaded", func() bool {
+	testkit.Eventually(t, "the queue is loaded", func() bool {
 		stats, err := m.stats(t.Context())
 		return err == nil && stats.Epoch == 1
 	})

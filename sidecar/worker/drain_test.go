@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -29,7 +30,7 @@ func TestAnAppsDeathIsFreeOnlyAfterAnAnnouncedDrain(t *testing.T) {
 			r := start(t, func(r *rig, _ *transporttest.Authority) { r.app.hold = make(chan struct{}) })
 			defer close(r.app.hold)
 			r.flow.submit(t, "a")
-			transporttest.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+			testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
 			request := &protocolv1.StartDrainRequest{ExpectedPodUid: podUID, DeadlineMilliseconds: tc.deadline, Terminating: tc.deleted}
 			if _, err := r.control.StartDrain(t.Context(), request); err != nil {
 				t.Fatal(err)
@@ -41,7 +42,7 @@ func TestAnAppsDeathIsFreeOnlyAfterAnAnnouncedDrain(t *testing.T) {
 			}
 			r.flow.ExplainWorkers(delivery.WorkersExplained{})
 			r.server.CloseClientConnections()
-			transporttest.Eventually(t, "the history says "+tc.want.String(), func() bool {
+			testkit.Eventually(t, "the history says "+tc.want.String(), func() bool {
 				job, err := r.flow.Inspect(t.Context(), "a")
 				return err == nil && len(job.History) == 1 && job.History[0].Outcome == tc.want &&
 					len(r.flow.stats(t).UnexplainedWorkers) == 1 // before the record is written
@@ -61,9 +62,9 @@ func TestASupervisedAppIsStoppedWhileItsWorkerStillReports(t *testing.T) {
 	})
 	defer close(r.app.hold)
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+	testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
 	r.stop()
-	transporttest.Eventually(t, "a has used no attempt", func() bool {
+	testkit.Eventually(t, "a has used no attempt", func() bool {
 		job, err := r.flow.Inspect(t.Context(), "a")
 		return err == nil && job.Uncounted == 1 && job.Attempts == 0
 	})

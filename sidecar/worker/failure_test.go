@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // A sidecar that lost a part ends at once, so that kubelet starts it anew: it must not wait for an app that takes its time.
@@ -15,10 +15,10 @@ func TestALostPartEndsTheSidecarWhateverTheAppDoes(t *testing.T) {
 	r.app.hold = make(chan struct{})
 	t.Cleanup(func() { close(r.app.hold) })
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "it runs", func() bool { return r.status(t).GetRunning() == 1 })
+	testkit.Eventually(t, "it runs", func() bool { return r.status(t).GetRunning() == 1 })
 	breakListener(t, r.HealthAddress)
 	var err error
-	transporttest.Eventually(t, "the sidecar ends", func() bool {
+	testkit.Eventually(t, "the sidecar ends", func() bool {
 		select {
 		case err = <-r.ended:
 			return true

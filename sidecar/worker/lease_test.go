@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
@@ -102,11 +103,11 @@ func leased(t *testing.T, l *lease) *rig {
 func TestAWorkerHoldsItsLeaseBeforeItBinds(t *testing.T) {
 	l := &lease{}
 	r := leased(t, l)
-	transporttest.Eventually(t, "the worker is bound", func() bool { return r.status(t).GetRegistered() })
+	testkit.Eventually(t, "the worker is bound", func() bool { return r.status(t).GetRegistered() })
 	if want := fencing.HolderOf(r.Options.Incarnation); l.holder() != want {
 		t.Errorf("%q holds the Lease while the worker is bound, want %q", l.holder(), want)
 	}
-	transporttest.Eventually(t, "the Lease is renewed", func() bool {
+	testkit.Eventually(t, "the Lease is renewed", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.count > 2
@@ -118,19 +119,19 @@ func TestAWorkerWorksWithoutTheAPIServer(t *testing.T) {
 	l := &lease{silent: true}
 	r := leased(t, l)
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "the job is done", func() bool { return r.flow.stats(t).Confirmed == 1 })
+	testkit.Eventually(t, "the job is done", func() bool { return r.flow.stats(t).Confirmed == 1 })
 	l.change(func() { l.silent = false })
-	transporttest.Eventually(t, "the Lease is held once the API server answers", func() bool { return l.holder() != "" })
+	testkit.Eventually(t, "the Lease is held once the API server answers", func() bool { return l.holder() != "" })
 	l.change(func() { l.silent = true })
 	r.flow.submit(t, "b")
-	transporttest.Eventually(t, "another job is done", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "another job is done", func() bool { return r.flow.stats(t).Confirmed == 2 })
 }
 
 // An operator of before says nothing of Leases.
 func TestAWorkerHoldsItsLeaseUnderAnOlderOperator(t *testing.T) {
 	l := &lease{}
 	r := start(t, func(r *rig, _ *transporttest.Authority) { r.Options.Lease = l })
-	transporttest.Eventually(t, "the worker is bound", func() bool { return r.status(t).GetRegistered() })
+	testkit.Eventually(t, "the worker is bound", func() bool { return r.status(t).GetRegistered() })
 	if want := fencing.HolderOf(r.Options.Incarnation); l.holder() != want {
 		t.Errorf("%q holds the Lease, want %q", l.holder(), want)
 	}
@@ -148,7 +149,7 @@ func TestAnIncarnationThatIsOverEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := &lease{}
 			r := leased(t, l)
-			transporttest.Eventually(t, "the Lease is held", func() bool { return l.holder() != "" })
+			testkit.Eventually(t, "the Lease is held", func() bool { return l.holder() != "" })
 			l.change(func() { c.end(l) })
 			select {
 			case err := <-r.ended:
@@ -156,7 +157,7 @@ func TestAnIncarnationThatIsOverEnds(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "incarnation of the worker is over") {
 					t.Errorf("the process ended with %v", err)
 				}
-			case <-time.After(transporttest.Patience):
+			case <-time.After(testkit.Timeout):
 				t.Fatal("the process goes on")
 			}
 		})
@@ -170,13 +171,13 @@ func TestAnIncarnationThatIsOverWaitsForNoSettlement(t *testing.T) {
 		r.Options.Lease = l
 		r.document.LeaseRenewSec = 1
 		r.app.hold = make(chan struct{})
-		r.StopTimeout = 2 * transporttest.Patience
+		r.StopTimeout = 2 * testkit.Timeout
 	})
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "the job runs", func() bool { return r.app.started("a") == 1 })
+	testkit.Eventually(t, "the job runs", func() bool { return r.app.started("a") == 1 })
 	l.change(func() { l.record = fencing.LeaseRecord{} })
 	r.flow.IncarnationOver(podUID, r.Options.Incarnation.BootNonce, "its Lease was deleted")
-	transporttest.Eventually(t, "the process drains", func() bool { return r.status(t).GetDraining() })
+	testkit.Eventually(t, "the process drains", func() bool { return r.status(t).GetDraining() })
 	select {
 	case err := <-r.ended:
 		t.Fatalf("the process ended while the job ran: %v", err)
@@ -189,7 +190,7 @@ func TestAnIncarnationThatIsOverWaitsForNoSettlement(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "deleted") {
 			t.Errorf("the process ended with %v", err)
 		}
-	case <-time.After(transporttest.Patience):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("the process waits for a flow that does not listen")
 	}
 }

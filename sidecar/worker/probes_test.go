@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/internal/worker/appprobe"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler/apptest"
@@ -43,7 +44,7 @@ func checkProbesHoldJobs(t *testing.T, streams, reported bool) {
 		}
 	})
 	until := func(what string, condition func() bool) {
-		transporttest.Eventually(t, what, func() bool {
+		testkit.Eventually(t, what, func() bool {
 			if reported {
 				_ = appprobe.Prober{}.RunAndReport(t.Context(), r.ProbeSocket, `{"container":"app","readiness":`+probe+`}`, nil)
 			}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/worker"
 )
@@ -21,11 +22,11 @@ func startHung(t *testing.T, replacementWait time.Duration) (r *rig, answer func
 	s := r.sidecar.Load()
 	s.KillAppIfHung(func() { t.Error("a healthy app was killed") })
 	r.flow.submit(t, "hung")
-	transporttest.Eventually(t, "a restart is wanted", func() bool { return s.Status().RestartWanted })
+	testkit.Eventually(t, "a restart is wanted", func() bool { return s.Status().RestartWanted })
 	r.flow.submit(t, "next")
 	return r, func() {
 		release()
-		transporttest.Eventually(t, "the slot is free", func() bool { return !s.Status().RestartWanted })
+		testkit.Eventually(t, "the slot is free", func() bool { return !s.Status().RestartWanted })
 	}
 }
 
@@ -45,7 +46,7 @@ func TestNoJobStartsWhileAHungAppIsKilled(t *testing.T) {
 	if !killed {
 		t.Fatal("the app was not killed")
 	}
-	transporttest.Eventually(t, "jobs start again", func() bool { return r.app.started("next") > 0 })
+	testkit.Eventually(t, "jobs start again", func() bool { return r.app.started("next") > 0 })
 }
 
 func TestNoJobStartsWhileTheOperatorMayReplaceAHungWorker(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -65,7 +66,7 @@ func startFlow(t *testing.T, authority *transporttest.Authority) *flow {
 		Log:           testr.New(t),
 		Intake:        delivery.SetIntake{Open: true, Dispatch: true},
 		Authenticator: everyone{},
-		CreditWait:    transporttest.Patience,
+		CreditWait:    testkit.Timeout,
 	})
 	certificate, err := transport.NewCertificate(authority.Issue(t, "flow.example"))
 	if err != nil {
@@ -186,11 +187,11 @@ func start(t *testing.T, edit ...func(*rig, *transporttest.Authority)) *rig {
 		DrainSocket:    filepath.Join(dir, "drain.sock"),
 		AppSocket:      filepath.Join(dir, "app.sock"),
 		RunningFile:    filepath.Join(dir, "state", "running"),
-		HealthAddress:  transporttest.FreeAddress(t),
-		MetricsAddress: transporttest.FreeAddress(t),
-		ControlAddress: transporttest.FreeAddress(t),
+		HealthAddress:  testkit.FreeAddress(t),
+		MetricsAddress: testkit.FreeAddress(t),
+		ControlAddress: testkit.FreeAddress(t),
 		ConfigPoll:     10 * time.Millisecond,
-		StopTimeout:    transporttest.Patience,
+		StopTimeout:    testkit.Timeout,
 	}
 	write(t, r.TokenFile, "a-token")
 	r.document = runtimeconfig.Worker{
@@ -217,10 +218,10 @@ func start(t *testing.T, edit ...func(*rig, *transporttest.Authority)) *rig {
 	r.run()
 	t.Cleanup(func() { r.end(t) })
 	if r.unready {
-		transporttest.Eventually(t, "the sidecar is there", func() bool { return r.probe("/startupz") == http.StatusOK })
+		testkit.Eventually(t, "the sidecar is there", func() bool { return r.probe("/startupz") == http.StatusOK })
 		return r
 	}
-	transporttest.Eventually(t, "the sidecar is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
+	testkit.Eventually(t, "the sidecar is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 	return r
 }
 
@@ -254,7 +255,7 @@ func (r *rig) restartApp(t *testing.T) {
 	r.app.mu.Lock()
 	r.app.hold = nil
 	r.app.mu.Unlock()
-	transporttest.Eventually(t, "the sidecar sees that nobody listens", func() bool { return r.probe("/readyz") == http.StatusServiceUnavailable })
+	testkit.Eventually(t, "the sidecar sees that nobody listens", func() bool { return r.probe("/readyz") == http.StatusServiceUnavailable })
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
@@ -307,7 +308,7 @@ func TestJobsOfTwoFlowsReachTheApp(t *testing.T) {
 	})
 	r.flow.submit(t, "a", "b")
 	returns.submit(t, "c", "d")
-	transporttest.Eventually(t, "everything is confirmed", func() bool {
+	testkit.Eventually(t, "everything is confirmed", func() bool {
 		return r.flow.stats(t).Confirmed == 2 && returns.stats(t).Confirmed == 2
 	})
 	r.app.mu.Lock()
@@ -327,7 +328,7 @@ func TestAnOlderOperatorsDocument(t *testing.T) {
 	if len(r.document.Flows) != 0 {
 		t.Fatal("the rig writes the newer form")
 	}
-	transporttest.Eventually(t, "registered", func() bool { return r.status(t).GetRegistered() })
+	testkit.Eventually(t, "registered", func() bool { return r.status(t).GetRegistered() })
 }
 
 // metrics is what the sidecar shows to Prometheus.
@@ -352,7 +353,7 @@ func TestJobsReachTheAppAndAreConfirmed(t *testing.T) {
 		ids[i] = fmt.Sprintf("job-%03d", i)
 	}
 	r.flow.submit(t, ids...)
-	transporttest.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
+	testkit.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
 	for id, runs := range r.app.runs {
 		if runs != 1 {
 			t.Errorf("%s ran %d times", id, runs)
@@ -361,7 +362,7 @@ func TestJobsReachTheAppAndAreConfirmed(t *testing.T) {
 	if text := r.metrics(t); !strings.Contains(text, `workpulling_worker_settled_jobs_total{flow="orders",outcome="confirmed"} 200`) {
 		t.Errorf("metrics:\n%s", text)
 	}
-	transporttest.Eventually(t, "the worker is idle", func() bool { return r.status(t).GetUnsettled() == 0 })
+	testkit.Eventually(t, "the worker is idle", func() bool { return r.status(t).GetUnsettled() == 0 })
 }
 
 // B-172: prestop stops demand, the running jobs finish and are confirmed, the unstarted ones stay with the flow untouched; and
@@ -370,14 +371,14 @@ func TestDrainThroughPrestop(t *testing.T) {
 	r := start(t)
 	r.app.hold = make(chan struct{})
 	r.flow.submit(t, "a", "b", "c", "d", "e")
-	transporttest.Eventually(t, "two run", func() bool { return r.status(t).GetRunning() == 2 })
+	testkit.Eventually(t, "two run", func() bool { return r.status(t).GetRunning() == 2 })
 
 	first := make(chan error, 1)
 	go func() {
-		_, err := prestop.Wait(context.Background(), r.DrainSocket, transporttest.Patience)
+		_, err := prestop.Wait(context.Background(), r.DrainSocket, testkit.Timeout)
 		first <- err
 	}()
-	transporttest.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 3 })
+	testkit.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 3 })
 	if code := r.probe("/readyz"); code != http.StatusServiceUnavailable {
 		t.Errorf("readyz while draining = %d", code)
 	}
@@ -393,7 +394,7 @@ func TestDrainThroughPrestop(t *testing.T) {
 	if got := r.flow.stats(t).Confirmed; got != 2 {
 		t.Errorf("%d confirmed at the end of the drain, want 2", got)
 	}
-	if report, err := prestop.Wait(t.Context(), r.DrainSocket, transporttest.Patience); err != nil || !report.Drained {
+	if report, err := prestop.Wait(t.Context(), r.DrainSocket, testkit.Timeout); err != nil || !report.Drained {
 		t.Errorf("a second prestop: %+v, %v", report, err)
 	}
 	if r.app.seen() != 2 {
@@ -403,28 +404,28 @@ func TestDrainThroughPrestop(t *testing.T) {
 
 func TestTheOperatorCordonsOnlyTheIdle(t *testing.T) {
 	r := start(t)
-	transporttest.Eventually(t, "registered", func() bool { return r.status(t).GetRegistered() })
+	testkit.Eventually(t, "registered", func() bool { return r.status(t).GetRegistered() })
 	if _, err := r.control.CordonIfIdle(t.Context(), &protocolv1.CordonIfIdleRequest{ExpectedPodUid: "another"}); err == nil {
 		t.Error("a call for another pod was answered")
 	}
 	r.app.hold = make(chan struct{})
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "one runs", func() bool { return r.status(t).GetRunning() == 1 })
+	testkit.Eventually(t, "one runs", func() bool { return r.status(t).GetRunning() == 1 })
 	request := &protocolv1.CordonIfIdleRequest{ExpectedPodUid: podUID}
 	if reply, err := r.control.CordonIfIdle(t.Context(), request); err != nil || reply.GetCordoned() {
 		t.Errorf("a busy worker: %v, %v", reply, err)
 	}
 	close(r.app.hold)
-	transporttest.Eventually(t, "idle and cordoned", func() bool {
+	testkit.Eventually(t, "idle and cordoned", func() bool {
 		reply, err := r.control.CordonIfIdle(t.Context(), request)
 		return err == nil && reply.GetCordoned()
 	})
 	r.flow.submit(t, "b")
-	transporttest.Eventually(t, "b waits in the backlog", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
+	testkit.Eventually(t, "b waits in the backlog", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
 	if _, err := r.control.Uncordon(t.Context(), &protocolv1.UncordonRequest{ExpectedPodUid: podUID}); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "b ran", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "b ran", func() bool { return r.flow.stats(t).Confirmed == 2 })
 }
 
 func TestAnEditArrivesWithoutARestart(t *testing.T) {
@@ -432,14 +433,14 @@ func TestAnEditArrivesWithoutARestart(t *testing.T) {
 	r.app.hold = make(chan struct{})
 	r.document.Concurrency = 4
 	hash := r.configure(t)
-	transporttest.Eventually(t, "the new configuration is in force", func() bool { return r.status(t).GetConfigHash() == hash })
+	testkit.Eventually(t, "the new configuration is in force", func() bool { return r.status(t).GetConfigHash() == hash })
 	r.flow.submit(t, "a", "b", "c", "d", "e")
-	transporttest.Eventually(t, "four run at a time", func() bool { return r.status(t).GetRunning() == 4 })
+	testkit.Eventually(t, "four run at a time", func() bool { return r.status(t).GetRunning() == 4 })
 
 	write(t, r.ConfigFile, "{not json")
 	r.flow.submit(t, "f")
 	close(r.app.hold)
-	transporttest.Eventually(t, "a broken edit changes nothing", func() bool { return r.flow.stats(t).Confirmed == 6 })
+	testkit.Eventually(t, "a broken edit changes nothing", func() bool { return r.flow.stats(t).Confirmed == 6 })
 	if got := r.status(t).GetConfigHash(); got != hash {
 		t.Errorf("config hash = %s after a broken edit, want %s", got, hash)
 	}
@@ -450,11 +451,11 @@ func TestStopDrains(t *testing.T) {
 	r := start(t)
 	r.app.hold = make(chan struct{})
 	r.flow.submit(t, "a", "b", "c")
-	transporttest.Eventually(t, "two run", func() bool { return r.status(t).GetRunning() == 2 })
+	testkit.Eventually(t, "two run", func() bool { return r.status(t).GetRunning() == 2 })
 	r.stop()
-	transporttest.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
+	testkit.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
 	close(r.app.hold)
-	transporttest.Eventually(t, "the running were confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "the running were confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
 }
 
 // B-087: a sidecar that starts anew under a living app does not invoke the app a second time for what it still runs, although the flow
@@ -463,24 +464,24 @@ func TestASidecarRestartUnderALivingApp(t *testing.T) {
 	r := start(t, func(r *rig, _ *transporttest.Authority) { r.StopTimeout = time.Millisecond })
 	r.app.hold = make(chan struct{})
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+	testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
 
 	r.end(t)
 	r.Incarnation.BootNonce = "boot-2"
 	r.run()
-	transporttest.Eventually(t, "registered anew", func() bool {
+	testkit.Eventually(t, "registered anew", func() bool {
 		status, err := r.control.GetStatus(t.Context(), &protocolv1.GetStatusRequest{})
 		return err == nil && status.GetBootNonce() == "boot-2" && status.GetRegistered()
 	})
 	r.flow.submit(t, "b")
-	transporttest.Eventually(t, "b runs in the free slot", func() bool { return r.app.started("b") == 1 })
-	transporttest.Eventually(t, "a waits elsewhere", func() bool { s := r.flow.stats(t); return s.DelayedJobs == 1 && s.InFlight == 1 })
+	testkit.Eventually(t, "b runs in the free slot", func() bool { return r.app.started("b") == 1 })
+	testkit.Eventually(t, "a waits elsewhere", func() bool { s := r.flow.stats(t); return s.DelayedJobs == 1 && s.InFlight == 1 })
 	if n := r.app.started("a"); n != 1 {
 		t.Fatalf("the app was given a %d times while it runs it", n)
 	}
 
 	r.restartApp(t)
-	transporttest.Eventually(t, "both are confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "both are confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
 	if n := r.app.started("a"); n != 2 {
 		t.Errorf("the app was given a %d times, want once in each of its lives", n)
 	}
@@ -495,7 +496,7 @@ func TestASecondSidecarTakesNothingFromTheFirst(t *testing.T) {
 	}
 	r.app.hold = make(chan struct{})
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+	testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
 	raw, err := os.ReadFile(r.RunningFile)
 	if err != nil {
 		t.Fatal(err)
@@ -511,7 +512,7 @@ func TestASecondSidecarTakesNothingFromTheFirst(t *testing.T) {
 		t.Errorf("the next process would find %v", left)
 	}
 	close(r.app.hold)
-	if _, err := prestop.Wait(t.Context(), r.DrainSocket, transporttest.Patience); err != nil {
+	if _, err := prestop.Wait(t.Context(), r.DrainSocket, testkit.Timeout); err != nil {
 		t.Error(err)
 	}
 }

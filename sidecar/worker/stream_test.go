@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
@@ -74,10 +75,10 @@ func TestJobsReachTheAppOverStreams(t *testing.T) {
 	var l ledger
 	work(t, apptest.Start(t, r.AppSocket), &l)
 	work(t, apptest.Start(t, r.AppSocket), &l)
-	transporttest.Eventually(t, "the sidecar is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
+	testkit.Eventually(t, "the sidecar is ready", func() bool { return r.probe("/readyz") == http.StatusOK })
 	ids := names(200)
 	r.flow.submit(t, ids...)
-	transporttest.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
+	testkit.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
 	for _, id := range ids {
 		if n := l.runs[id]; n != 1 {
 			t.Errorf("%s ran %d times", id, n)
@@ -98,7 +99,7 @@ func TestAnAppThatDiesInTheMiddle(t *testing.T) {
 	r.flow.submit(t, "a", "b", "c")
 	given := []*appv1.Delivery{app.Next(t), app.Next(t)}
 	app.Kill()
-	transporttest.Eventually(t, "nothing runs, and nothing is taken", func() bool {
+	testkit.Eventually(t, "nothing runs, and nothing is taken", func() bool {
 		s := r.status(t)
 		return s.GetRunning() == 0 && !s.GetAppReady() && r.probe("/readyz") == http.StatusServiceUnavailable
 	})
@@ -109,7 +110,7 @@ func TestAnAppThatDiesInTheMiddle(t *testing.T) {
 		again[d.GetMessageId()] = d
 		next.Confirm(t, d)
 	}
-	transporttest.Eventually(t, "all are confirmed", func() bool { return r.flow.stats(t).Confirmed == 3 })
+	testkit.Eventually(t, "all are confirmed", func() bool { return r.flow.stats(t).Confirmed == 3 })
 	for _, d := range given {
 		if d := again[d.GetMessageId()]; d.GetAttempt() != 2 || !d.GetRedelivered() {
 			t.Errorf("%s came again as attempt %d", d.GetMessageId(), d.GetAttempt())
@@ -137,7 +138,7 @@ func TestTheWorkerTakesAsManyAsTheAppWants(t *testing.T) {
 	var l ledger
 	work(t, one, &l)
 	work(t, two, &l)
-	transporttest.Eventually(t, "all are confirmed", func() bool { return r.flow.stats(t).Confirmed == 8 })
+	testkit.Eventually(t, "all are confirmed", func() bool { return r.flow.stats(t).Confirmed == 8 })
 }
 
 // An attempt past its timeout is told to the app and goes elsewhere; its slot stays taken until the app answers, and its late answer
@@ -153,7 +154,7 @@ func TestATimeoutIsToldToTheApp(t *testing.T) {
 	if c := app.Receive(t).GetCancellations(); len(c) != 1 || c[0].GetDeliveryId() != d.GetId() || c[0].GetReason() != appv1.CancelReason_CANCEL_REASON_TIMEOUT {
 		t.Fatalf("cancellations %v", c)
 	}
-	transporttest.Eventually(t, "the flow knows", func() bool { return r.flow.stats(t).InFlight == 0 })
+	testkit.Eventually(t, "the flow knows", func() bool { return r.flow.stats(t).InFlight == 0 })
 	if got := r.status(t).GetRunning(); got != 1 {
 		t.Errorf("%d slots are taken, want the one of the abandoned attempt", got)
 	}
@@ -163,7 +164,7 @@ func TestATimeoutIsToldToTheApp(t *testing.T) {
 		t.Errorf("then came %s, attempt %d", again.GetMessageId(), again.GetAttempt())
 	}
 	app.Confirm(t, again)
-	transporttest.Eventually(t, "it is confirmed once", func() bool { return r.flow.stats(t).Confirmed == 1 })
+	testkit.Eventually(t, "it is confirmed once", func() bool { return r.flow.stats(t).Confirmed == 1 })
 }
 
 // B-087, B-088: a sidecar that starts anew does not hand out what an app may still be at, and takes the app's word for its end.
@@ -180,7 +181,7 @@ func TestASidecarRestartUnderAStreamingApp(t *testing.T) {
 	}
 	r.Incarnation.BootNonce = "boot-2"
 	r.run()
-	transporttest.Eventually(t, "the next sidecar is there", func() bool {
+	testkit.Eventually(t, "the next sidecar is there", func() bool {
 		status, err := r.control.GetStatus(t.Context(), &protocolv1.GetStatusRequest{})
 		return err == nil && status.GetBootNonce() == "boot-2"
 	})
@@ -191,14 +192,14 @@ func TestASidecarRestartUnderAStreamingApp(t *testing.T) {
 	} else {
 		again.Confirm(t, d)
 	}
-	transporttest.Eventually(t, "a waits elsewhere", func() bool { s := r.flow.stats(t); return s.Confirmed == 1 && s.DelayedJobs == 1 })
+	testkit.Eventually(t, "a waits elsewhere", func() bool { s := r.flow.stats(t); return s.Confirmed == 1 && s.DelayedJobs == 1 })
 	again.Send(t, &appv1.AppFrame{EarlierEnded: true})
 	d := again.Next(t)
 	if d.GetMessageId() != "a" {
 		t.Errorf("then came %s", d.GetMessageId())
 	}
 	again.Confirm(t, d)
-	transporttest.Eventually(t, "both are confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "both are confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
 }
 
 // An app that does not read holds its slots, and the rest stays with the flow: the sidecar keeps nothing for it.
@@ -207,14 +208,14 @@ func TestAnAppThatDoesNotRead(t *testing.T) {
 	app := apptest.Start(t, r.AppSocket)
 	ids := names(100)
 	r.flow.submit(t, ids...)
-	transporttest.Eventually(t, "the slots are taken", func() bool { return r.status(t).GetRunning() == 4 })
-	transporttest.Eventually(t, "the rest is in the backlog", func() bool { return r.flow.stats(t).BacklogJobs == len(ids)-8 })
+	testkit.Eventually(t, "the slots are taken", func() bool { return r.status(t).GetRunning() == 4 })
+	testkit.Eventually(t, "the rest is in the backlog", func() bool { return r.flow.stats(t).BacklogJobs == len(ids)-8 })
 	if s := r.status(t); s.GetUnsettled() != 8 {
 		t.Errorf("the worker holds %d, its window is 8", s.GetUnsettled())
 	}
 	var l ledger
 	work(t, app, &l)
-	transporttest.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
+	testkit.Eventually(t, "everything is confirmed", func() bool { return r.flow.stats(t).Confirmed == uint64(len(ids)) })
 }
 
 // A drain lets the app finish what it has, over streams as over HTTP.
@@ -224,9 +225,9 @@ func TestADrainLetsTheStreamsFinish(t *testing.T) {
 	r.flow.submit(t, "a", "b", "c")
 	given := []*appv1.Delivery{app.Next(t), app.Next(t)}
 	r.stop()
-	transporttest.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
+	testkit.Eventually(t, "the unstarted went back", func() bool { return r.flow.stats(t).BacklogJobs == 1 })
 	app.Confirm(t, given...)
-	transporttest.Eventually(t, "the running were confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "the running were confirmed", func() bool { return r.flow.stats(t).Confirmed == 2 })
 	if err := app.End(); status.Code(err) != codes.Unavailable {
 		t.Errorf("the stream ended with %v", err)
 	}
@@ -239,18 +240,18 @@ func TestAnEditMovesTheJobsToStreamsAndBack(t *testing.T) {
 		t.Errorf("a stream that nobody wants ended with %v", err)
 	}
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "a was posted", func() bool { return r.flow.stats(t).Confirmed == 1 })
+	testkit.Eventually(t, "a was posted", func() bool { return r.flow.stats(t).Confirmed == 1 })
 
 	posted := r.document
 	streaming(r, nil)
 	hash := r.configure(t)
-	transporttest.Eventually(t, "the edit arrived", func() bool { return r.status(t).GetConfigHash() == hash })
-	transporttest.Eventually(t, "no stream, not ready", func() bool { return r.probe("/readyz") == http.StatusServiceUnavailable })
+	testkit.Eventually(t, "the edit arrived", func() bool { return r.status(t).GetConfigHash() == hash })
+	testkit.Eventually(t, "no stream, not ready", func() bool { return r.probe("/readyz") == http.StatusServiceUnavailable })
 	app := apptest.Start(t, r.AppSocket)
 	r.flow.submit(t, "b")
 	d := app.Next(t)
 	app.Confirm(t, d)
-	transporttest.Eventually(t, "b came over the stream", func() bool { return r.flow.stats(t).Confirmed == 2 })
+	testkit.Eventually(t, "b came over the stream", func() bool { return r.flow.stats(t).Confirmed == 2 })
 
 	r.document = posted
 	r.configure(t)
@@ -258,7 +259,7 @@ func TestAnEditMovesTheJobsToStreamsAndBack(t *testing.T) {
 		t.Errorf("the stream ended with %v", err)
 	}
 	r.flow.submit(t, "c")
-	transporttest.Eventually(t, "c was posted", func() bool { return r.flow.stats(t).Confirmed == 3 && r.app.started("c") == 1 })
+	testkit.Eventually(t, "c was posted", func() bool { return r.flow.stats(t).Confirmed == 3 && r.app.started("c") == 1 })
 }
 
 func TestEventWithoutDataHasAnEmptyPayloadOnAStream(t *testing.T) {

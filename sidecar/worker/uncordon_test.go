@@ -7,6 +7,7 @@ import (
 
 	"github.com/go-logr/logr/funcr"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -23,13 +24,13 @@ func (r *rig) uncordon(t *testing.T) {
 func TestTheDrainOfAHookIsLiftedOnlyAfterIt(t *testing.T) {
 	r := start(t, func(r *rig, _ *transporttest.Authority) { r.app.hold = make(chan struct{}) })
 	r.flow.submit(t, "a")
-	transporttest.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+	testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
 	hook := make(chan error, 1)
 	go func() {
-		_, err := prestop.Wait(t.Context(), r.DrainSocket, transporttest.Patience)
+		_, err := prestop.Wait(t.Context(), r.DrainSocket, testkit.Timeout)
 		hook <- err
 	}()
-	transporttest.Eventually(t, "it drains", func() bool { return r.status(t).GetDraining() })
+	testkit.Eventually(t, "it drains", func() bool { return r.status(t).GetDraining() })
 	r.uncordon(t)
 	close(r.app.hold)
 	r.flow.submit(t, "b")
@@ -37,7 +38,7 @@ func TestTheDrainOfAHookIsLiftedOnlyAfterIt(t *testing.T) {
 		t.Fatalf("the hook: %v; jobs started beside it: %d", err, r.app.started("b"))
 	}
 	r.uncordon(t)
-	transporttest.Eventually(t, "b runs", func() bool { return r.app.started("b") == 1 })
+	testkit.Eventually(t, "b runs", func() bool { return r.app.started("b") == 1 })
 }
 
 func TestAWorkerThatIsTakenBackWithoutItsLeaseEnds(t *testing.T) {
@@ -47,15 +48,15 @@ func TestAWorkerThatIsTakenBackWithoutItsLeaseEnds(t *testing.T) {
 		r.Options.Lease, r.document.LeaseRenewSec = l, 1
 		r.Log = funcr.New(func(_, text string) { noticed.CompareAndSwap(false, strings.Contains(text, "The Lease is lost")) }, funcr.Options{})
 	})
-	transporttest.Eventually(t, "it is bound", func() bool { return r.status(t).GetRegistered() })
+	testkit.Eventually(t, "it is bound", func() bool { return r.status(t).GetRegistered() })
 	if _, err := r.control.StartDrain(t.Context(), &protocolv1.StartDrainRequest{ExpectedPodUid: podUID}); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "it drains", func() bool { return r.status(t).GetDraining() })
+	testkit.Eventually(t, "it drains", func() bool { return r.status(t).GetDraining() })
 	l.change(func() { l.record = fencing.LeaseRecord{} })
-	transporttest.Eventually(t, "the loss is noticed", noticed.Load)
+	testkit.Eventually(t, "the loss is noticed", noticed.Load)
 	_, _ = r.control.Uncordon(t.Context(), &protocolv1.UncordonRequest{ExpectedPodUid: podUID}) // it may end before it answers
-	transporttest.Eventually(t, "the process ends", func() bool { return len(r.ended) > 0 })
+	testkit.Eventually(t, "the process ends", func() bool { return len(r.ended) > 0 })
 	if err := <-r.ended; err == nil {
 		t.Error("it ends as if all were well")
 	}

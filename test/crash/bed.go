@@ -30,7 +30,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/integration/environment"
@@ -191,7 +191,7 @@ func (b *Bed) Ledgers() string { return filepath.Join(b.Dir, "ledgers") }
 
 // startOperator runs the operator as a process that can be killed like the others.
 func (b *Bed) startOperator(context.Context) error {
-	port, err := transporttest.FindPort()
+	port, err := testkit.FindPort()
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/prober"
 )
 
@@ -24,7 +24,7 @@ func started(t *testing.T) *container {
 			t.Error(err)
 		}
 	})
-	transporttest.Eventually(t, "it is started", up(c, 1))
+	testkit.Eventually(t, "it is started", up(c, 1))
 	return c
 }
 
@@ -60,16 +60,16 @@ func TestPausesThatOverlapEndWithTheLast(t *testing.T) {
 			return len(pauses) == 2 && len(slices.DeleteFunc(pauses, func(s prober.Span) bool { return s.To == 0 })) == n
 		}
 	}
-	transporttest.Eventually(t, "both have begun", ended(0))
-	transporttest.Eventually(t, "it stands still", in("T"))
+	testkit.Eventually(t, "both have begun", ended(0))
+	testkit.Eventually(t, "it stands still", in("T"))
 	close(short)
-	transporttest.Eventually(t, "one is over", ended(1))
+	testkit.Eventually(t, "one is over", ended(1))
 	if !in("T")() || !c.held() {
 		t.Error("it goes on before the second pause is over")
 	}
 	close(long)
 	pauses.Wait()
-	transporttest.Eventually(t, "it goes on", in("S"))
+	testkit.Eventually(t, "it goes on", in("S"))
 	if c.held() {
 		t.Error("it is paused still")
 	}
@@ -80,12 +80,12 @@ func TestAKilledContainerStaysDownUntilItIsWantedBack(t *testing.T) {
 	if hit, err := c.kill(); !hit || err != nil {
 		t.Fatalf("killed %t, error %v", hit, err)
 	}
-	transporttest.Eventually(t, "it is started again", up(c, 2))
+	testkit.Eventually(t, "it is started again", up(c, 2))
 	back := make(chan struct{})
 	if hit, err := c.killUntil(back); !hit || err != nil {
 		t.Fatalf("killed %t, error %v", hit, err)
 	}
-	transporttest.Eventually(t, "it is down", func() bool {
+	testkit.Eventually(t, "it is down", func() bool {
 		pid, _ := c.running()
 		return pid == 0
 	})
@@ -96,7 +96,7 @@ func TestAKilledContainerStaysDownUntilItIsWantedBack(t *testing.T) {
 		t.Errorf("it was started %d times", starts)
 	}
 	close(back)
-	transporttest.Eventually(t, "it is wanted back and started", up(c, 3))
+	testkit.Eventually(t, "it is wanted back and started", up(c, 3))
 	if lives, _ := c.past(); len(lives) != 3 || lives[0].To == 0 || lives[1].To == 0 || lives[2].To != 0 {
 		t.Errorf("its lives are %v", lives)
 	}

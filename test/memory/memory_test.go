@@ -22,11 +22,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 const (
@@ -259,7 +259,7 @@ func (r *run) play() {
 
 // newPod makes the directory of a sidecar with its document.
 func newPod[T runtimeconfig.Producer | runtimeconfig.Worker](r *run, name string, document T) pod {
-	p := pod{Name: name, Dir: filepath.Join(r.dir, name), Identity: r.identity, Metrics: transporttest.FreeAddress(r.t)}
+	p := pod{Name: name, Dir: filepath.Join(r.dir, name), Identity: r.identity, Metrics: testkit.FreeAddress(r.t)}
 	text, _, err := runtimeconfig.Marshal(document)
 	r.must(err)
 	r.must(os.Mkdir(p.Dir, 0o700))
@@ -281,7 +281,7 @@ func (r *run) newProducer(number int) pod {
 		document.CallbackURL = r.serveCallbacks()
 	}
 	p := newPod(r, name, document)
-	p.Transport, p.Intake = transporttest.FreeAddress(r.t), transporttest.FreeAddress(r.t)
+	p.Transport, p.Intake = testkit.FreeAddress(r.t), testkit.FreeAddress(r.t)
 	if r.queue == "PostgreSQL" {
 		server := postgrestest.Shared(r.t)
 		r.must(os.WriteFile(p.path("dsn"), []byte(server.URL(server.Database(r.t))), 0o600))

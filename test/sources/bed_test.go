@@ -18,11 +18,11 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/config"
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
@@ -51,7 +51,7 @@ type bed struct {
 }
 
 func newBed(t *testing.T, queue sourcetest.Queue, strict bool) *bed {
-	b := &bed{t: t, dir: t.TempDir(), address: transporttest.FreeAddress(t), queue: queue, jobs: map[int64]workpulling.Delivery{}}
+	b := &bed{t: t, dir: t.TempDir(), address: testkit.FreeAddress(t), queue: queue, jobs: map[int64]workpulling.Delivery{}}
 	b.pod = runtimeconfig.Place{Root: filepath.Join(b.dir, "pod")}
 	secret, err := sharedsecret.Make(identityDir(b.dir), time.Now())
 	must(t, err)

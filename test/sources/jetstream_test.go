@@ -19,6 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
@@ -65,12 +66,12 @@ func startNATS(t *testing.T, server string, nodes int) *jetStream {
 	j := &jetStream{ca: string(readFile(t, authority.CAFile()))}
 	var peers []string
 	for range nodes {
-		peers = append(peers, transporttest.FreeAddress(t))
+		peers = append(peers, testkit.FreeAddress(t))
 	}
 	routes := `"nats://` + strings.Join(peers, `", "nats://`) + `"`
 	var urls []string
 	for i, peer := range peers {
-		dir, address := t.TempDir(), transporttest.FreeAddress(t)
+		dir, address := t.TempDir(), testkit.FreeAddress(t)
 		file := filepath.Join(dir, "nats.conf")
 		config := fmt.Appendf(nil, natsConfig, i, address, dir, certificate, key)
 		if nodes > 1 {

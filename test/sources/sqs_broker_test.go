@@ -34,7 +34,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 const (
@@ -67,7 +67,7 @@ func startSQS(t *testing.T) *sqsBroker {
 	install.Stderr = os.Stderr
 	programs, err := install.Output()
 	must(t, err)
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(address)
 	startProcess(t, nil, filepath.Join(strings.TrimSpace(string(programs)), "python"), "-I", "testdata/moto_server.py", port)
 

@@ -72,7 +72,7 @@ func nodes(t *testing.T, visit func(file string, node ast.Node)) {
 		}
 		name, _ := filepath.Rel(root, path)
 		switch {
-		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "runtime/transport/transporttest", "sidecar/handler/apptest", "internal/runtime/tracing/tracingtest"}, filepath.ToSlash(name)) ||
+		case entry.IsDir() && (slices.Contains([]string{"test", "hack", "bin", "docs", "examples", "config", "internal/testkit", "runtime/transport/transporttest", "sidecar/handler/apptest", "internal/runtime/tracing/tracingtest"}, filepath.ToSlash(name)) ||
 			strings.HasPrefix(entry.Name(), ".") && name != "." || entry.Name() == "testdata"):
 			return filepath.SkipDir
 		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || strings.HasSuffix(name, ".pb.go"):

@@ -19,6 +19,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -93,7 +94,7 @@ func (w *world) run(part func(context.Context) error) {
 func (w *world) ready(what, address, path string) {
 	w.t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	transporttest.Eventually(w.t, what+" is ready", func() bool {
+	testkit.Eventually(w.t, what+" is ready", func() bool {
 		response, err := client.Get("http://" + address + path)
 		if err != nil {
 			return false
@@ -119,8 +120,8 @@ func document[T runtimeconfig.Producer | runtimeconfig.Worker](t *testing.T, dir
 func (w *world) startProducer() {
 	w.t.Helper()
 	dir, guard := w.mount(producerHost), w.cluster.guard(w.t, w.trusted.Load)
-	w.at[producerStreams], w.at[producerIntake] = transporttest.FreeAddress(w.t), transporttest.FreeAddress(w.t)
-	w.at[producerHealth], w.at[producerMetrics] = transporttest.FreeAddress(w.t), transporttest.FreeAddress(w.t)
+	w.at[producerStreams], w.at[producerIntake] = testkit.FreeAddress(w.t), testkit.FreeAddress(w.t)
+	w.at[producerHealth], w.at[producerMetrics] = testkit.FreeAddress(w.t), testkit.FreeAddress(w.t)
 	w.at[intakeSocket], w.at[producerSocket] = filepath.Join(dir, "intake.sock"), filepath.Join(dir, "producer.sock")
 	w.run(func(ctx context.Context) error {
 		return producer.Run(ctx, producer.Options{
@@ -145,7 +146,7 @@ func (w *world) startWorker() {
 	if err := os.WriteFile(filepath.Join(dir, "token"), []byte(w.cluster.token(w.t, namespace, "worker", runtimeconfig.TokenAudience)), 0o600); err != nil {
 		w.t.Fatal(err)
 	}
-	w.at[workerControl], w.at[workerHealth], w.at[workerMetrics] = transporttest.FreeAddress(w.t), transporttest.FreeAddress(w.t), transporttest.FreeAddress(w.t)
+	w.at[workerControl], w.at[workerHealth], w.at[workerMetrics] = testkit.FreeAddress(w.t), testkit.FreeAddress(w.t), testkit.FreeAddress(w.t)
 	w.at[drainSocket], w.at[appSocket] = filepath.Join(dir, "drain.sock"), filepath.Join(dir, "app.sock")
 	w.run(func(ctx context.Context) error {
 		return worker.Run(ctx, worker.Options{
@@ -198,7 +199,7 @@ func (w *world) trust(on bool) {
 	if !w.trusted.CompareAndSwap(!on, on) || !on {
 		return
 	}
-	transporttest.Eventually(w.t, "the pods of the namespace are known", func() bool {
+	testkit.Eventually(w.t, "the pods of the namespace are known", func() bool {
 		got, _ := w.caller(producerIntake, neighbour).call(http.MethodGet, "/v1/flows/{flow}/jobs/{id}")
 		return got == served
 	})

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestRunWaitsForAnExecProbe(t *testing.T) {
@@ -16,7 +16,7 @@ func TestRunWaitsForAnExecProbe(t *testing.T) {
 	b := newBench(t, fmt.Sprintf(manifests, "Memory")+probe)
 	b.start(append(b.ourApp(appPosted), "--replicas=jobs=1", "--log-level=info")...)
 	b.submit("jobs", "k", "x")
-	transporttest.Eventually(t, "the probe fails", func() bool { return strings.Contains(b.said(), "startupProbe of container app has not passed") })
+	testkit.Eventually(t, "the probe fails", func() bool { return strings.Contains(b.said(), "startupProbe of container app has not passed") })
 	if got := handled(b.results); len(got) > 0 {
 		t.Fatalf("the cold app got %v", got)
 	}
@@ -33,7 +33,7 @@ func TestRunExplainsAFailingJob(t *testing.T) {
 	}
 	b.start(append(b.ourApp(appPosted), "--replicas=jobs=1")...)
 	b.submit("jobs", "k", "x")
-	transporttest.Eventually(t, "the output and the look-up name the failure", func() bool {
+	testkit.Eventually(t, "the output and the look-up name the failure", func() bool {
 		_, job, _ := b.call(t.Context(), http.MethodGet, "jobs/jobs/k", "", "")
 		return strings.Contains(string(job), `is a directory","worker":"jobs-0"`) &&
 			strings.Contains(b.said(), "jobs: job |local|k failed on jobs-0, attempt 1: the handler answered 500")

@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // steeredFlow echoes a payload, unless it is "hold" or starts with "bad" or "worse". The last two
@@ -115,7 +115,7 @@ func (s *steered) prints(line string, code int, patterns ...string) string {
 
 func (s *steered) until(line, pattern string) {
 	s.t.Helper()
-	transporttest.Eventually(s.t, line+" prints "+pattern, func() bool {
+	testkit.Eventually(s.t, line+" prints "+pattern, func() bool {
 		var out strings.Builder
 		return s.execute(s.t.Context(), &out, line) == 0 && regexp.MustCompile(pattern).MatchString(out.String())
 	})

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // A volume without room is told at once, with what to do, while the run goes on; a worker makes room again.
@@ -61,13 +61,13 @@ func TestAFullVolume(t *testing.T) {
 		t.Fatalf("%d jobs filled the volume", stored)
 	}
 	refusals := regexp.MustCompile(`new jobs are refused.*the volume has no room.*it uses [0-9.]+ MiB for`)
-	transporttest.Eventually(t, "the run says so", func() bool { return refusals.MatchString(b.said()) })
+	testkit.Eventually(t, "the run says so", func() bool { return refusals.MatchString(b.said()) })
 	if err := os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "what is stored is worked off", func() bool { return len(handled(b.results)) == stored })
+	testkit.Eventually(t, "what is stored is worked off", func() bool { return len(handled(b.results)) == stored })
 	b.submit("jobs", "last", payload)
-	transporttest.Eventually(t, "there is room again", func() bool { return len(handled(b.results)) == stored+1 })
+	testkit.Eventually(t, "there is room again", func() bool { return len(handled(b.results)) == stored+1 })
 	b.signal(syscall.SIGTERM)
 	if code := b.wait(); code != 0 {
 		t.Errorf("ended with %d", code)

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // commandManifests run a script that blocks in the first attempt of a job, and then needs the
@@ -33,7 +33,7 @@ func TestACommandEndsWithAKilledRunAndResumesFromItsCheckpoint(t *testing.T) {
 	b.environ = []string{"RESULTS=" + b.results}
 	b.start()
 	b.submit("jobs", "1", "payload")
-	transporttest.Eventually(t, "the command has started", func() bool { return len(b.pids()) == 1 })
+	testkit.Eventually(t, "the command has started", func() bool { return len(b.pids()) == 1 })
 	b.kill()
 	b.allGone(b.pids())
 

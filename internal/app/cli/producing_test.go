@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // produced is how many jobs the producing app of the tests submits at each start, under the same keys.
@@ -88,7 +88,7 @@ func (b *bench) content(name string) string {
 func TestAProducingApp(t *testing.T) {
 	b, arguments := newProducingBench(t)
 	b.start(arguments...)
-	transporttest.Eventually(t, "its jobs are handled", func() bool { return len(handled(b.results)) == produced && b.content("produced") != "" })
+	testkit.Eventually(t, "its jobs are handled", func() bool { return len(handled(b.results)) == produced && b.content("produced") != "" })
 	pid, err := strconv.Atoi(b.content("produced"))
 	if err != nil {
 		t.Fatalf("the app says %q", b.content("produced"))
@@ -96,7 +96,7 @@ func TestAProducingApp(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "it runs again", func() bool { return b.content("produced") != strconv.Itoa(pid) })
+	testkit.Eventually(t, "it runs again", func() bool { return b.content("produced") != strconv.Itoa(pid) })
 	last, err := strconv.Atoi(b.content("produced"))
 	if err != nil {
 		t.Fatalf("the app says %q", b.content("produced"))
@@ -133,7 +133,7 @@ func TestAProducingAppWithoutACommand(t *testing.T) {
 func TestAKilledGuardLeavesNoAppBehind(t *testing.T) {
 	b, arguments := newProducingBench(t)
 	b.start(arguments...)
-	transporttest.Eventually(t, "the apps run", func() bool { return len(b.pids()) == 4 && b.content("produced") != "" })
+	testkit.Eventually(t, "the apps run", func() bool { return len(b.pids()) == 4 && b.content("produced") != "" })
 	first := b.guard()
 	if first == 0 {
 		t.Skip("this system does not say who is whose child")
@@ -142,7 +142,7 @@ func TestAKilledGuardLeavesNoAppBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	var second int
-	transporttest.Eventually(t, "another guard is there", func() bool { second = b.guard(); return second != 0 && second != first })
+	testkit.Eventually(t, "another guard is there", func() bool { second = b.guard(); return second != 0 && second != first })
 	apps := b.pids()
 	for _, pid := range apps {
 		if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {

@@ -22,8 +22,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // manifests are a flow and a pool of the test's app, whose command the manifest does not know.
@@ -171,7 +171,7 @@ func (b *bench) call(ctx context.Context, method, path, key, payload string) (st
 // submit repeats one job until it is stored, whatever happens to the run, and returns its message id.
 func (b *bench) submit(flow, key, payload string) (id string) {
 	b.t.Helper()
-	transporttest.Eventually(b.t, "job "+key+" is stored", func() bool {
+	testkit.Eventually(b.t, "job "+key+" is stored", func() bool {
 		status, body, err := b.call(b.t.Context(), http.MethodPost, flow+"/jobs", key, payload)
 		if err != nil || status != http.StatusOK && status != http.StatusCreated && status != http.StatusAccepted {
 			return false
@@ -189,7 +189,7 @@ func (b *bench) submit(flow, key, payload string) (id string) {
 // confirmed waits until a job is.
 func (b *bench) confirmed(flow, location string) {
 	b.t.Helper()
-	transporttest.Eventually(b.t, location+" is confirmed", func() bool {
+	testkit.Eventually(b.t, location+" is confirmed", func() bool {
 		status, body, err := b.call(b.t.Context(), http.MethodGet, flow+"/jobs/"+location, "", "")
 		return err == nil && status == http.StatusOK && strings.Contains(string(body), `"confirmed"`)
 	})
@@ -209,7 +209,7 @@ func (b *bench) pids() (pids []int) {
 
 func (b *bench) allGone(pids []int) {
 	b.t.Helper()
-	transporttest.Eventually(b.t, "all apps are gone", func() bool {
+	testkit.Eventually(b.t, "all apps are gone", func() bool {
 		return !slices.ContainsFunc(pids, func(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })
 	})
 }
@@ -240,13 +240,13 @@ func losesNothing(b *bench, arguments ...string) {
 			}
 		})
 	}
-	transporttest.Eventually(t, "100 jobs are handled", func() bool { return len(handled(b.results)) >= 100 })
+	testkit.Eventually(t, "100 jobs are handled", func() bool { return len(handled(b.results)) >= 100 })
 	victim := b.pids()[0]
 	if err := syscall.Kill(victim, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	transporttest.Eventually(t, "another app is in its place", func() bool { return len(b.pids()) == 3 && !slices.Contains(b.pids(), victim) })
-	transporttest.Eventually(t, "200 jobs are handled", func() bool { return len(handled(b.results)) >= 200 })
+	testkit.Eventually(t, "another app is in its place", func() bool { return len(b.pids()) == 3 && !slices.Contains(b.pids(), victim) })
+	testkit.Eventually(t, "200 jobs are handled", func() bool { return len(handled(b.results)) >= 200 })
 	before := b.pids()
 	b.kill()
 	b.allGone(before)
@@ -279,9 +279,9 @@ func TestASignalDrains(t *testing.T) {
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.start(b.ourApp(appPosted)...)
 	id := b.submit("jobs", "1", "wait")
-	transporttest.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
+	testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
 	b.signal(syscall.SIGINT)
-	transporttest.Eventually(t, "the run drains", func() bool { return strings.Contains(b.said(), "Stopping") })
+	testkit.Eventually(t, "the run drains", func() bool { return strings.Contains(b.said(), "Stopping") })
 	if err := os.WriteFile(filepath.Join(b.results, "go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -327,10 +327,10 @@ func TestASecondSignalEndsAtOnce(t *testing.T) {
 	b := newBench(t, fmt.Sprintf(manifests, "Memory"))
 	b.start(append(b.ourApp(appPosted), "--replicas", "jobs=1")...)
 	b.submit("jobs", "1", "wait")
-	transporttest.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
+	testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
 	pids := b.pids()
 	b.signal(syscall.SIGTERM)
-	transporttest.Eventually(t, "the run drains", func() bool { return strings.Contains(b.said(), "Stopping") })
+	testkit.Eventually(t, "the run drains", func() bool { return strings.Contains(b.said(), "Stopping") })
 	b.signal(syscall.SIGTERM)
 	if code := b.wait(); code != exitSignal {
 		t.Errorf("ended with %d, want %d", code, exitSignal)

@@ -9,10 +9,10 @@ import (
 	"github.com/go-logr/logr"
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/handler"
 	"github.com/workpulling/workpulling/sidecar/socket"
 )
@@ -46,7 +46,7 @@ func newSidecar(t *testing.T, path string) *sidecar {
 		<-ended
 	}
 	t.Cleanup(s.stop)
-	transporttest.Eventually(t, "the app opens a stream", s.Ready)
+	testkit.Eventually(t, "the app opens a stream", s.Ready)
 	return s
 }
 
@@ -73,7 +73,7 @@ func (s *sidecar) begin(payload string, sequence int64) <-chan endpoint.Result {
 	delivery := protocol.Delivery{WorkerSeq: sequence, StoreSeq: sequence, Attempt: 1, Job: job}
 	result, before := make(chan endpoint.Result, 1), s.sent.Load()
 	go func() { result <- s.For("words").Handle(context.Background(), delivery) }()
-	transporttest.Eventually(s.t, "the job is sent", func() bool { return s.sent.Load() > before })
+	testkit.Eventually(s.t, "the job is sent", func() bool { return s.sent.Load() > before })
 	return result
 }
 

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // leaveTwoJobs stores two jobs in a run without workers, and ends it.
@@ -31,7 +31,7 @@ func (b *bench) flowPath(name string) string {
 // says waits until the run has printed text.
 func (b *bench) says(text string) {
 	b.t.Helper()
-	transporttest.Eventually(b.t, "the run prints "+text, func() bool { return strings.Contains(b.said(), text) })
+	testkit.Eventually(b.t, "the run prints "+text, func() bool { return strings.Contains(b.said(), text) })
 }
 
 // fails checks that a run prints text and ends by itself with exit code 1.
@@ -92,7 +92,7 @@ func TestRunPrintsTheFlagThatAdoptsStrandedJobs(t *testing.T) {
 		t.Errorf("after a refused --queue-id, uid is %q, error %v", uid, err)
 	}
 	b.start(append(b.ourApp(appPosted), dsn, "--queue-id", advice[1])...)
-	transporttest.Eventually(t, "the adopted jobs run", func() bool { return len(handled(b.results)) == 2 })
+	testkit.Eventually(t, "the adopted jobs run", func() bool { return len(handled(b.results)) == 2 })
 }
 
 func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
@@ -161,7 +161,7 @@ func TestRunOnPostgreSQLExplainsItself(t *testing.T) {
 	b.environ = []string{"DB=" + strings.Replace(server.URL("typo"), "sslmode=disable", "sslmode=prefer", 1)}
 	b.start(append(arguments, "--quiet")...)
 	status, body := 0, []byte(nil)
-	transporttest.Eventually(t, "the intake blames the queue", func() bool {
+	testkit.Eventually(t, "the intake blames the queue", func() bool {
 		status, body, _ = b.call(t.Context(), http.MethodPost, "jobs/jobs", "a", "a")
 		return status == http.StatusServiceUnavailable && strings.Contains(string(body), "cannot open or reach its queue")
 	})
@@ -177,7 +177,7 @@ func TestRunOnPostgreSQLExplainsItself(t *testing.T) {
 		t.Errorf("right after the printed command: %d %s, error %v", status, body, err)
 	}
 
-	transporttest.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
+	testkit.Eventually(t, "the job runs", func() bool { return !missing(filepath.Join(b.results, "waiting")) })
 
 	twin := newBench(t, fmt.Sprintf(manifests, postgreSQLQueue))
 	twin.environ = b.environ

@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // streamedSamples are the apps that take their jobs over gRPC. Find is the directory of an interpreter that has what the app needs; it
@@ -89,13 +89,13 @@ func TestStreamedSamples(t *testing.T) {
 				}
 			})
 		}
-		transporttest.Eventually(t, "50 jobs are done", func() bool { return len(workersOf(results)) >= 50 })
+		testkit.Eventually(t, "50 jobs are done", func() bool { return len(workersOf(results)) >= 50 })
 		killed := workersOf(results)[49]
 		if err := syscall.Kill(killed, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		var stopped int
-		transporttest.Eventually(t, "another app has done a job after 100", func() bool {
+		testkit.Eventually(t, "another app has done a job after 100", func() bool {
 			pids := workersOf(results)
 			stopped = pids[len(pids)-1]
 			return len(pids) > 100 && stopped != killed

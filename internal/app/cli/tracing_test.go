@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestRunExportsTheSpansOfAJob(t *testing.T) {
@@ -18,7 +18,7 @@ func TestRunExportsTheSpansOfAJob(t *testing.T) {
 	collector, b := tracingtest.NewCollector(t), newBench(t, streamed)
 	b.environ = []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.HTTP, "OTEL_BSP_SCHEDULE_DELAY=10"}
 	b.start(b.ourApp(appStreamed)...)
-	transporttest.Eventually(t, "the flow is ready", func() bool { return strings.Contains(b.said(), "Flow jobs is ready") })
+	testkit.Eventually(t, "the flow is ready", func() bool { return strings.Contains(b.said(), "Flow jobs is ready") })
 	b.submit("jobs", "a", "payload")
 	collector.Expect(t, "submit jobs", "submit jobs > wait jobs #1", "submit jobs > process jobs #1")
 	process := collector.Named("process jobs")

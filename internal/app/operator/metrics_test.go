@@ -26,7 +26,7 @@ import (
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/workpulling/workpulling/internal/operator/certs"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // reviewer is an API server that knows the tokens "scraper" and "stranger", and lets the first get /metrics.
@@ -69,7 +69,7 @@ func TestMetricsAreForWhoMayScrape(t *testing.T) {
 	if err := authority.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	config := reviewer(t)
 	web, err := rest.HTTPClientFor(config)
 	if err != nil {
@@ -111,7 +111,7 @@ func TestMetricsAreForWhoMayScrape(t *testing.T) {
 		_, _ = io.Copy(io.Discard, response.Body)
 		return fmt.Sprint(response.StatusCode)
 	}
-	transporttest.Eventually(t, "metrics are served", func() bool { return call("GET", "https", "/metrics", "scraper") == "200" })
+	testkit.Eventually(t, "metrics are served", func() bool { return call("GET", "https", "/metrics", "scraper") == "200" })
 	for _, tc := range []struct{ method, scheme, path, token, want string }{
 		{"GET", "https", "/metrics", "", "401"},
 		{"GET", "https", "/metrics", "unknown", "500"}, // so controller-runtime answers a token that is none

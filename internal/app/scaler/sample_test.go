@@ -17,7 +17,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler/kedascaler"
 	pb "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // The fields of KEDA's kinds that a sample may use; KEDA's own module would bring hundreds of others.
@@ -84,7 +84,7 @@ func TestTheSampleOfKEDA(t *testing.T) {
 	}
 	server := grpc.NewServer()
 	kedascaler.Register(server, ignorant{})
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
@@ -165,7 +166,7 @@ func newWorld(t *testing.T, clientCA string) *world {
 	w := &world{authority: transporttest.NewAuthority(t)}
 	w.options = Defaults()
 	w.options.OperatorAddress, w.options.TLSDir, w.options.KEDAClientCA = "operator.test:1", t.TempDir(), clientCA
-	w.options.KEDAAddress, w.options.ProbeAddress, w.options.MetricsAddress = transporttest.FreeAddress(t), transporttest.FreeAddress(t), transporttest.FreeAddress(t)
+	w.options.KEDAAddress, w.options.ProbeAddress, w.options.MetricsAddress = testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	w.mount(t, w.authority)
 	return w
 }
@@ -223,7 +224,7 @@ func (w *world) call(t *testing.T, roots *transporttest.Authority, client *tls.C
 			t.Logf("the last call: %v", last)
 		}
 	}()
-	transporttest.Eventually(t, fmt.Sprintf("a call works: %t", works), func() bool {
+	testkit.Eventually(t, fmt.Sprintf("a call works: %t", works), func() bool {
 		conn, err := grpc.NewClient(w.options.KEDAAddress, grpc.WithTransportCredentials(credentials.NewTLS(config)))
 		if err != nil {
 			t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 	"k8s.io/utils/clock"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // shellApp is an app that is a script.
@@ -54,26 +54,26 @@ func TestAnAppIsStartedAgain(t *testing.T) {
 	a := shellApp(t, "echo x >> starts; exit 3")
 	stop := start(t, a)
 	defer stop()
-	transporttest.Eventually(t, "the app starts three times", func() bool { return strings.Count(content(a, "starts"), "x") >= 3 })
+	testkit.Eventually(t, "the app starts three times", func() bool { return strings.Count(content(a, "starts"), "x") >= 3 })
 }
 
 // An app that heeds SIGTERM ends by itself, and what it has started does too.
 func TestAnAppEndsWithItsGroup(t *testing.T) {
 	a := shellApp(t, "trap 'echo bye > bye; exit 0' TERM; sleep 1000 & echo $! > child; wait")
 	stop := start(t, a)
-	transporttest.Eventually(t, "the app has a child", func() bool { return content(a, "child") != "" })
+	testkit.Eventually(t, "the app has a child", func() bool { return content(a, "child") != "" })
 	stop()
 	if content(a, "bye") != "bye" {
 		t.Error("the app did not get SIGTERM")
 	}
-	transporttest.Eventually(t, "the child is gone", func() bool { return gone(content(a, "child")) })
+	testkit.Eventually(t, "the child is gone", func() bool { return gone(content(a, "child")) })
 }
 
 func TestADeafAppIsKilled(t *testing.T) {
 	a := shellApp(t, "trap '' TERM; echo $$ > self; while :; do sleep 1; done")
 	a.grace = time.Millisecond
 	stop := start(t, a)
-	transporttest.Eventually(t, "the app runs", func() bool { return content(a, "self") != "" })
+	testkit.Eventually(t, "the app runs", func() bool { return content(a, "self") != "" })
 	stop()
 	if !gone(content(a, "self")) {
 		t.Error("the app lives on")
@@ -87,12 +87,12 @@ func TestTheGuardKillsWhatIsLeft(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- a.once(ctx) }()
-	transporttest.Eventually(t, "the app runs, and the guard knows of it", func() bool { return content(a, "self") != "" && !a.runningSince().IsZero() })
+	testkit.Eventually(t, "the app runs, and the guard knows of it", func() bool { return content(a, "self") != "" && !a.runningSince().IsZero() })
 	a.guard.close()
 	if err := <-ended; err == nil {
 		t.Error("the app has ended well")
 	}
-	transporttest.Eventually(t, "the app's child is gone", func() bool { return gone(content(a, "child")) })
+	testkit.Eventually(t, "the app's child is gone", func() bool { return gone(content(a, "child")) })
 }
 
 // A guard that is killed is replaced, and the next one knows what is left, whenever the run is killed after that.
@@ -102,13 +102,13 @@ func TestAKilledGuardIsReplaced(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- a.once(ctx) }()
-	transporttest.Eventually(t, "the app runs", func() bool { return content(a, "self") != "" && !a.runningSince().IsZero() })
+	testkit.Eventually(t, "the app runs", func() bool { return content(a, "self") != "" && !a.runningSince().IsZero() })
 	for range 3 {
 		before := a.guard.process()
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		transporttest.Eventually(t, "another guard is there", func() bool { now := a.guard.process(); return now != 0 && now != before })
+		testkit.Eventually(t, "another guard is there", func() bool { now := a.guard.process(); return now != 0 && now != before })
 	}
 	if gone(content(a, "self")) {
 		t.Error("the app ended with a guard")
@@ -117,7 +117,7 @@ func TestAKilledGuardIsReplaced(t *testing.T) {
 	if err := <-ended; err == nil {
 		t.Error("the app has ended well")
 	}
-	transporttest.Eventually(t, "the app's child is gone", func() bool { return gone(content(a, "child")) })
+	testkit.Eventually(t, "the app's child is gone", func() bool { return gone(content(a, "child")) })
 }
 
 func TestAHungAppIsRestarted(t *testing.T) {
@@ -131,7 +131,7 @@ func TestAHungAppIsRestarted(t *testing.T) {
 	}
 	stop := start(t, a)
 	defer stop()
-	transporttest.Eventually(t, "the app starts again", func() bool { return content(a, "starts") == "x\nx" })
+	testkit.Eventually(t, "the app starts again", func() bool { return content(a, "starts") == "x\nx" })
 	if commandLine, _ := os.ReadFile("/proc/" + content(a, "child") + "/cmdline"); len(commandLine) > 0 {
 		t.Errorf("the detached child %q still runs", commandLine)
 	}

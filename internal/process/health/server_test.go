@@ -11,12 +11,12 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/process/health"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestProbes(t *testing.T) {
 	var ready atomic.Bool
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
@@ -39,7 +39,7 @@ func TestProbes(t *testing.T) {
 		raw, _ := io.ReadAll(answer.Body)
 		return answer.StatusCode, strings.TrimSpace(string(raw))
 	}
-	transporttest.Eventually(t, "it listens", func() bool { code, _ := get("/healthz"); return code != 0 })
+	testkit.Eventually(t, "it listens", func() bool { code, _ := get("/healthz"); return code != 0 })
 	for _, c := range []struct {
 		path  string
 		ready bool

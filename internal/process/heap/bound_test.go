@@ -13,7 +13,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/go-logr/logr/testr"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 const container = 192 << 20
@@ -92,7 +92,7 @@ func TestTheGrowthFollowsWhatLives(t *testing.T) {
 	Bound(testr.New(t), memlimit.Limit(container))
 	settle := func(want int) {
 		t.Helper()
-		transporttest.Eventually(t, fmt.Sprintf("a growth of %d %%", want), func() bool {
+		testkit.Eventually(t, fmt.Sprintf("a growth of %d %%", want), func() bool {
 			runtime.GC()
 			_, percent := inForce()
 			return percent == want

@@ -6,18 +6,18 @@ import (
 
 	"github.com/go-logr/logr"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAdmissionFollowsWhatLives(t *testing.T) {
 	b := NewBudget(logr.Discard(), 64<<20)
-	transporttest.Eventually(t, "room in an empty heap", func() bool { return b.Admit(40<<20, 50) })
+	testkit.Eventually(t, "room in an empty heap", func() bool { return b.Admit(40<<20, 50) })
 	live := make([]byte, 40<<20)
 	if b.Admit(1, 50) {
 		t.Error("a heap above its bound admits more")
 	}
 	runtime.KeepAlive(live)
-	transporttest.Eventually(t, "room after the data has died", func() bool { return b.Admit(1, 50) })
+	testkit.Eventually(t, "room after the data has died", func() bool { return b.Admit(1, 50) })
 }
 
 func TestAPoolAdmitsCallers(t *testing.T) {

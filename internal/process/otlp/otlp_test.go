@@ -19,7 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/workpulling/workpulling/internal/runtime/tracing/tracingtest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 type variables = map[string]string
@@ -200,7 +200,7 @@ func TestFailingCollectorIsLoggedOnce(t *testing.T) {
 	for range 20 {
 		p.span(t)
 	}
-	transporttest.Eventually(t, "all exports have failed", func() bool { return requests.Load() == 20 })
+	testkit.Eventually(t, "all exports have failed", func() bool { return requests.Load() == 20 })
 	p.stop()
 	if p.logged("") != 1 || p.logged("403") != 1 {
 		t.Errorf("errors: %q", p.errors)
@@ -236,6 +236,6 @@ func TestDroppedSpansAreLogged(t *testing.T) {
 		p.span(t)
 	}
 	close(release)
-	transporttest.Eventually(t, "the drops are logged", func() bool { return p.logged("Spans were dropped") == 1 })
+	testkit.Eventually(t, "the drops are logged", func() bool { return p.logged("Spans were dropped") == 1 })
 	p.stop()
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/flowtest"
@@ -104,7 +105,7 @@ func spoil(t testing.TB, q *postgres.Queue, database string, damage queuetest.Da
 				UPDATE pg_class SET relkind = 't' WHERE oid = chunks;
 			END $$`))
 		// A deleted chunk stays readable until it is pruned, which any older transaction delays.
-		transporttest.Eventually(t, "the chunk is gone", func() bool {
+		testkit.Eventually(t, "the chunk is gone", func() bool {
 			must(t, postgrestest.Shared(t).Exec(t.Context(), database, "VACUUM workpulling.jobs"))
 			return postgres.Exec(t.Context(), q, `SELECT md5(payload) FROM workpulling.jobs WHERE flow = $1 AND seq = 2`, postgres.Key(q)) != nil
 		})

@@ -22,9 +22,9 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
@@ -287,7 +287,7 @@ func (s *site) withoutKeys() {
 	s.stateDir = s.t.TempDir()
 	s.guard = s.newGuard()
 	token := s.token("submitter", nil, runtimeconfig.TokenAudience)
-	transporttest.Eventually(s.t, "tokens are reviewed", func() bool {
+	testkit.Eventually(s.t, "tokens are reviewed", func() bool {
 		_, err := s.guard.AuthenticateSubmitter(ctx, token, "create")
 		return err == nil && s.guard.Verification().Way == fencing.Reviewed
 	})
@@ -306,7 +306,7 @@ func (s *site) endOfAPod(pool *v1alpha1.WorkerPool) {
 		s.t.Errorf("before the deletion: %q", got)
 	}
 	must(s.t, s.env.Client.Delete(ctx, held, client.GracePeriodSeconds(0)))
-	transporttest.Eventually(s.t, "the terminating pod is refused", func() bool { return s.label(reviewed) == transport.LabelPodTerminating })
+	testkit.Eventually(s.t, "the terminating pod is refused", func() bool { return s.label(reviewed) == transport.LabelPodTerminating })
 	if len(s.gone) != 0 {
 		s.t.Error("a terminating pod was reported gone")
 	}
@@ -319,13 +319,13 @@ func (s *site) endOfAPod(pool *v1alpha1.WorkerPool) {
 		if uid != string(pod.UID) {
 			s.t.Errorf("%s reported gone, want %s", uid, pod.UID)
 		}
-	case <-time.After(transporttest.Patience):
+	case <-time.After(testkit.Timeout):
 		s.t.Fatal("the deletion was not reported")
 	}
 	if got := s.label(reviewed); got != transport.LabelPodUnknown {
 		s.t.Errorf("a token that was reviewed before the end: %q", got)
 	}
-	transporttest.Eventually(s.t, "the API server itself refuses the token", func() bool {
+	testkit.Eventually(s.t, "the API server itself refuses the token", func() bool {
 		return s.label(fresh) == transport.LabelPodDeleted || s.label(fresh) == transport.LabelPodUnknown
 	})
 	successor := s.pod("leaving", "worker", pool)
@@ -370,7 +370,7 @@ func (s *site) endOfAnAccount() {
 	s.create(account)
 	token := s.token(account.Name, nil, runtimeconfig.TokenAudience)
 	must(s.t, s.env.Client.Delete(s.t.Context(), account))
-	transporttest.Eventually(s.t, "the token is revoked", func() bool {
+	testkit.Eventually(s.t, "the token is revoked", func() bool {
 		_, err := s.guard.AuthenticateSubmitter(s.t.Context(), token, transport.VerbCreate)
 		return err != nil && transport.AsRefusal(err).Label == transport.LabelPodDeleted
 	})

@@ -13,8 +13,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 // incarnation authenticates a worker and one of its processes, and returns why that was refused, "" if it was not.
@@ -39,7 +39,7 @@ func (s *site) leases(pool *v1alpha1.WorkerPool) {
 	marked := pod.DeepCopy()
 	marked.Annotations = map[string]string{v1alpha1.AnnotationLease: v1alpha1.LeaseRequired}
 	must(s.t, s.env.Client.Patch(ctx, marked, client.MergeFrom(pod)))
-	transporttest.Eventually(s.t, "a worker without its Lease is to come again", func() bool { return s.incarnation(pod, "a") == transport.LabelLeaseMissing })
+	testkit.Eventually(s.t, "a worker without its Lease is to come again", func() bool { return s.incarnation(pod, "a") == transport.LabelLeaseMissing })
 
 	lease := &coordinationv1.Lease{ObjectMeta: s.meta(runtimeconfig.WorkerLeaseName(string(pod.UID)))}
 	lease.Labels = map[string]string{v1alpha1.LabelRole: v1alpha1.RoleWorker}
@@ -77,7 +77,7 @@ func (s *site) reportedOver(want string) {
 		if got != want {
 			s.t.Errorf("%s reported over, want %s", got, want)
 		}
-	case <-time.After(transporttest.Patience):
+	case <-time.After(testkit.Timeout):
 		s.t.Errorf("%s was not reported over", want)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -49,7 +50,7 @@ type realIntake struct {
 
 func (s *site) open() *realIntake {
 	s.t.Helper()
-	d := &realIntake{site: s, authority: transporttest.NewAuthority(s.t), host: runtimeconfig.ProducerHost(flow, s.namespace), address: transporttest.FreeAddress(s.t)}
+	d := &realIntake{site: s, authority: transporttest.NewAuthority(s.t), host: runtimeconfig.ProducerHost(flow, s.namespace), address: testkit.FreeAddress(s.t)}
 	dir := s.t.TempDir()
 	certFile, keyFile := d.authority.Issue(s.t, d.host)
 	must(s.t, os.Rename(certFile, filepath.Join(dir, "tls.crt")))
@@ -66,7 +67,7 @@ func (s *site) open() *realIntake {
 		err := producer.Run(ctx, producer.Options{
 			Log: logr.Discard(), Incarnation: protocol.Incarnation{PodUID: "producer-uid", BootNonce: "boot"}, ConfigFile: filepath.Join(dir, "config.json"),
 			CAFile: d.authority.CAFile(), TLSDir: dir, APIDir: dir, DataDir: dir, LossFile: filepath.Join(dir, "loss"), HaltFile: filepath.Join(dir, "halt"),
-			TransportAddress: transporttest.FreeAddress(s.t), IntakeAddress: d.address, ConfigPoll: time.Second, Authenticator: s.guard,
+			TransportAddress: testkit.FreeAddress(s.t), IntakeAddress: d.address, ConfigPoll: time.Second, Authenticator: s.guard,
 			Neighbours: func(func() bool) intake.Neighbours { return street{s.guard.Neighbours()} },
 		})
 		if err != nil {
@@ -77,7 +78,7 @@ func (s *site) open() *realIntake {
 		cancel()
 		running.Wait()
 	})
-	transporttest.Eventually(s.t, "the intake takes jobs", func() bool {
+	testkit.Eventually(s.t, "the intake takes jobs", func() bool {
 		return d.call("POST", "jobs", s.token("submitter", nil, runtimeconfig.TokenAudience), "127.0.0.1") == "served"
 	})
 	return d
@@ -179,7 +180,7 @@ func (d *realIntake) trustedNamespace(refused string) {
 		d.t.Errorf("before the switch: %s", got)
 	}
 	d.trusted.Store(true)
-	transporttest.Eventually(d.t, "a pod submits without a token", func() bool { return d.call("POST", "jobs", "", "127.77.0.2") == "served" })
+	testkit.Eventually(d.t, "a pod submits without a token", func() bool { return d.call("POST", "jobs", "", "127.77.0.2") == "served" })
 	for from, want := range map[string]string{"127.77.0.3": "address-host", "127.77.0.4": "address-finished", "127.77.0.9": "address-unknown"} {
 		if got := d.call("POST", "jobs", "", from); got != want {
 			d.t.Errorf("from %s: %s, want %s", from, got, want)
@@ -196,7 +197,7 @@ func (d *realIntake) trustedNamespace(refused string) {
 		d.t.Errorf("a pod of a moment ago: %s", got)
 	}
 	must(d.t, d.env.Client.Delete(d.t.Context(), web, client.GracePeriodSeconds(0)))
-	transporttest.Eventually(d.t, "a pod that is gone submits no more", func() bool { return d.call("POST", "jobs", "", "127.77.0.2") == "address-unknown" })
+	testkit.Eventually(d.t, "a pod that is gone submits no more", func() bool { return d.call("POST", "jobs", "", "127.77.0.2") == "address-unknown" })
 	d.trusted.Store(false)
 	if got := d.call("POST", "jobs", "", "127.77.0.5"); got != "token-missing" {
 		d.t.Errorf("after the switch: %s", got)

@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/controllers/pool"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -76,7 +76,7 @@ func TestAWorkerTouchesItsOwnLeaseAlone(t *testing.T) {
 	p.UID, p.Generation = "", 0
 	s.create(p)
 	s.create(pool.Rights(p, "worker", "plain")...)
-	transporttest.Eventually(t, "the policy is in force", func() bool {
+	testkit.Eventually(t, "the policy is in force", func() bool {
 		if apierrors.IsForbidden(elected(t.Context(), worker)) {
 			return true
 		}
@@ -165,7 +165,7 @@ func (s *site) collected() {
 	lease := s.leaseOf(s.one)
 	must(s.t, s.client("worker", s.one).Create(s.t.Context(), lease))
 	must(s.t, s.env.Client.Delete(s.t.Context(), s.one, client.GracePeriodSeconds(0)))
-	transporttest.Eventually(s.t, "the Lease goes with its pod", func() bool {
+	testkit.Eventually(s.t, "the Lease goes with its pod", func() bool {
 		return apierrors.IsNotFound(s.env.Client.Get(s.t.Context(), client.ObjectKeyFromObject(lease), lease))
 	})
 }

@@ -16,9 +16,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/controllers/pool"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -71,7 +71,7 @@ func TestProcessesOfOnePodRaceForItsLease(t *testing.T) {
 	p.UID, p.Generation = "", 0
 	s.create(p)
 	s.create(pool.Rights(p, "worker")...)
-	transporttest.Eventually(t, "a worker may read Leases", func() bool {
+	testkit.Eventually(t, "a worker may read Leases", func() bool {
 		_, err := s.runner(s.one, "x").lease.Read(t.Context())
 		return apierrors.IsNotFound(err)
 	})

@@ -37,9 +37,9 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler/aggregation"
 	"github.com/workpulling/workpulling/internal/app/scaler/scalerfeed"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
 
@@ -100,7 +100,7 @@ type running struct {
 // startScaler runs a scaler with its own rights. The API server reaches it through a Service that leads to this machine.
 func startScaler(ctx SpecContext) *running {
 	GinkgoHelper()
-	address := transporttest.FreeAddress(GinkgoTB())
+	address := testkit.FreeAddress(GinkgoTB())
 	_, port, err := net.SplitHostPort(address)
 	Expect(err).NotTo(HaveOccurred())
 	create(ctx, &corev1.Service{ObjectMeta: named(home, scalerName), Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "127.0.0.1"}})
@@ -109,7 +109,7 @@ func startScaler(ctx SpecContext) *running {
 	mountSecret(ctx, dir)
 	r := &running{options: scaler.Options{
 		Namespace: home, Service: scalerName, OperatorAddress: reports, TLSDir: dir, TokenFile: scalerToken(ctx, dir), ExternalMetricsAddress: address,
-		ProbeAddress: transporttest.FreeAddress(GinkgoTB()), MetricsAddress: transporttest.FreeAddress(GinkgoTB()), Kubeconfig: scalerKubeconfig(ctx, dir),
+		ProbeAddress: testkit.FreeAddress(GinkgoTB()), MetricsAddress: testkit.FreeAddress(GinkgoTB()), Kubeconfig: scalerKubeconfig(ctx, dir),
 	}}
 	r.run()
 	DeferCleanup(func() { r.stop() })

@@ -19,7 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	operatorpkg "github.com/workpulling/workpulling/internal/app/operator"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -160,7 +160,7 @@ var _ = Describe("An operator", func() {
 
 	It("shows the second replica the certificates of the first", func(ctx SpecContext) {
 		options := operatorOptions()
-		options.ReportsAddress = transporttest.FreeAddress(GinkgoTB())
+		options.ReportsAddress = testkit.FreeAddress(GinkgoTB())
 		options.WatchNamespaces = []string{fmt.Sprintf("%s-none", home)}
 		startOperator(operatorConfig, options)()
 		namespace, _ := readyPool(ctx, 1)

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log/zap"
 
 	operatorpkg "github.com/workpulling/workpulling/internal/app/operator"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
 
@@ -67,7 +67,7 @@ var _ = BeforeSuite(func(ctx SpecContext) {
 	home, err = env.Namespace(ctx, "operator")
 	Expect(err).NotTo(HaveOccurred())
 	DeferCleanup(func(ctx SpecContext) error { return env.DeleteNamespace(ctx, home) })
-	reports = transporttest.FreeAddress(GinkgoTB())
+	reports = testkit.FreeAddress(GinkgoTB())
 	ctrl.SetLogger(zap.New(zap.WriteTo(GinkgoWriter), zap.UseDevMode(true)))
 	writes, used = newCounter(), newLedger()
 	operatorConfig = asOperator(ctx)

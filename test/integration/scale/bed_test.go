@@ -30,7 +30,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/integration/audit"
 	"github.com/workpulling/workpulling/test/integration/environment"
@@ -105,7 +105,7 @@ func newBed(t testing.TB) *bed {
 	env, err := environment.Start(t.Context(), options)
 	must(t, err)
 	t.Cleanup(func() { must(t, env.Stop()) })
-	b := &bed{t: t, env: env, tail: log.Follow(t), reports: transporttest.FreeAddress(t), metrics: transporttest.FreeAddress(t), profiles: transporttest.FreeAddress(t)}
+	b := &bed{t: t, env: env, tail: log.Follow(t), reports: testkit.FreeAddress(t), metrics: testkit.FreeAddress(t), profiles: testkit.FreeAddress(t)}
 	b.home, err = env.Namespace(t.Context(), "operator")
 	must(t, err)
 	b.authorize()

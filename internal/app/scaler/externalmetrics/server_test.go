@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
@@ -122,7 +123,7 @@ func serveFrom(t *testing.T, dir string, frontProxy *transporttest.Authority) st
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended, serving := make(chan error, 1), make(chan struct{})
 	go func() {
@@ -152,7 +153,7 @@ func TestStrangersGetNoNumbers(t *testing.T) {
 	proxied := map[string]string{"X-Remote-User": "reader"}
 	certFile, keyFile := frontProxy.IssueFor(t, "aggregator", x509.ExtKeyUsageClientAuth)
 	aggregator := transporttest.WithCertificate(t, trust.Clone(), certFile, keyFile)
-	transporttest.Eventually(t, "whom the API server passes callers on as is learnt", func() bool {
+	testkit.Eventually(t, "whom the API server passes callers on as is learnt", func() bool {
 		code, _ := get(t, "https://"+address+shop, aggregator, "", proxied)
 		return code == http.StatusOK
 	})
@@ -207,7 +208,7 @@ func TestItsCertificateIsReplaced(t *testing.T) {
 		t.Fatalf("%d %s", code, text)
 	}
 	mount(t, dir, next)
-	transporttest.Eventually(t, "the new certificate serves", func() bool {
+	testkit.Eventually(t, "the new certificate serves", func() bool {
 		config := trusting(t, next)
 		conn, err := tls.Dial("tcp", address, config)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 
 	pb "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // source is a Source of which a test says what it knows.
@@ -39,7 +39,7 @@ func (s *source) Value(subject autoscale.Subject, metric autoscale.Metric) (int6
 // noticed waits until somebody has asked for what it sees.
 func (s *source) noticed(t *testing.T) {
 	t.Helper()
-	transporttest.Eventually(t, "the numbers were asked for", func() bool {
+	testkit.Eventually(t, "the numbers were asked for", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.asked > 0
@@ -199,7 +199,7 @@ func TestStreamIsActive(t *testing.T) {
 			if got != want {
 				t.Fatalf("it says %v", got)
 			}
-		case <-time.After(transporttest.Patience):
+		case <-time.After(testkit.Timeout):
 			t.Fatalf("it does not say %v", want)
 		}
 	}

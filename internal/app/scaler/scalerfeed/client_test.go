@@ -16,9 +16,9 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 var noon = time.Unix(1_000_000, 0)
@@ -32,7 +32,7 @@ func unknown(why string, unheard bool) autoscale.Numbers {
 // tells waits until a client tells a number.
 func tells(t *testing.T, c *Client, of autoscale.Subject, want int64) {
 	t.Helper()
-	transporttest.Eventually(t, of.String()+" is told", func() bool {
+	testkit.Eventually(t, of.String()+" is told", func() bool {
 		got, err := c.Value(of, autoscale.Backlog)
 		return err == nil && got == want
 	})
@@ -41,7 +41,7 @@ func tells(t *testing.T, c *Client, of autoscale.Subject, want int64) {
 // refuses waits until a client says why it tells no number.
 func refuses(t *testing.T, c *Client, of autoscale.Subject, why string) {
 	t.Helper()
-	transporttest.Eventually(t, of.String()+" is not told because "+why, func() bool {
+	testkit.Eventually(t, of.String()+" is not told because "+why, func() bool {
 		got, err := c.Value(of, autoscale.Backlog)
 		found, ok := errors.AsType[*autoscale.UnknownError](err)
 		return ok && got == 0 && strings.Contains(found.Why, why) && found.Subject == of
@@ -59,7 +59,7 @@ func TestTheClientFollows(t *testing.T) {
 	l.see(autoscale.Snapshot{orders: waiting(6), packers: waiting(3)})
 	select {
 	case <-changed:
-	case <-time.After(transporttest.Patience):
+	case <-time.After(testkit.Timeout):
 		t.Fatal("no change was told")
 	}
 	tells(t, c, orders, 6)
@@ -84,7 +84,7 @@ func TestAChangeOfTheLeader(t *testing.T) {
 	c, ticks := o.client()
 	tells(t, c, orders, 5)
 	first.end()
-	transporttest.Eventually(t, "the client has lost the leader", func() bool {
+	testkit.Eventually(t, "the client has lost the leader", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return !c.state.held[orders].kept.IsZero()
@@ -121,7 +121,7 @@ func (c *Client) retried(t *testing.T, ticks *clocktesting.FakeClock) {
 		return c.state.heard
 	}
 	before := heard()
-	transporttest.Eventually(t, "the client has found a leader", func() bool {
+	testkit.Eventually(t, "the client has found a leader", func() bool {
 		ticks.Step(50 * time.Millisecond)
 		return heard().After(before)
 	})
@@ -130,7 +130,7 @@ func (c *Client) retried(t *testing.T, ticks *clocktesting.FakeClock) {
 // heardNow waits until the leader was heard at this moment of the clock.
 func (c *Client) heardNow(t *testing.T) {
 	t.Helper()
-	transporttest.Eventually(t, "the leader was heard", func() bool {
+	testkit.Eventually(t, "the leader was heard", func() bool {
 		age, ever := c.Heard()
 		return ever && age == 0
 	})
@@ -182,7 +182,7 @@ func TestHeartbeats(t *testing.T) {
 	tells(t, c, orders, 5)
 	for range 20 {
 		ticks.Step(silence / 2)
-		transporttest.Eventually(t, "the heart beats", func() bool {
+		testkit.Eventually(t, "the heart beats", func() bool {
 			pulse.Step(heartbeat)
 			age, _ := c.Heard()
 			return age == 0
@@ -201,7 +201,7 @@ func TestThePace(t *testing.T) {
 	for n := int64(1); n < 5; n++ {
 		l.see(autoscale.Snapshot{orders: waiting(n)})
 	}
-	transporttest.Eventually(t, "the leader waits", pulse.HasWaiters)
+	testkit.Eventually(t, "the leader waits", pulse.HasWaiters)
 	if got, err := c.Value(orders, autoscale.Backlog); got != 0 || err != nil {
 		t.Errorf("%d, %v before it is time", got, err)
 	}
@@ -248,7 +248,7 @@ func TestASilentLeaderIsLeft(t *testing.T) {
 	if got := d.calls.Load(); got != 1 {
 		t.Errorf("%d calls before it was silent for long", got)
 	}
-	transporttest.Eventually(t, "the client has called again", func() bool {
+	testkit.Eventually(t, "the client has called again", func() bool {
 		ticks.Step(time.Second)
 		return d.calls.Load() > 1
 	})
@@ -262,7 +262,7 @@ func TestALeaderThatEndsSendsNothingMore(t *testing.T) {
 	tells(t, c, orders, 5)
 	l.resign()
 	l.see(autoscale.Snapshot{orders: unknown("its producer does not report any more", false)})
-	transporttest.Eventually(t, "the client has lost the leader", func() bool {
+	testkit.Eventually(t, "the client has lost the leader", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return !c.state.held[orders].kept.IsZero()
@@ -316,7 +316,7 @@ func TestARefusedClient(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- c.Run(ctx) }()
-	transporttest.Eventually(t, "it was refused three times", func() bool {
+	testkit.Eventually(t, "it was refused three times", func() bool {
 		ticks.Step(time.Second)
 		return l.server.Refused.Counts()[transport.LabelServiceAccount] >= 3
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -42,7 +43,7 @@ func newOffice(t *testing.T) *office {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &office{t: t, authority: authority, serving: certificate, address: transporttest.FreeAddress(t)}
+	return &office{t: t, authority: authority, serving: certificate, address: testkit.FreeAddress(t)}
 }
 
 // leader is one process that leads.

@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Traceparent returns a sampled context whose trace id and span id are both n, from 1 to 9. Expect
@@ -169,7 +169,7 @@ func (c *Collector) Expect(t testing.TB, want ...string) {
 // Await returns the spans once at least n have arrived.
 func (c *Collector) Await(t testing.TB, n int) []Span {
 	t.Helper()
-	transporttest.Eventually(t, "all spans are exported", func() bool { return len(c.Spans()) >= n })
+	testkit.Eventually(t, "all spans are exported", func() bool { return len(c.Spans()) >= n })
 	return c.Spans()
 }
 

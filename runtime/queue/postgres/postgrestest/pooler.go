@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Pooler starts PgBouncer in transaction mode in front of the server, and returns its address. It
@@ -26,7 +26,7 @@ func (s *Server) Pooler(t testing.TB, sessions int) string {
 	if err != nil {
 		t.Fatalf("this test needs PgBouncer, which `hack/setup.sh postgres` installs: %v", err)
 	}
-	address := transporttest.FreeAddress(t)
+	address := testkit.FreeAddress(t)
 	host, port, _ := net.SplitHostPort(address)
 	config, users := filepath.Join(s.Dir, "pgbouncer-"+port+".ini"), filepath.Join(s.Dir, "users-"+port)
 	for path, text := range map[string]string{
@@ -58,7 +58,7 @@ server_round_robin = 1
 		_ = command.Process.Signal(syscall.SIGKILL)
 		<-pooler.done
 	})
-	transporttest.Eventually(t, "PgBouncer listens", func() bool {
+	testkit.Eventually(t, "PgBouncer listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})

@@ -20,7 +20,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Password is that of User, for connections over TCP.
@@ -143,7 +143,7 @@ func (s *Server) Run() error {
 	patience := time.Now().Add(time.Minute)
 	for tries := 0; tries < 5; tries++ { // somebody else may take the port before the server does
 		if s.Port == 0 {
-			if s.Port, err = transporttest.FindPort(); err != nil {
+			if s.Port, err = testkit.FindPort(); err != nil {
 				return err
 			}
 		}

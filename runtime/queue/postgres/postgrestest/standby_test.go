@@ -3,8 +3,8 @@ package postgrestest_test
 import (
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func TestPromoteWithAVacuumLeftToReplay(t *testing.T) {
@@ -21,7 +21,7 @@ func TestPromoteWithAVacuumLeftToReplay(t *testing.T) {
 	standby := primary.Standby(t)
 	exec(standby, "SELECT pg_wal_replay_pause()")
 	exec(primary, "DELETE FROM numbers", "VACUUM numbers", "CREATE TABLE last ()")
-	transporttest.Eventually(t, "the standby has received the log", func() bool {
+	testkit.Eventually(t, "the standby has received the log", func() bool {
 		return primary.Exec(t.Context(), "postgres", `DO $$ BEGIN
 			ASSERT EXISTS (SELECT FROM pg_stat_replication WHERE flush_lsn = pg_current_wal_lsn()); END $$`) == nil
 	})

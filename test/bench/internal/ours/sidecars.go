@@ -17,10 +17,10 @@ import (
 
 	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
 	"github.com/workpulling/workpulling/runtime/transport"
-	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/sidecar/producer"
 	"github.com/workpulling/workpulling/sidecar/worker"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
@@ -145,7 +145,7 @@ func configure[T runtimeconfig.Producer | runtimeconfig.Worker](dir string, docu
 func addresses(n int) ([]string, error) {
 	found := make([]string, n)
 	for i := range found {
-		port, err := transporttest.FindPort()
+		port, err := testkit.FindPort()
 		if err != nil {
 			return nil, err
 		}
