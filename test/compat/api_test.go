@@ -68,8 +68,40 @@ func followMovedTypes(released, current *apidiff.Module) {
 	}
 }
 
+// followMovedPackages gives the types of a moved internal package their released path. A program can
+// use such a type through an exported field, but cannot name it, so its path is not part of the API.
+func followMovedPackages(released, current *apidiff.Module) {
+	before, after := internalImports(released), internalImports(current)
+	for _, old := range before {
+		for _, p := range after {
+			if p.Name() != old.Name() || before[p.Path()] != nil || after[old.Path()] != nil {
+				continue
+			}
+			for _, name := range p.Scope().Names() {
+				if moved, ok := p.Scope().Lookup(name).(*types.TypeName); ok {
+					*moved = *types.NewTypeName(moved.Pos(), types.NewPackage(old.Path(), old.Name()), name, moved.Type())
+				}
+			}
+		}
+	}
+}
+
+// internalImports returns the module's internal packages that its importable ones refer to, by path.
+func internalImports(module *apidiff.Module) map[string]*types.Package {
+	found := map[string]*types.Package{}
+	for _, p := range module.Packages {
+		for _, imported := range p.Imports() {
+			if strings.HasPrefix(imported.Path(), module.Path+"/internal/") {
+				found[imported.Path()] = imported
+			}
+		}
+	}
+	return found
+}
+
 func TestGoAPIHasNoIncompatibleChange(t *testing.T) {
 	before, after := importablePackages(t, released), importablePackages(t, current)
+	followMovedPackages(before, after)
 	followMovedTypes(before, after)
 	for _, change := range apidiff.ModuleChanges(before, after).Changes {
 		allowed := released.isFirstRelease() &&
