@@ -115,6 +115,8 @@ linters:
           deny:
             - pkg: github.com/workpulling/workpulling/controllers
               desc: a sidecar knows the operator only through internal/runtimeconfig
+            - pkg: github.com/workpulling/workpulling/internal/operator
+              desc: a sidecar knows the operator only through internal/runtimeconfig
         intake:
           files: ["**/sidecar/intake/**", "!$test"]
           deny:
@@ -132,13 +134,76 @@ linters:
               desc: what the scaler shares with the sidecars belongs in internal/
             - pkg: github.com/workpulling/workpulling/controllers
               desc: what the scaler shares with the operator belongs in internal/scaling/autoscale
-        libraries:
-          files: ["**/internal/**", "!**/internal/app/**", "!**/test/**", "!$test"]
-          deny:
-            - pkg: github.com/workpulling/workpulling/sidecar
-              desc: outside internal/app, internal/ is below the sidecars
-            - pkg: github.com/workpulling/workpulling/controllers
-              desc: outside internal/app, internal/ is below the controllers
+        # Each folder of internal/ is in one layer. As a prefix, internal/runtime covers internal/runtimeconfig.
+        base-layer:
+          list-mode: lax
+          files: ["**/internal/base/**", "**/internal/runtimeconfig/**", "**/internal/scaling/**", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/base
+          deny: &other-layers
+            - pkg: github.com/workpulling/workpulling
+              desc: imports point down the table of layers in ARCHITECTURE.md
+        runtime-layer:
+          list-mode: lax
+          files: ["**/runtime/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
+        shared-layer:
+          list-mode: lax
+          files: ["**/internal/kube/**", "**/internal/process/**", "!**/*test/*", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/kube
+            - github.com/workpulling/workpulling/internal/process
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
+        operator-parts:
+          list-mode: lax
+          files: ["**/internal/operator/**", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/operator
+            - github.com/workpulling/workpulling/internal/kube
+            - github.com/workpulling/workpulling/internal/scaling
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
+        producer-parts:
+          list-mode: lax
+          files: ["**/internal/producer/**", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/api
+            - github.com/workpulling/workpulling/internal/producer
+            - github.com/workpulling/workpulling/internal/kube
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
+        worker-parts:
+          list-mode: lax
+          files: ["**/internal/worker/**", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/worker
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
+        source-parts:
+          list-mode: lax
+          files: ["**/internal/source/**", "!$test"]
+          allow:
+            - github.com/workpulling/workpulling/internal/source
+            - github.com/workpulling/workpulling/internal/base
+            - github.com/workpulling/workpulling/internal/runtime
+            - github.com/workpulling/workpulling/runtime
+          deny: *other-layers
         programs:
           files: ["$all", "!**/internal/app/**", "!**/cmd/**", "!**/hack/**", "!**/test/**", "!$test"]
           deny:
