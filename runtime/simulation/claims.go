@@ -51,8 +51,25 @@ func (g guard) holds(f *flow, ref queue.JobRef) bool {
 	return g.sidecar.view.finished[flowRef{f, ref}]
 }
 
+// claimView is the part of a controllerView that checks how workers get their jobs back.
+type claimView struct {
+	*controllerView
+
+	claims map[delivery.ConnID][]protocol.Claim // of the latest registration of a stream, those that are true
+	proven map[int64]bool                       // store sequences that a worker proved finished
+	lost   map[string]int                       // how often a run of a MessageID was claimed lost since its latest dispatch
+	guards map[int64][]guard
+}
+
+func newClaimView(v *controllerView) *claimView {
+	return &claimView{
+		controllerView: v, claims: map[delivery.ConnID][]protocol.Claim{},
+		proven: map[int64]bool{}, lost: map[string]int{}, guards: map[int64][]guard{},
+	}
+}
+
 // guardJobs notes what known workers hold at the first load of a process.
-func (v *controllerView) guardJobs(e delivery.Loaded) {
+func (v *claimView) guardJobs(e delivery.Loaded) {
 	known := map[string]bool{}
 	for _, i := range e.State.Workers {
 		known[i.PodUID] = true
@@ -98,35 +115,29 @@ func (s *sidecar) runOf(f *flow, ref queue.JobRef) *run {
 }
 
 // checkGuards is B-238 at a dispatch.
-func (v *controllerView) checkGuards(b *bindingView, ref queue.JobRef) {
+func (v *claimView) checkGuards(b *bindingView, ref queue.JobRef) {
 	if g := v.guarded(ref, b.incarnation.PodUID); g != nil {
 		v.w.violate("re-run", "%s dispatches %v to %s, %s of %s has it", v.p.name, ref, b.incarnation.PodUID, g.sidecar.name, g.sidecar.pod.name)
 	}
 }
 
 // guarded returns a guard that holds the job on another pod than except, or nil.
-func (v *controllerView) guarded(ref queue.JobRef, except string) *guard {
+func (v *claimView) guarded(ref queue.JobRef, except string) *guard {
 	f := v.w.ledger.bySeq[ref.StoreSeq]
 	if f == nil || f.released {
 		return nil
 	}
 	for i, g := range v.guards[ref.StoreSeq] {
-		told := v.gone[protocol.Incarnation{PodUID: g.sidecar.pod.uid, BootNonce: g.sidecar.name}] // that it is over, truly or not
-		if g.sidecar.pod.uid != except && g.holds(v.w, ref) && !v.replaced(g.sidecar) && !told {
+		told := v.workers.gone[protocol.Incarnation{PodUID: g.sidecar.pod.uid, BootNonce: g.sidecar.name}] // that it is over, truly or not
+		if g.sidecar.pod.uid != except && g.holds(v.w, ref) && !v.workers.replaced(g.sidecar) && !told {
 			return &v.guards[ref.StoreSeq][i]
 		}
 	}
 	return nil
 }
 
-// replaced reports whether another process of its pod was bound here. A pod that has registered is back, even by a registration that a
-// dead process has left behind: nobody can tell that from a process that was started since.
-func (v *controllerView) replaced(s *sidecar) bool {
-	return slices.ContainsFunc(v.processes[s.pod.uid], func(boot string) bool { return boot != s.name })
-}
-
 // claimed notes what a registration proves.
-func (v *controllerView) claimed(conn delivery.ConnID, claims []protocol.Claim) {
+func (v *claimView) claimed(conn delivery.ConnID, claims []protocol.Claim) {
 	s := v.p.streams[conn]
 	if s == nil {
 		return
@@ -138,12 +149,12 @@ func (v *controllerView) claimed(conn delivery.ConnID, claims []protocol.Claim) 
 		}
 		v.claims[conn] = append(v.claims[conn], c)
 		ref := queue.JobRef{MessageID: c.MessageID, StoreSeq: c.StoreSeq}
-		delete(v.returned, ref)
-		v.forgetDelay(c.StoreSeq)
+		v.dispatch.forgetReturned(ref)
+		v.features.forgetDelay(c.StoreSeq)
 		switch c.State {
 		case protocol.ClaimConfirmed:
 			v.proven[c.StoreSeq] = true
-			delete(v.owed, ref)
+			v.writes.excuseAttempt(ref)
 		case protocol.ClaimLost:
 			v.lost[c.MessageID]++
 			if f := v.w.ledger.bySeq[c.StoreSeq]; f != nil {
@@ -155,8 +166,15 @@ func (v *controllerView) claimed(conn delivery.ConnID, claims []protocol.Claim) 
 	}
 }
 
+// takeLost returns and resets the number of runs of a job that were claimed lost.
+func (v *claimView) takeLost(id string) int {
+	lost := v.lost[id]
+	delete(v.lost, id)
+	return lost
+}
+
 // claimedIn counts the deliveries of a binding that a claim has completed in place of a settlement.
-func (v *controllerView) claimedIn(b *bindingView) (n int64) {
+func (v *claimView) claimedIn(b *bindingView) (n int64) {
 	for _, d := range b.deliveries {
 		if !d.heard && v.proven[d.ref.StoreSeq] {
 			n++
@@ -166,7 +184,7 @@ func (v *controllerView) claimedIn(b *bindingView) (n int64) {
 }
 
 // adopted checks one job that a binding took over by a claim: it was proven, nobody else has it, and the sequence is the next.
-func (v *controllerView) adopted(conn delivery.ConnID, b *bindingView, a protocol.Adopted) {
+func (v *claimView) adopted(conn delivery.ConnID, b *bindingView, a protocol.Adopted) {
 	ref := queue.JobRef{MessageID: a.MessageID, StoreSeq: a.StoreSeq}
 	if d := b.deliveries[a.WorkerSeq]; d != nil {
 		if d.ref != ref || d.attempt != a.Attempt && !d.heard { // a try that has ended may be counted by now
@@ -197,8 +215,7 @@ func (v *controllerView) adopted(conn delivery.ConnID, b *bindingView, a protoco
 	}
 	b.deliveries[a.WorkerSeq] = d
 	v.w.ledger.gave(b.incarnation.PodUID, ref, a.Attempt, a.Ticket)
-	v.checkElsewhere(d, protocol.Delivery{Redelivered: true})
-	v.latest[ref.MessageID] = d
+	v.dispatch.adopt(d)
 	delete(v.guards, a.StoreSeq)
 	if f := v.w.ledger.bySeq[a.StoreSeq]; v.newest() && (f == nil || f.ref != ref || f.settled) {
 		v.w.violate("I-2", "%s adopts %v, which is not stored any more", v.p.name, ref)
@@ -227,8 +244,8 @@ func (i *intruder) forgedClaims(p *producer) []protocol.Claim {
 		return pick(rng, protocol.ClaimRunning, protocol.ClaimConfirmed, protocol.ClaimConfirmed, protocol.ClaimLost)
 	}
 	var claims []protocol.Claim
-	for _, id := range sortedKeys(p.view.latest) {
-		d := p.view.latest[id]
+	for _, id := range sortedKeys(p.view.dispatch.latest) {
+		d := p.view.dispatch.latest[id]
 		if d.binding.incarnation.PodUID != i.pod.uid && !d.ticket.IsZero() {
 			claims = append(claims, protocol.Claim{
 				StoreSeq: d.ref.StoreSeq, MessageID: id, Attempt: d.attempt, Ticket: d.ticket, State: state(),

@@ -28,7 +28,8 @@
 // heartbeat in any step, and no machine asks for a timer in the past twice.
 //
 // badjobs.go has the invariant that healthy jobs keep moving beside permanently bad ones.
-// batchview.go checks how long writes wait for a batch.
+// controllerview.go passes what a Controller hears and does to the parts that check it:
+// intakeview.go, batchview.go, rosterview.go, dispatchview.go, statsview.go and claims.go.
 // rollback.go has the invariants of a store that forgets a suffix of its writes.
 // features.go adds scheduling, cancellations, results, checkpoints and callbacks to a third of the
 // seeds. featureview.go checks their rules at the machines, featureledger.go at the queue, and

@@ -15,6 +15,8 @@ const rateSlack = 20 * time.Millisecond
 // featureView is the part of a controllerView that checks the rules of the job features. Times are
 // those of the producer's own clocks.
 type featureView struct {
+	*controllerView
+
 	touched   map[int64]bool      // jobs whose stored delay this process may have replaced
 	notBefore map[int64]time.Time // of the other jobs, as a load showed it
 	retryAt   map[int64]instant   // the end of a Retry-After in this session
@@ -30,9 +32,10 @@ type instant struct {
 	wall time.Time
 }
 
-func newFeatureView() featureView {
-	return featureView{
-		touched: map[int64]bool{}, notBefore: map[int64]time.Time{}, retryAt: map[int64]instant{},
+func newFeatureView(v *controllerView) *featureView {
+	return &featureView{
+		controllerView: v,
+		touched:        map[int64]bool{}, notBefore: map[int64]time.Time{}, retryAt: map[int64]instant{},
 		owedDelay: map[int64]time.Time{}, reported: map[string]int64{},
 	}
 }
@@ -56,8 +59,11 @@ func (v *featureView) delaysLoaded(rows []queue.Row) {
 	}
 }
 
-// delayOwed notes the wait that a settlement obliges the controller to.
-func (v *controllerView) delayOwed(d *deliveryView, s protocol.Settlement) {
+// settlementHeard notes an abandoned handler, or the wait that a settlement requires.
+func (v *featureView) settlementHeard(d *deliveryView, s protocol.Settlement) {
+	if s.Outcome == protocol.Abandoned {
+		v.abandoned = append(v.abandoned, d)
+	}
 	if v.w.features != nil && (s.Outcome == protocol.Delayed || s.Outcome == protocol.Nacked) {
 		v.retryAt[d.ref.StoreSeq] = instant{v.clock() + s.RetryAfter, v.p.wall().Add(s.RetryAfter)}
 		v.owedDelay[d.ref.StoreSeq] = v.p.wall().Add(s.RetryAfter)
@@ -65,8 +71,8 @@ func (v *controllerView) delayOwed(d *deliveryView, s protocol.Settlement) {
 }
 
 // reportHeard notes a checkpoint that is not fenced.
-func (v *controllerView) reportHeard(conn delivery.ConnID, m protocol.JobReport) {
-	if b := v.known(m.BindingRef); b != nil && b.listens(conn) {
+func (v *featureView) reportHeard(conn delivery.ConnID, m protocol.JobReport) {
+	if b := v.workers.known(m.BindingRef); b != nil && b.listens(conn) {
 		if d := b.deliveries[m.WorkerSeq]; d != nil && !d.sure && d.attempt == m.Attempt {
 			v.reported[string(m.Checkpoint)] = d.ref.StoreSeq
 		}
@@ -74,11 +80,17 @@ func (v *controllerView) reportHeard(conn delivery.ConnID, m protocol.JobReport)
 }
 
 // checkParts checks what a batch is about to write for the job features.
-func (v *controllerView) checkParts(b queue.Batch) {
+func (v *featureView) checkParts(b queue.Batch) {
 	for _, r := range b.Reschedules {
 		if !r.NotBefore.Before(v.owedDelay[r.StoreSeq]) {
 			delete(v.owedDelay, r.StoreSeq)
 		}
+	}
+	for _, r := range b.DeadLetters {
+		delete(v.owedDelay, r.StoreSeq)
+	}
+	for _, r := range b.Confirms {
+		delete(v.owedDelay, r.StoreSeq)
 	}
 	for _, c := range b.Checkpoints {
 		if v.reported[string(c.Data)] != c.StoreSeq {
@@ -89,16 +101,23 @@ func (v *controllerView) checkParts(b queue.Batch) {
 		if !c.Final {
 			continue
 		}
-		delete(v.owed, c.JobRef)
+		v.writes.excuseAttempt(c.JobRef)
 		delete(v.owedDelay, c.StoreSeq)
-		if v.newest() && (v.finished[c.JobRef] || v.latest[c.MessageID] == nil && v.guarded(c.JobRef, "") != nil) {
+		if v.newest() && (v.dispatch.finished[c.JobRef] || v.dispatch.latest[c.MessageID] == nil && v.recovery.guarded(c.JobRef, "") != nil) {
 			v.w.violate("cancel", "%s ends %v as cancelled, although a handler's success stands or may still come", v.p.name, c.JobRef)
 		}
 	}
 }
 
+func (v *featureView) dispatched(f *life, d protocol.Delivery) {
+	if v.w.features != nil && v.newest() {
+		v.checkDispatch(f, d)
+	}
+	v.touched[d.StoreSeq] = true
+}
+
 // checkDispatch checks a new delivery of the controller that owns the queue.
-func (v *controllerView) checkDispatch(f *life, d protocol.Delivery) {
+func (v *featureView) checkDispatch(f *life, d protocol.Delivery) {
 	if f.cancelStored {
 		v.w.violate("cancel", "%s dispatches %v, whose cancellation is stored", v.p.name, f.ref)
 	}
@@ -111,7 +130,7 @@ func (v *controllerView) checkDispatch(f *life, d protocol.Delivery) {
 	v.checkCheckpoint(f, string(d.Job.Checkpoint))
 }
 
-func (v *controllerView) checkTime(f *life, d protocol.Delivery) {
+func (v *featureView) checkTime(f *life, d protocol.Delivery) {
 	seq, wall := f.ref.StoreSeq, v.p.latestWall() // a job that was due stays due
 	if stored, ok := v.notBefore[seq]; ok && !stored.Equal(f.schedule.NotBefore) {
 		v.w.meet(metStoredDelay)
@@ -138,7 +157,7 @@ func (v *controllerView) checkTime(f *life, d protocol.Delivery) {
 
 // checkConcurrency counts the other jobs that the controller must assume to be running: those of its
 // bindings, abandoned attempts, and those of workers that it still has to wait for after a restart.
-func (v *controllerView) checkConcurrency(f *life) {
+func (v *featureView) checkConcurrency(f *life) {
 	c := v.p.config
 	perKey := c.KeyConcurrency
 	if c.StrictKeys {
@@ -155,12 +174,12 @@ func (v *controllerView) checkConcurrency(f *life) {
 		count(v.w.ledger.bySeq[d.ref.StoreSeq])
 	}
 	for _, other := range v.w.ledger.open {
-		if other == f || v.proven[other.ref.StoreSeq] {
+		if other == f || v.recovery.proven[other.ref.StoreSeq] {
 			continue
 		}
-		d := v.latest[other.ref.MessageID]
-		g := v.guarded(other.ref, "")
-		if d != nil && d.ref == other.ref && !d.heard && v.alive(d.binding) || d == nil && g != nil && g.run != nil && !g.run.done {
+		d := v.dispatch.latest[other.ref.MessageID]
+		g := v.recovery.guarded(other.ref, "")
+		if d != nil && d.ref == other.ref && !d.heard && v.workers.alive(d.binding) || d == nil && g != nil && g.run != nil && !g.run.done {
 			count(other)
 		}
 	}
@@ -175,18 +194,20 @@ func (v *controllerView) checkConcurrency(f *life) {
 }
 
 // stillRuns reports whether the handler of a delivery runs on a worker that is still bound.
-func (v *controllerView) stillRuns(d *deliveryView) bool {
-	return v.alive(d.binding) && slices.ContainsFunc(v.w.pods, func(p *pod) bool {
+func (v *featureView) stillRuns(d *deliveryView) bool {
+	return v.workers.alive(d.binding) && slices.ContainsFunc(v.w.pods, func(p *pod) bool {
 		return p.sidecar != nil && p.sidecar.name == d.binding.incarnation.BootNonce && p.sidecar.runOf(v.w, d.ref) != nil
 	})
 }
 
-func (v *controllerView) checkRate() {
+func (v *featureView) checkRate() {
 	v.starts = append(v.starts, v.clock())
 	if exceedsRate(v.starts, v.p.config.StartsPerSecond, rateSlack) {
 		v.w.violate("rate", "%s dispatches more than %v jobs a second", v.p.name, v.p.config.StartsPerSecond)
 	}
 }
+
+func (v *featureView) resetRate() { v.starts = nil }
 
 // exceedsRate reports whether the last start comes too soon after any earlier one.
 func exceedsRate(starts []time.Duration, rate float64, slack time.Duration) bool {
@@ -200,7 +221,7 @@ func exceedsRate(starts []time.Duration, rate float64, slack time.Duration) bool
 }
 
 // checkCheckpoint demands the latest acknowledged checkpoint, or one that is stored after it.
-func (v *controllerView) checkCheckpoint(f *life, got string) {
+func (v *featureView) checkCheckpoint(f *life, got string) {
 	if got != "" {
 		v.w.meet(metResumed)
 	}
@@ -210,27 +231,6 @@ func (v *controllerView) checkCheckpoint(f *life, got string) {
 	case !slices.Contains(f.checkpoints[max(0, f.acknowledged-1):], got):
 		v.w.violate("checkpoint", "%s dispatches %v with checkpoint %q; the first %d of %v were acknowledged",
 			v.p.name, f.ref, got, f.acknowledged, f.checkpoints)
-	}
-}
-
-// checkCounts checks the figures that status and autoscaling rely on.
-func (v *controllerView) checkCounts(s *delivery.Stats) {
-	n := s.Jobs
-	total, told := n.Scheduled+n.Blocked+n.Runnable+n.Running, 0
-	for _, f := range v.w.ledger.open {
-		if f.holder != v {
-			continue
-		}
-		told++
-		untouched := f.dispatches == 0 && f.redrives == 0 && !f.cancelAsked && f.schedule.Expires.IsZero()
-		if s.WantedSlots == 0 && untouched && f.schedule.Key == "" && !v.p.wall().Before(f.schedule.NotBefore) {
-			v.w.violate("counts", "%s wants no slot, and %v could start", v.p.name, f.ref)
-		}
-	}
-	waiting := s.BacklogJobs + s.DelayedJobs + s.InFlight
-	if min(n.Scheduled, n.Blocked, n.Runnable, n.Running) < 0 || total < max(told, waiting) || total > waiting+s.DirtyConfirms ||
-		s.WantedSlots < s.InFlight || s.WantedSlots > total && s.WaitingSuspect == "" { // a suspect wants a second worker
-		v.w.violate("counts", "%s was told of %d open jobs, and counts %s", v.p.name, told, describe(*s))
 	}
 }
 

@@ -172,7 +172,7 @@ func (i *intruder) wrongSettlements(seq int64) []protocol.Settlement {
 
 // someRef is the binding of another worker with a guessed secret, or an old or invented one.
 func (i *intruder) someRef(p *producer) protocol.BindingRef {
-	ids := sortedKeys(p.view.bindings)
+	ids := sortedKeys(p.view.workers.bindings)
 	ids = slices.DeleteFunc(ids, func(id string) bool { return id == i.binding.BindingID })
 	if len(ids) == 0 {
 		return protocol.BindingRef{BindingID: "invented", Secret: "guessed"}
@@ -190,7 +190,7 @@ func (i *intruder) forge(p *producer, odd func() int64) protocol.FromWorker {
 		return protocol.Request{BindingRef: ref, ConfirmedSeq: odd(), RequestUpTo: odd(), StartedSeq: odd(), ViaTimeout: true}
 	}
 	var settlements []protocol.Settlement
-	if b := p.view.bindings[ref.BindingID]; b != nil {
+	if b := p.view.workers.bindings[ref.BindingID]; b != nil {
 		for _, seq := range sortedKeys(b.deliveries) {
 			if d := b.deliveries[seq]; !d.heard {
 				settlements = append(settlements, protocol.Settlement{
