@@ -1,10 +1,11 @@
 package workpulling
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -27,40 +28,51 @@ const beatsPerDeadline = 5
 
 // durationOr returns an option that is set, cut to maxDuration, or else its default.
 func durationOr(option, otherwise time.Duration) time.Duration {
-	if option <= 0 {
-		return otherwise
-	}
-	return min(option, maxDuration)
+	return settings.PositiveOr(min(option, maxDuration), otherwise)
 }
 
-func (o ProducerOptions) config() (delivery.ControllerConfig, error) {
+func (o ProducerOptions) config() delivery.ControllerConfig {
 	config := delivery.DefaultControllerConfig()
 	config.DeliveryConfirmation = true
 	config.LastSlotAfter = 5 * time.Second
-	config.Dispatch = cmp.Or(o.Dispatch, config.Dispatch)
-	if o.BacklogJobs > 0 {
-		config.BacklogJobs = o.BacklogJobs
-	}
-	if o.BacklogBytes > 0 {
-		config.BacklogBytes = o.BacklogBytes
-	}
-	if o.MaxPayloadBytes > 0 {
-		config.MaxPayloadBytes = o.MaxPayloadBytes
-	}
+	config.Dispatch = o.Dispatch
+	config.BacklogJobs = settings.PositiveOr(o.BacklogJobs, config.BacklogJobs)
+	config.BacklogBytes = settings.PositiveOr(o.BacklogBytes, config.BacklogBytes)
+	config.MaxPayloadBytes = o.MaxPayloadBytes
 	if o.MaxAttempts != 0 {
 		config.MaxAttempts = min(max(o.MaxAttempts, 0), maxAttempts)
 	}
 	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
 	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
-	config.MaxResultBytes = o.Results.maxResult()
+	config.MaxResultBytes = settings.ResultLimit(int64(o.Results.MaxResultBytes), o.Results.bounds())
 	config.BackoffMax = durationOr(o.BackoffMax, config.BackoffMax)
 	config.BackoffInitial = durationOr(o.BackoffInitial, min(config.BackoffInitial, config.BackoffMax))
 	config.Heartbeat, config.Deadline = o.liveness(config.Heartbeat, config.Deadline)
-	if config.Deadline <= config.Heartbeat {
-		return config, fmt.Errorf("workpulling: Deadline (%v) must be longer than Heartbeat (%v), or no worker can stay bound",
+	return config.WithDefaults()
+}
+
+// validate refuses options that cannot work, or that config, their translation, has had to ignore.
+// The sidecars refuse nothing, because the CRD has validated their documents. TestFieldRelations in
+// api/v1alpha1 compares these rules with those of the CRD.
+func (o ProducerOptions) validate(config delivery.ControllerConfig) error {
+	keepsResults := o.Results != ResultOptions{}
+	resultLimitIgnored := o.Results.MaxResultBytes != 0 && o.Results.MaxResultBytes != config.MaxResultBytes
+	switch {
+	case o.Dispatch != "" && o.Dispatch != config.Dispatch:
+		return fmt.Errorf("workpulling: Dispatch is %q, and must be RoundRobin, LeastOutstanding or Batched", o.Dispatch)
+	case o.Keys.MaxConcurrency < 0 || o.Limits.MaxConcurrency < 0 || !(o.Limits.StartsPerSecond >= 0):
+		return errors.New("workpulling: the numbers in Keys and Limits must not be negative")
+	case o.Keys.StrictOrder && o.Keys.MaxConcurrency > 1:
+		return errors.New("workpulling: Keys.StrictOrder runs one job of a key at a time, so Keys.MaxConcurrency must be 0 or 1")
+	case keepsResults && o.Results.Retention <= 0:
+		return errors.New("workpulling: Results needs a positive Retention")
+	case keepsResults && (config.MaxResultBytes == 0 || resultLimitIgnored):
+		return errors.New("workpulling: Results.MaxResultBytes must be between 1 and 8 MiB, and at least 512 below Results.MaxBytes")
+	case config.Deadline <= config.Heartbeat:
+		return fmt.Errorf("workpulling: Deadline (%v) must be longer than Heartbeat (%v), or no worker can stay bound",
 			config.Deadline, config.Heartbeat)
 	}
-	return config, nil
+	return nil
 }
 
 // liveness applies Heartbeat and Deadline to their defaults. A default gives way if it would leave
@@ -90,9 +102,8 @@ func (o *WorkerOptions) config() delivery.ConsumerConfig {
 	case config.Concurrency > config.Window:
 		config.Window = 2 * config.Concurrency // the next job of each slot is at hand
 	}
-	config.Window = min(config.Window, protocol.MaxFlowControlWindow)
 	if o.HandlerTimeout != 0 {
 		config.HandlerTimeout = durationOr(o.HandlerTimeout, 0)
 	}
-	return config
+	return config.WithDefaults()
 }

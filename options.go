@@ -2,12 +2,10 @@ package workpulling
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"maps"
-	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -122,30 +120,5 @@ func (o ResultOptions) bounds() queue.ResultBounds {
 	if o.Retention <= 0 {
 		return queue.ResultBounds{}
 	}
-	return queue.ResultBounds{MaxAge: o.Retention, MaxBytes: cmp.Or(o.MaxBytes, 128<<20)}
-}
-
-// maxResult is the limit of one result, or 0 if none is kept.
-func (o ResultOptions) maxResult() int {
-	return cmp.Or(o.MaxResultBytes, int(min(1<<20, max(o.bounds().MaxBytes-queue.ResultOverhead, 0))))
-}
-
-// checkJobOptions refuses values that could only be ignored.
-func (o ProducerOptions) checkJobOptions() error {
-	largest := int64(o.Results.maxResult())
-	switch {
-	case !slices.Contains([]Dispatch{"", DispatchRoundRobin, DispatchLeastOutstanding, DispatchBatched}, o.Dispatch):
-		return fmt.Errorf("workpulling: Dispatch is %q, and must be RoundRobin, LeastOutstanding or Batched", o.Dispatch)
-	case o.Keys.MaxConcurrency < 0 || o.Limits.MaxConcurrency < 0 || !(o.Limits.StartsPerSecond >= 0):
-		return errors.New("workpulling: the numbers in Keys and Limits must not be negative")
-	case o.Keys.StrictOrder && o.Keys.MaxConcurrency > 1:
-		return errors.New("workpulling: Keys.StrictOrder runs one job of a key at a time, so Keys.MaxConcurrency must be 0 or 1")
-	case o.Results == (ResultOptions{}):
-		return nil
-	case o.Results.Retention <= 0:
-		return errors.New("workpulling: Results needs a positive Retention")
-	case largest < 1 || largest > protocol.MaxResultBytes || largest+queue.ResultOverhead > o.Results.bounds().MaxBytes:
-		return errors.New("workpulling: Results.MaxResultBytes must be between 1 and 8 MiB, and at least 512 below Results.MaxBytes")
-	}
-	return nil
+	return queue.ResultBounds{MaxAge: o.Retention, MaxBytes: cmp.Or(o.MaxBytes, settings.DefaultTotalResultBytes)}
 }

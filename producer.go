@@ -1,6 +1,7 @@
 package workpulling
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -105,11 +107,8 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if options.Queue == nil {
 		return nil, errors.New("workpulling: a producer needs a queue")
 	}
-	if err := options.checkJobOptions(); err != nil {
-		return nil, err
-	}
-	config, err := options.config()
-	if err != nil {
+	config := options.config()
+	if err := options.validate(config); err != nil {
 		return nil, err
 	}
 	if err := options.makeIdentity(); err != nil {
@@ -148,19 +147,11 @@ func (p *Producer) jobServer(access jobs.Access) *jobs.Server {
 }
 
 func (o *ProducerOptions) setDefaults() {
-	if o.Flow == "" {
-		o.Flow = "jobs"
-	}
-	if o.OpenTimeout <= 0 {
-		o.OpenTimeout = 30 * time.Second
-	}
-	if o.MaxPending <= 0 {
-		o.MaxPending = endpoint.DefaultCredits
-	}
+	o.Flow = cmp.Or(o.Flow, "jobs")
+	o.OpenTimeout = settings.PositiveOr(o.OpenTimeout, 30*time.Second)
+	o.MaxPending = settings.PositiveOr(o.MaxPending, endpoint.DefaultCredits)
 	o.CreditWait = durationOr(o.CreditWait, 5*time.Second)
-	if o.DeduplicationWindow <= 0 {
-		o.DeduplicationWindow = 10 * time.Minute
-	}
+	o.DeduplicationWindow = settings.PositiveOr(o.DeduplicationWindow, settings.DefaultDeduplicationWindow)
 	if o.Logger.GetSink() == nil {
 		o.Logger = logr.Discard()
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -75,14 +76,14 @@ func DefaultControllerConfig() ControllerConfig {
 		RetryInterval:       500 * time.Millisecond,
 		BacklogJobs:         1_000_000,
 		BacklogBytes:        1 << 30,
-		MaxPayloadBytes:     1 << 20,
+		MaxPayloadBytes:     settings.DefaultPayloadBytes,
 		MemoryBytes:         64 << 20,
 		MaxAttempts:         20,
 		BackoffInitial:      time.Second,
 		BackoffMax:          5 * time.Minute,
 		Heartbeat:           2 * time.Second,
 		Deadline:            10 * time.Second,
-		MaxWindow:           10_000,
+		MaxWindow:           protocol.MaxFlowControlWindow,
 		Dispatch:            RoundRobin,
 		QueueAttempts:       3,
 		QueueBackoff:        100 * time.Millisecond,
@@ -130,25 +131,26 @@ func DefaultConsumerConfig() ConsumerConfig {
 	}
 }
 
-// sane replaces what would stop a machine by the default.
-func (c ControllerConfig) sane() ControllerConfig {
+// WithDefaults returns the configuration that a Controller runs with. It replaces unusable values
+// by their defaults or the nearest bound, and keeps zero where the field gives it a meaning.
+func (c ControllerConfig) WithDefaults() ControllerConfig {
 	d := DefaultControllerConfig()
-	orDefault(&c.RetryInterval, d.RetryInterval)
-	orDefault(&c.MaxPayloadBytes, d.MaxPayloadBytes)
-	orDefault(&c.MemoryBytes, d.MemoryBytes)
+	c.RetryInterval = settings.PositiveOr(c.RetryInterval, d.RetryInterval)
+	c.MaxPayloadBytes = settings.PositiveOr(c.MaxPayloadBytes, d.MaxPayloadBytes)
+	c.MemoryBytes = settings.PositiveOr(c.MemoryBytes, d.MemoryBytes)
 	c.MaxMemoryBytes = max(0, c.MaxMemoryBytes)
-	orDefault(&c.BackoffInitial, d.BackoffInitial)
-	orDefault(&c.BackoffMax, d.BackoffMax)
-	orDefault(&c.Heartbeat, d.Heartbeat)
-	orDefault(&c.Deadline, d.Deadline)
-	orDefault(&c.MaxWindow, d.MaxWindow)
-	orDefault(&c.QueueAttempts, d.QueueAttempts)
-	orDefault(&c.QueueBackoff, d.QueueBackoff)
-	orDefault(&c.IsolateConfirmAfter, d.IsolateConfirmAfter)
-	orDefault(&c.MaxBatch, d.MaxBatch)
-	orDefault(&c.MaxFrameBytes, d.MaxFrameBytes)
+	c.BackoffInitial = settings.PositiveOr(c.BackoffInitial, d.BackoffInitial)
+	c.BackoffMax = settings.PositiveOr(c.BackoffMax, d.BackoffMax)
+	c.Heartbeat = settings.PositiveOr(c.Heartbeat, d.Heartbeat)
+	c.Deadline = settings.PositiveOr(c.Deadline, d.Deadline)
+	c.MaxWindow = settings.PositiveOr(c.MaxWindow, d.MaxWindow)
+	c.QueueAttempts = settings.PositiveOr(c.QueueAttempts, d.QueueAttempts)
+	c.QueueBackoff = settings.PositiveOr(c.QueueBackoff, d.QueueBackoff)
+	c.IsolateConfirmAfter = settings.PositiveOr(c.IsolateConfirmAfter, d.IsolateConfirmAfter)
+	c.MaxBatch = settings.PositiveOr(c.MaxBatch, d.MaxBatch)
+	c.MaxFrameBytes = settings.PositiveOr(c.MaxFrameBytes, d.MaxFrameBytes)
 	c.BacklogJobs, c.BacklogBytes, c.MaxAttempts = max(0, c.BacklogJobs), max(0, c.BacklogBytes), max(0, c.MaxAttempts)
-	orDefault(&c.WakeAhead, d.WakeAhead)
+	c.WakeAhead = settings.PositiveOr(c.WakeAhead, d.WakeAhead)
 	c.KeyConcurrency, c.MaxConcurrency = max(0, c.KeyConcurrency), max(0, c.MaxConcurrency)
 	if math.IsNaN(c.StartsPerSecond) || c.StartsPerSecond < 0 {
 		c.StartsPerSecond = 0
@@ -161,20 +163,16 @@ func (c ControllerConfig) sane() ControllerConfig {
 	return c
 }
 
-func (c ConsumerConfig) sane() ConsumerConfig {
+// WithDefaults returns the configuration that a Consumer runs with, like
+// ControllerConfig.WithDefaults.
+func (c ConsumerConfig) WithDefaults() ConsumerConfig {
 	d := DefaultConsumerConfig()
-	orDefault(&c.Window, d.Window)
-	orDefault(&c.Concurrency, d.Concurrency)
-	orDefault(&c.ResendInterval, d.ResendInterval)
-	orDefault(&c.ConfirmDelay, d.ConfirmDelay)
+	c.Window = settings.PositiveOr(c.Window, d.Window)
+	c.Concurrency = settings.PositiveOr(c.Concurrency, d.Concurrency)
+	c.ResendInterval = settings.PositiveOr(c.ResendInterval, d.ResendInterval)
+	c.ConfirmDelay = settings.PositiveOr(c.ConfirmDelay, d.ConfirmDelay)
 	c.Window = min(c.Window, protocol.MaxFlowControlWindow)
 	c.HandlerTimeout, c.MemoryBytes = max(0, c.HandlerTimeout), max(0, c.MemoryBytes)
 	c.MaxProducers, c.ProducerIdle = max(0, c.MaxProducers), max(0, c.ProducerIdle)
 	return c
-}
-
-func orDefault[T int | int64 | time.Duration](value *T, fallback T) {
-	if *value <= 0 {
-		*value = fallback
-	}
 }

@@ -42,7 +42,7 @@ type Controller struct {
 // NewController returns a Controller that waits for Start. Invalid values in cfg take their
 // default.
 func NewController(cfg ControllerConfig, rnd Random) *Controller {
-	e := &env{cfg: cfg.sane(), random: rnd, phase: PhaseLoading, timers: newTimers(), dropped: map[string]uint64{}}
+	e := &env{cfg: cfg.WithDefaults(), random: rnd, phase: PhaseLoading, timers: newTimers(), dropped: map[string]uint64{}}
 	e.started = time.Unix(0, 0)
 	c := &Controller{
 		env: e, tickets: &tickets{}, jobs: newJobTable(e), roster: newRoster(), pods: newPodRegistry(e),
@@ -233,7 +233,7 @@ func (c *Controller) handle(now Now, ev Event) {
 	case QueueHasRoom:
 		c.writes.clearFull()
 	case Reconfigure:
-		c.cfg = ev.Config.sane()
+		c.cfg = ev.Config.WithDefaults()
 		c.jobs.configure()
 		c.regression.reconfigure()
 		c.roster.setDispatch(c.cfg.Dispatch)

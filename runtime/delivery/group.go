@@ -38,7 +38,7 @@ type ConsumerGroup struct {
 // NewConsumerGroup returns a group that pulls from flows, which are distinct names, at least one. It waits for Connected of each and
 // for AppReady. Numbers of cfg that make no sense take their default; Window is each flow's, Concurrency the worker's.
 func NewConsumerGroup(cfg ConsumerConfig, inc protocol.Incarnation, rnd Random, flows ...string) *ConsumerGroup {
-	g := &ConsumerGroup{cfg: cfg.sane(), timers: newTimers(), drops: map[string]uint64{}}
+	g := &ConsumerGroup{cfg: cfg.WithDefaults(), timers: newTimers(), drops: map[string]uint64{}}
 	g.running.init()
 	g.dedup.init(g)
 	for _, flow := range flows {
@@ -223,7 +223,7 @@ func (g *ConsumerGroup) appRestarted(now Now) {
 
 func (g *ConsumerGroup) reconfigure(now Now, cfg ConsumerConfig) {
 	before := g.cfg
-	g.cfg = cfg.sane()
+	g.cfg = cfg.WithDefaults()
 	g.budget(now)
 	for _, c := range g.flows {
 		c.memoryLimit = max(c.memoryLimit, memoryOf(&g.cfg))

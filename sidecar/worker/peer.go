@@ -51,21 +51,15 @@ func (s *sidecar) peer(at int, flow runtimeconfig.WorkerFlow) transport.Peer {
 
 // consumerConfig translates the document; zero values mean the protocol's defaults.
 func consumerConfig(document runtimeconfig.Worker) delivery.ConsumerConfig {
-	out := delivery.DefaultConsumerConfig()
-	if document.Window > 0 {
-		out.Window = document.Window
-	}
-	if document.Concurrency > 0 {
-		out.Concurrency = document.Concurrency
-	}
-	if document.ResendIntervalMS > 0 {
-		out.ResendInterval = time.Duration(document.ResendIntervalMS) * time.Millisecond
-	}
-	out.HandlerTimeout = handlerTimeout(&document)
-	out.RestartHung = document.HangPolicy != runtimeconfig.HangDisconnect && document.HangPolicy != runtimeconfig.HangWait
-	out.MaxProducers = document.DedupMaxProducers
-	out.ProducerIdle = time.Duration(document.DedupIdleSec) * time.Second
-	return out
+	return delivery.ConsumerConfig{
+		Window:         document.Window,
+		Concurrency:    document.Concurrency,
+		ResendInterval: time.Duration(max(document.ResendIntervalMS, 0)) * time.Millisecond,
+		HandlerTimeout: handlerTimeout(&document),
+		RestartHung:    document.HangPolicy != runtimeconfig.HangDisconnect && document.HangPolicy != runtimeconfig.HangWait,
+		MaxProducers:   document.DedupMaxProducers,
+		ProducerIdle:   time.Duration(document.DedupIdleSec) * time.Second,
+	}.WithDefaults()
 }
 
 // handlerTimeout is asked for each job.

@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -71,7 +72,7 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 		},
 	}
 	if flow.Spec.Queue.Type == v1alpha1.QueuePostgreSQL {
-		options.PodName, document.QueueKey = runtimeconfig.ProducerName(flow.Name), orElse(document.QueueKey, "dsn")
+		options.PodName, document.QueueKey = runtimeconfig.ProducerName(flow.Name), orElse(document.QueueKey, settings.DefaultConnectionKey)
 		if err := writeConnection(options.QueueDir, document.QueueKey, stored.connection); err != nil {
 			return nil, err
 		}
