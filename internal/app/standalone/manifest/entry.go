@@ -63,7 +63,7 @@ func (l *loader) take(ctx context.Context, e entry) []error {
 	switch {
 	case err != nil:
 		return e.errorf("apiVersion", "%v", err)
-	case version == v1alpha1.GroupVersion && l.kinds[kind] != nil:
+	case version == v1alpha1.GroupVersion && validators[kind] != nil:
 		return l.ours(ctx, e, kind)
 	case version.Group == v1alpha1.GroupVersion.Group:
 		return e.errorf("kind", "%s of %s is not known to this version: it has %s, %s and %s of %s",
@@ -116,7 +116,11 @@ func (l *loader) ours(ctx context.Context, e entry, kind string) []error {
 	if len(errs) > 0 {
 		return errs
 	}
-	if list := l.kinds[kind].Admit(ctx, e.object, nil); len(list) > 0 {
+	validator, err := validators[kind]()
+	if err != nil {
+		return []error{err}
+	}
+	if list := validator.Admit(ctx, e.object, nil); len(list) > 0 {
 		return e.refuse(id, list)
 	}
 	if removed := decoding.Prune(e.object); len(removed) > 0 {

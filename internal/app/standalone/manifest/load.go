@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/workpulling/workpulling/config/crd"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
@@ -21,17 +22,21 @@ const DefaultNamespace = "default"
 // Stdin is the path that stands for the standard input.
 const Stdin = "-"
 
+// validators build the validator of each kind at its first use, because compiling a CRD is slow.
+var validators = map[string]func() (*admission.Validator, error){
+	kindFlow:   lazyValidator(crd.WorkPullingFlow),
+	kindPool:   lazyValidator(crd.WorkerPool),
+	kindSource: lazyValidator(crd.JobSource),
+}
+
+func lazyValidator(definition []byte) func() (*admission.Validator, error) {
+	return sync.OnceValues(func() (*admission.Validator, error) { return admission.New(definition) })
+}
+
 // Load reads the manifests at paths: files, directories, whose files *.yaml, *.yml and *.json are read but not their subdirectories, and
 // Stdin, which is read from stdin. The error joins all that is wrong in all of them.
 func Load(ctx context.Context, paths []string, stdin io.Reader) (Set, error) {
-	l := &loader{seen: map[identity]Position{}, kinds: map[string]*admission.Validator{}}
-	for kind, definition := range map[string][]byte{kindFlow: crd.WorkPullingFlow, kindPool: crd.WorkerPool, kindSource: crd.JobSource} {
-		validator, err := admission.New(definition)
-		if err != nil {
-			return Set{}, err
-		}
-		l.kinds[kind] = validator
-	}
+	l := &loader{seen: map[identity]Position{}}
 	files, err := expand(paths)
 	if err != nil {
 		return Set{}, err
@@ -48,9 +53,8 @@ func Load(ctx context.Context, paths []string, stdin io.Reader) (Set, error) {
 
 // loader collects what the files hold.
 type loader struct {
-	set   Set
-	seen  map[identity]Position
-	kinds map[string]*admission.Validator
+	set  Set
+	seen map[identity]Position
 }
 
 // expand replaces directories by their files. A file that is named twice is read once.
