@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -26,7 +27,7 @@ func queueVolume(queue v1alpha1.PostgreSQLQueueSpec) corev1.Volume {
 	}
 	// The authority's private key may be in the same Secret.
 	return secretsVolume(volumeQueue, secretFiles(connection.Name),
-		secretFiles(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, "ca.crt"), Path: serverCAFile}))
+		secretFiles(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, settings.DefaultCAKey), Path: serverCAFile}))
 }
 
 // secretFiles projects items, or else all keys, of a Secret that may be missing.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/operator/mesh"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -125,7 +126,7 @@ func credentialFiles(ref v1alpha1.CredentialsSecretRef) []corev1.VolumeProjectio
 // brokerTLSFiles picks single keys, because the broker's private key may be in the CA's Secret.
 func brokerTLSFiles(spec *v1alpha1.JobSourceSpec) (files []corev1.VolumeProjection) {
 	if ca := spec.CASecretRef; ca.Name != "" {
-		files = append(files, secretFiles(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, "ca.crt"), Path: "ca.crt"}))
+		files = append(files, secretFiles(ca.Name, corev1.KeyToPath{Key: cmp.Or(ca.Key, settings.DefaultCAKey), Path: "ca.crt"}))
 	}
 	if name := spec.ClientCertificateSecretRef.Name; name != "" {
 		files = append(files, secretFiles(name,

@@ -17,6 +17,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -248,10 +249,8 @@ func (s *sidecar) holdLease(ctx context.Context) error {
 		s.Log.Info("The Lease is lost while the worker drains, which goes on", "reason", over)
 	}
 	for s.worker.Status().Draining { // one that is taken back could never bind again
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, hopeEvery) {
 			return nil
-		case <-time.After(hopeEvery):
 		}
 	}
 	s.Log.Error(errIncarnationOver, "Taking no more jobs and ending", "reason", over)

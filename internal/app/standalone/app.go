@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/worker/proctree"
 )
 
@@ -61,7 +62,7 @@ func (a *app) runningSince() time.Time {
 
 // run keeps the app running until ctx ends, and then ends it: SIGTERM, grace, SIGKILL, each to all of its process group.
 func (a *app) run(ctx context.Context) {
-	wait := firstRestart
+	delays := backoff.Exponential{Initial: firstRestart, Max: lastRestart}
 	for {
 		began := a.clock.Now()
 		err := a.once(ctx)
@@ -72,9 +73,9 @@ func (a *app) run(ctx context.Context) {
 			a.exited()
 		}
 		if a.clock.Since(began) >= steady {
-			wait = firstRestart
+			delays.Reset()
 		}
-		pause := time.Duration(float64(wait) * (0.75 + a.random()/2))
+		pause := time.Duration(float64(delays.Next()) * (0.75 + a.random()/2))
 		exit := describe(err)
 		a.lastExit.Store(&exit)
 		a.say("%s: the app %s; starting it again in %s", a.name, exit, pause.Round(time.Millisecond))
@@ -83,7 +84,6 @@ func (a *app) run(ctx context.Context) {
 			return
 		case <-a.clock.After(pause):
 		}
-		wait = min(2*wait, lastRestart)
 	}
 }
 

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,7 +69,7 @@ func (p *appPlan) findProgram(program string) error {
 		return nil
 	}
 	if strings.Contains(program, "/") && !filepath.IsAbs(program) {
-		program = orElse(p.dir, ".") + "/" + program // filepath.Join would turn ./app into a PATH search
+		program = cmp.Or(p.dir, ".") + "/" + program // filepath.Join would turn ./app into a PATH search
 	}
 	_, err := exec.LookPath(program)
 	return err
@@ -104,7 +105,7 @@ func (e *environment) expandAll(command []string) []string {
 func (p *appPlan) environ(set *manifest.Set, inherited []string, name, namespace, account string, own []string) (*environment, error) {
 	as := &pod{
 		name: name, namespace: namespace, labels: p.template.Labels, annotations: p.template.Annotations,
-		node: nodeName(), account: orElse(p.template.Spec.ServiceAccountName, account),
+		node: nodeName(), account: cmp.Or(p.template.Spec.ServiceAccountName, account),
 		limits: p.container.Resources.Limits, requests: p.container.Resources.Requests,
 		set: set, whose: p.whose, envFlag: p.envFlag, at: p.at.String(),
 	}

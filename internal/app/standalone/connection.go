@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -38,12 +39,12 @@ func (p *plan) connection(flow manifest.Flow, o Options) (string, error) {
 	if !said {
 		ref := flow.Spec.Queue.PostgreSQL.ConnectionSecretRef
 		if secret := p.set.Secret(flow.Namespace, ref.Name); secret != nil {
-			if value := strings.TrimSpace(string(secret.Data[orElse(ref.Key, settings.DefaultConnectionKey)])); value != "" {
+			if value := strings.TrimSpace(string(secret.Data[cmp.Or(ref.Key, settings.DefaultConnectionKey)])); value != "" {
 				return value, nil
 			}
 		}
 		return "", fmt.Errorf("%s: flow %s keeps its jobs in PostgreSQL, and the Secret %s with the key %s is not in the manifests: add it with -f, or say where the connection string is, for example\n"+
-			"\t--dsn %s=env:DATABASE_URL", flow.At, flow.Name, ref.Name, orElse(ref.Key, settings.DefaultConnectionKey), flow.Name)
+			"\t--dsn %s=env:DATABASE_URL", flow.At, flow.Name, ref.Name, cmp.Or(ref.Key, settings.DefaultConnectionKey), flow.Name)
 	}
 	name, isVariable := strings.CutPrefix(source, fromEnvironment)
 	file, isFile := strings.CutPrefix(source, fromFile)

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -10,7 +11,7 @@ import (
 
 // jobFailed shows a failed attempt, whatever the log level is.
 func (s *Screen) jobFailed(flow string, f delivery.Failure, suppressed int) {
-	text := fmt.Sprintf("%s: job %s failed on %s, attempt %d: %s", flow, f.Ref.MessageID, orElse(f.Worker, "the producer"), f.Attempt, f.Reason)
+	text := fmt.Sprintf("%s: job %s failed on %s, attempt %d: %s", flow, f.Ref.MessageID, cmp.Or(f.Worker, "the producer"), f.Attempt, f.Reason)
 	if f.DeadLettered {
 		text += "; it is now a dead letter"
 	}

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -72,7 +73,7 @@ func (r *run) newProducer(ctx context.Context, flow manifest.Flow) (*producer.Si
 		},
 	}
 	if flow.Spec.Queue.Type == v1alpha1.QueuePostgreSQL {
-		options.PodName, document.QueueKey = runtimeconfig.ProducerName(flow.Name), orElse(document.QueueKey, settings.DefaultConnectionKey)
+		options.PodName, document.QueueKey = runtimeconfig.ProducerName(flow.Name), cmp.Or(document.QueueKey, settings.DefaultConnectionKey)
 		if err := writeConnection(options.QueueDir, document.QueueKey, stored.connection); err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -69,7 +70,7 @@ func (p *plan) sourceFiles(s manifest.Source) (map[string][]byte, error) {
 	if credentials.URLKey != "" {
 		mount(credentials.Name, credentials.URLKey, "secret/url")
 	}
-	mount(s.Spec.CASecretRef.Name, orElse(s.Spec.CASecretRef.Key, "ca.crt"), "tls/ca.crt")
+	mount(s.Spec.CASecretRef.Name, cmp.Or(s.Spec.CASecretRef.Key, settings.DefaultCAKey), "tls/ca.crt")
 	mount(s.Spec.ClientCertificateSecretRef.Name, "tls.crt", "tls/tls.crt")
 	mount(s.Spec.ClientCertificateSecretRef.Name, "tls.key", "tls/tls.key")
 	if len(errs) > 0 {

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -76,7 +77,7 @@ func (l *listener) route() http.Handler {
 }
 
 func (l *listener) unknownFlow(w http.ResponseWriter) {
-	problem(w, http.StatusNotFound, "unknown-flow", "No such flow here", "this run has "+orElse(strings.Join(l.names(), ", "), "none"))
+	problem(w, http.StatusNotFound, "unknown-flow", "No such flow here", "this run has "+cmp.Or(strings.Join(l.names(), ", "), "none"))
 }
 
 // withControl adds the routes that only the owner of the data directory has.

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -88,17 +89,10 @@ func unknown[V, T any](flag string, said map[string]V, there map[string]T) error
 	for _, name := range slices.Sorted(maps.Keys(said)) {
 		if _, ok := there[name]; !ok {
 			return fmt.Errorf("%s names %s, which is not in the manifests: there are %s", flag, name,
-				orElse(strings.Join(slices.Sorted(maps.Keys(there)), ", "), "none"))
+				cmp.Or(strings.Join(slices.Sorted(maps.Keys(there)), ", "), "none"))
 		}
 	}
 	return nil
-}
-
-func orElse(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
 }
 
 func newPoolPlan(pool manifest.Pool, flows map[string]manifest.Flow, o Options) (poolPlan, error) {

@@ -19,6 +19,8 @@ const (
 	DefaultOperationTimeout    = 10 * time.Second
 	// DefaultConnectionKey is the key of the Secret that holds a PostgreSQL connection string.
 	DefaultConnectionKey = "dsn"
+	// DefaultCAKey is the key of the Secret that holds a certificate authority.
+	DefaultCAKey = "ca.crt"
 )
 
 // PositiveOr returns value if it is positive, and otherwise fallback.
