@@ -49,7 +49,9 @@ func (p *appPool) runFor(d time.Duration) {
 		for _, tw := range p.workers {
 			p.answer(tw)
 		}
-		p.run()
+		if len(p.todo) > 0 || p.actAll() { // otherwise advance has just checked this state
+			p.run()
+		}
 	}
 }
 
@@ -114,6 +116,7 @@ func TestGoodJobsFinishBehindFailingOnes(t *testing.T) {
 		"after a long pause": {workers: 3, slots: 4, gap: time.Minute, runs: []int{1000, 100}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, tc.workers, func(c *ControllerConfig) { c.MemoryBytes = tc.memory }, concurrency(tc.slots))
 			p.took = max(tc.took, appStep)
 			good := 0
@@ -142,6 +145,7 @@ func TestGoodJobThatMetAnOutageIsRetriedDuringAPause(t *testing.T) {
 		"followed by failing": {sweepAfter + 5*time.Second, 20, sweepEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, 3, nil, concurrency(4))
 			p.add("fail", 300)
 			p.runFor(tc.before)
@@ -162,6 +166,7 @@ func TestNewJobStartsPromptlyBesideFailingOnes(t *testing.T) {
 		"without one":    func(c *ControllerConfig) { c.BacklogJobs, c.BacklogBytes = 0, 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, 1, flow, nil)
 			p.add("fail", 5)
 			for i := range uint64(3) {
@@ -179,6 +184,7 @@ func TestOutageCostsFewCallsAndNoDeadLetter(t *testing.T) {
 		"long backlog": {2000, 0}, "short backlog": {12, 0}, "steady arrivals": {0, 50},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, 3, func(c *ControllerConfig) { c.MaxAttempts = 3 }, concurrency(4))
 			p.add("good-before", 50)
 			p.confirms(50, time.Second)
@@ -250,6 +256,7 @@ func TestHungJobLeavesWorkersForOthers(t *testing.T) {
 		tries   int
 	}{{1, true, 5}, {3, true, 5}, {2, false, 1}, {3, false, 2}, {10, false, 2}} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, tc.workers, func(c *ControllerConfig) { c.MaxAttempts = 5 }, func(c *ConsumerConfig) {
 				c.HandlerTimeout, c.RestartHung = time.Second, tc.restart
 			})
@@ -289,6 +296,7 @@ func TestWorkerFinishesOtherJobsBeforeItAsksForARestart(t *testing.T) {
 func TestCrashingJobSparesItsNeighbours(t *testing.T) {
 	for _, tc := range []struct{ workers, slots, attempts int }{{1, 5, 2}, {3, 4, 2}, {1, 32, 3}} {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
+			t.Parallel()
 			p := newAppPool(t, tc.workers, func(c *ControllerConfig) { c.MaxAttempts = 5 }, concurrency(tc.slots))
 			p.took = 2 * time.Second
 			p.add("crash", 1)

@@ -304,7 +304,12 @@ func (w *world) check() {
 	c := w.ctl
 	st := c.Stats()
 	places, delayed := map[place]int{}, 0
+	var memory, bytes int64
 	for id, j := range c.jobs.byID {
+		memory += j.memory()
+		if j.Queued() {
+			bytes += int64(j.Size)
+		}
 		places[j.place]++
 		delayed += oneIf(j.Delayed())
 		if j.place == bound && j.binding.find(j.workerSeq) != j {
@@ -316,6 +321,7 @@ func (w *world) check() {
 	}
 	nameless := w.nameless()
 	for _, j := range nameless {
+		bytes += int64(j.Size)
 		delayed += oneIf(j.Delayed())
 	}
 	if got := places[nowhere] - delayed + len(nameless); got != st.BacklogJobs {
@@ -323,16 +329,6 @@ func (w *world) check() {
 	}
 	if places[bound] != st.InFlight || delayed != st.DelayedJobs || places[settling]+len(w.ctl.recovery.unseen) != st.DirtyConfirms {
 		w.t.Fatalf("I-1: places %v, stats %+v", places, st)
-	}
-	var memory, bytes int64
-	for _, j := range c.jobs.byID {
-		memory += j.memory()
-		if j.Queued() {
-			bytes += int64(j.Size)
-		}
-	}
-	for _, j := range nameless {
-		bytes += int64(j.Size)
 	}
 	if memory != st.MemoryBytes || bytes != st.BacklogBytes {
 		w.t.Fatalf("memory %d, stats %d; backlog bytes %d, stats %d", memory, st.MemoryBytes, bytes, st.BacklogBytes)
@@ -348,7 +344,7 @@ func (w *world) check() {
 	if free != st.FreeDemand || free < 0 {
 		w.t.Fatalf("free demand %d, stats %d", free, st.FreeDemand)
 	}
-	if n := st.Jobs; n.Scheduled+n.Blocked+n.Runnable+n.Running != w.holds() {
+	if n := st.Jobs; n.Scheduled+n.Blocked+n.Runnable+n.Running != len(c.jobs.byID)+len(nameless) {
 		w.t.Fatalf("%d jobs are held, stats count %+v", w.holds(), n)
 	}
 	if len(w.failed) > 1 {

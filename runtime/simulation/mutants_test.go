@@ -644,6 +644,7 @@ func consumerPanics() Machines {
 // Without the rule of queue.WorkQueue, that an abandoned write takes effect before anything else does or never, a write that timed out
 // undoes what a person decided since; the invariants see it.
 func TestAbandonedWritesMustNotComeLate(t *testing.T) {
+	t.Parallel()
 	profile, ok := ProfileNamed("late commits")
 	if !ok {
 		t.Fatal("no such profile")

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -10,6 +11,7 @@ import (
 const seedsPerTest = 300
 
 func TestSeeds(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(seedsPerTest)
 	if testing.Short() {
 		seeds /= 5
@@ -35,12 +37,13 @@ func TestSeeds(t *testing.T) {
 
 // TestReplay runs each profile twice with one seed: every line of the two traces must be the same.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	for i, p := range Profiles {
 		t.Run(p.Name, func(t *testing.T) {
 			o := Options{Profile: &p, Trace: 1 << 20}
 			a, b := Run(uint64(1000+i), o), Run(uint64(1000+i), o)
-			if diff := cmp.Diff(a.Trace, b.Trace); diff != "" {
-				t.Fatalf("two runs of one seed differ:\n%s", diff)
+			if !slices.Equal(a.Trace, b.Trace) {
+				t.Fatalf("two runs of one seed differ:\n%s", cmp.Diff(a.Trace, b.Trace))
 			}
 			if a.Hash != b.Hash || len(a.Trace) < 100 {
 				t.Errorf("hashes %x and %x of %d lines", a.Hash, b.Hash, len(a.Trace))
