@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
@@ -88,6 +89,13 @@ func requireDescriptions(t *testing.T, path string, schema apiextensionsv1.JSONS
 		at := path + "." + name
 		if field.Description == "" && name != "metadata" {
 			t.Errorf("%s has no description", at)
+		}
+		// kubectl explain does not print the schema's default.
+		if field.Default != nil && field.Type != "object" {
+			want := "Defaults to " + strings.Trim(string(field.Default.Raw), `"`)
+			if !strings.Contains(field.Description, want+".") && !strings.Contains(field.Description, want+" (") {
+				t.Errorf("the description of %s lacks %q", at, want)
+			}
 		}
 		if name == "template" || name == "resources" || name == "env" {
 			continue

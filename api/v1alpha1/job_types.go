@@ -16,6 +16,7 @@ type KeysSpec struct {
 
 	// ordering is the order in which the jobs of one key run. Strict runs one at a
 	// time, in the order of submission, also through retries. None promises no order.
+	// Defaults to None.
 	//
 	// +optional
 	// +kubebuilder:default=None
@@ -24,6 +25,7 @@ type KeysSpec struct {
 	// deadLetterPolicy decides what a dead letter does to its key when ordering is
 	// Strict. Block holds the key's later jobs until the dead letter is re-driven or
 	// dropped, and sets the condition HasBlockedKeys. Skip lets them run.
+	// Defaults to Block.
 	//
 	// +optional
 	// +kubebuilder:default=Block
@@ -76,7 +78,7 @@ type LimitsSpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.maxResultBytes) || self.maxResultBytes + 512 <= self.maxBytes",message="maxBytes must be at least maxResultBytes plus 512, or the largest result could not be kept"
 type ResultsSpec struct {
-	// retentionSeconds is how long a result is kept, by default one day.
+	// retentionSeconds is how long a result is kept. Defaults to 86400 (one day).
 	//
 	// +optional
 	// +kubebuilder:default=86400
@@ -84,9 +86,9 @@ type ResultsSpec struct {
 	// +kubebuilder:validation:Maximum=31536000
 	RetentionSeconds int32 `json:"retentionSeconds,omitempty"`
 
-	// maxBytes bounds all results together, by default at 128 MiB. Each result counts
-	// its size plus 512 bytes. Above the bound, the oldest results are removed early.
-	// Results are stored in the queue, so allow for them in its volume or memory.
+	// maxBytes limits the total size of all results. Each counts its size plus 512 bytes.
+	// Above the limit, the oldest are removed early. Results are stored in the queue, so
+	// allow for them in its volume or memory. Defaults to 134217728 (128 MiB).
 	//
 	// +optional
 	// +kubebuilder:default=134217728
@@ -135,6 +137,7 @@ type SigningSecretRef struct {
 
 	// key is the key whose value is whsec_ followed by 24 to 64 bytes in Base64.
 	// During a rotation it holds several such values, one on each line.
+	// Defaults to secret.
 	//
 	// +optional
 	// +kubebuilder:default=secret

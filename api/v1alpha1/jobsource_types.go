@@ -127,8 +127,8 @@ type JobSourceSpec struct {
 	// +optional
 	ClientCertificateSecretRef SecretRef `json:"clientCertificateSecretRef,omitzero"`
 
-	// suspend stops the reading while Enabled. Messages then stay at the broker and
-	// ask for no workers.
+	// suspend stops reading while Enabled. Messages then stay at the broker and do not
+	// count for autoscaling. Defaults to Disabled.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled
@@ -220,10 +220,9 @@ type RabbitMQSourceSpec struct {
 	// +kubebuilder:validation:MaxLength=255
 	Queue string `json:"queue,omitempty"`
 
-	// repeatedIDs decides about a message with the id, body and attributes of an
-	// earlier one within the flow's deduplication window. Skip acknowledges and counts
-	// it. Run makes another job of it, so a redelivery can also run twice. Absent
-	// means Skip.
+	// repeatedIDs is the policy for a message with the same id, body and attributes as an
+	// earlier one in the flow's deduplication window. Skip acknowledges and counts it. Run
+	// creates another job, so a redelivery can also run twice. Absent means Skip.
 	//
 	// +optional
 	RepeatedIDs RepeatedIDPolicy `json:"repeatedIDs,omitempty"`
@@ -271,7 +270,7 @@ type JetStreamSourceSpec struct {
 	// +kubebuilder:validation:Pattern=`^[^\s.*>/\\]+$`
 	Consumer string `json:"consumer,omitempty"`
 
-	// subjects limit a consumer that the source creates. Absent means the whole stream.
+	// subjects filter a consumer that the source creates. Absent means all subjects.
 	//
 	// +optional
 	// +listType=set
@@ -310,7 +309,7 @@ type PostgreSQLSourceSpec struct {
 	// +kubebuilder:validation:MaxLength=63
 	Schema string `json:"schema,omitempty"`
 
-	// table is the name of the outbox table.
+	// table is the name of the outbox table. Defaults to workpulling_outbox.
 	//
 	// +optional
 	// +kubebuilder:default=workpulling_outbox
@@ -341,7 +340,7 @@ type CredentialsSecretRef struct {
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	Name string `json:"name,omitempty"`
 
-	// urlKey is the key that holds the URL or connection string, if that is not url.
+	// urlKey is the key that holds the URL or connection string. Absent means url.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -352,8 +351,8 @@ type CredentialsSecretRef struct {
 
 // SourceRuntimeSpec configures the container of a source.
 type SourceRuntimeSpec struct {
-	// resources are the compute resources of the source. Absent means the
-	// operator's default: requests of 50m and 64Mi and a limit of 512Mi, unless the
+	// resources are the compute resources of the source. Absent means the operator's
+	// default: requests of 50m CPU and 64Mi memory and a memory limit of 512Mi, unless the
 	// chart's runtime.resources is set. An empty object means none.
 	//
 	// +optional
@@ -372,6 +371,7 @@ type SourceRuntimeSpec struct {
 	// updatePolicy decides when a working pod gets new resources or env, or the new
 	// version after an upgrade of the operator. OnNextRollout waits for the next
 	// change that replaces the pod. Rolling replaces the pod at once.
+	// Defaults to OnNextRollout.
 	//
 	// +optional
 	// +kubebuilder:default=OnNextRollout

@@ -16,7 +16,7 @@ const (
 
 // Problem holds the parts of a condition's message, so that programs need not parse it.
 type Problem struct {
-	// reason is one of the reasons of conditions.
+	// reason is a CamelCase identifier, as in a condition's reason.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1

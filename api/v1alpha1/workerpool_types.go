@@ -85,9 +85,9 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:items:Pattern=`^[a-z]([-a-z0-9]*[a-z0-9])?$`
 	Flows []string `json:"flows,omitempty"`
 
-	// replicas is the number of workers to keep. It belongs to whoever writes the
-	// scale subresource: a person, an HPA or KEDA, or the operator where autoscaling
-	// or scaleToZero is set.
+	// replicas is the desired number of workers. You, an HPA or KEDA can set it through
+	// the scale subresource. With autoscaling or scaleToZero, the operator sets it.
+	// Defaults to 1.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -110,8 +110,8 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:XValidation:rule="!has(self.metadata) || ((!has(self.metadata.labels) || self.metadata.labels.all(k, !k.startsWith('workpulling.dev/'))) && (!has(self.metadata.annotations) || self.metadata.annotations.all(k, !k.startsWith('workpulling.dev/'))))",message="labels and annotations that start with workpulling.dev/ are reserved"
 	Template corev1.PodTemplateSpec `json:"template,omitzero"`
 
-	// flowControlWindow is how many unfinished jobs a worker may hold of each flow.
-	// The flow may cap it.
+	// flowControlWindow is how many jobs of each flow a worker may hold, running or
+	// prefetched. The flow's maxFlowControlWindow caps it. Defaults to 50.
 	//
 	// +optional
 	// +kubebuilder:default=50
@@ -119,8 +119,8 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:Maximum=10000
 	FlowControlWindow int32 `json:"flowControlWindow,omitempty"`
 
-	// resendIntervalMilliseconds is how often a worker repeats its demand when
-	// nothing has arrived, which also asks for lost messages.
+	// resendIntervalMilliseconds is how long a worker that receives nothing waits before
+	// it asks again for jobs and lost messages. Defaults to 2000.
 	//
 	// +optional
 	// +kubebuilder:default=2000
@@ -128,8 +128,8 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:Maximum=60000
 	ResendIntervalMilliseconds int32 `json:"resendIntervalMilliseconds,omitempty"`
 
-	// concurrency is how many jobs a worker runs at once, of all flows together.
-	// 1 runs the jobs of a flow in order.
+	// concurrency is how many jobs a worker runs at once, of all flows together. It must
+	// not exceed flowControlWindow. 1 runs the jobs of a flow in order. Defaults to 1.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -137,13 +137,15 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:validation:Maximum=1000
 	Concurrency int32 `json:"concurrency,omitempty"`
 
-	// dedup bounds what a worker remembers about the producers of its flows.
+	// dedup limits a worker's record of finished jobs, which it keeps for each producer.
+	// Forgetting one loses no job, but a finished job may run again.
 	//
 	// +optional
 	// +kubebuilder:default={maxProducers: 1024, producerIdleSeconds: 300}
 	Dedup DedupSpec `json:"dedup,omitzero"`
 
-	// handler is how the sidecar hands a job to the app.
+	// handler is how the sidecar passes a job to the app: exactly one of http, stream and
+	// command. Defaults to http on port 8080.
 	//
 	// +optional
 	// +kubebuilder:default={http: {port: 8080}}
@@ -155,7 +157,7 @@ type WorkerPoolSpec struct {
 	// +kubebuilder:default={}
 	Drain DrainSpec `json:"drain,omitzero"`
 
-	// update is the pace of a rollout.
+	// update limits how many workers a rollout replaces at once.
 	//
 	// +optional
 	// +kubebuilder:default={maxSurge: "25%", maxUnavailable: "25%"}
@@ -169,12 +171,10 @@ type WorkerPoolSpec struct {
 	// +optional
 	Autoscaling AutoscalingSpec `json:"autoscaling,omitzero"`
 
-	// scaleToZero lets the operator write replicas, between 0 and 1 and nothing
-	// else. A pool at 0 is set to 1 when a job waits in one of its flows, also when a
-	// person or an autoscaler has set it to 0. A pool at 1 is set to 0 when it has
-	// been idle, unless a HorizontalPodAutoscaler or a ScaledObject targets it.
-	// Absent means that replicas 0 stays 0. The condition ScalingActive tells what
-	// goes on.
+	// scaleToZero lets the operator switch replicas between 0 and 1. A pool at 0 is set to
+	// 1 when a job waits in one of its flows, whoever set it to 0. An idle pool at 1 is
+	// set to 0, unless a HorizontalPodAutoscaler or a ScaledObject targets it. Absent
+	// means that a pool at 0 stays there. The condition ScalingActive reports the state.
 	//
 	// +optional
 	ScaleToZero *ScaleToZeroSpec `json:"scaleToZero,omitempty"`
@@ -182,14 +182,15 @@ type WorkerPoolSpec struct {
 	// paused holds every rollout of the pool while it is Enabled. Scaling and the
 	// replacement of lost workers go on, with the template of status.currentRevision
 	// unless flows has changed since, or handler.command was added or removed.
+	// Defaults to Disabled.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled
 	Paused Switch `json:"paused,omitempty"`
 
-	// revisionHistoryLimit is how many earlier revisions of template and flows are
-	// kept, as ControllerRevisions, to go back to. Those of workers that are still
-	// there are kept besides. 0 keeps no other.
+	// revisionHistoryLimit is how many earlier revisions of template and flows are kept as
+	// ControllerRevisions for rollback. Revisions that still have workers are kept in
+	// addition. Defaults to 10.
 	//
 	// +optional
 	// +kubebuilder:default=10
@@ -208,7 +209,7 @@ type WorkerPoolSpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.minReplicas) || self.minReplicas <= self.maxReplicas",message="minReplicas must not be greater than maxReplicas"
 type AutoscalingSpec struct {
-	// minReplicas is how many workers stay when there are no jobs.
+	// minReplicas is how many workers stay when there are no jobs. Defaults to 0.
 	//
 	// +optional
 	// +kubebuilder:default=0
@@ -223,9 +224,9 @@ type AutoscalingSpec struct {
 	// +kubebuilder:validation:Maximum=10000
 	MaxReplicas int32 `json:"maxReplicas,omitempty"`
 
-	// scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
-	// it, or with targetWaitSeconds the longest that it stays. A change of the
-	// operator's leader restarts the delay.
+	// scaleDownDelaySeconds is how long a worker is kept once it is no longer needed. With
+	// targetWaitSeconds it is an upper limit. A change of the operator's leader restarts
+	// the delay. Defaults to 300.
 	//
 	// +optional
 	// +kubebuilder:default=300
@@ -271,9 +272,9 @@ type AutoscalingSpec struct {
 
 // ScaleToZeroSpec is when the last worker of a pool goes.
 type ScaleToZeroSpec struct {
-	// idleSeconds is how long no job of any flow of the pool must have waited or
-	// been in flight, and its worker have run nothing, before the pool is set to 0.
-	// A change of the operator's leader starts the count anew.
+	// idleSeconds is how long the worker must be idle, with no job waiting or in flight in
+	// any of its flows, before the pool is set to 0. A change of the operator's leader
+	// restarts the timer. Defaults to 300.
 	//
 	// +optional
 	// +kubebuilder:default=300
@@ -287,8 +288,8 @@ type ScaleToZeroSpec struct {
 // delivered to the worker is one producer. Forgetting one loses no job; at worst
 // a job that had finished runs once more.
 type DedupSpec struct {
-	// maxProducers is how many producers a worker remembers. Past it, the one not
-	// heard of for longest is forgotten. 0 means no limit.
+	// maxProducers is how many producers a worker remembers. Above it, the least recently
+	// active one is forgotten. 0 means no limit. Defaults to 1024.
 	//
 	// +optional
 	// +kubebuilder:default=1024
@@ -296,10 +297,9 @@ type DedupSpec struct {
 	// +kubebuilder:validation:Maximum=1000000
 	MaxProducers *int32 `json:"maxProducers,omitempty"`
 
-	// producerIdleSeconds is how long a producer is remembered that says nothing.
-	// It is forgotten between one and two times later. Set it above the longest
-	// outage of a producer whose finished jobs should not run again. 0 means for
-	// ever.
+	// producerIdleSeconds is how long a silent producer is remembered; removal can take up
+	// to twice as long. Set it above the longest producer outage after which finished jobs
+	// must not run again. 0 means no limit. Defaults to 300.
 	//
 	// +optional
 	// +kubebuilder:default=300
@@ -310,10 +310,10 @@ type DedupSpec struct {
 
 // WorkerRuntimeSpec configures the sidecar of the workers.
 type WorkerRuntimeSpec struct {
-	// resources are the compute resources of the sidecar. New workers have them;
-	// running ones get them as updatePolicy says.
-	// Absent means the operator's default: requests of 50m and 64Mi and a limit of
-	// 512Mi, unless the chart's runtime.resources is set. An empty object means none.
+	// resources are the compute resources of the sidecar. New workers have them; running
+	// ones get them as updatePolicy says. Absent means the operator's default: requests of
+	// 50m CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
+	// runtime.resources is set. An empty object means none.
 	//
 	// +optional
 	Resources corev1.ResourceRequirements `json:"resources,omitzero"`
@@ -329,11 +329,10 @@ type WorkerRuntimeSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self.all(e, !e.name.startsWith('WORKPULLING_') && !(e.name in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))",message="POD_NAME, POD_UID, POD_NAMESPACE, POD_IP, NODE_NAME and names that start with WORKPULLING_ are set by the operator"
 	Env []corev1.EnvVar `json:"env,omitempty"`
 
-	// updatePolicy decides when running workers are replaced for new resources, or
-	// for the new version of the sidecar after an upgrade of the operator.
-	// OnNextRollout leaves them alone until template or flows change, Rolling
-	// replaces them at once at the pace of update. A worker that is made for any
-	// reason, be it to replace one that a person deleted, always has the newest.
+	// updatePolicy decides when running workers are replaced to get new resources, or the
+	// new sidecar after an upgrade of the operator. OnNextRollout waits until template or
+	// flows change. Rolling starts a rollout at once. New workers, including replacements,
+	// always get the latest settings. Defaults to OnNextRollout.
 	//
 	// +optional
 	// +kubebuilder:default=OnNextRollout
@@ -353,9 +352,8 @@ type HandlerSpec struct {
 	// +optional
 	HTTP *HTTPHandlerSpec `json:"http,omitempty"`
 
-	// stream lets the app take jobs from gRPC streams that it opens, several jobs
-	// a frame, on the Unix socket that the environment variable
-	// WORKPULLING_SOCKET names.
+	// stream delivers jobs in batches over gRPC streams. The app opens them on the Unix
+	// socket named by the environment variable WORKPULLING_SOCKET.
 	//
 	// +optional
 	Stream *StreamHandlerSpec `json:"stream,omitempty"`
@@ -396,7 +394,7 @@ const (
 //
 // +kubebuilder:validation:XValidation:rule="!(self.port in [9440, 9441, 9443, 9444])",message="ports 9440, 9441, 9443 and 9444 belong to the sidecar"
 type HTTPHandlerSpec struct {
-	// port is the port of the app, on the loopback address of the pod.
+	// port is the port of the app, on the loopback address of the pod. Defaults to 8080.
 	//
 	// +optional
 	// +kubebuilder:default=8080
@@ -404,7 +402,7 @@ type HTTPHandlerSpec struct {
 	// +kubebuilder:validation:Maximum=65535
 	Port int32 `json:"port,omitempty"`
 
-	// path is the path that jobs are posted to.
+	// path is the path that jobs are posted to. Defaults to /.
 	//
 	// +optional
 	// +kubebuilder:default="/"
@@ -414,7 +412,7 @@ type HTTPHandlerSpec struct {
 	Path string `json:"path,omitempty"`
 
 	// timeoutSeconds is how long the app may take for one job. A job that takes
-	// longer has failed and is tried again elsewhere.
+	// longer has failed and is tried again elsewhere. Defaults to 60.
 	//
 	// +optional
 	// +kubebuilder:default=60
@@ -426,7 +424,7 @@ type HTTPHandlerSpec struct {
 // StreamHandlerSpec is how jobs go to an app that opens streams.
 type StreamHandlerSpec struct {
 	// timeoutSeconds is how long the app may take for one job. A job that takes
-	// longer has failed and is tried again elsewhere.
+	// longer has failed and is tried again elsewhere. Defaults to 60.
 	//
 	// +optional
 	// +kubebuilder:default=60
@@ -450,7 +448,7 @@ type CommandHandlerSpec struct {
 	Argv []string `json:"argv,omitempty"`
 
 	// timeoutSeconds is how long the program may run for one job. Its process group
-	// is then ended, and the attempt has failed.
+	// is then ended, and the attempt has failed. Defaults to 60.
 	//
 	// +optional
 	// +kubebuilder:default=60
@@ -487,7 +485,7 @@ type DrainSpec struct {
 // +kubebuilder:validation:XValidation:rule="!(string(self.maxSurge) in ['0', '0%'] && string(self.maxUnavailable) in ['0', '0%'])",message="maxSurge and maxUnavailable must not both be 0: a rollout could never start"
 type UpdateSpec struct {
 	// maxSurge is how many workers may exist above replicas during a rollout, as a
-	// number or as a percentage of replicas, rounded up.
+	// number or as a percentage of replicas, rounded up. Defaults to 25%.
 	//
 	// +optional
 	// +kubebuilder:default="25%"
@@ -495,7 +493,7 @@ type UpdateSpec struct {
 	MaxSurge *intstr.IntOrString `json:"maxSurge,omitempty"`
 
 	// maxUnavailable is how many workers may be missing from replicas during a
-	// rollout, as a number or as a percentage of replicas, rounded down.
+	// rollout, as a number or as a percentage of replicas, rounded down. Defaults to 25%.
 	//
 	// +optional
 	// +kubebuilder:default="25%"
@@ -546,14 +544,13 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxLength=512
 	Selector string `json:"selector,omitempty"`
 
-	// ready is the number of workers, of those in replicas, whose app answers.
+	// ready is the number of workers counted in replicas whose app is ready.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	Ready *int32 `json:"ready,omitempty"`
 
-	// updated is the number of workers, of those in replicas, of the newest
-	// revision.
+	// updated is the number of workers counted in replicas that have the newest revision.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -608,8 +605,8 @@ type WorkerPoolStatus struct {
 	// +optional
 	Fallback RevisionFallback `json:"fallback,omitzero"`
 
-	// rolloutPeakReady is the most workers that were ready during the present rollout.
-	// An old worker makes room for a new one only while as many are ready.
+	// rolloutPeakReady is the highest number of ready workers in the current rollout. An
+	// old worker is removed to make room only while that many are ready.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -652,12 +649,12 @@ type ReplicaRange struct {
 
 // RevisionFallback records that the workers of a pool's newest revision failed to start.
 type RevisionFallback struct {
-	// problem is how they failed.
+	// problem describes why the workers of updateRevision failed to start.
 	//
 	// +required
 	Problem Problem `json:"problem,omitzero"`
 
-	// retryTime is the earliest time at which pods of that revision are created again.
+	// retryTime is the earliest time at which updateRevision is tried again.
 	//
 	// +required
 	RetryTime metav1.Time `json:"retryTime,omitempty,omitzero"`

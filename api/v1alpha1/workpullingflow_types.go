@@ -8,7 +8,7 @@ import (
 
 // WorkPullingFlow is one stream of jobs: a producer that stores jobs durably and
 // hands each to exactly one worker of the pools that name this flow, at the pace
-// the workers ask for. An accepted job is kept until a worker has confirmed it.
+// the workers ask for. A stored job is kept until a worker has confirmed it.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -73,13 +73,13 @@ type WorkPullingFlowList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.producer) || !has(self.producer.replicas) || self.producer.replicas == 1 || has(self.queue) && self.queue.type == 'PostgreSQL'",message="producer.replicas above 1 needs a queue that several pods can open: queue.type PostgreSQL"
 // +kubebuilder:validation:XValidation:rule="!has(self.deletionPolicy) || self.deletionPolicy != 'Retain' || !has(self.queue) || self.queue.type != 'Memory'",message="deletionPolicy Retain needs a durable queue: queue.type Local or PostgreSQL"
 type WorkPullingFlowSpec struct {
-	// producer configures the pod that takes jobs in and hands them out.
+	// producer configures the pods that store jobs and deliver them to workers.
 	//
 	// +optional
 	// +kubebuilder:default={}
 	Producer ProducerSpec `json:"producer,omitzero"`
 
-	// queue is where accepted jobs are kept until they are confirmed.
+	// queue is where jobs are stored until a worker confirms them.
 	//
 	// +optional
 	// +kubebuilder:default={type: Local}
@@ -91,21 +91,20 @@ type WorkPullingFlowSpec struct {
 	// +kubebuilder:default={authentication: Token}
 	Intake IntakeSpec `json:"intake,omitzero"`
 
-	// backlog bounds the jobs that are admitted while no worker has free demand.
+	// backlog limits the jobs that may wait for a worker.
 	//
 	// +optional
 	// +kubebuilder:default={maxJobs: 1000000, maxBytes: 1073741824}
 	Backlog BacklogSpec `json:"backlog,omitzero"`
 
-	// payload bounds one job.
+	// payload limits the size of one job.
 	//
 	// +optional
 	// +kubebuilder:default={maxBytes: 1048576}
 	Payload PayloadSpec `json:"payload,omitzero"`
 
-	// deduplicationWindowSeconds is how long a settled message id is remembered.
-	// A job that is submitted again inside the window is answered as already
-	// known and does not run again.
+	// deduplicationWindowSeconds is how long a finished job's id is remembered. A job that
+	// is submitted again within this time does not run again. Defaults to 600.
 	//
 	// +optional
 	// +kubebuilder:default=600
@@ -113,16 +112,16 @@ type WorkPullingFlowSpec struct {
 	// +kubebuilder:validation:Maximum=604800
 	DeduplicationWindowSeconds int32 `json:"deduplicationWindowSeconds,omitempty"`
 
-	// redelivery governs jobs whose handler failed.
+	// redelivery configures the retries of jobs whose handler failed.
 	//
 	// +optional
 	// +kubebuilder:default={}
 	Redelivery RedeliverySpec `json:"redelivery,omitzero"`
 
-	// dispatch is who of the workers with free demand gets the next job.
-	// RoundRobin takes turns, LeastOutstanding takes the one with the fewest
-	// unsettled jobs. Batched gives up to 64 waiting jobs in each turn, which
-	// saves CPU when many workers run very short jobs.
+	// dispatch selects the worker for the next job, among those with room for it.
+	// RoundRobin takes turns. LeastOutstanding selects the one with the fewest unfinished
+	// jobs. Batched gives up to 64 waiting jobs in each turn, which saves CPU when many
+	// workers run very short jobs. Defaults to RoundRobin.
 	//
 	// +optional
 	// +kubebuilder:default=RoundRobin
@@ -161,7 +160,7 @@ type WorkPullingFlowSpec struct {
 	// +kubebuilder:validation:Maximum=86400
 	WakeAheadSeconds int32 `json:"wakeAheadSeconds,omitempty"`
 
-	// liveness governs how fast a silent worker is given up.
+	// liveness configures the heartbeats that detect a lost worker.
 	//
 	// +optional
 	// +kubebuilder:default={heartbeatSeconds: 2, deadlineSeconds: 10}
@@ -187,7 +186,7 @@ type WorkPullingFlowSpec struct {
 	// +kubebuilder:validation:items:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
 
-	// runtime configures the sidecar of the producer pod.
+	// runtime configures Workpulling's container in the producer pod.
 	//
 	// +optional
 	// +kubebuilder:default={}
@@ -195,6 +194,7 @@ type WorkPullingFlowSpec struct {
 
 	// suspend stops the flow without losing anything while it is Enabled: new jobs
 	// are refused, stored ones stay stored, running ones finish. The pod stays.
+	// Defaults to Disabled.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled
@@ -204,14 +204,14 @@ type WorkPullingFlowSpec struct {
 	// confirmed yet. Drain takes no more jobs and waits until all are settled,
 	// Refuse keeps the flow until its queue is empty while it goes on working,
 	// Discard drops them. Retain deletes the flow at once and keeps its volume or
-	// its rows for a later flow of the same name.
+	// its rows for a later flow of the same name. Defaults to Drain.
 	//
 	// +optional
 	// +kubebuilder:default=Drain
 	DeletionPolicy DeletionPolicy `json:"deletionPolicy,omitempty"`
 
-	// recoverNonce starts the flow anew after a terminal failure: change it when
-	// the cause is removed. A restart of the pod does not.
+	// recoverNonce resumes the flow after a terminal failure. Fix the cause, then set it
+	// to a new value. Restarting the pod does not resume the flow.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -219,7 +219,7 @@ type WorkPullingFlowSpec struct {
 	RecoverNonce int64 `json:"recoverNonce,omitempty"`
 }
 
-// DispatchPolicy is who of the workers with free demand gets the next job.
+// DispatchPolicy selects the worker for the next job.
 //
 // +kubebuilder:validation:Enum=RoundRobin;LeastOutstanding;Batched
 type DispatchPolicy string
@@ -235,10 +235,10 @@ const (
 
 // ProducerRuntimeSpec configures the runtime in the producer pod.
 type ProducerRuntimeSpec struct {
-	// resources are the compute resources of the runtime. A change reaches the
-	// running producer as updatePolicy says.
-	// Absent means the operator's default: requests of 50m and 64Mi and a limit of
-	// 512Mi, unless the chart's runtime.resources is set. An empty object means none.
+	// resources are the compute resources of the runtime. A change reaches the running
+	// producer as updatePolicy says. Absent means the operator's default: requests of 50m
+	// CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
+	// runtime.resources is set. An empty object means none.
 	//
 	// +optional
 	Resources corev1.ResourceRequirements `json:"resources,omitzero"`
@@ -259,6 +259,7 @@ type ProducerRuntimeSpec struct {
 	// waits for the next change of producer.template; a pod that is replaced for
 	// another reason keeps the old ones. Rolling replaces the pod at once. Manual
 	// waits until the pod is replaced for any reason, such as a person deleting it.
+	// Defaults to OnNextRollout.
 	//
 	// +optional
 	// +kubebuilder:default=OnNextRollout
@@ -284,9 +285,9 @@ const (
 
 // ProducerSpec configures the producer pods.
 type ProducerSpec struct {
-	// replicas is the number of producer pods. One owns the queue, the others stand
-	// by: they pass jobs on to it, and one takes over when it is gone. More than 1
-	// needs a PostgreSQL queue.
+	// replicas is the number of producer pods. One owns the queue. The others are
+	// standbys, which forward submissions to it and take over if it fails. More than 1
+	// needs a PostgreSQL queue. Defaults to 1.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -315,9 +316,9 @@ type ProducerSpec struct {
 	// +optional
 	ServiceMetadata *ObjectMetadata `json:"serviceMetadata,omitempty"`
 
-	// retryIntervalMilliseconds is how often the runtime repeats a message that an
-	// app on the gRPC producer stream has not answered. The HTTP intake has no use
-	// for it.
+	// retryIntervalMilliseconds is the time after which the runtime repeats a message that
+	// an app on the gRPC producer stream has not answered. It does not apply to HTTP.
+	// Defaults to 500.
 	//
 	// +optional
 	// +kubebuilder:default=500
@@ -325,17 +326,17 @@ type ProducerSpec struct {
 	// +kubebuilder:validation:Maximum=60000
 	RetryIntervalMilliseconds int32 `json:"retryIntervalMilliseconds,omitempty"`
 
-	// deliveryConfirmation tells an app on the gRPC producer stream about each job
-	// that has been confirmed durably, while it is Enabled. A submission over HTTP
-	// asks with ?wait=confirmed, whatever this says.
+	// deliveryConfirmation decides whether an app on the gRPC producer stream is notified
+	// when a job's confirmation is stored. It does not apply to HTTP, where a submitter
+	// uses ?wait=confirmed. Defaults to Disabled.
 	//
 	// +optional
 	// +kubebuilder:default=Disabled
 	DeliveryConfirmation Switch `json:"deliveryConfirmation,omitempty"`
 
-	// streamTimeoutSeconds is how long a gRPC producer stream may stay silent
-	// before it is closed and the credit granted on it ends. It does not concern
-	// the HTTP intake.
+	// streamTimeoutSeconds is how long a gRPC producer stream may be silent before it is
+	// closed, which frees the room reserved for its jobs. It does not apply to HTTP.
+	// Defaults to 60.
 	//
 	// +optional
 	// +kubebuilder:default=60
@@ -351,11 +352,10 @@ type ProducerSpec struct {
 // +kubebuilder:validation:XValidation:rule="(self.type == 'PostgreSQL') == has(self.postgreSQL)",message="queue.postgreSQL must be set where queue.type is PostgreSQL, and nowhere else"
 // +kubebuilder:validation:XValidation:rule="(has(self.local) && has(self.local.storageClassName) ? [self.local.storageClassName] : []) == (has(oldSelf.local) && has(oldSelf.local.storageClassName) ? [oldSelf.local.storageClassName] : [])",message="queue.local.storageClassName cannot change: a volume stays in its class"
 type QueueSpec struct {
-	// type is the kind of queue. Local keeps jobs on a volume of the producer, and
-	// a job is accepted only when it has been synced to it. Memory keeps them in
-	// the memory of the producer: a restart loses what is not confirmed, counts it
-	// and shows it. PostgreSQL keeps them in a database of yours, which several
-	// producer pods can open.
+	// type is the kind of queue, and cannot be changed. Local syncs each job to the
+	// producer's volume before it answers the submitter. Memory loses unconfirmed jobs
+	// when the producer restarts, and counts them in status.lostJobs. PostgreSQL uses your
+	// database, and allows several producer pods. Defaults to Local.
 	//
 	// +optional
 	// +kubebuilder:default=Local
@@ -372,13 +372,14 @@ type QueueSpec struct {
 	// +optional
 	PostgreSQL PostgreSQLQueueSpec `json:"postgreSQL,omitzero"`
 
-	// retry governs operations of the queue that fail for a passing reason.
+	// retry configures the retries of queue operations after a transient error.
 	//
 	// +optional
 	// +kubebuilder:default={}
 	Retry QueueRetrySpec `json:"retry,omitzero"`
 
 	// operationTimeoutSeconds is the deadline of one operation of the queue.
+	// Defaults to 10.
 	//
 	// +optional
 	// +kubebuilder:default=10
@@ -403,9 +404,8 @@ const (
 
 // PostgreSQLQueueSpec says where a PostgreSQL database is.
 type PostgreSQLQueueSpec struct {
-	// connectionSecretRef names the Secret with the connection string. All of its
-	// keys are files in /etc/workpulling/queue of the runtime, so that the string
-	// may name a certificate there.
+	// connectionSecretRef names the Secret with the connection string. All its keys are
+	// mounted in /etc/workpulling/queue, so the string can refer to a certificate there.
 	//
 	// +required
 	ConnectionSecretRef ConnectionSecretRef `json:"connectionSecretRef,omitzero"`
@@ -429,7 +429,7 @@ type CASecretRef struct {
 	Name string `json:"name,omitempty"`
 
 	// key is the key whose value is the certificates, in PEM. No other key of the
-	// Secret is mounted.
+	// Secret is mounted. Defaults to ca.crt.
 	//
 	// +optional
 	// +kubebuilder:default=ca.crt
@@ -450,7 +450,7 @@ type ConnectionSecretRef struct {
 	Name string `json:"name,omitempty"`
 
 	// key is the key whose value is the connection string, a URL such as
-	// postgres://user:password@host/database, or key=value pairs.
+	// postgres://user:password@host/database, or key=value pairs. Defaults to dsn.
 	//
 	// +optional
 	// +kubebuilder:default=dsn
@@ -462,14 +462,14 @@ type ConnectionSecretRef struct {
 
 // IntakeSpec governs who may submit jobs over the network.
 type IntakeSpec struct {
-	// authentication is how a caller of the intake proves who it is. Token asks
-	// each for a ServiceAccount token of audience workpulling.dev, with rights on
-	// workpullingflows/jobs. TrustedNamespace also lets live pods of the namespace
-	// of the flow submit jobs and look them up without a token, known by the
-	// address that they call from; pods with hostNetwork are not among them. Who
-	// can send from the address of such a pod can submit then. A caller that
-	// presents a token is judged by it all the same, dead letters and orphans
-	// always need one, and so does a worker. Takes effect without a restart.
+	// authentication is how callers of the intake are identified. Token requires a
+	// ServiceAccount token with the audience workpulling.dev and rights on
+	// workpullingflows/jobs. TrustedNamespace also lets live pods in the flow's namespace,
+	// except those with hostNetwork, submit and look up jobs without a token. It
+	// identifies them by IP address, so anyone who can send from such an address can
+	// submit. A token that is presented is always checked. Workers, and requests for dead
+	// letters or orphans, always need one. A change takes effect without a restart.
+	// Defaults to Token.
 	//
 	// +optional
 	// +kubebuilder:default=Token
@@ -497,7 +497,7 @@ const (
 type LocalQueueSpec struct {
 	// size is the size of the volume, at least 64Mi. It may grow where the
 	// StorageClass allows expansion. It can be lowered, for example after a refused
-	// expansion, but a volume that exists keeps its size.
+	// expansion, but a volume that exists keeps its size. Defaults to 10Gi.
 	//
 	// +optional
 	// +kubebuilder:default="10Gi"
@@ -521,8 +521,8 @@ type LocalQueueSpec struct {
 
 // QueueRetrySpec governs failing operations of a queue.
 type QueueRetrySpec struct {
-	// attempts is how often an operation is tried in all before the queue is
-	// reloaded under a new epoch.
+	// attempts is the most times that an operation is tried. The producer then reloads the
+	// queue. Defaults to 3.
 	//
 	// +optional
 	// +kubebuilder:default=3
@@ -531,7 +531,7 @@ type QueueRetrySpec struct {
 	Attempts int32 `json:"attempts,omitempty"`
 
 	// backoffMilliseconds is the pause before the second try; it doubles with each
-	// further one.
+	// further one. Defaults to 100.
 	//
 	// +optional
 	// +kubebuilder:default=100
@@ -544,9 +544,9 @@ type QueueRetrySpec struct {
 //
 // +kubebuilder:validation:XValidation:rule="(self.maxJobs == 0) == (self.maxBytes == 0)",message="maxJobs and maxBytes must both be 0 (a job is taken only for free demand) or both be greater"
 type BacklogSpec struct {
-	// maxJobs is how many jobs may wait. A submitter beyond it is asked to come
-	// back later. 0, together with maxBytes 0, takes a job only when a worker has
-	// free demand for it.
+	// maxJobs is how many jobs may wait. Further submitters are told to retry later. If it
+	// and maxBytes are 0, a job is admitted only when a worker has room for it.
+	// Defaults to 1000000.
 	//
 	// +optional
 	// +kubebuilder:default=1000000
@@ -554,9 +554,9 @@ type BacklogSpec struct {
 	// +kubebuilder:validation:Maximum=100000000
 	MaxJobs *int64 `json:"maxJobs,omitempty"`
 
-	// maxBytes is how many bytes of payload may wait, by default 1 GiB. Size the
-	// volume of a Local queue, or the memory limit of the runtime for a Memory
-	// queue, well above it.
+	// maxBytes is how many bytes of payload may wait. Size the volume of a Local queue, or
+	// the runtime's memory limit for a Memory queue, well above it.
+	// Defaults to 1073741824 (1 GiB).
 	//
 	// +optional
 	// +kubebuilder:default=1073741824
@@ -567,8 +567,8 @@ type BacklogSpec struct {
 
 // PayloadSpec bounds one job.
 type PayloadSpec struct {
-	// maxBytes is the largest payload of a job, by default 1 MiB. A larger one is
-	// refused when it is submitted; pass a reference to it instead.
+	// maxBytes is the largest payload of a job. A larger one is refused; submit a
+	// reference to the data instead. Defaults to 1048576 (1 MiB).
 	//
 	// +optional
 	// +kubebuilder:default=1048576
@@ -579,8 +579,8 @@ type PayloadSpec struct {
 
 // RedeliverySpec governs jobs whose handler failed.
 type RedeliverySpec struct {
-	// maxAttempts is how often a handler may fail one job before the job becomes a
-	// dead letter. 0 never gives up.
+	// maxAttempts is the number of failed attempts after which a job becomes a dead
+	// letter. 0 means no limit. Defaults to 20.
 	//
 	// +optional
 	// +kubebuilder:default=20
@@ -600,7 +600,7 @@ type RedeliverySpec struct {
 // +kubebuilder:validation:XValidation:rule="self.initialMilliseconds <= self.maxMilliseconds",message="initialMilliseconds must not be greater than maxMilliseconds"
 type RedeliveryBackoff struct {
 	// initialMilliseconds is the pause after the first failure; it doubles with
-	// each further one.
+	// each further one. Defaults to 1000.
 	//
 	// +optional
 	// +kubebuilder:default=1000
@@ -608,7 +608,7 @@ type RedeliveryBackoff struct {
 	// +kubebuilder:validation:Maximum=3600000
 	InitialMilliseconds int32 `json:"initialMilliseconds,omitempty"`
 
-	// maxMilliseconds is the longest pause.
+	// maxMilliseconds is the longest pause. Defaults to 60000.
 	//
 	// +optional
 	// +kubebuilder:default=60000
@@ -621,7 +621,8 @@ type RedeliveryBackoff struct {
 //
 // +kubebuilder:validation:XValidation:rule="self.deadlineSeconds >= 4 * self.heartbeatSeconds",message="deadlineSeconds must be at least four times heartbeatSeconds, or one lost heartbeat could cost a healthy worker"
 type LivenessSpec struct {
-	// heartbeatSeconds is the interval of heartbeats, both ways.
+	// heartbeatSeconds is the interval at which the producer and each worker send each
+	// other heartbeats. Defaults to 2.
 	//
 	// +optional
 	// +kubebuilder:default=2
@@ -629,8 +630,8 @@ type LivenessSpec struct {
 	// +kubebuilder:validation:Maximum=60
 	HeartbeatSeconds int32 `json:"heartbeatSeconds,omitempty"`
 
-	// deadlineSeconds is the silence after which a worker is lost and its
-	// unconfirmed jobs go to others.
+	// deadlineSeconds is how long a worker may be silent before its unconfirmed jobs go to
+	// other workers. It must be at least four times heartbeatSeconds. Defaults to 10.
 	//
 	// +optional
 	// +kubebuilder:default=10
@@ -644,8 +645,9 @@ type LivenessSpec struct {
 // the live numbers.
 type WorkPullingFlowStatus struct {
 	// conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-	// DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs, and with
-	// the fields that need them FeaturesSupported, HasBlockedKeys and CallbackFailing.
+	// DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
+	// FeaturesSupported, HasBlockedKeys and CallbackFailing appear if the spec uses those
+	// features.
 	//
 	// +optional
 	// +listType=map
@@ -696,36 +698,36 @@ type WorkPullingFlowStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	Workers *int32 `json:"workers,omitempty"`
 
-	// deadLetters is the number of jobs that exhausted their attempts or were
-	// rejected, and wait for a person. Absent means not reported.
+	// deadLetters is the number of jobs that exhausted their attempts or were rejected.
+	// They stay until re-driven or dropped. Absent means not reported.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	DeadLetters *int64 `json:"deadLetters,omitempty"`
 
-	// lostJobs is the number of jobs, dead letters included, that a Memory queue
-	// lost with its producer's restarts and replacements, by its last reports. It
-	// never falls. For other queues it is the sum of the losses that lastLoss has
-	// recorded. Absent means not reported yet.
+	// lostJobs is the total number of lost jobs, and never decreases. For a Memory queue
+	// it adds up the jobs and dead letters that the producer last reported before each
+	// restart or replacement. For other queues it adds up the losses recorded in lastLoss.
+	// Absent means not reported yet.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	LostJobs *int64 `json:"lostJobs,omitempty"`
 
-	// memory is what lostJobs is computed from. Absent for a queue of another type.
+	// memory holds the counts from which lostJobs is computed for a Memory queue.
 	//
 	// +optional
 	Memory *MemoryStatus `json:"memory,omitempty"`
 
-	// orphanedJobs is the number of jobs that were stored over an hour ago and
-	// whose producer never acknowledged that. Absent means not reported.
+	// orphanedJobs is the number of jobs stored over an hour ago whose submitter never
+	// acknowledged the receipt. Absent means not reported.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	OrphanedJobs *int64 `json:"orphanedJobs,omitempty"`
 
-	// lastFailure is the latest failure that DeliveryFailed told of. It stays
-	// after a recovery.
+	// lastFailure is the latest failure reported by the condition DeliveryFailed. It
+	// remains after a recovery.
 	//
 	// +optional
 	LastFailure *FailureStatus `json:"lastFailure,omitempty"`
@@ -736,8 +738,8 @@ type WorkPullingFlowStatus struct {
 	// +optional
 	LastLoss *LossStatus `json:"lastLoss,omitempty"`
 
-	// position is how far the queue is known to have come. A recovery is checked
-	// against it.
+	// position is the queue's last known write position. A recovery compares the queue
+	// with it to detect lost writes.
 	//
 	// +optional
 	Position *PositionStatus `json:"position,omitempty"`
@@ -754,7 +756,7 @@ type WorkPullingFlowStatus struct {
 	// +optional
 	Queue *QueueStatus `json:"queue,omitempty"`
 
-	// producer says which producer pods do what, where the queue is shared.
+	// producer shows the active pod and the standbys of a PostgreSQL queue.
 	//
 	// +optional
 	Producer *ProducerStatus `json:"producer,omitempty"`
@@ -762,8 +764,8 @@ type WorkPullingFlowStatus struct {
 
 // ProducerStatus describes the producer pods of a shared queue.
 type ProducerStatus struct {
-	// activePod is the name of the pod that owns the queue. Absent means that none
-	// is known to.
+	// activePod is the name of the pod that owns the queue. Absent means that no owner is
+	// known.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -776,8 +778,8 @@ type ProducerStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	ReadyStandbys *int32 `json:"readyStandbys,omitempty"`
 
-	// fencedEpochs are the epochs of the latest writers that another producer has
-	// fenced and of which an Event has told, the lowest first.
+	// fencedEpochs are the epochs of the latest producers that lost the queue to another,
+	// in ascending order. Each has been reported in an Event.
 	//
 	// +optional
 	// +listType=set
@@ -789,34 +791,34 @@ type ProducerStatus struct {
 
 // FailureStatus is a failure of delivery.
 type FailureStatus struct {
-	// reason is the reason that DeliveryFailed had.
+	// reason is the reason of the condition DeliveryFailed at the time.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=64
 	Reason string `json:"reason,omitempty"`
 
-	// stage is Load, Store, Accept, Confirm or Protocol.
+	// stage is the step that failed: Load, Store, Accept, Confirm or Protocol.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=16
 	Stage string `json:"stage,omitempty"`
 
-	// message is for people.
+	// message is a human-readable description of the failure.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Message string `json:"message,omitempty"`
 
-	// time is when it was seen first.
+	// time is when the failure was first observed.
 	//
 	// +optional
 	Time metav1.Time `json:"time,omitzero"`
 
-	// recoverNonce is set where the failure was terminal: the flow starts anew
-	// when spec.recoverNonce differs from it. It is removed then.
+	// recoverNonce is set if the failure was terminal. Once spec.recoverNonce differs from
+	// it, the flow resumes and this field is removed.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -877,8 +879,8 @@ type QueueStatus struct {
 	// +kubebuilder:validation:Minimum=1
 	FormatVersion int32 `json:"formatVersion,omitempty"`
 
-	// epoch is the generation of the writer that owns the queue. Each load of the
-	// queue issues the next one.
+	// epoch increases each time a producer loads the queue. Only the producer with the
+	// latest epoch can write.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -891,8 +893,8 @@ type QueueStatus struct {
 	// +kubebuilder:validation:MaxLength=256
 	ID string `json:"id,omitempty"`
 
-	// watermark is an opaque record of how far the queue had come. A producer
-	// compares it with the queue it loads, to detect a store that went back in time.
+	// watermark is an opaque record of the queue's write position. A producer compares it
+	// with the queue that it loads, to detect lost writes.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
@@ -915,7 +917,7 @@ type MemoryStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	HeldJobs *int64 `json:"heldJobs,omitempty"`
 
-	// lostJobs is how many jobs restarts inside the pod lost.
+	// lostJobs is the number of jobs lost in restarts of this pod's runtime.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0

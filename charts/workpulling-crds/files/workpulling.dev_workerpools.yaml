@@ -104,7 +104,7 @@ spec:
                   minReplicas:
                     default: 0
                     description: minReplicas is how many workers stay when there are
-                      no jobs.
+                      no jobs. Defaults to 0.
                     format: int32
                     maximum: 10000
                     minimum: 0
@@ -121,9 +121,9 @@ spec:
                   scaleDownDelaySeconds:
                     default: 300
                     description: |-
-                      scaleDownDelaySeconds is how long a worker stays after the jobs stop needing
-                      it, or with targetWaitSeconds the longest that it stays. A change of the
-                      operator's leader restarts the delay.
+                      scaleDownDelaySeconds is how long a worker is kept once it is no longer needed. With
+                      targetWaitSeconds it is an upper limit. A change of the operator's leader restarts
+                      the delay. Defaults to 300.
                     format: int32
                     maximum: 86400
                     minimum: 0
@@ -154,8 +154,8 @@ spec:
               concurrency:
                 default: 1
                 description: |-
-                  concurrency is how many jobs a worker runs at once, of all flows together.
-                  1 runs the jobs of a flow in order.
+                  concurrency is how many jobs a worker runs at once, of all flows together. It must
+                  not exceed flowControlWindow. 1 runs the jobs of a flow in order. Defaults to 1.
                 format: int32
                 maximum: 1000
                 minimum: 1
@@ -164,14 +164,15 @@ spec:
                 default:
                   maxProducers: 1024
                   producerIdleSeconds: 300
-                description: dedup bounds what a worker remembers about the producers
-                  of its flows.
+                description: |-
+                  dedup limits a worker's record of finished jobs, which it keeps for each producer.
+                  Forgetting one loses no job, but a finished job may run again.
                 properties:
                   maxProducers:
                     default: 1024
                     description: |-
-                      maxProducers is how many producers a worker remembers. Past it, the one not
-                      heard of for longest is forgotten. 0 means no limit.
+                      maxProducers is how many producers a worker remembers. Above it, the least recently
+                      active one is forgotten. 0 means no limit. Defaults to 1024.
                     format: int32
                     maximum: 1000000
                     minimum: 0
@@ -179,10 +180,9 @@ spec:
                   producerIdleSeconds:
                     default: 300
                     description: |-
-                      producerIdleSeconds is how long a producer is remembered that says nothing.
-                      It is forgotten between one and two times later. Set it above the longest
-                      outage of a producer whose finished jobs should not run again. 0 means for
-                      ever.
+                      producerIdleSeconds is how long a silent producer is remembered; removal can take up
+                      to twice as long. Set it above the longest producer outage after which finished jobs
+                      must not run again. 0 means no limit. Defaults to 300.
                     format: int32
                     maximum: 31536000
                     minimum: 0
@@ -209,8 +209,8 @@ spec:
               flowControlWindow:
                 default: 50
                 description: |-
-                  flowControlWindow is how many unfinished jobs a worker may hold of each flow.
-                  The flow may cap it.
+                  flowControlWindow is how many jobs of each flow a worker may hold, running or
+                  prefetched. The flow's maxFlowControlWindow caps it. Defaults to 50.
                 format: int32
                 maximum: 10000
                 minimum: 1
@@ -234,7 +234,9 @@ spec:
                 default:
                   http:
                     port: 8080
-                description: handler is how the sidecar hands a job to the app.
+                description: |-
+                  handler is how the sidecar passes a job to the app: exactly one of http, stream and
+                  command. Defaults to http on port 8080.
                 properties:
                   command:
                     description: |-
@@ -273,7 +275,7 @@ spec:
                         default: 60
                         description: |-
                           timeoutSeconds is how long the program may run for one job. Its process group
-                          is then ended, and the attempt has failed.
+                          is then ended, and the attempt has failed. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -300,7 +302,8 @@ spec:
                     properties:
                       path:
                         default: /
-                        description: path is the path that jobs are posted to.
+                        description: path is the path that jobs are posted to. Defaults
+                          to /.
                         maxLength: 1024
                         minLength: 1
                         pattern: ^/[^\s#]*$
@@ -308,7 +311,7 @@ spec:
                       port:
                         default: 8080
                         description: port is the port of the app, on the loopback
-                          address of the pod.
+                          address of the pod. Defaults to 8080.
                         format: int32
                         maximum: 65535
                         minimum: 1
@@ -317,7 +320,7 @@ spec:
                         default: 60
                         description: |-
                           timeoutSeconds is how long the app may take for one job. A job that takes
-                          longer has failed and is tried again elsewhere.
+                          longer has failed and is tried again elsewhere. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -328,15 +331,14 @@ spec:
                       rule: '!(self.port in [9440, 9441, 9443, 9444])'
                   stream:
                     description: |-
-                      stream lets the app take jobs from gRPC streams that it opens, several jobs
-                      a frame, on the Unix socket that the environment variable
-                      WORKPULLING_SOCKET names.
+                      stream delivers jobs in batches over gRPC streams. The app opens them on the Unix
+                      socket named by the environment variable WORKPULLING_SOCKET.
                     properties:
                       timeoutSeconds:
                         default: 60
                         description: |-
                           timeoutSeconds is how long the app may take for one job. A job that takes
-                          longer has failed and is tried again elsewhere.
+                          longer has failed and is tried again elsewhere. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -354,6 +356,7 @@ spec:
                   paused holds every rollout of the pool while it is Enabled. Scaling and the
                   replacement of lost workers go on, with the template of status.currentRevision
                   unless flows has changed since, or handler.command was added or removed.
+                  Defaults to Disabled.
                 enum:
                 - Enabled
                 - Disabled
@@ -361,9 +364,9 @@ spec:
               replicas:
                 default: 1
                 description: |-
-                  replicas is the number of workers to keep. It belongs to whoever writes the
-                  scale subresource: a person, an HPA or KEDA, or the operator where autoscaling
-                  or scaleToZero is set.
+                  replicas is the desired number of workers. You, an HPA or KEDA can set it through
+                  the scale subresource. With autoscaling or scaleToZero, the operator sets it.
+                  Defaults to 1.
                 format: int32
                 maximum: 10000
                 minimum: 0
@@ -371,8 +374,8 @@ spec:
               resendIntervalMilliseconds:
                 default: 2000
                 description: |-
-                  resendIntervalMilliseconds is how often a worker repeats its demand when
-                  nothing has arrived, which also asks for lost messages.
+                  resendIntervalMilliseconds is how long a worker that receives nothing waits before
+                  it asks again for jobs and lost messages. Defaults to 2000.
                 format: int32
                 maximum: 60000
                 minimum: 100
@@ -380,9 +383,9 @@ spec:
               revisionHistoryLimit:
                 default: 10
                 description: |-
-                  revisionHistoryLimit is how many earlier revisions of template and flows are
-                  kept, as ControllerRevisions, to go back to. Those of workers that are still
-                  there are kept besides. 0 keeps no other.
+                  revisionHistoryLimit is how many earlier revisions of template and flows are kept as
+                  ControllerRevisions for rollback. Revisions that still have workers are kept in
+                  addition. Defaults to 10.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -489,10 +492,10 @@ spec:
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
                     description: |-
-                      resources are the compute resources of the sidecar. New workers have them;
-                      running ones get them as updatePolicy says.
-                      Absent means the operator's default: requests of 50m and 64Mi and a limit of
-                      512Mi, unless the chart's runtime.resources is set. An empty object means none.
+                      resources are the compute resources of the sidecar. New workers have them; running
+                      ones get them as updatePolicy says. Absent means the operator's default: requests of
+                      50m CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
+                      runtime.resources is set. An empty object means none.
                     properties:
                       claims:
                         items:
@@ -529,11 +532,10 @@ spec:
                   updatePolicy:
                     default: OnNextRollout
                     description: |-
-                      updatePolicy decides when running workers are replaced for new resources, or
-                      for the new version of the sidecar after an upgrade of the operator.
-                      OnNextRollout leaves them alone until template or flows change, Rolling
-                      replaces them at once at the pace of update. A worker that is made for any
-                      reason, be it to replace one that a person deleted, always has the newest.
+                      updatePolicy decides when running workers are replaced to get new resources, or the
+                      new sidecar after an upgrade of the operator. OnNextRollout waits until template or
+                      flows change. Rolling starts a rollout at once. New workers, including replacements,
+                      always get the latest settings. Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
                     - Rolling
@@ -541,19 +543,17 @@ spec:
                 type: object
               scaleToZero:
                 description: |-
-                  scaleToZero lets the operator write replicas, between 0 and 1 and nothing
-                  else. A pool at 0 is set to 1 when a job waits in one of its flows, also when a
-                  person or an autoscaler has set it to 0. A pool at 1 is set to 0 when it has
-                  been idle, unless a HorizontalPodAutoscaler or a ScaledObject targets it.
-                  Absent means that replicas 0 stays 0. The condition ScalingActive tells what
-                  goes on.
+                  scaleToZero lets the operator switch replicas between 0 and 1. A pool at 0 is set to
+                  1 when a job waits in one of its flows, whoever set it to 0. An idle pool at 1 is
+                  set to 0, unless a HorizontalPodAutoscaler or a ScaledObject targets it. Absent
+                  means that a pool at 0 stays there. The condition ScalingActive reports the state.
                 properties:
                   idleSeconds:
                     default: 300
                     description: |-
-                      idleSeconds is how long no job of any flow of the pool must have waited or
-                      been in flight, and its worker have run nothing, before the pool is set to 0.
-                      A change of the operator's leader starts the count anew.
+                      idleSeconds is how long the worker must be idle, with no job waiting or in flight in
+                      any of its flows, before the pool is set to 0. A change of the operator's leader
+                      restarts the timer. Defaults to 300.
                     format: int32
                     maximum: 86400
                     minimum: 1
@@ -3707,7 +3707,8 @@ spec:
                 default:
                   maxSurge: 25%
                   maxUnavailable: 25%
-                description: update is the pace of a rollout.
+                description: update limits how many workers a rollout replaces at
+                  once.
                 properties:
                   maxSurge:
                     anyOf:
@@ -3716,7 +3717,7 @@ spec:
                     default: 25%
                     description: |-
                       maxSurge is how many workers may exist above replicas during a rollout, as a
-                      number or as a percentage of replicas, rounded up.
+                      number or as a percentage of replicas, rounded up. Defaults to 25%.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a whole number of at least 0 or a percentage
@@ -3730,7 +3731,7 @@ spec:
                     default: 25%
                     description: |-
                       maxUnavailable is how many workers may be missing from replicas during a
-                      rollout, as a number or as a percentage of replicas, rounded down.
+                      rollout, as a number or as a percentage of replicas, rounded down. Defaults to 25%.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a whole number of at least 0 or a percentage
@@ -3874,7 +3875,8 @@ spec:
                 description: fallback is present while new workers get lastGoodRevision.
                 properties:
                   problem:
-                    description: problem is how they failed.
+                    description: problem describes why the workers of updateRevision
+                      failed to start.
                     properties:
                       cause:
                         description: cause says what is wrong.
@@ -3882,7 +3884,8 @@ spec:
                         minLength: 1
                         type: string
                       reason:
-                        description: reason is one of the reasons of conditions.
+                        description: reason is a CamelCase identifier, as in a condition's
+                          reason.
                         maxLength: 64
                         minLength: 1
                         type: string
@@ -3906,8 +3909,8 @@ spec:
                     - severity
                     type: object
                   retryTime:
-                    description: retryTime is the earliest time at which pods of that
-                      revision are created again.
+                    description: retryTime is the earliest time at which updateRevision
+                      is tried again.
                     format: date-time
                     type: string
                 required:
@@ -3941,7 +3944,8 @@ spec:
                       minLength: 1
                       type: string
                     reason:
-                      description: reason is one of the reasons of conditions.
+                      description: reason is a CamelCase identifier, as in a condition's
+                        reason.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -3968,8 +3972,8 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               ready:
-                description: ready is the number of workers, of those in replicas,
-                  whose app answers.
+                description: ready is the number of workers counted in replicas whose
+                  app is ready.
                 format: int32
                 minimum: 0
                 type: integer
@@ -4009,8 +4013,8 @@ spec:
                 type: integer
               rolloutPeakReady:
                 description: |-
-                  rolloutPeakReady is the most workers that were ready during the present rollout.
-                  An old worker makes room for a new one only while as many are ready.
+                  rolloutPeakReady is the highest number of ready workers in the current rollout. An
+                  old worker is removed to make room only while that many are ready.
                 format: int32
                 minimum: 1
                 type: integer
@@ -4049,9 +4053,8 @@ spec:
                 minLength: 1
                 type: string
               updated:
-                description: |-
-                  updated is the number of workers, of those in replicas, of the newest
-                  revision.
+                description: updated is the number of workers counted in replicas
+                  that have the newest revision.
                 format: int32
                 minimum: 0
                 type: integer

@@ -78,7 +78,7 @@ spec:
         description: |-
           WorkPullingFlow is one stream of jobs: a producer that stores jobs durably and
           hands each to exactly one worker of the pools that name this flow, at the pace
-          the workers ask for. An accepted job is kept until a worker has confirmed it.
+          the workers ask for. A stored job is kept until a worker has confirmed it.
         properties:
           apiVersion:
             description: |-
@@ -120,15 +120,14 @@ spec:
                 default:
                   maxBytes: 1073741824
                   maxJobs: 1000000
-                description: backlog bounds the jobs that are admitted while no worker
-                  has free demand.
+                description: backlog limits the jobs that may wait for a worker.
                 properties:
                   maxBytes:
                     default: 1073741824
                     description: |-
-                      maxBytes is how many bytes of payload may wait, by default 1 GiB. Size the
-                      volume of a Local queue, or the memory limit of the runtime for a Memory
-                      queue, well above it.
+                      maxBytes is how many bytes of payload may wait. Size the volume of a Local queue, or
+                      the runtime's memory limit for a Memory queue, well above it.
+                      Defaults to 1073741824 (1 GiB).
                     format: int64
                     maximum: 17592186044416
                     minimum: 0
@@ -136,9 +135,9 @@ spec:
                   maxJobs:
                     default: 1000000
                     description: |-
-                      maxJobs is how many jobs may wait. A submitter beyond it is asked to come
-                      back later. 0, together with maxBytes 0, takes a job only when a worker has
-                      free demand for it.
+                      maxJobs is how many jobs may wait. Further submitters are told to retry later. If it
+                      and maxBytes are 0, a job is admitted only when a worker has room for it.
+                      Defaults to 1000000.
                     format: int64
                     maximum: 100000000
                     minimum: 0
@@ -165,6 +164,7 @@ spec:
                         description: |-
                           key is the key whose value is whsec_ followed by 24 to 64 bytes in Base64.
                           During a rotation it holds several such values, one on each line.
+                          Defaults to secret.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[-._a-zA-Z0-9]+$
@@ -194,9 +194,8 @@ spec:
               deduplicationWindowSeconds:
                 default: 600
                 description: |-
-                  deduplicationWindowSeconds is how long a settled message id is remembered.
-                  A job that is submitted again inside the window is answered as already
-                  known and does not run again.
+                  deduplicationWindowSeconds is how long a finished job's id is remembered. A job that
+                  is submitted again within this time does not run again. Defaults to 600.
                 format: int32
                 maximum: 604800
                 minimum: 1
@@ -208,7 +207,7 @@ spec:
                   confirmed yet. Drain takes no more jobs and waits until all are settled,
                   Refuse keeps the flow until its queue is empty while it goes on working,
                   Discard drops them. Retain deletes the flow at once and keeps its volume or
-                  its rows for a later flow of the same name.
+                  its rows for a later flow of the same name. Defaults to Drain.
                 enum:
                 - Drain
                 - Refuse
@@ -218,10 +217,10 @@ spec:
               dispatch:
                 default: RoundRobin
                 description: |-
-                  dispatch is who of the workers with free demand gets the next job.
-                  RoundRobin takes turns, LeastOutstanding takes the one with the fewest
-                  unsettled jobs. Batched gives up to 64 waiting jobs in each turn, which
-                  saves CPU when many workers run very short jobs.
+                  dispatch selects the worker for the next job, among those with room for it.
+                  RoundRobin takes turns. LeastOutstanding selects the one with the fewest unfinished
+                  jobs. Batched gives up to 64 waiting jobs in each turn, which saves CPU when many
+                  workers run very short jobs. Defaults to RoundRobin.
                 enum:
                 - RoundRobin
                 - LeastOutstanding
@@ -235,14 +234,14 @@ spec:
                   authentication:
                     default: Token
                     description: |-
-                      authentication is how a caller of the intake proves who it is. Token asks
-                      each for a ServiceAccount token of audience workpulling.dev, with rights on
-                      workpullingflows/jobs. TrustedNamespace also lets live pods of the namespace
-                      of the flow submit jobs and look them up without a token, known by the
-                      address that they call from; pods with hostNetwork are not among them. Who
-                      can send from the address of such a pod can submit then. A caller that
-                      presents a token is judged by it all the same, dead letters and orphans
-                      always need one, and so does a worker. Takes effect without a restart.
+                      authentication is how callers of the intake are identified. Token requires a
+                      ServiceAccount token with the audience workpulling.dev and rights on
+                      workpullingflows/jobs. TrustedNamespace also lets live pods in the flow's namespace,
+                      except those with hostNetwork, submit and look up jobs without a token. It
+                      identifies them by IP address, so anyone who can send from such an address can
+                      submit. A token that is presented is always checked. Workers, and requests for dead
+                      letters or orphans, always need one. A change takes effect without a restart.
+                      Defaults to Token.
                     enum:
                     - Token
                     - TrustedNamespace
@@ -291,6 +290,7 @@ spec:
                       deadLetterPolicy decides what a dead letter does to its key when ordering is
                       Strict. Block holds the key's later jobs until the dead letter is re-driven or
                       dropped, and sets the condition HasBlockedKeys. Skip lets them run.
+                      Defaults to Block.
                     enum:
                     - Block
                     - Skip
@@ -308,6 +308,7 @@ spec:
                     description: |-
                       ordering is the order in which the jobs of one key run. Strict runs one at a
                       time, in the order of submission, also through retries. None promises no order.
+                      Defaults to None.
                     enum:
                     - None
                     - Strict
@@ -351,21 +352,23 @@ spec:
                 default:
                   deadlineSeconds: 10
                   heartbeatSeconds: 2
-                description: liveness governs how fast a silent worker is given up.
+                description: liveness configures the heartbeats that detect a lost
+                  worker.
                 properties:
                   deadlineSeconds:
                     default: 10
                     description: |-
-                      deadlineSeconds is the silence after which a worker is lost and its
-                      unconfirmed jobs go to others.
+                      deadlineSeconds is how long a worker may be silent before its unconfirmed jobs go to
+                      other workers. It must be at least four times heartbeatSeconds. Defaults to 10.
                     format: int32
                     maximum: 600
                     minimum: 4
                     type: integer
                   heartbeatSeconds:
                     default: 2
-                    description: heartbeatSeconds is the interval of heartbeats, both
-                      ways.
+                    description: |-
+                      heartbeatSeconds is the interval at which the producer and each worker send each
+                      other heartbeats. Defaults to 2.
                     format: int32
                     maximum: 60
                     minimum: 1
@@ -386,13 +389,13 @@ spec:
               payload:
                 default:
                   maxBytes: 1048576
-                description: payload bounds one job.
+                description: payload limits the size of one job.
                 properties:
                   maxBytes:
                     default: 1048576
                     description: |-
-                      maxBytes is the largest payload of a job, by default 1 MiB. A larger one is
-                      refused when it is submitted; pass a reference to it instead.
+                      maxBytes is the largest payload of a job. A larger one is refused; submit a
+                      reference to the data instead. Defaults to 1048576 (1 MiB).
                     format: int64
                     maximum: 16777216
                     minimum: 1
@@ -400,15 +403,15 @@ spec:
                 type: object
               producer:
                 default: {}
-                description: producer configures the pod that takes jobs in and hands
-                  them out.
+                description: producer configures the pods that store jobs and deliver
+                  them to workers.
                 properties:
                   deliveryConfirmation:
                     default: Disabled
                     description: |-
-                      deliveryConfirmation tells an app on the gRPC producer stream about each job
-                      that has been confirmed durably, while it is Enabled. A submission over HTTP
-                      asks with ?wait=confirmed, whatever this says.
+                      deliveryConfirmation decides whether an app on the gRPC producer stream is notified
+                      when a job's confirmation is stored. It does not apply to HTTP, where a submitter
+                      uses ?wait=confirmed. Defaults to Disabled.
                     enum:
                     - Enabled
                     - Disabled
@@ -416,9 +419,9 @@ spec:
                   replicas:
                     default: 1
                     description: |-
-                      replicas is the number of producer pods. One owns the queue, the others stand
-                      by: they pass jobs on to it, and one takes over when it is gone. More than 1
-                      needs a PostgreSQL queue.
+                      replicas is the number of producer pods. One owns the queue. The others are
+                      standbys, which forward submissions to it and take over if it fails. More than 1
+                      needs a PostgreSQL queue. Defaults to 1.
                     format: int32
                     maximum: 5
                     minimum: 1
@@ -426,9 +429,9 @@ spec:
                   retryIntervalMilliseconds:
                     default: 500
                     description: |-
-                      retryIntervalMilliseconds is how often the runtime repeats a message that an
-                      app on the gRPC producer stream has not answered. The HTTP intake has no use
-                      for it.
+                      retryIntervalMilliseconds is the time after which the runtime repeats a message that
+                      an app on the gRPC producer stream has not answered. It does not apply to HTTP.
+                      Defaults to 500.
                     format: int32
                     maximum: 60000
                     minimum: 50
@@ -469,9 +472,9 @@ spec:
                   streamTimeoutSeconds:
                     default: 60
                     description: |-
-                      streamTimeoutSeconds is how long a gRPC producer stream may stay silent
-                      before it is closed and the credit granted on it ends. It does not concern
-                      the HTTP intake.
+                      streamTimeoutSeconds is how long a gRPC producer stream may be silent before it is
+                      closed, which frees the room reserved for its jobs. It does not apply to HTTP.
+                      Defaults to 60.
                     format: int32
                     maximum: 3600
                     minimum: 1
@@ -3626,8 +3629,8 @@ spec:
               queue:
                 default:
                   type: Local
-                description: queue is where accepted jobs are kept until they are
-                  confirmed.
+                description: queue is where jobs are stored until a worker confirms
+                  them.
                 properties:
                   local:
                     description: |-
@@ -3676,7 +3679,7 @@ spec:
                         description: |-
                           size is the size of the volume, at least 64Mi. It may grow where the
                           StorageClass allows expansion. It can be lowered, for example after a refused
-                          expansion, but a volume that exists keeps its size.
+                          expansion, but a volume that exists keeps its size. Defaults to 10Gi.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -3694,8 +3697,9 @@ spec:
                     type: object
                   operationTimeoutSeconds:
                     default: 10
-                    description: operationTimeoutSeconds is the deadline of one operation
-                      of the queue.
+                    description: |-
+                      operationTimeoutSeconds is the deadline of one operation of the queue.
+                      Defaults to 10.
                     format: int32
                     maximum: 300
                     minimum: 1
@@ -3714,7 +3718,7 @@ spec:
                             default: ca.crt
                             description: |-
                               key is the key whose value is the certificates, in PEM. No other key of the
-                              Secret is mounted.
+                              Secret is mounted. Defaults to ca.crt.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[-._a-zA-Z0-9]+$
@@ -3730,15 +3734,14 @@ spec:
                         type: object
                       connectionSecretRef:
                         description: |-
-                          connectionSecretRef names the Secret with the connection string. All of its
-                          keys are files in /etc/workpulling/queue of the runtime, so that the string
-                          may name a certificate there.
+                          connectionSecretRef names the Secret with the connection string. All its keys are
+                          mounted in /etc/workpulling/queue, so the string can refer to a certificate there.
                         properties:
                           key:
                             default: dsn
                             description: |-
                               key is the key whose value is the connection string, a URL such as
-                              postgres://user:password@host/database, or key=value pairs.
+                              postgres://user:password@host/database, or key=value pairs. Defaults to dsn.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[-._a-zA-Z0-9]+$
@@ -3757,14 +3760,14 @@ spec:
                     type: object
                   retry:
                     default: {}
-                    description: retry governs operations of the queue that fail for
-                      a passing reason.
+                    description: retry configures the retries of queue operations
+                      after a transient error.
                     properties:
                       attempts:
                         default: 3
                         description: |-
-                          attempts is how often an operation is tried in all before the queue is
-                          reloaded under a new epoch.
+                          attempts is the most times that an operation is tried. The producer then reloads the
+                          queue. Defaults to 3.
                         format: int32
                         maximum: 20
                         minimum: 1
@@ -3773,7 +3776,7 @@ spec:
                         default: 100
                         description: |-
                           backoffMilliseconds is the pause before the second try; it doubles with each
-                          further one.
+                          further one. Defaults to 100.
                         format: int32
                         maximum: 60000
                         minimum: 1
@@ -3782,11 +3785,10 @@ spec:
                   type:
                     default: Local
                     description: |-
-                      type is the kind of queue. Local keeps jobs on a volume of the producer, and
-                      a job is accepted only when it has been synced to it. Memory keeps them in
-                      the memory of the producer: a restart loses what is not confirmed, counts it
-                      and shows it. PostgreSQL keeps them in a database of yours, which several
-                      producer pods can open.
+                      type is the kind of queue, and cannot be changed. Local syncs each job to the
+                      producer's volume before it answers the submitter. Memory loses unconfirmed jobs
+                      when the producer restarts, and counts them in status.lostJobs. PostgreSQL uses your
+                      database, and allows several producer pods. Defaults to Local.
                     enum:
                     - Local
                     - Memory
@@ -3809,15 +3811,16 @@ spec:
                     ? [oldSelf.local.storageClassName] : [])'
               recoverNonce:
                 description: |-
-                  recoverNonce starts the flow anew after a terminal failure: change it when
-                  the cause is removed. A restart of the pod does not.
+                  recoverNonce resumes the flow after a terminal failure. Fix the cause, then set it
+                  to a new value. Restarting the pod does not resume the flow.
                 format: int64
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               redelivery:
                 default: {}
-                description: redelivery governs jobs whose handler failed.
+                description: redelivery configures the retries of jobs whose handler
+                  failed.
                 properties:
                   backoff:
                     default:
@@ -3829,14 +3832,15 @@ spec:
                         default: 1000
                         description: |-
                           initialMilliseconds is the pause after the first failure; it doubles with
-                          each further one.
+                          each further one. Defaults to 1000.
                         format: int32
                         maximum: 3600000
                         minimum: 1
                         type: integer
                       maxMilliseconds:
                         default: 60000
-                        description: maxMilliseconds is the longest pause.
+                        description: maxMilliseconds is the longest pause. Defaults
+                          to 60000.
                         format: int32
                         maximum: 86400000
                         minimum: 1
@@ -3848,8 +3852,8 @@ spec:
                   maxAttempts:
                     default: 20
                     description: |-
-                      maxAttempts is how often a handler may fail one job before the job becomes a
-                      dead letter. 0 never gives up.
+                      maxAttempts is the number of failed attempts after which a job becomes a dead
+                      letter. 0 means no limit. Defaults to 20.
                     format: int32
                     maximum: 10000
                     minimum: 0
@@ -3863,9 +3867,9 @@ spec:
                   maxBytes:
                     default: 134217728
                     description: |-
-                      maxBytes bounds all results together, by default at 128 MiB. Each result counts
-                      its size plus 512 bytes. Above the bound, the oldest results are removed early.
-                      Results are stored in the queue, so allow for them in its volume or memory.
+                      maxBytes limits the total size of all results. Each counts its size plus 512 bytes.
+                      Above the limit, the oldest are removed early. Results are stored in the queue, so
+                      allow for them in its volume or memory. Defaults to 134217728 (128 MiB).
                     format: int64
                     maximum: 17592186044416
                     minimum: 1024
@@ -3881,8 +3885,8 @@ spec:
                     type: integer
                   retentionSeconds:
                     default: 86400
-                    description: retentionSeconds is how long a result is kept, by
-                      default one day.
+                    description: retentionSeconds is how long a result is kept. Defaults
+                      to 86400 (one day).
                     format: int32
                     maximum: 31536000
                     minimum: 1
@@ -3895,7 +3899,8 @@ spec:
                     self.maxBytes'
               runtime:
                 default: {}
-                description: runtime configures the sidecar of the producer pod.
+                description: runtime configures Workpulling's container in the producer
+                  pod.
                 properties:
                   env:
                     description: |-
@@ -3995,10 +4000,10 @@ spec:
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
                     description: |-
-                      resources are the compute resources of the runtime. A change reaches the
-                      running producer as updatePolicy says.
-                      Absent means the operator's default: requests of 50m and 64Mi and a limit of
-                      512Mi, unless the chart's runtime.resources is set. An empty object means none.
+                      resources are the compute resources of the runtime. A change reaches the running
+                      producer as updatePolicy says. Absent means the operator's default: requests of 50m
+                      CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
+                      runtime.resources is set. An empty object means none.
                     properties:
                       claims:
                         items:
@@ -4040,6 +4045,7 @@ spec:
                       waits for the next change of producer.template; a pod that is replaced for
                       another reason keeps the old ones. Rolling replaces the pod at once. Manual
                       waits until the pod is replaced for any reason, such as a person deleting it.
+                      Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
                     - Rolling
@@ -4051,6 +4057,7 @@ spec:
                 description: |-
                   suspend stops the flow without losing anything while it is Enabled: new jobs
                   are refused, stored ones stay stored, running ones finish. The pod stays.
+                  Defaults to Disabled.
                 enum:
                 - Enabled
                 - Disabled
@@ -4093,8 +4100,9 @@ spec:
               conditions:
                 description: |-
                   conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-                  DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs, and with
-                  the fields that need them FeaturesSupported, HasBlockedKeys and CallbackFailing.
+                  DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
+                  FeaturesSupported, HasBlockedKeys and CallbackFailing appear if the spec uses those
+                  features.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -4156,8 +4164,8 @@ spec:
                 x-kubernetes-list-type: map
               deadLetters:
                 description: |-
-                  deadLetters is the number of jobs that exhausted their attempts or were
-                  rejected, and wait for a person. Absent means not reported.
+                  deadLetters is the number of jobs that exhausted their attempts or were rejected.
+                  They stay until re-driven or dropped. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
@@ -4207,33 +4215,35 @@ spec:
                 type: object
               lastFailure:
                 description: |-
-                  lastFailure is the latest failure that DeliveryFailed told of. It stays
-                  after a recovery.
+                  lastFailure is the latest failure reported by the condition DeliveryFailed. It
+                  remains after a recovery.
                 properties:
                   message:
-                    description: message is for people.
+                    description: message is a human-readable description of the failure.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   reason:
-                    description: reason is the reason that DeliveryFailed had.
+                    description: reason is the reason of the condition DeliveryFailed
+                      at the time.
                     maxLength: 64
                     minLength: 1
                     type: string
                   recoverNonce:
                     description: |-
-                      recoverNonce is set where the failure was terminal: the flow starts anew
-                      when spec.recoverNonce differs from it. It is removed then.
+                      recoverNonce is set if the failure was terminal. Once spec.recoverNonce differs from
+                      it, the flow resumes and this field is removed.
                     format: int64
                     minimum: 0
                     type: integer
                   stage:
-                    description: stage is Load, Store, Accept, Confirm or Protocol.
+                    description: 'stage is the step that failed: Load, Store, Accept,
+                      Confirm or Protocol.'
                     maxLength: 16
                     minLength: 1
                     type: string
                   time:
-                    description: time is when it was seen first.
+                    description: time is when the failure was first observed.
                     format: date-time
                     type: string
                 type: object
@@ -4263,16 +4273,16 @@ spec:
                 type: object
               lostJobs:
                 description: |-
-                  lostJobs is the number of jobs, dead letters included, that a Memory queue
-                  lost with its producer's restarts and replacements, by its last reports. It
-                  never falls. For other queues it is the sum of the losses that lastLoss has
-                  recorded. Absent means not reported yet.
+                  lostJobs is the total number of lost jobs, and never decreases. For a Memory queue
+                  it adds up the jobs and dead letters that the producer last reported before each
+                  restart or replacement. For other queues it adds up the losses recorded in lastLoss.
+                  Absent means not reported yet.
                 format: int64
                 minimum: 0
                 type: integer
               memory:
-                description: memory is what lostJobs is computed from. Absent for
-                  a queue of another type.
+                description: memory holds the counts from which lostJobs is computed
+                  for a Memory queue.
                 properties:
                   heldJobs:
                     description: heldJobs is how many jobs, dead letters included,
@@ -4281,8 +4291,8 @@ spec:
                     minimum: 0
                     type: integer
                   lostJobs:
-                    description: lostJobs is how many jobs restarts inside the pod
-                      lost.
+                    description: lostJobs is the number of jobs lost in restarts of
+                      this pod's runtime.
                     format: int64
                     minimum: 0
                     type: integer
@@ -4302,15 +4312,15 @@ spec:
                 type: integer
               orphanedJobs:
                 description: |-
-                  orphanedJobs is the number of jobs that were stored over an hour ago and
-                  whose producer never acknowledged that. Absent means not reported.
+                  orphanedJobs is the number of jobs stored over an hour ago whose submitter never
+                  acknowledged the receipt. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
               position:
                 description: |-
-                  position is how far the queue is known to have come. A recovery is checked
-                  against it.
+                  position is the queue's last known write position. A recovery compares the queue
+                  with it to detect lost writes.
                 properties:
                   lastSequence:
                     description: |-
@@ -4344,7 +4354,8 @@ spec:
                       minLength: 1
                       type: string
                     reason:
-                      description: reason is one of the reasons of conditions.
+                      description: reason is a CamelCase identifier, as in a condition's
+                        reason.
                       maxLength: 64
                       minLength: 1
                       type: string
@@ -4371,20 +4382,20 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               producer:
-                description: producer says which producer pods do what, where the
-                  queue is shared.
+                description: producer shows the active pod and the standbys of a PostgreSQL
+                  queue.
                 properties:
                   activePod:
                     description: |-
-                      activePod is the name of the pod that owns the queue. Absent means that none
-                      is known to.
+                      activePod is the name of the pod that owns the queue. Absent means that no owner is
+                      known.
                     maxLength: 253
                     minLength: 1
                     type: string
                   fencedEpochs:
                     description: |-
-                      fencedEpochs are the epochs of the latest writers that another producer has
-                      fenced and of which an Event has told, the lowest first.
+                      fencedEpochs are the epochs of the latest producers that lost the queue to another,
+                      in ascending order. Each has been reported in an Event.
                     items:
                       format: int64
                       minimum: 1
@@ -4406,8 +4417,8 @@ spec:
                 properties:
                   epoch:
                     description: |-
-                      epoch is the generation of the writer that owns the queue. Each load of the
-                      queue issues the next one.
+                      epoch increases each time a producer loads the queue. Only the producer with the
+                      latest epoch can write.
                     format: int64
                     minimum: 1
                     type: integer
@@ -4425,8 +4436,8 @@ spec:
                     type: string
                   watermark:
                     description: |-
-                      watermark is an opaque record of how far the queue had come. A producer
-                      compares it with the queue it loads, to detect a store that went back in time.
+                      watermark is an opaque record of the queue's write position. A producer compares it
+                      with the queue that it loads, to detect lost writes.
                     maxLength: 256
                     minLength: 1
                     type: string

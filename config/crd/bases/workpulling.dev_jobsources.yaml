@@ -80,7 +80,7 @@ spec:
                     default: ca.crt
                     description: |-
                       key is the key whose value is the certificates, in PEM. No other key of the
-                      Secret is mounted.
+                      Secret is mounted. Defaults to ca.crt.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[-._a-zA-Z0-9]+$
@@ -123,7 +123,7 @@ spec:
                     type: string
                   urlKey:
                     description: urlKey is the key that holds the URL or connection
-                      string, if that is not url.
+                      string. Absent means url.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[-._a-zA-Z0-9]+$
@@ -177,8 +177,8 @@ spec:
                     pattern: ^[^\s.*>/\\]+$
                     type: string
                   subjects:
-                    description: subjects limit a consumer that the source creates.
-                      Absent means the whole stream.
+                    description: subjects filter a consumer that the source creates.
+                      Absent means all subjects.
                     items:
                       maxLength: 255
                       minLength: 1
@@ -215,7 +215,8 @@ spec:
                     type: string
                   table:
                     default: workpulling_outbox
-                    description: table is the name of the outbox table.
+                    description: table is the name of the outbox table. Defaults to
+                      workpulling_outbox.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -230,10 +231,9 @@ spec:
                     type: string
                   repeatedIDs:
                     description: |-
-                      repeatedIDs decides about a message with the id, body and attributes of an
-                      earlier one within the flow's deduplication window. Skip acknowledges and counts
-                      it. Run makes another job of it, so a redelivery can also run twice. Absent
-                      means Skip.
+                      repeatedIDs is the policy for a message with the same id, body and attributes as an
+                      earlier one in the flow's deduplication window. Skip acknowledges and counts it. Run
+                      creates another job, so a redelivery can also run twice. Absent means Skip.
                     enum:
                     - Skip
                     - Run
@@ -367,8 +367,8 @@ spec:
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
                     description: |-
-                      resources are the compute resources of the source. Absent means the
-                      operator's default: requests of 50m and 64Mi and a limit of 512Mi, unless the
+                      resources are the compute resources of the source. Absent means the operator's
+                      default: requests of 50m CPU and 64Mi memory and a memory limit of 512Mi, unless the
                       chart's runtime.resources is set. An empty object means none.
                     properties:
                       claims:
@@ -409,6 +409,7 @@ spec:
                       updatePolicy decides when a working pod gets new resources or env, or the new
                       version after an upgrade of the operator. OnNextRollout waits for the next
                       change that replaces the pod. Rolling replaces the pod at once.
+                      Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
                     - Rolling
@@ -485,8 +486,8 @@ spec:
               suspend:
                 default: Disabled
                 description: |-
-                  suspend stops the reading while Enabled. Messages then stay at the broker and
-                  ask for no workers.
+                  suspend stops reading while Enabled. Messages then stay at the broker and do not
+                  count for autoscaling. Defaults to Disabled.
                 enum:
                 - Enabled
                 - Disabled
