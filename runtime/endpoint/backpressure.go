@@ -18,14 +18,15 @@ type backpressure struct {
 
 // wait counts a frame that was handed to the loop, and returns when the next may be read.
 func (b *backpressure) wait(ctx context.Context, frame *pb.ProducerFrame) error {
-	if b.unchecked += frame.SizeVT(); b.unchecked < checkEveryBytes {
+	b.unchecked += frame.SizeVT()
+	if b.unchecked < checkEveryBytes {
 		return nil
 	}
 	b.unchecked = 0
 	for p := b.producer; ; {
 		var written <-chan struct{}
 		if err := p.loop.call(ctx, func() {
-			if p.controller != nil && p.failure == nil && p.controller.Congested(p.submitterConn) {
+			if p.live() && p.controller.Congested(p.submitterConn) {
 				written = p.queueChanged.wait()
 			}
 		}); err != nil || written == nil {

@@ -36,7 +36,8 @@ func (p *place) Answered(answer Answer) (acknowledge bool) {
 		return true
 	}
 	b.answers[p.at] = answer
-	if b.open--; b.open == 0 {
+	b.open--
+	if b.open == 0 {
 		close(b.complete)
 	}
 	return false

@@ -3,19 +3,10 @@ package endpoint
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
-
-// letters keeps what is decided about dead letters apart: whether one was there to be confirmed or dropped can be told only where nobody
-// else does so in between.
-type letters struct {
-	mu sync.Mutex
-	// tried are the confirms that may have happened before; the one who finds them done tells of them.
-	tried map[triedLetter]bool
-}
 
 // triedLetter is of one epoch: what happened under an older one is counted by the load.
 type triedLetter struct {
@@ -27,36 +18,35 @@ type triedLetter struct {
 // that lie among the dead letters. It goes on until it knows: the worker may not claim them again for long, and a dead letter whose
 // confirm has lost its answer would be counted for ever. The same job may be asked about more than once at a time, for several workers
 // and for the Controller itself.
-func (p *Producer) resolve(a delivery.ResolveClaims) {
-	p.operate(p.operationTimeout(), true, func(context.Context) (delivery.Event, func()) {
-		var event delivery.ClaimsResolved
-		p.repeat(func(bool) (done bool) {
-			event, done = p.resolveOnce(a)
-			return done
-		})
-		return event, nil
+func (d *deadLetters) resolve(a delivery.ResolveClaims) delivery.ClaimsResolved {
+	var event delivery.ClaimsResolved
+	d.repeat(func(bool) (done bool) {
+		event, done = d.resolveOnce(a)
+		return done
 	})
+	return event
 }
 
 // resolveOnce is one try; it is done if it found out about every job. One that is not has told nothing.
-func (p *Producer) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsResolved, done bool) {
-	l := &p.letters
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsResolved, done bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	event = delivery.ClaimsResolved{Epoch: a.Epoch, PodUID: a.PodUID, BindingID: a.BindingID}
 	var found []queue.JobRef
 	var results []queue.JobResult
 	for i, ref := range a.Refs {
-		state, known, err := p.lookup(ref)
+		state, known, err := d.queue.Lookup(d.executor.base, ref.MessageID)
 		if err != nil {
 			return event, false
 		}
-		switch known = known && state.StoreSeq == ref.StoreSeq; {
+		known = known && state.StoreSeq == ref.StoreSeq
+		switch {
 		case known && state.Status == queue.StatusDeadLettered:
-			if found = append(found, ref); a.Results != nil {
+			found = append(found, ref)
+			if a.Results != nil {
 				results = append(results, a.Results[i])
 			}
-		case l.tried[triedLetter{a.Epoch, ref}] && (!known || state.Status == queue.StatusConfirmed):
+		case d.tried[triedLetter{a.Epoch, ref}] && (!known || state.Status == queue.StatusConfirmed):
 			event.Confirmed, event.Ended = append(event.Confirmed, ref), append(event.Ended, ref)
 		case !known || state.Status != queue.StatusStored:
 			event.Ended = append(event.Ended, ref)
@@ -69,23 +59,23 @@ func (p *Producer) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsR
 	}
 	if len(found) > 0 {
 		batch := queue.Batch{Confirms: found, Results: results, Callbacks: a.Callbacks}
-		err := p.within(func(ctx context.Context) error {
-			_, err := p.applyBatch(ctx, a.Epoch, batch)
+		err := d.within(func(ctx context.Context) error {
+			_, err := d.queue.applyBatch(ctx, a.Epoch, batch)
 			return err
 		})
-		p.noteOutcomes(&batch)
+		d.noteOutcomes(&batch)
 		switch {
 		case err == nil:
 			event.Confirmed, event.Ended = append(event.Confirmed, found...), append(event.Ended, found...)
 		case !queue.Terminal(err):
 			for _, ref := range found {
-				l.tried[triedLetter{a.Epoch, ref}] = true
+				d.tried[triedLetter{a.Epoch, ref}] = true
 			}
 			return event, false
 		}
 	}
 	for _, ref := range a.Refs {
-		delete(l.tried, triedLetter{a.Epoch, ref})
+		delete(d.tried, triedLetter{a.Epoch, ref})
 	}
 	for _, result := range a.Results {
 		if result.Omitted != "" && slices.Contains(event.Confirmed, result.JobRef) {

@@ -9,6 +9,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -52,8 +53,6 @@ type ClientOptions struct {
 type Client struct {
 	options ClientOptions
 	loop    *loop
-	inbox   mailbox[*submission]
-	take    func() // takeSubmissions
 
 	// Owned by the loop.
 	submitter *submitter
@@ -76,7 +75,7 @@ func NewClient(options ClientOptions) *Client {
 		options.Clock = clock.RealClock{}
 	}
 	c := &Client{options: options, loop: newLoop(options.Clock)}
-	c.submitter, c.take = newSubmitter(streamHost{c}), c.takeSubmissions
+	c.submitter = newSubmitter(streamHost{c})
 	return c
 }
 
@@ -94,19 +93,21 @@ func DialProducerPeer(peer func() transport.Peer) func(context.Context) (Produce
 // Post is Producer.Post over the stream.
 func (c *Client) Post(entry Submission) {
 	if s := entry.valid(checkRemote); s != nil {
-		c.hand([]*submission{s}, c.loop.post)
+		c.submitter.enqueue([]*submission{s}, c.loop.post)
 	}
 }
 
 // Push is Producer.Push over the stream.
 func (c *Client) Push(entry Submission) {
 	if s := entry.valid(checkRemote); s != nil {
-		c.hand([]*submission{s}, c.loop.do)
+		c.submitter.enqueue([]*submission{s}, c.loop.do)
 	}
 }
 
 // PushAll is Producer.PushAll over the stream.
-func (c *Client) PushAll(entries []Submission) { c.hand(allValid(entries, checkRemote), c.loop.do) }
+func (c *Client) PushAll(entries []Submission) {
+	c.submitter.enqueue(allValid(entries, checkRemote), c.loop.do)
+}
 
 // checkRemote validates a submission. Its options are left to the producer, whose clock counts.
 func checkRemote(s *submission) error {
@@ -115,19 +116,6 @@ func checkRemote(s *submission) error {
 	}
 	return s.entry.Job.Validate(0)
 }
-
-func (c *Client) hand(pending []*submission, to func(func()) bool) {
-	first, open := c.inbox.put(pending...)
-	if !open {
-		refuse(pending, ErrUnavailable)
-		return
-	}
-	if first && len(pending) > 0 {
-		to(c.take)
-	}
-}
-
-func (c *Client) takeSubmissions() { c.submitter.submit(c.inbox.take()) }
 
 // Run connects and works until ctx ends. Then it takes nothing more, submits what it has taken for up to StopGrace, and answers
 // ErrUnavailable to the rest. It returns nil.
@@ -146,7 +134,7 @@ func (c *Client) Run(ctx context.Context) error {
 	}
 	stop()
 	<-connected
-	refuse(c.inbox.close(), ErrUnavailable)
+	refuse(c.submitter.inbox.close(), ErrUnavailable)
 	c.submitter.refuseAll(ErrUnavailable)
 	return nil
 }
@@ -154,7 +142,7 @@ func (c *Client) Run(ctx context.Context) error {
 func (c *Client) stopped() bool {
 	now := c.options.Clock.Now()
 	if !c.stopping {
-		c.takeSubmissions() // those that were posted just before the stop
+		c.submitter.takeInbox() // those that were posted just before the stop
 		c.stopping = true
 		c.stopBy = now.Add(c.options.StopGrace)
 	}
@@ -183,7 +171,7 @@ const clientBeat = 200 * time.Millisecond
 
 // connect keeps one stream open until ctx ends.
 func (c *Client) connect(ctx context.Context) {
-	wait := c.options.ReconnectMin
+	delays := backoff.Exponential{Initial: c.options.ReconnectMin, Max: c.options.ReconnectMax}
 	var failures pace
 	for {
 		granted, err := c.visit(ctx)
@@ -193,7 +181,8 @@ func (c *Client) connect(ctx context.Context) {
 		default:
 		}
 		if granted {
-			wait, failures = c.options.ReconnectMin, pace{}
+			delays.Reset()
+			failures = pace{}
 		}
 		if failures.due(c.options.Clock.Now()) {
 			c.options.Log.Info("no stream to the producer, trying again", "cause", err.Error())
@@ -201,9 +190,8 @@ func (c *Client) connect(ctx context.Context) {
 		select {
 		case <-c.loop.done:
 			return
-		case <-c.options.Clock.After(time.Duration(float64(wait) * (0.75 + c.options.Random.Float64()/2))):
+		case <-c.options.Clock.After(jitter(delays.Next(), c.options.Random)):
 		}
-		wait = min(wait*2, c.options.ReconnectMax)
 	}
 }
 

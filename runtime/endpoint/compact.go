@@ -11,33 +11,32 @@ import (
 // compactLimit bounds one round, so that writes are not held up for long.
 const compactLimit = 1000
 
-// compact forgets tombstones that are old enough, until ctx ends.
-func (p *Producer) compact(ctx context.Context) {
-	wait := p.options.CompactEvery
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.options.Clock.After(wait):
-		}
-		wait = p.options.CompactEvery
-		epoch := queue.Epoch(p.epoch.Load())
+// compactor removes the tombstones whose deduplication window has passed.
+type compactor struct {
+	maintenance
+	onRegressed func()
+}
+
+// run forgets tombstones that are old enough, until ctx ends.
+func (c *compactor) run(ctx context.Context) {
+	wait := c.interval
+	for sleep(ctx, c.clock, wait) {
+		wait = c.interval
+		epoch := c.queue.currentEpoch()
 		if epoch == 0 {
 			continue
 		}
-		began := p.options.Clock.Now()
-		operation, cancel := context.WithTimeout(ctx, p.operationTimeout())
-		removed, err := p.options.Queue.Compact(operation, epoch, compactLimit)
-		cancel()
+		began := c.clock.Now()
+		removed, err := c.queue.Compact(ctx, epoch, compactLimit)
 		if errors.As(err, new(*queue.RegressedError)) {
-			p.QueueAnswers() // makes an idle Controller write, and so find the regression too
+			c.onRegressed() // makes an idle Controller write, and so find the regression too
 		}
 		if err != nil {
 			// Not worth more than a debug line: what matters also shows in the next write.
-			p.log.V(1).Info("compacting the queue failed", "cause", err.Error())
+			c.log.V(1).Info("compacting the queue failed", "cause", err.Error())
 			continue
 		}
-		wait = compactPause(removed, p.options.Clock.Since(began), p.options.CompactEvery)
+		wait = compactPause(removed, c.clock.Since(began), c.interval)
 	}
 }
 

@@ -3,47 +3,45 @@ package endpoint
 import (
 	"context"
 	"errors"
-	"fmt"
+	"sync"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// ListDeadLetters returns at most limit dead letters with a store sequence above after, ascending.
-func (p *Producer) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	letters, err := p.options.Queue.ListDeadLetters(ctx, after, limit)
-	return letters, queueError("listing dead letters", err)
+// deadLetters writes the decisions about dead letters, and reports each to the Controller: an
+// administrator's redrive or drop, or a worker's late confirmation.
+type deadLetters struct {
+	*controllerState
+	step         func(delivery.Event)
+	queue        *flowQueue
+	executor     *queueExecutor
+	noteOutcomes func(*queue.Batch)
+
+	// deciding has the dead letters with a redrive or drop in flight. It belongs to the loop.
+	deciding map[queue.JobRef]bool
+
+	// mu serializes confirmations and drops. Otherwise neither could tell which of them settled a
+	// dead letter.
+	mu sync.Mutex
+	// tried has the confirmations whose write may have succeeded. Whoever later finds the job
+	// confirmed reports that.
+	tried map[triedLetter]bool
 }
 
-// ReadJob returns the job of a sequence that is stored or a dead letter; ErrNotFound if it is settled or was never issued.
-func (p *Producer) ReadJob(ctx context.Context, seq int64) (protocol.Job, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	jobs, err := p.options.Queue.ReadJobs(ctx, []int64{seq})
-	switch {
-	case err != nil:
-		return protocol.Job{}, queueError("reading a job", err)
-	case jobs[0].MessageID == "":
-		return protocol.Job{}, ErrNotFound
-	}
-	return jobs[0], nil
-}
-
-// Redrive puts a dead letter back among the stored jobs, its attempts reset. audit says who and why. ErrNotFound if it is none.
-func (p *Producer) Redrive(ctx context.Context, ref queue.JobRef, audit string) error {
-	return p.settleLetter(ctx, ref, "re-driving a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit string) error {
+	return d.settleLetter(ctx, ref, "re-driving a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
 		var row queue.Row
-		err := p.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
-			row, err = p.options.Queue.Redrive(ctx, epoch, ref, audit)
+		err := d.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
+			row, err = d.queue.Redrive(ctx, epoch, ref, audit)
 			return err
 		})
 		if err == nil && row.StoreSeq == 0 { // an earlier try did it, and its answer was lost
-			err = p.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
-				row, err = p.rowOf(ctx, ref)
+			err = d.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
+				row, err = d.rowOf(ctx, ref)
 				return err
 			})
 		}
@@ -51,31 +49,30 @@ func (p *Producer) Redrive(ctx context.Context, ref queue.JobRef, audit string) 
 	})
 }
 
-// Drop settles a dead letter for good. audit says who and why. ErrNotFound if it is none.
-func (p *Producer) Drop(ctx context.Context, ref queue.JobRef, audit string) error {
-	return p.settleLetter(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
-		return delivery.Dropped{Epoch: epoch, Ref: ref}, p.insist(ref, queue.StatusDropped, func(ctx context.Context) error {
-			p.letters.mu.Lock()
-			defer p.letters.mu.Unlock()
-			return p.options.Queue.Drop(ctx, epoch, ref, audit)
+func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) error {
+	return d.settleLetter(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.insist(ref, queue.StatusDropped, func(ctx context.Context) error {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			return d.queue.Drop(ctx, epoch, ref, audit)
 		})
 	})
 }
 
 // settleLetter writes a person's decision and tells the controller. It goes on after its caller was told that the outcome is not
 // known: a decision that may have happened must reach the controller, or the job would wait for the next load.
-func (p *Producer) settleLetter(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
+func (d *deadLetters) settleLetter(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
+	ctx, cancel := d.queue.WithTimeout(ctx)
 	defer cancel()
 	written := make(chan error, 1)
 	for {
-		held, err := p.beginDecision(ctx, ref, written, write)
+		held, err := d.beginDecision(ctx, ref, written, write)
 		if err != nil {
 			return queueError(doing, err)
 		}
 		var retry <-chan time.Time
 		if held {
-			retry = p.options.Clock.After(insistAfter)
+			retry = d.loop.clock.After(insistAfter)
 		}
 		select {
 		case err := <-written:
@@ -90,24 +87,25 @@ func (p *Producer) settleLetter(ctx context.Context, ref queue.JobRef, doing str
 // beginDecision starts the write of a decision, unless the controller still holds the job: it does not know yet that its dead letter is
 // written, and might write it again after the decision. Nor does it start beside another one, or neither could tell which of them it was
 // that happened.
-func (p *Producer) beginDecision(ctx context.Context, ref queue.JobRef, written chan<- error, write func(queue.Epoch) (delivery.Event, error)) (held bool, err error) {
-	err = p.loop.call(ctx, func() {
-		if p.controller == nil || p.failure != nil || p.controller.Stats().Epoch == 0 {
+func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, written chan<- error, write func(queue.Epoch) (delivery.Event, error)) (held bool, err error) {
+	err = d.loop.call(ctx, func() {
+		if !d.live() || d.controller.Stats().Epoch == 0 {
 			written <- ErrUnavailable
 			return
 		}
-		if _, held = p.controller.Holds(ref); held || p.deciding[ref] {
+		_, held = d.controller.Holds(ref)
+		if held || d.deciding[ref] {
 			held = true
 			return
 		}
-		epoch := p.controller.Stats().Epoch
-		p.deciding[ref] = true
-		p.executor.running.Go(func() {
+		epoch := d.controller.Stats().Epoch
+		d.deciding[ref] = true
+		d.executor.running.Go(func() {
 			event, err := write(epoch)
-			p.loop.post(func() {
-				delete(p.deciding, ref)
+			d.loop.post(func() {
+				delete(d.deciding, ref)
 				if err == nil {
-					p.step(event)
+					d.step(event)
 				}
 			})
 			written <- err
@@ -120,10 +118,11 @@ func (p *Producer) beginDecision(ctx context.Context, ref queue.JobRef, written 
 // it happened. A repeat that finds no dead letter any more then asks whether the earlier try has made it what it should become. One that
 // it dropped may be forgotten by then.
 // A fenced epoch ends the matter: the load that fenced it has seen what happened. So does what no repeat can heal, such as a damaged row.
-func (p *Producer) insist(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
+func (d *deadLetters) insist(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
 	var err error
-	p.repeat(func(again bool) (done bool) {
-		switch err = p.within(decide); {
+	d.repeat(func(again bool) (done bool) {
+		err = d.within(decide)
+		switch {
 		case err == nil, queue.Terminal(err):
 			return true
 		case !errors.Is(err, queue.ErrNotFound):
@@ -131,7 +130,7 @@ func (p *Producer) insist(ref queue.JobRef, becomes string, decide func(context.
 		case !again:
 			return true
 		}
-		state, found, lookErr := p.lookup(ref)
+		state, found, lookErr := d.queue.Lookup(d.executor.base, ref.MessageID)
 		if lookErr != nil {
 			return false
 		}
@@ -145,12 +144,11 @@ func (p *Producer) insist(ref queue.JobRef, becomes string, decide func(context.
 }
 
 // repeat tries until it is done or the producer ends, slower and slower.
-func (p *Producer) repeat(try func(again bool) (done bool)) {
-	for wait := insistAfter; !try(wait > insistAfter); wait = min(2*wait, insistAtMost) {
-		select {
-		case <-p.executor.base.Done():
+func (d *deadLetters) repeat(try func(again bool) (done bool)) {
+	delays := backoff.Exponential{Initial: insistAfter, Max: insistAtMost}
+	for again := false; !try(again); again = true {
+		if !sleep(d.executor.base, d.loop.clock, delays.Next()) {
 			return
-		case <-p.options.Clock.After(wait):
 		}
 	}
 }
@@ -162,27 +160,19 @@ const (
 )
 
 // within gives one operation of the queue its deadline.
-func (p *Producer) within(operation func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(p.executor.base, p.operationTimeout())
+func (d *deadLetters) within(operation func(context.Context) error) error {
+	ctx, cancel := d.queue.WithTimeout(d.executor.base)
 	defer cancel()
 	return operation(ctx)
 }
 
-func (p *Producer) lookup(ref queue.JobRef) (state queue.JobState, found bool, err error) {
-	err = p.within(func(ctx context.Context) (err error) {
-		state, found, err = p.options.Queue.Lookup(ctx, ref.MessageID)
-		return err
-	})
-	return state, found, err
-}
-
 // rowOf is the row of a stored job, as Redrive would have returned it.
-func (p *Producer) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, error) {
-	state, found, err := p.options.Queue.Lookup(ctx, ref.MessageID)
+func (d *deadLetters) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, error) {
+	state, found, err := d.queue.Lookup(ctx, ref.MessageID)
 	if err != nil {
 		return queue.Row{}, err
 	}
-	jobs, err := p.options.Queue.ReadJobs(ctx, []int64{ref.StoreSeq})
+	jobs, err := d.queue.ReadJobs(ctx, []int64{ref.StoreSeq})
 	if damaged, ok := errors.AsType[*queue.DamagedError](err); ok {
 		// The controller must learn of the job to dead-letter it again. Its size is unknown.
 		jobs, err = []protocol.Job{{MessageID: damaged.MessageID, Payload: []byte{0}}}, nil
@@ -194,15 +184,4 @@ func (p *Producer) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, erro
 		return queue.Row{}, queue.ErrNotFound
 	}
 	return queue.Row{JobRef: ref, PayloadBytes: len(jobs[0].Payload), Accepted: state.Accepted, Attempts: state.Attempts}, nil
-}
-
-func queueError(doing string, err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, queue.ErrNotFound):
-		return ErrNotFound
-	default:
-		return fmt.Errorf("%w: %s: %w", ErrUnavailable, doing, err)
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 var (
@@ -62,4 +63,19 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("endpoint: refused (%s): %s", e.Code, e.Reason)
+}
+
+func queueError(doing string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, queue.ErrNotFound):
+		return ErrNotFound
+	default:
+		return fmt.Errorf("%w: %s: %w", ErrUnavailable, doing, err)
+	}
+}
+
+func unsupported(capability protocol.Capabilities) error {
+	return fmt.Errorf("%w: the flow's queue lacks the capability %q", errors.ErrUnsupported, capability)
 }

@@ -36,21 +36,15 @@ func (x *queueExecutor) end() {
 	x.running.Wait()
 }
 
-// operate runs one operation under a timeout, or none if that is 0. On the loop it then calls the
+// operate runs one operation on a goroutine of its own. On the loop it then calls the
 // function that the operation returned, if any, and gives its event to the Controller.
-func (p *Producer) operate(timeout time.Duration, write bool, operation func(context.Context) (delivery.Event, func())) {
+func (p *Producer) operate(write bool, operation func(context.Context) (delivery.Event, func())) {
 	if write {
 		p.executor.writes.Add(1)
 	}
 	incarnation := p.incarnation
 	p.executor.running.Go(func() {
-		ctx := p.executor.base
-		if timeout > 0 {
-			limited, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			ctx = limited
-		}
-		event, before := operation(ctx)
+		event, before := operation(p.executor.base)
 		p.loop.do(func() {
 			if write {
 				p.executor.writes.Add(-1)
@@ -74,18 +68,19 @@ const loadPart = 1000
 
 func (p *Producer) load(a delivery.LoadQueue) {
 	rows := p.controller.NewPackedRows()
-	p.operate(0, true, func(ctx context.Context) (delivery.Event, func()) {
-		timeout := 10 * p.operationTimeout()
+	p.operate(true, func(ctx context.Context) (delivery.Event, func()) {
+		timeout := 10 * p.queue.Timeout()
 		ctx, cancel := context.WithCancelCause(ctx)
 		stall := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer stall.Stop()
 		defer cancel(nil)
 		var stored ages
 		visited := 0
-		state, epoch, err := p.options.Queue.Load(ctx, p.options.Owner, func(row queue.Row) error {
+		state, epoch, err := p.queue.Load(ctx, p.options.Owner, func(row queue.Row) error {
 			rows.Add(row)
 			stored.add(row.StoreSeq, row.StoredAt)
-			if visited++; visited%loadPart == 0 {
+			visited++
+			if visited%loadPart == 0 {
 				stall.Reset(timeout)
 			}
 			return ctx.Err()
@@ -97,8 +92,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 			if err != nil {
 				return
 			}
-			p.capabilities.Store(uint32(state.Capabilities))
-			p.epoch.Store(uint64(epoch))
+			p.queue.setLoaded(epoch, state.Capabilities)
 			p.queueChanged.raise()
 			p.wakeCallbacks()
 			p.lost, p.format = state.Lost, state.Format
@@ -108,13 +102,15 @@ func (p *Producer) load(a delivery.LoadQueue) {
 }
 
 func (p *Producer) apply(a delivery.ApplyBatch) {
-	if queue.IsImmediate(p.options.Queue) {
+	if p.queue.Immediate() {
 		p.executor.writes.Add(1)
 		p.unwritten = &a
 		return
 	}
-	p.operate(p.operationTimeout(), true, func(ctx context.Context) (delivery.Event, func()) {
-		result, err := p.applyBatch(ctx, a.Epoch, a.Batch)
+	p.operate(true, func(ctx context.Context) (delivery.Event, func()) {
+		ctx, cancel := p.queue.WithTimeout(ctx)
+		defer cancel()
+		result, err := p.queue.applyBatch(ctx, a.Epoch, a.Batch)
 		return delivery.Applied{Op: a.Op, Result: result, Err: err}, func() { p.noteWrite(&a.Batch, result) }
 	})
 }
@@ -123,7 +119,7 @@ func (p *Producer) apply(a delivery.ApplyBatch) {
 func (p *Producer) applyNow() {
 	a := p.unwritten
 	p.unwritten = nil
-	result, err := p.applyBatch(p.executor.base, a.Epoch, a.Batch)
+	result, err := p.queue.applyBatch(p.executor.base, a.Epoch, a.Batch)
 	p.executor.writes.Add(-1)
 	p.noteWrite(&a.Batch, result)
 	p.step(delivery.Applied{Op: a.Op, Result: result, Err: err})
@@ -143,6 +139,22 @@ func (p *Producer) noteWrite(batch *queue.Batch, result queue.Result) {
 	p.queueChanged.raise()
 }
 
+// noteOutcomes takes note of the results and callbacks of a batch that may have been written.
+func (p *Producer) noteOutcomes(batch *queue.Batch) {
+	if len(batch.Results) > 0 {
+		p.results.add(batch.Results)
+	}
+	if batch.Callbacks {
+		p.wakeCallbacks()
+	}
+}
+
+func (p *Producer) wakeCallbacks() {
+	if p.options.OnCallbacks != nil {
+		p.options.OnCallbacks()
+	}
+}
+
 func (p *Producer) noteAges(result queue.Result) {
 	now := p.options.Clock.Now()
 	for _, stored := range result.Stores {
@@ -153,8 +165,12 @@ func (p *Producer) noteAges(result queue.Result) {
 }
 
 func (p *Producer) read(a delivery.ReadJobs) {
-	p.operate(p.operationTimeout(), false, func(ctx context.Context) (delivery.Event, func()) {
-		jobs, err := p.options.Queue.ReadJobs(ctx, a.Seqs)
+	p.operate(false, func(ctx context.Context) (delivery.Event, func()) {
+		jobs, err := p.queue.ReadJobs(ctx, a.Seqs)
 		return delivery.JobsRead{Op: a.Op, Jobs: jobs, Err: err}, nil
 	})
+}
+
+func (p *Producer) resolve(a delivery.ResolveClaims) {
+	p.operate(true, func(context.Context) (delivery.Event, func()) { return p.deadLetters.resolve(a), nil })
 }

@@ -3,7 +3,6 @@ package endpoint
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -18,56 +17,55 @@ const (
 	maxPage     = 1000
 )
 
-// Capabilities returns those of the queue; ErrUnavailable until it has been loaded.
-func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) {
-	if p.epoch.Load() == 0 {
-		return 0, fmt.Errorf("%w: the queue is not loaded", ErrUnavailable)
-	}
-	return protocol.Capabilities(p.capabilities.Load()), nil
+// jobQueries describes jobs by combining the queue's records with the Controller's state.
+type jobQueries struct {
+	*controllerState
+	queue *flowQueue
 }
 
-// require returns an error that wraps errors.ErrUnsupported if the queue lacks a capability.
-func (p *Producer) require(ctx context.Context, capability protocol.Capabilities) error {
-	has, err := p.Capabilities(ctx)
-	if err == nil && !has.Has(capability) {
-		return unsupported(capability)
-	}
-	return err
-}
-
-func unsupported(capability protocol.Capabilities) error {
-	return fmt.Errorf("%w: the flow's queue lacks the capability %q", errors.ErrUnsupported, capability)
-}
-
-// queueAs returns the optional interface of the queue that belongs to a capability.
-func queueAs[T any](ctx context.Context, p *Producer, capability protocol.Capabilities) (T, error) {
-	optional, ok := p.options.Queue.(T)
-	if !ok {
-		return optional, unsupported(capability)
-	}
-	return optional, p.require(ctx, capability)
-}
-
-// Inspect returns all that is known about a job; ErrNotFound as for Lookup. If the queue lacks
-// protocol.CanInspect or is not loaded, it returns what Lookup knows.
-func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, error) {
-	stored, err := p.inspectQueue(ctx, messageID)
+func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails, error) {
+	stored, err := jq.inspectQueue(ctx, messageID)
 	if err == nil {
-		err = p.addHeldAttempts(ctx, &stored)
+		err = jq.addHeldAttempts(ctx, &stored)
 	}
 	if err != nil || stored.Status != queue.StatusStored {
 		return JobDetails{JobDetails: stored}, err
 	}
-	progress, err := p.Progress(ctx, stored.JobRef)
+	progress, err := jq.progress(ctx, stored.JobRef)
 	return JobDetails{JobDetails: stored, JobProgress: progress}, err
 }
 
+func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgress, error) {
+	var state delivery.Progress
+	var listed delivery.ListedJob
+	if err := jq.loop.call(ctx, func() {
+		if jq.controller != nil {
+			state = jq.controller.Progress(ref)
+			listed, _ = jq.controller.Describe(ref)
+		}
+	}); err != nil {
+		return JobProgress{}, err
+	}
+	start := jq.loop.wallStart()
+	progress := JobProgress{Worker: state.Worker, Running: state.Running, Phase: listed.Phase, BlockedBy: listed.BlockedBy}
+	if state.HasReported {
+		progress.Reported = ReportedProgress{Progress: state.Reported, At: start.Add(state.ReportedAt)}
+	}
+	if f := state.LastFailure; f.Attempt > 0 {
+		progress.LastFailure, progress.LastWorker, progress.FailedAt = f.Reason, f.Worker, start.Add(f.At)
+	}
+	if state.NextTry > 0 {
+		progress.NextTry = start.Add(state.NextTry)
+	}
+	return progress, nil
+}
+
 // addHeldAttempts shows an interrupted attempt at once, although its record waits for the cause.
-func (p *Producer) addHeldAttempts(ctx context.Context, job *queue.JobDetails) error {
+func (jq *jobQueries) addHeldAttempts(ctx context.Context, job *queue.JobDetails) error {
 	var held []queue.Attempt
-	if err := p.loop.call(ctx, func() {
-		if p.controller != nil {
-			held = p.controller.HeldAttempts(job.JobRef)
+	if err := jq.loop.call(ctx, func() {
+		if jq.controller != nil {
+			held = jq.controller.HeldAttempts(job.JobRef)
 		}
 	}); err != nil {
 		return err
@@ -83,18 +81,15 @@ func (p *Producer) addHeldAttempts(ctx context.Context, job *queue.JobDetails) e
 	return nil
 }
 
-func (p *Producer) inspectQueue(ctx context.Context, messageID string) (queue.JobDetails, error) {
-	inspector, err := queueAs[queue.Inspector](ctx, p, protocol.CanInspect)
-	if err != nil {
-		state, err := p.Lookup(ctx, messageID)
+func (jq *jobQueries) inspectQueue(ctx context.Context, messageID string) (queue.JobDetails, error) {
+	if err := jq.queue.require(protocol.CanInspect); err != nil {
+		state, err := jq.queue.findJob(ctx, messageID)
 		row := queue.Row{
 			JobRef: queue.JobRef{MessageID: messageID, StoreSeq: state.StoreSeq}, Accepted: state.Accepted, Attempts: state.Attempts,
 		}
 		return queue.JobDetails{JobInfo: queue.JobInfo{Row: row, Status: state.Status, Reason: cmp.Or(state.Reason, state.LastReason)}}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	details, ok, err := inspector.Inspect(ctx, messageID)
+	details, ok, err := jq.queue.Inspect(ctx, messageID)
 	if err == nil && !ok {
 		err = queue.ErrNotFound
 	}
@@ -108,39 +103,36 @@ var (
 	}
 )
 
-// ListJobs returns one page of jobs in store order, 100 by default and at most 1,000. An unknown
-// state is an error that wraps protocol.ErrInvalid.
-func (p *Producer) ListJobs(ctx context.Context, q JobQuery) (JobPage, error) {
+func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
 	q.Limit = min(cmp.Or(max(q.Limit, 0), defaultPage), maxPage)
 	if q.State != "" && !slices.Contains(jobStatuses, q.State) && !isPhase(q.State) {
 		return JobPage{}, fmt.Errorf("%w: state %q is none of %v and %v", protocol.ErrInvalid, q.State, jobPhases, jobStatuses)
 	}
 	if isPhase(q.State) || q.State == queue.StatusStored {
-		return p.listStored(ctx, q)
+		return jq.listStored(ctx, q)
 	}
-	return p.scanJobs(ctx, q)
+	return jq.scanJobs(ctx, q)
 }
 
 func isPhase(state string) bool { return slices.Contains(jobPhases, delivery.JobPhase(state)) }
 
 // scanJobs lists jobs from the queue, which alone knows the finished ones.
-func (p *Producer) scanJobs(ctx context.Context, q JobQuery) (JobPage, error) {
-	inspector, err := queueAs[queue.Inspector](ctx, p, protocol.CanInspect)
-	if err != nil {
+func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error) {
+	if err := jq.queue.require(protocol.CanInspect); err != nil {
 		return JobPage{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
+	ctx, cancel := jq.queue.WithTimeout(ctx)
 	defer cancel()
-	infos, next, err := inspector.ScanJobs(ctx, queue.JobScan{Status: q.State, Key: q.Key, After: q.After, Limit: q.Limit})
+	infos, next, err := jq.queue.ScanJobs(ctx, queue.JobScan{Status: q.State, Key: q.Key, After: q.After, Limit: q.Limit})
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
 	jobs := make([]JobSummary, len(infos))
-	if err := p.loop.call(ctx, func() {
+	if err := jq.loop.call(ctx, func() {
 		for i, info := range infos {
 			var listed delivery.ListedJob
 			if info.Status == queue.StatusStored {
-				listed, _ = p.controller.Describe(info.JobRef)
+				listed, _ = jq.controller.Describe(info.JobRef)
 			}
 			jobs[i] = summaryOf(info, listed)
 		}
@@ -151,17 +143,17 @@ func (p *Producer) scanJobs(ctx context.Context, q JobQuery) (JobPage, error) {
 }
 
 // listStored lists jobs from the Controller, which alone knows their phases.
-func (p *Producer) listStored(ctx context.Context, q JobQuery) (JobPage, error) {
+func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, error) {
 	filter := delivery.JobFilter{Key: protocol.HashKey(q.Key)}
 	if isPhase(q.State) {
 		filter.Phase = delivery.JobPhase(q.State)
 	}
 	var listed []delivery.ListedJob
 	var next int64
-	if err := p.whileRunning(ctx, func() { listed, next = p.controller.ListJobs(filter, q.After, q.Limit) }); err != nil {
+	if err := jq.whileRunning(ctx, func() { listed, next = jq.controller.ListJobs(filter, q.After, q.Limit) }); err != nil {
 		return JobPage{}, err
 	}
-	infos, err := describeEach(ctx, p, listed, func(j delivery.ListedJob) int64 { return j.StoreSeq })
+	infos, err := describeEach(ctx, jq.queue, listed, func(j delivery.ListedJob) int64 { return j.StoreSeq })
 	if err != nil {
 		return JobPage{}, err
 	}
@@ -180,30 +172,25 @@ func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
 }
 
 // describeEach asks the queue about the job that each item names.
-func describeEach[T any](ctx context.Context, p *Producer, items []T, seqOf func(T) int64) ([]queue.JobInfo, error) {
-	inspector, err := queueAs[queue.Inspector](ctx, p, protocol.CanInspect)
-	if err != nil || len(items) == 0 {
+func describeEach[T any](ctx context.Context, q *flowQueue, items []T, seqOf func(T) int64) ([]queue.JobInfo, error) {
+	if err := q.require(protocol.CanInspect); err != nil || len(items) == 0 {
 		return nil, err
 	}
 	seqs := make([]int64, len(items))
 	for i, item := range items {
 		seqs[i] = seqOf(item)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	infos, err := inspector.DescribeJobs(ctx, seqs)
+	infos, err := q.DescribeJobs(ctx, seqs)
 	return infos, queueError("describing jobs", err)
 }
 
-// BusiestKeys returns the keys that a dead letter blocks, and then those with the most stored jobs:
-// 100 by default and at most 1,000.
-func (p *Producer) BusiestKeys(ctx context.Context, limit int) ([]KeySummary, error) {
+func (jq *jobQueries) busiestKeys(ctx context.Context, limit int) ([]KeySummary, error) {
 	var stats []delivery.KeyStats
 	limit = min(cmp.Or(max(limit, 0), defaultPage), maxPage)
-	if err := p.whileRunning(ctx, func() { stats = p.controller.BusiestKeys(limit) }); err != nil {
+	if err := jq.whileRunning(ctx, func() { stats = jq.controller.BusiestKeys(limit) }); err != nil {
 		return nil, err
 	}
-	infos, err := describeEach(ctx, p, stats, func(k delivery.KeyStats) int64 { return k.StoreSeq })
+	infos, err := describeEach(ctx, jq.queue, stats, func(k delivery.KeyStats) int64 { return k.StoreSeq })
 	var keys []KeySummary
 	for i, info := range infos {
 		if k := stats[i]; info.MessageID != "" {
@@ -214,6 +201,36 @@ func (p *Producer) BusiestKeys(ctx context.Context, limit int) ([]KeySummary, er
 }
 
 // whileRunning calls f on the loop once the Controller has loaded its queue.
-func (p *Producer) whileRunning(ctx context.Context, f func()) error {
-	return p.until(ctx, "waiting for the queue to be loaded", func() bool { f(); return true })
+func (jq *jobQueries) whileRunning(ctx context.Context, f func()) error {
+	return jq.until(ctx, "waiting for the queue to be loaded", func() bool { f(); return true })
+}
+
+// until calls try on the loop, again after each write and load, until it returns true. It does not call
+// it while the queue is being loaded. After the operation timeout it returns ErrUnavailable.
+func (jq *jobQueries) until(ctx context.Context, doing string, try func() bool) error {
+	ctx, cancel := jq.queue.WithTimeout(ctx)
+	defer cancel()
+	for {
+		var halted bool
+		var next <-chan struct{}
+		err := jq.loop.call(ctx, func() {
+			halted = jq.failure != nil
+			if !halted && (jq.controller == nil || jq.controller.Phase() != delivery.PhaseRunning || !try()) {
+				next = jq.queueChanged.wait()
+			}
+		})
+		switch {
+		case err != nil:
+			return queueError(doing, err)
+		case halted:
+			return ErrHalted
+		case next == nil:
+			return nil
+		}
+		select {
+		case <-next:
+		case <-jq.loop.clock.After(insistAfter): // the Controller may have ignored a request
+		case <-ctx.Done():
+		}
+	}
 }

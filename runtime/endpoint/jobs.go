@@ -66,6 +66,24 @@ type BulkCancellation struct {
 	Next int64
 }
 
+// JobProgress is the state of an unfinished job beyond what the queue stores. It is kept in memory,
+// so a restart of the producer resets it.
+type JobProgress struct {
+	// Worker is the name of the pod that holds the job. Running is true once it reported the start.
+	Worker  string
+	Running bool
+	// LastFailure, LastWorker and FailedAt say why, where and when the latest try failed.
+	LastFailure, LastWorker string
+	FailedAt                time.Time
+	// NextTry is when the job's back-off ends, or the zero time if it is not in one.
+	NextTry time.Time
+	// Phase and BlockedBy say why a stored job has not finished.
+	Phase     delivery.JobPhase
+	BlockedBy string
+	// Reported is the zero value unless the running attempt has reported progress.
+	Reported ReportedProgress
+}
+
 // ReportedProgress is what the running attempt last reported, and when.
 type ReportedProgress struct {
 	protocol.Progress

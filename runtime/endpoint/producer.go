@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -101,28 +102,28 @@ func setDefault[T int | time.Duration](value *T, otherwise T) {
 
 // Producer hosts one Controller, its queue, the submissions of this process and the streams of its peers.
 type Producer struct {
-	options        ProducerOptions
-	log            logr.Logger
-	loop           *loop
-	executor       *queueExecutor
-	penalties      *transport.Penalties
-	refused        transport.Refusals
-	lastConn       atomic.Uint64
-	epoch          atomic.Uint64 // of the newest load, for maintenance
-	orphans        atomic.Int64  // as last counted
-	omittedResults atomic.Uint64 // by the queue, for lack of room
-	silence        atomic.Int64  // time.Duration, see SetStreamTimeout
-	timeout        atomic.Int64  // time.Duration, see SetOperationTimeout
-	letters        letters
-	results        resultBudget
+	controllerState
+	queue     *flowQueue
+	options   ProducerOptions
+	log       logr.Logger
+	executor  *queueExecutor
+	penalties *transport.Penalties
+	refused   transport.Refusals
+	lastConn  atomic.Uint64
+	silence   atomic.Int64 // time.Duration, see SetStreamTimeout
 
-	capabilities atomic.Uint32 // protocol.Capabilities of the newest load
+	compactor   compactor
+	orphans     orphanTracker
+	room        roomWatcher
+	results     resultKeeper
+	queries     jobQueries
+	requests    jobRequests
+	deadLetters deadLetters
 
 	tracer         *tracing.Tracer      // nil without tracing
 	unreadFailures chan tracing.Failure // see traceFailures
 
 	// Owned by the loop.
-	controller *delivery.Controller
 	config     delivery.ControllerConfig
 	intake     delivery.SetIntake
 	events     []delivery.Event // raised by the actions of a step, for after it
@@ -131,8 +132,7 @@ type Producer struct {
 	waiting    bool // jobs waited at the last rest
 	stopping   bool
 	stopBy     time.Time
-	failure    *delivery.Failed
-	failures   stageCounter
+	failures   map[delivery.Stage]uint64
 	failureLog failureLog
 	// incarnation counts Controllers: a result for an earlier one is of no use.
 	incarnation   uint64
@@ -142,17 +142,12 @@ type Producer struct {
 	submitter     *submitter
 	workers       map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]
 	podStreams    podStreams
-	inbox         mailbox[*submission] // not of the loop alone
-	take          func()               // takeSubmissions
 	producers     map[delivery.ConnID]attachedProducer
 	waiters       waiters
 	ages          ages
-	recentlyFull  recentFullness
 	wall          wallClock
-	queueChanged  signal // raised by each write and load
 	submitterConn delivery.ConnID
-	unwritten     *delivery.ApplyBatch  // to be applied at the next rest
-	deciding      map[queue.JobRef]bool // dead letters that a decision is being written about
+	unwritten     *delivery.ApplyBatch // to be applied at the next rest
 
 	lastWatermark string // set when Run ends
 }
@@ -161,25 +156,24 @@ type Producer struct {
 func NewProducer(options ProducerOptions) *Producer {
 	options.setDefaults()
 	p := &Producer{
-		options:    options,
-		log:        options.Log,
-		loop:       newLoop(options.Clock),
-		executor:   newQueueExecutor(),
-		penalties:  transport.NewPenalties(options.Clock.Now),
-		config:     options.Config,
-		intake:     options.Intake,
-		workers:    map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
-		podStreams: podStreams{},
-		producers:  map[delivery.ConnID]attachedProducer{},
-		waiters:    waiters{},
-		failures:   stageCounter{},
-		failureLog: newFailureLog(options.Log, options.OnJobFailed),
-		deciding:   map[queue.JobRef]bool{},
-		letters:    letters{tried: map[triedLetter]bool{}},
-		results:    resultBudget{bounds: options.Results, trim: make(chan struct{}, 1)},
-		tracer:     tracing.New(options.TracerProvider, options.Flow),
+		options:         options,
+		log:             options.Log,
+		controllerState: controllerState{loop: newLoop(options.Clock)},
+		queue:           &flowQueue{Adapter: store.From(options.Queue)},
+		executor:        newQueueExecutor(),
+		penalties:       transport.NewPenalties(options.Clock.Now),
+		config:          options.Config,
+		intake:          options.Intake,
+		workers:         map[delivery.ConnID]*transport.Outbox[protocol.ToWorker]{},
+		podStreams:      podStreams{},
+		producers:       map[delivery.ConnID]attachedProducer{},
+		waiters:         waiters{},
+		failures:        map[delivery.Stage]uint64{},
+		failureLog:      newFailureLog(options.Log, options.OnJobFailed),
+		tracer:          tracing.New(options.TracerProvider, options.Flow),
 	}
-	p.submitter, p.take = newSubmitter(localHost{p}), p.takeSubmissions
+	p.submitter = newSubmitter(localHost{p})
+	p.buildParts()
 	p.SetOperationTimeout(options.OperationTimeout)
 	return p
 }
@@ -188,14 +182,14 @@ func NewProducer(options ProducerOptions) *Producer {
 // settlements StopGrace, ends the streams and returns nil. It does not close the queue.
 func (p *Producer) Run(ctx context.Context) error {
 	defer p.executor.end()
-	maintenance, stop := context.WithCancel(ctx)
+	tasks, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer stop()
-	background.Go(func() { p.compact(maintenance) })
-	background.Go(func() { p.watchOrphans(maintenance) })
-	background.Go(func() { p.watchRoom(maintenance) })
-	background.Go(func() { p.trimResults(maintenance) })
+	background.Go(func() { p.compactor.run(tasks) })
+	background.Go(func() { p.orphans.run(tasks) })
+	background.Go(func() { p.room.run(tasks) })
+	background.Go(func() { p.results.run(tasks) })
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
@@ -209,14 +203,14 @@ func (p *Producer) Run(ctx context.Context) error {
 func (p *Producer) stopped() bool {
 	now := p.options.Clock.Now()
 	if !p.stopping {
-		p.takeSubmissions() // those that were posted just before the stop
+		p.submitter.takeInbox() // those that were posted just before the stop
 		p.rest()
 		p.stopping = true
 		p.stopBy = now.Add(p.options.StopGrace)
 		p.submitter.refuseWaiting(ErrUnavailable)
 		p.step(delivery.SetIntake{}) // what is not dispatched any more cannot run twice
 	}
-	if p.controller == nil || p.failure != nil || !now.Before(p.stopBy) {
+	if !p.live() || !now.Before(p.stopBy) {
 		return true
 	}
 	stats := p.controller.Stats()
@@ -240,7 +234,7 @@ func (p *Producer) end() {
 	for _, out := range p.producers {
 		out.Close()
 	}
-	refuse(p.inbox.close(), ErrUnavailable)
+	refuse(p.submitter.inbox.close(), ErrUnavailable)
 	p.submitter.refuseAll(ErrUnavailable)
 	p.waiters.refuseAll(ErrUnavailable)
 }
@@ -267,10 +261,8 @@ func (p *Producer) SetIntake(intake delivery.SetIntake) {
 // SetOperationTimeout changes ProducerOptions.OperationTimeout for the operations that begin from now on; 0 means the default.
 func (p *Producer) SetOperationTimeout(d time.Duration) {
 	setDefault(&d, defaultOperationTimeout)
-	p.timeout.Store(int64(d))
+	p.queue.SetTimeout(d)
 }
-
-func (p *Producer) operationTimeout() time.Duration { return time.Duration(p.timeout.Load()) }
 
 // SetStreamTimeout ends producer streams that are silent for longer, and with them the credit they hold; 0, the default, never.
 // It counts from the next message of each stream on.
@@ -296,7 +288,7 @@ func (p *Producer) heartbeat() time.Duration {
 }
 
 func (p *Producer) deadline() (delivery.Now, bool) {
-	if p.controller == nil || p.failure != nil {
+	if !p.live() {
 		return p.submitter.nextDeadline()
 	}
 	at, ok := p.controller.NextDeadline()
@@ -386,7 +378,7 @@ func (p *Producer) act() {
 	for done := 0; ; done++ { // the actions append to the events
 		p.executeAll(p.controller.Act(p.loop.last))
 		_, full := p.controller.Fullness()
-		p.recentlyFull.observe(p.loop.last, full)
+		p.room.recent.observe(p.loop.last, full)
 		if done == len(p.events) {
 			break
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -45,7 +46,7 @@ func (p *pace) due(now time.Time) bool {
 // after a stream that got a binding; a refusal with a later retry time is respected.
 func (l *link) connect(ctx context.Context) {
 	w := l.worker
-	wait := w.options.ReconnectMin
+	delays := backoff.Exponential{Initial: w.options.ReconnectMin, Max: w.options.ReconnectMax}
 	var failures pace
 	for ctx.Err() == nil {
 		visit, err := l.visit(ctx, delivery.ConnID(w.conns.Add(1)))
@@ -53,18 +54,13 @@ func (l *link) connect(ctx context.Context) {
 			return
 		}
 		if visit.bound {
-			wait, failures = w.options.ReconnectMin, pace{}
+			delays.Reset()
+			failures = pace{}
 		}
 		if failures.due(w.options.Clock.Now()) {
 			w.log.Info("no stream to the producer, trying again", "flow", l.source.Flow, "cause", err.Error())
 		}
-		pause := max(wait, visit.retryAfter)
-		pause = time.Duration(float64(pause) * (0.75 + w.options.Random.Float64()/2))
-		select {
-		case <-ctx.Done():
-		case <-w.options.Clock.After(pause):
-		}
-		wait = min(wait*2, w.options.ReconnectMax)
+		sleep(ctx, w.options.Clock, jitter(max(delays.Next(), visit.retryAfter), w.options.Random))
 	}
 }
 

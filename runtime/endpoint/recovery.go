@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -24,6 +25,17 @@ func (p *Producer) Recover() {
 		p.log.Info("starting anew after a terminal failure", "stage", p.failure.Stage)
 		p.failure = nil
 		p.begin()
+	})
+}
+
+// Reload replaces the Controller with one that loads the queue again, as an import requires. Once
+// it has returned nil, results of earlier queue operations are ignored. Workers reconnect. A flow
+// that has failed keeps waiting for Recover.
+func (p *Producer) Reload(ctx context.Context) error {
+	return p.loop.call(ctx, func() {
+		if p.incarnation > 0 && p.failure == nil && !p.stopping {
+			p.begin()
+		}
 	})
 }
 
@@ -63,7 +75,7 @@ func (p *Producer) halt(f delivery.Failed) {
 // failed ends this incarnation: no job is taken or dispatched until Recover.
 func (p *Producer) failed(f delivery.Failed) {
 	p.failure = &f
-	p.failures.add(f.Stage)
+	p.failures[f.Stage]++
 	if takenOver := p.options.HandOver && errors.Is(f.Cause, queue.ErrFenced); !takenOver {
 		p.log.Error(f.Cause, "reliable delivery failed; no job is taken or dispatched until spec.recoverNonce changes", "stage", f.Stage)
 	}

@@ -45,32 +45,35 @@ func (f *recentFullness) at(now delivery.Now) error {
 	return f.sized
 }
 
-// watchRoom looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
+// roomWatcher tracks whether the queue has room for new jobs.
+type roomWatcher struct {
+	maintenance
+	*controllerState
+	step   func(delivery.Event)
+	recent recentFullness // belongs to the loop
+}
+
+// run looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
 // figures tell the truth also when nobody submits.
-func (p *Producer) watchRoom(ctx context.Context) {
+func (w *roomWatcher) run(ctx context.Context) {
 	told := false
 	var checked queue.Epoch
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.options.Clock.After(p.options.CompactEvery):
-		}
-		since, reason := p.fullness(ctx)
+	for sleep(ctx, w.clock, w.interval) {
+		since, reason := w.fullness(ctx)
 		switch full := reason != nil; {
 		case full && !told:
-			p.log.Info("the queue is full: new jobs are refused until there is room, and stored ones are worked off; enlarge the volume or the memory, or look after the database",
+			w.log.Info("the queue is full: new jobs are refused until there is room, and stored ones are worked off; enlarge the volume or the memory, or look after the database",
 				"cause", reason.Error())
 			told = true
 		case !full && told:
-			p.log.Info("the queue takes new jobs again")
+			w.log.Info("the queue takes new jobs again")
 			told = false
 		}
-		if reason != nil && p.hasRoom(ctx, since) {
-			p.loop.post(func() { p.step(delivery.QueueHasRoom{}) })
+		if reason != nil && w.hasRoom(ctx, since) {
+			w.loop.post(func() { w.step(delivery.QueueHasRoom{}) })
 		}
-		epoch := queue.Epoch(p.epoch.Load())
-		p.recheckRefusal(ctx, epoch, epoch != checked)
+		epoch := w.queue.currentEpoch()
+		w.recheckRefusal(ctx, epoch, epoch != checked)
 		checked = epoch
 	}
 }
@@ -85,48 +88,43 @@ type sizedRefusal interface {
 // recheckRefusal keeps ProducerStats.RecentlyFull set while a refused job would be refused again. It
 // does not touch admission, because smaller jobs may fit. A queue that has just been loaded has refused
 // nothing yet, so it is asked for room.
-func (p *Producer) recheckRefusal(ctx context.Context, epoch queue.Epoch, justLoaded bool) {
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
+func (w *roomWatcher) recheckRefusal(ctx context.Context, epoch queue.Epoch, justLoaded bool) {
+	ctx, cancel := w.queue.WithTimeout(ctx)
 	defer cancel()
 	var refusal sizedRefusal
-	if p.loop.call(ctx, func() { refusal = p.recentlyFull.sized }) != nil {
+	if w.loop.call(ctx, func() { refusal = w.recent.sized }) != nil {
 		return
 	}
 	var err error
-	switch roomy, can := p.options.Queue.(queue.Roomy); {
+	switch {
 	case refusal != nil:
 		err = refusal.Recheck(ctx, epoch)
-	case can && justLoaded:
-		err = roomy.HasRoom(ctx, epoch)
+	case justLoaded:
+		err = w.queue.HasRoom(ctx, epoch)
 	default:
 		return
 	}
 	if next, full := errors.AsType[sizedRefusal](err); full || refusal != nil && ctx.Err() == nil {
-		p.loop.post(func() { p.recentlyFull.sized = next })
+		w.loop.post(func() { w.recent.sized = next })
 	}
 }
 
 // fullness is how long ago the queue turned the latest new job away, and why; nil while it has room.
-func (p *Producer) fullness(ctx context.Context) (ago time.Duration, reason error) {
-	_ = p.loop.call(ctx, func() {
-		if p.controller == nil || p.failure != nil {
+func (w *roomWatcher) fullness(ctx context.Context) (ago time.Duration, reason error) {
+	_ = w.loop.call(ctx, func() {
+		if !w.live() {
 			return
 		}
 		var at delivery.Now
-		if at, reason = p.controller.Fullness(); reason != nil {
-			ago = p.loop.last - at
+		at, reason = w.controller.Fullness()
+		if reason != nil {
+			ago = w.loop.last - at
 		}
 	})
 	return ago, reason
 }
 
-func (p *Producer) hasRoom(ctx context.Context, ago time.Duration) bool {
-	roomy, can := p.options.Queue.(queue.Roomy)
-	if !can {
-		return ago >= roomForgotten
-	}
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	err := roomy.HasRoom(ctx, queue.Epoch(p.epoch.Load()))
+func (w *roomWatcher) hasRoom(ctx context.Context, ago time.Duration) bool {
+	err := w.queue.HasRoom(ctx, w.queue.currentEpoch())
 	return err == nil || errors.Is(err, errors.ErrUnsupported) && ago >= roomForgotten
 }

@@ -42,7 +42,8 @@ func (w *Worker) invoke(start *delivery.StartHandler) {
 	if starter, ok := r.handler.(Starter); ok {
 		r.attempt = a
 		w.handlers.Add(1)
-		if a.onEnd = starter.Start(a, &r.start.Delivery, r.finish); a.onEnd != nil {
+		a.onEnd = starter.Start(a, &r.start.Delivery, r.finish)
+		if a.onEnd != nil {
 			return
 		}
 		w.handlers.Done()

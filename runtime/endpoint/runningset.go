@@ -81,12 +81,7 @@ func (w *Worker) begin(start *delivery.StartHandler) bool {
 
 // checkRunningSet tries until the set can be written again.
 func (w *Worker) checkRunningSet() {
-	for {
-		select {
-		case <-w.runCtx.Done():
-			return
-		case <-w.options.Clock.After(checkAgain):
-		}
+	for sleep(w.runCtx, w.options.Clock, checkAgain) {
 		if w.options.Running.Check() == nil {
 			w.loop.post(func() {
 				w.log.Info("the running set can be written again")

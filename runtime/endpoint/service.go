@@ -324,7 +324,7 @@ type attachedProducer struct {
 }
 
 func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[protocol.ToProducer], credits int) {
-	if p.stopping || p.controller == nil || p.failure != nil {
+	if p.stopping || !p.live() {
 		out.Close()
 		return
 	}

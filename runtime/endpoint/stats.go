@@ -52,8 +52,8 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	}
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
-	stats.ResultsOmitted += p.omittedResults.Load()
-	stats.Orphans = max(0, p.orphans.Load())
+	stats.ResultsOmitted += p.queue.omittedResults.Load()
+	stats.Orphans = max(0, p.orphans.lastCount.Load())
 	return stats, nil
 }
 
@@ -64,7 +64,7 @@ func (p *Producer) snapshot() ProducerStats {
 	now := p.options.Clock.Now()
 	stats := ProducerStats{
 		Stats: p.controller.Stats(), Intake: p.intake, Failure: p.failure, Failures: maps.Clone(p.failures), SessionAge: now.Sub(p.began),
-		LostVolatile: p.lost, QueueFormat: p.format, RecentlyFull: p.recentlyFull.at(p.loop.now()),
+		LostVolatile: p.lost, QueueFormat: p.format, RecentlyFull: p.room.recent.at(p.loop.now()),
 	}
 	if p.failure != nil {
 		stats.Phase = delivery.PhaseFailed

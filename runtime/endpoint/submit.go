@@ -66,7 +66,7 @@ func AcknowledgeAll(receipts []*Receipt) {
 // credit within CreditWait is refused; one that got it waits for the queue.
 func (p *Producer) Post(entry Submission) {
 	if s := entry.valid(p.check); s != nil {
-		p.hand([]*submission{s}, p.loop.post)
+		p.submitter.enqueue([]*submission{s}, p.loop.post)
 	}
 }
 
@@ -74,12 +74,14 @@ func (p *Producer) Post(entry Submission) {
 // must hold no lock that a Reply takes.
 func (p *Producer) Push(entry Submission) {
 	if s := entry.valid(p.check); s != nil {
-		p.hand([]*submission{s}, p.loop.do)
+		p.submitter.enqueue([]*submission{s}, p.loop.do)
 	}
 }
 
 // PushAll is Push for several jobs, which get their answers in an order of their own.
-func (p *Producer) PushAll(entries []Submission) { p.hand(allValid(entries, p.check), p.loop.do) }
+func (p *Producer) PushAll(entries []Submission) {
+	p.submitter.enqueue(allValid(entries, p.check), p.loop.do)
+}
 
 // valid makes a submission, or answers one that fails the check and returns nil.
 func (entry *Submission) valid(check func(*submission) error) *submission {
@@ -100,6 +102,26 @@ func (p *Producer) check(s *submission) (err error) {
 	return err
 }
 
+// scheduleOf parses a job's options. It must not run on the loop, because it may ask the queue.
+//
+// The repeat of a stored job is never refused for its options: the first release did not check them,
+// and a delay that ended before the job's expiry at first may end after it now.
+func (p *Producer) scheduleOf(job protocol.Job) (*protocol.Schedule, error) {
+	if !protocol.HasOptions(job.Headers) {
+		return nil, nil
+	}
+	now := p.options.Clock.Now()
+	schedule, invalid := protocol.ParseSchedule(job.Headers, now)
+	if invalid == nil {
+		return schedule, nil
+	}
+	if state, err := p.Lookup(context.Background(), job.MessageID); err == nil && Repeats(job, state.Digest) {
+		// If the queue forgets the id before the write, the job must not run without its options.
+		return &protocol.Schedule{Expires: now.UTC()}, nil
+	}
+	return nil, invalid
+}
+
 func allValid(entries []Submission, check func(*submission) error) []*submission {
 	pending := make([]*submission, 0, len(entries))
 	for i := range entries {
@@ -109,20 +131,6 @@ func allValid(entries []Submission, check func(*submission) error) []*submission
 	}
 	return pending
 }
-
-// hand puts submissions before the loop, which to wakes.
-func (p *Producer) hand(pending []*submission, to func(func()) bool) {
-	first, open := p.inbox.put(pending...)
-	if !open {
-		refuse(pending, ErrUnavailable)
-		return
-	}
-	if first && len(pending) > 0 {
-		to(p.take) // if that fails, the end of the loop takes them
-	}
-}
-
-func (p *Producer) takeSubmissions() { p.submitter.submit(p.inbox.take()) }
 
 // Submit stores one job; see SubmitBatch.
 func (p *Producer) Submit(ctx context.Context, job protocol.Job, digest queue.Digest) (*Receipt, error) {
@@ -139,16 +147,18 @@ func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answ
 	pending := make([]*submission, 0, len(entries))
 	for i := range entries {
 		submissions[i] = submission{entry: entries[i]}
-		if b.answers[i].Err = p.check(&submissions[i]); b.answers[i].Err != nil {
+		b.answers[i].Err = p.check(&submissions[i])
+		if b.answers[i].Err != nil {
 			continue
 		}
 		submissions[i].entry.Reply = &b.places[i]
 		pending = append(pending, &submissions[i])
 	}
-	if b.open = len(pending); b.open == 0 {
+	b.open = len(pending)
+	if b.open == 0 {
 		return b.answers
 	}
-	p.hand(pending, p.loop.do)
+	p.submitter.enqueue(pending, p.loop.do)
 	select {
 	case <-b.complete:
 	case <-ctx.Done():

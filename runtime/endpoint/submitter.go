@@ -28,8 +28,11 @@ type submitterHost interface {
 }
 
 // submitter is a producer endpoint: it gives each submission a granted token, and keeps it until its
-// caller has acknowledged the answer. It belongs to the loop.
+// caller has acknowledged the answer. It belongs to the loop, except for enqueue.
 type submitter struct {
+	inbox     mailbox[*submission]
+	takeInbox func() // a field, so that posting it does not allocate
+
 	host      submitterHost
 	session   string
 	used      uint64 // the highest token used in this session
@@ -61,7 +64,21 @@ type submission struct {
 }
 
 func newSubmitter(host submitterHost) *submitter {
-	return &submitter{host: host, open: map[uint64]*submission{}}
+	sb := &submitter{host: host, open: map[uint64]*submission{}}
+	sb.takeInbox = func() { sb.submit(sb.inbox.take()) }
+	return sb
+}
+
+// enqueue passes submissions to the loop from any goroutine. wake is the loop's post or do.
+func (sb *submitter) enqueue(pending []*submission, wake func(func()) bool) {
+	first, open := sb.inbox.put(pending...)
+	if !open {
+		refuse(pending, ErrUnavailable)
+		return
+	}
+	if first && len(pending) > 0 {
+		wake(sb.takeInbox) // if the loop has ended, Run refuses them
+	}
 }
 
 // submit queues submissions and uses what is granted.

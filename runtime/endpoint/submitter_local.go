@@ -83,7 +83,7 @@ func (h localHost) creditWait() delivery.Now { return h.options.CreditWait }
 
 // answerWait is the time that all attempts of a write may take.
 func (h localHost) answerWait() delivery.Now {
-	return time.Duration(max(1, h.config.QueueAttempts)) * (h.operationTimeout() + h.config.QueueBackoff)
+	return time.Duration(max(1, h.config.QueueAttempts)) * (h.queue.Timeout() + h.config.QueueBackoff)
 }
 
 func (h localHost) now() delivery.Now  { return h.loop.last }

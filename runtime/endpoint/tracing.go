@@ -31,7 +31,8 @@ func (h tracedHandler) Handle(ctx context.Context, d protocol.Delivery) (result 
 		}
 	})
 	defer func() { // also after a panic
-		if stop(); abandoned() {
+		stop()
+		if abandoned() {
 			span.End(protocol.Abandoned)
 		} else {
 			span.End(outcomeOf(result))

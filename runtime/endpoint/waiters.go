@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -101,18 +100,4 @@ func (p *Producer) addWaiter(ref queue.JobRef, waiter chan verdict) {
 		return
 	}
 	p.waiters[ref] = append(p.waiters[ref], waiter)
-}
-
-// Lookup finds a job by its id, settled ones within the deduplication window included; ErrNotFound otherwise.
-func (p *Producer) Lookup(ctx context.Context, messageID string) (queue.JobState, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.operationTimeout())
-	defer cancel()
-	state, ok, err := p.options.Queue.Lookup(ctx, messageID)
-	switch {
-	case err != nil:
-		return queue.JobState{}, fmt.Errorf("%w: looking up a job: %w", ErrUnavailable, err)
-	case !ok:
-		return queue.JobState{}, ErrNotFound
-	}
-	return state, nil
 }

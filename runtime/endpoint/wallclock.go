@@ -26,7 +26,7 @@ func (p *Producer) checkClock() {
 	}
 	p.wall.checkedAt = p.loop.last
 	for range 2 { // a reading is wrong if the thread was preempted between the two clocks
-		if p.wallStart().Sub(p.wall.start).Abs() <= clockTolerance {
+		if p.loop.wallStart().Sub(p.wall.start).Abs() <= clockTolerance {
 			return
 		}
 	}
@@ -34,9 +34,9 @@ func (p *Producer) checkClock() {
 }
 
 func (p *Producer) setClock() {
-	p.wall.start = p.wallStart()
+	p.wall.start = p.loop.wallStart()
 	p.step(delivery.ClockSet{Wall: p.wall.start.Add(p.loop.last)})
 }
 
 // wallStart returns the loop's time 0 by today's wall clock.
-func (p *Producer) wallStart() time.Time { return p.options.Clock.Now().Round(0).Add(-p.loop.now()) }
+func (l *loop) wallStart() time.Time { return l.clock.Now().Round(0).Add(-l.now()) }

@@ -145,12 +145,8 @@ func NewWorker(options WorkerOptions) *Worker {
 	if options.Running == nil {
 		options.Running = Forgetful
 	}
-	if options.ReconnectMin <= 0 {
-		options.ReconnectMin = 100 * time.Millisecond
-	}
-	if options.ReconnectMax <= 0 {
-		options.ReconnectMax = time.Second
-	}
+	setDefault(&options.ReconnectMin, 100*time.Millisecond)
+	setDefault(&options.ReconnectMax, time.Second)
 	w := &Worker{
 		options:     options,
 		log:         options.Log,

@@ -15,16 +15,12 @@ import (
 // queueBackup implements intake.Backup.
 type queueBackup struct{ sidecar *sidecar }
 
-// openAs is backAs for a queue that may not be open yet, because a halted flow never loads it.
-func openAs[T any](ctx context.Context, q *lazyQueue) (back T, err error) {
-	if _, err := q.opened(ctx); err != nil {
-		return back, err
-	}
-	return backAs[T](q)
-}
-
 func (b queueBackup) Export(ctx context.Context, read func(queue.Snapshot) error) error {
-	back, err := openAs[queue.Exporter](ctx, b.sidecar.queue)
+	// The queue may not be open yet, because a halted flow never loads it.
+	if _, err := b.sidecar.queue.opened(ctx); err != nil {
+		return err
+	}
+	back, err := b.sidecar.queue.Exporter()
 	if err != nil {
 		return err
 	}
@@ -68,8 +64,12 @@ func (b queueBackup) Import(ctx context.Context, snapshot queue.Snapshot) error 
 		return err
 	}
 	s.queue.importing.Store(true)
-	back, err := openAs[queue.Importer](ctx, s.queue)
+	_, err := s.queue.opened(ctx)
 	s.queue.importing.Store(false)
+	if err != nil {
+		return err
+	}
+	back, err := s.queue.Importer()
 	if err != nil {
 		return err
 	}

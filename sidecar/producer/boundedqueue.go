@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/workpulling/workpulling/internal/process/heap"
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -28,7 +29,7 @@ type boundedQueue struct {
 }
 
 // bound returns q within the memory.
-func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, restart func()) queue.WorkQueue {
+func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, restart func()) store.Store {
 	if m.Budget == nil {
 		return q
 	}
@@ -41,7 +42,9 @@ func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, resta
 func (q *boundedQueue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
 	rows := 0
 	state, epoch, err := q.lazyQueue.Load(ctx, owner, func(row queue.Row) error {
-		if rows++; q.volatile || rows%loadCheckRows != 0 || !q.budget.Exceeds(loadPercent) {
+		rows++
+		checkDue := !q.volatile && rows%loadCheckRows == 0
+		if !checkDue || !q.budget.Exceeds(loadPercent) {
 			return visit(row)
 		}
 		q.budget.Throttle("queue")
@@ -70,7 +73,8 @@ func (q *boundedQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue
 	}
 	if bytes > 0 {
 		err := q.admit(bytes)
-		if q.refused.Store(err != nil); err != nil {
+		q.refused.Store(err != nil)
+		if err != nil {
 			q.budget.Throttle("queue")
 			return queue.Result{}, err
 		}

@@ -24,7 +24,7 @@ func (s *Sidecar) Callbacks() (pending int64, failure string) {
 func (s *sidecar) newSender(document runtimeconfig.Producer) *callback.Sender {
 	sender := callback.New(callback.Options{
 		Namespace: document.Namespace, Flow: document.Flow, Log: s.Log.WithName("callback"),
-		QueueID: orElse(document.QueueID, document.FlowUID), SecretFile: s.SigningFile,
+		QueueID: queueID(document), SecretFile: s.SigningFile,
 		Token: strings.TrimSpace(os.Getenv(envCallbackToken)), // a Secret made from a file ends with a newline
 	})
 	sender.SetReceiver(receiverOf(document))

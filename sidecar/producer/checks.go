@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func (s *sidecar) checks() health.Checks {
 			case stats.Phase != delivery.PhaseRunning && s.member.shared && stats.Epoch == 0:
 				return s.member.canTakeOver() // as when it stood by, which it does again if the load fails
 			case stats.Phase != delivery.PhaseRunning:
-				return fmt.Errorf("the queue is being loaded: %s", orElse(stats.QueueMessage, "no error so far"))
+				return fmt.Errorf("the queue is being loaded: %s", cmp.Or(stats.QueueMessage, "no error so far"))
 			}
 			return nil
 		},
@@ -60,11 +61,4 @@ func (m *member) canTakeOver() error {
 		return fmt.Errorf("the queue cannot be read: %s", trouble)
 	}
 	return nil
-}
-
-func orElse(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
 }

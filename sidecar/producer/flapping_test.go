@@ -83,7 +83,7 @@ func startInBubble(t *testing.T, q *refusingQueue, shared bool) *bubbleProducer 
 	}, funcr.Options{})
 	m := &member{
 		log: log, shared: shared,
-		queue: &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) { return q, nil }},
+		queue: newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return q, nil }),
 		take: func(owner, _ string, _ func(delivery.Failed)) (*endpoint.Producer, int64) {
 			return endpoint.NewProducer(endpoint.ProducerOptions{
 				Config: delivery.DefaultControllerConfig(), Queue: q, Owner: owner, Log: log,

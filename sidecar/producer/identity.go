@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -71,11 +72,10 @@ func (q *queueIdentity) noteOpen(err error) error {
 }
 
 // searchStranded looks for stranded queues, at most once in strandedInterval.
-func (q *queueIdentity) searchStranded(ctx context.Context, back queue.WorkQueue) {
-	lister, can := back.(queue.StrandedLister)
+func (q *queueIdentity) searchStranded(ctx context.Context, lister queue.StrandedLister) {
 	now := time.Now() //nolint:forbidigo // pacing of queries
 	q.mu.Lock()
-	due := can && now.Sub(q.searched) >= strandedInterval
+	due := now.Sub(q.searched) >= strandedInterval
 	if due {
 		q.searched = now
 	}
@@ -85,7 +85,7 @@ func (q *queueIdentity) searchStranded(ctx context.Context, back queue.WorkQueue
 	}
 	if found, err := lister.ListStranded(ctx); err == nil {
 		q.setStranded(found)
-	} else if ctx.Err() == nil {
+	} else if ctx.Err() == nil && !errors.Is(err, store.ErrNotImplemented) {
 		q.log.Error(err, "Cannot look for jobs under other queue ids; the flow's own jobs are not affected")
 	}
 }

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,8 @@ import (
 
 	"github.com/workpulling/workpulling/internal/producer/position"
 	"github.com/workpulling/workpulling/internal/producer/queuespec"
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
-	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
@@ -26,7 +27,9 @@ var (
 // lazyQueue is a WorkQueue that opens its back-end with the first Load and tries again with each: a missing or locked volume is
 // then a load that fails and recovers, visible in the flow's status, and no crash loop.
 type lazyQueue struct {
-	open func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
+	*store.Adapter // forwards to the open back-end
+
+	open openFunc
 	// version tells what open would open; another one than before is opened anew. nil: it is always the same.
 	version func() string
 	// shared says that other processes can open it too.
@@ -65,29 +68,23 @@ type refusal struct {
 // refusalStands is how long a refused version is not tried again: it may be a password, and too many wrong ones lock a user out.
 const refusalStands = 10 * time.Second
 
-// A wrapper hides every capability that it does not forward. queue.Deduplicating, Successor and
-// StrandedLister are used by lazyQueue alone.
-var _ interface {
-	queue.WorkQueue
-	queue.Immediate
-	queue.Roomy
-	queue.Shared
-	queue.OrphanKeeper
-	queue.Auditor
-	queue.Versioned
-	queue.Inspector
-	queue.ResultKeeper
-	queue.CallbackKeeper
-} = (*lazyQueue)(nil)
+// openFunc opens a back-end with a deduplication window.
+type openFunc func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
 
-// newLazyQueue returns the queue that the document asks for, unopened.
-func newLazyQueue(o Options, document runtimeconfig.Producer) (*lazyQueue, error) {
+func newLazyQueue(open openFunc) *lazyQueue {
+	q := &lazyQueue{open: open}
+	q.Adapter = store.FromFunc(q.current)
+	return q
+}
+
+// queueFor returns the queue that the document asks for, unopened.
+func queueFor(o Options, document runtimeconfig.Producer) (*lazyQueue, error) {
 	spec := queueSpec(o, document, deduplication(document))
-	q := &lazyQueue{window: spec.DeduplicationWindow, identity: queueIdentity{
-		id: spec.ID(), flow: spec.Flow, log: o.Log.WithName("volume"), onStranded: o.OnStranded,
-	}}
+	q := newLazyQueue(o.OpenQueue)
+	q.window = spec.DeduplicationWindow
+	q.identity = queueIdentity{id: spec.ID(), flow: spec.Flow, log: o.Log.WithName("volume"), onStranded: o.OnStranded}
 	if o.OpenQueue != nil {
-		q.open, q.shared = o.OpenQueue, document.QueueType == queuePostgreSQL
+		q.shared = document.QueueType == queuePostgreSQL
 		return q, nil
 	}
 	open := func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
@@ -116,7 +113,7 @@ func newLazyQueue(o Options, document runtimeconfig.Producer) (*lazyQueue, error
 // queueSpec describes the document's queue, except for the connection string, which may change.
 func queueSpec(o Options, document runtimeconfig.Producer, window time.Duration) queuespec.Spec {
 	return queuespec.Spec{
-		Type: orElse(document.QueueType, queueLocal), Flow: queue.FlowName{Namespace: document.Namespace, Name: document.Flow},
+		Type: cmp.Or(document.QueueType, queueLocal), Flow: queue.FlowName{Namespace: document.Namespace, Name: document.Flow},
 		FlowUID: document.FlowUID, QueueID: document.QueueID, DeduplicationWindow: window,
 		Dir: o.DataDir, Holder: holder(o), LossFile: o.LossFile,
 		MemoryBytes: newMemoryBounds(o).Share(localQueueShare),
@@ -153,19 +150,13 @@ func (q *lazyQueue) current() (queue.WorkQueue, error) {
 	return q.back, nil
 }
 
-// Immediate implements queue.Immediate.
-func (q *lazyQueue) Immediate() bool {
-	back, err := q.current()
-	return err == nil && queue.IsImmediate(back)
-}
-
-// setWindow changes the deduplication window, now or when the back-end opens.
-func (q *lazyQueue) setWindow(window time.Duration) {
+// SetDeduplicationWindow changes the deduplication window, now or when the back-end opens.
+func (q *lazyQueue) SetDeduplicationWindow(window time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.window = window
-	if back, ok := q.back.(queue.Deduplicating); ok {
-		back.SetDeduplicationWindow(window)
+	if q.back != nil {
+		store.From(q.back).SetDeduplicationWindow(window)
 	}
 }
 
@@ -222,11 +213,11 @@ func (q *lazyQueue) exchange(back queue.WorkQueue, version string, window time.D
 	if q.closed {
 		return false
 	}
-	if next, ok := back.(queue.Successor); ok && q.back != nil {
-		next.Continue(q.back)
+	if q.back != nil {
+		store.From(back).Continue(q.back)
 	}
-	if again, ok := back.(queue.Deduplicating); ok && q.window != window {
-		again.SetDeduplicationWindow(q.window)
+	if q.window != window {
+		store.From(back).SetDeduplicationWindow(q.window)
 	}
 	q.back, q.opening, q.refused, q.absent = back, version, refusal{}, nil
 	q.stale.Store(false)
@@ -272,18 +263,11 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	state, epoch, err := q.loadCounting(ctx, back, owner, visit)
 	if err == nil {
 		q.loaded = owner
-		q.logMissingFeatures(back)
-	}
-	return state, epoch, err
-}
-
-// logMissingFeatures says why a database could not be given the columns of the newer features.
-func (q *lazyQueue) logMissingFeatures(back queue.WorkQueue) {
-	if database, ok := back.(interface{ MissingFeatures() error }); ok {
-		if why := database.MissingFeatures(); why != nil {
+		if why := store.From(back).MissingFeatures(); why != nil {
 			q.identity.log.Error(why, "The queue runs without scheduling, cancelling and results")
 		}
 	}
+	return state, epoch, err
 }
 
 // errNotShared says that a back-end has no notion of an owner.
@@ -299,188 +283,17 @@ func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
 	if err != nil {
 		return queue.Owner{}, err
 	}
-	if shared, ok := back.(queue.Shared); ok {
-		owner, err := shared.Owner(ctx)
-		if err == nil {
-			q.identity.searchStranded(ctx, back)
-			q.checkSnapshot(ctx)
-		}
-		if errors.Is(err, queue.ErrConflict) {
-			q.stale.Store(true)
-		}
-		return owner, err
+	owner, err := store.From(back).Owner(ctx)
+	switch {
+	case err == nil:
+		q.identity.searchStranded(ctx, store.From(back))
+		q.checkSnapshot(ctx)
+	case errors.Is(err, queue.ErrConflict):
+		q.stale.Store(true)
+	case errors.Is(err, store.ErrNotImplemented):
+		err = errNotShared
 	}
-	return queue.Owner{}, errNotShared
-}
-
-// ReadJobs implements queue.WorkQueue.
-func (q *lazyQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
-	back, err := q.current()
-	if err != nil {
-		return nil, err
-	}
-	return back.ReadJobs(ctx, seqs)
-}
-
-// Lookup implements queue.WorkQueue.
-func (q *lazyQueue) Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error) {
-	back, err := q.current()
-	if err != nil {
-		return queue.JobState{}, false, err
-	}
-	return back.Lookup(ctx, messageID)
-}
-
-// ListDeadLetters implements queue.WorkQueue.
-func (q *lazyQueue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
-	back, err := q.current()
-	if err != nil {
-		return nil, err
-	}
-	return back.ListDeadLetters(ctx, after, limit)
-}
-
-// Compact implements queue.WorkQueue.
-func (q *lazyQueue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
-	back, err := q.current()
-	if err != nil {
-		return 0, err
-	}
-	return back.Compact(ctx, epoch, limit)
-}
-
-// errNotKept reports a capability that the back-end lacks.
-var errNotKept = fmt.Errorf("%w: this queue keeps no such record", errors.ErrUnsupported)
-
-// backAs returns the open back-end as one of the optional interfaces.
-func backAs[T any](q *lazyQueue) (T, error) {
-	var none T
-	back, err := q.current()
-	if err != nil {
-		return none, err
-	}
-	as, ok := back.(T)
-	if !ok {
-		return none, errNotKept
-	}
-	return as, nil
-}
-
-// HasRoom implements queue.Roomy.
-func (q *lazyQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
-	back, err := backAs[queue.Roomy](q)
-	if err != nil {
-		return err
-	}
-	return back.HasRoom(ctx, epoch)
-}
-
-// serverStart returns when the back-end's database server started, or the zero time if it cannot tell.
-func (q *lazyQueue) serverStart() time.Time {
-	back, err := backAs[interface{ ServerStart() time.Time }](q)
-	if err != nil {
-		return time.Time{}
-	}
-	return back.ServerStart()
-}
-
-// CurrentFormat implements queue.Versioned. It returns 0 if the back-end cannot tell.
-func (q *lazyQueue) CurrentFormat() uint64 {
-	back, err := backAs[queue.Versioned](q)
-	if err != nil {
-		return 0
-	}
-	return back.CurrentFormat()
-}
-
-// ListOrphans implements queue.OrphanKeeper.
-func (q *lazyQueue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
-	back, err := backAs[queue.OrphanKeeper](q)
-	if err != nil {
-		return nil, err
-	}
-	return back.ListOrphans(ctx, before, after, limit)
-}
-
-// AcceptOrphan implements queue.OrphanKeeper.
-func (q *lazyQueue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	back, err := backAs[queue.OrphanKeeper](q)
-	if err != nil {
-		return err
-	}
-	return back.AcceptOrphan(ctx, epoch, ref, audit)
-}
-
-// ListAudit implements queue.Auditor.
-func (q *lazyQueue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
-	back, err := backAs[queue.Auditor](q)
-	if err != nil {
-		return nil, err
-	}
-	return back.ListAudit(ctx, after, limit)
-}
-
-// Inspect implements queue.Inspector.
-func (q *lazyQueue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
-	back, err := backAs[queue.Inspector](q)
-	if err != nil {
-		return queue.JobDetails{}, false, err
-	}
-	return back.Inspect(ctx, messageID)
-}
-
-// DescribeJobs implements queue.Inspector.
-func (q *lazyQueue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
-	back, err := backAs[queue.Inspector](q)
-	if err != nil {
-		return nil, err
-	}
-	return back.DescribeJobs(ctx, seqs)
-}
-
-// ScanJobs implements queue.Inspector.
-func (q *lazyQueue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobInfo, int64, error) {
-	back, err := backAs[queue.Inspector](q)
-	if err != nil {
-		return nil, 0, err
-	}
-	return back.ScanJobs(ctx, scan)
-}
-
-// ReadResult implements queue.ResultKeeper.
-func (q *lazyQueue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
-	back, err := backAs[queue.ResultKeeper](q)
-	if err != nil {
-		return queue.StoredResult{}, false, err
-	}
-	return back.ReadResult(ctx, messageID)
-}
-
-// TrimResults implements queue.ResultKeeper.
-func (q *lazyQueue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
-	back, err := backAs[queue.ResultKeeper](q)
-	if err != nil {
-		return 0, queue.ResultTotals{}, err
-	}
-	return back.TrimResults(ctx, epoch, bounds, limit)
-}
-
-// ListCallbacks implements queue.CallbackKeeper.
-func (q *lazyQueue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
-	back, err := backAs[queue.CallbackKeeper](q)
-	if err != nil {
-		return nil, 0, err
-	}
-	return back.ListCallbacks(ctx, after, limit)
-}
-
-// RemoveCallbacks implements queue.CallbackKeeper.
-func (q *lazyQueue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
-	back, err := backAs[queue.CallbackKeeper](q)
-	if err != nil {
-		return err
-	}
-	return back.RemoveCallbacks(ctx, epoch, numbers)
+	return owner, err
 }
 
 // Close implements queue.WorkQueue.

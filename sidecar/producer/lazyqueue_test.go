@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 )
 
 // busy is a back-end that has a slow operation under way: closing it takes until that ends.
@@ -26,14 +29,15 @@ func (b *busy) Close() error {
 func TestAFormerBackEndThatIsBusyHoldsUpNobody(t *testing.T) {
 	former := &busy{closing: make(chan struct{}), end: make(chan struct{})}
 	version := "1"
-	q := &lazyQueue{version: func() string { return version }, open: func(context.Context, time.Duration) (queue.WorkQueue, error) {
+	q := newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) {
 		back, err := memory.New(memory.Options{})
 		if version == "1" {
 			former.WorkQueue = back
 			return former, err
 		}
 		return back, err
-	}}
+	})
+	q.version = func() string { return version }
 	if _, err := q.opened(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +80,8 @@ func TestLazyQueueForwardsJobFeatures(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		q := &lazyQueue{back: back}
+		q := newLazyQueue(nil)
+		q.back = back
 		if errors.Is(want, errors.ErrUnsupported) {
 			q.back = struct{ queue.WorkQueue }{back}
 		}
@@ -112,8 +117,28 @@ func TestVolumeForwardsHasRoom(t *testing.T) {
 		"without it":          {&busy{}, errors.ErrUnsupported},
 		"not open":            {nil, errNotOpen},
 	} {
-		if err := (&lazyQueue{back: test.back}).HasRoom(t.Context(), 1); !errors.Is(err, test.want) {
+		q := newLazyQueue(nil)
+		q.back = test.back
+		if err := q.HasRoom(t.Context(), 1); !errors.Is(err, test.want) {
 			t.Errorf("%s: error %v, want %v", name, err, test.want)
 		}
 	}
+}
+
+// The layers are those of a running sidecar: the endpoint's adapter, boundedQueue and lazyQueue.
+func TestContractThroughTheWrappers(t *testing.T) {
+	t.Parallel()
+	bounds := newMemoryBounds(Options{MemoryLimit: ample})
+	queuetest.Run(t, queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
+		return queuetest.Place{Open: func(string) (queue.WorkQueue, error) {
+			lazy := newLazyQueue(func(_ context.Context, window time.Duration) (queue.WorkQueue, error) {
+				return memory.New(memory.Options{DeduplicationWindow: window, Clock: options.Clock})
+			})
+			q := store.From(bounds.bound(lazy, runtimeconfig.Producer{QueueType: queueMemory}, nil))
+			q.SetTimeout(time.Minute)
+			q.SetDeduplicationWindow(options.DeduplicationWindow)
+			_, err := lazy.opened(t.Context())
+			return struct{ store.Store }{q}, err // hides the methods of durable queues from the suite
+		}}
+	}})
 }

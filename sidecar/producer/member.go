@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/producer/callback"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -190,7 +191,7 @@ func (m *member) run(ctx context.Context) error {
 
 // follow keeps the view fresh after run has ended, so that requests still find their way, until ctx ends.
 func (m *member) follow(ctx context.Context) {
-	for m.pause(ctx, time.Duration(0)) {
+	for backoff.Sleep(ctx, m.pollInterval()) {
 		m.round(ctx)
 	}
 }
@@ -218,11 +219,11 @@ func (m *member) stand(ctx context.Context) bool {
 			told = decision.Why
 			m.log.V(1).Info("Standing by", "cause", told)
 		}
-		wait := time.Duration(0)
+		wait := m.pollInterval()
 		if m.candidate.Soon() {
 			wait = soon
 		}
-		if !m.pause(ctx, wait) {
+		if !backoff.Sleep(ctx, wait) {
 			return false
 		}
 	}
@@ -248,19 +249,10 @@ func (m *member) acquire(ctx context.Context) bool {
 	return true
 }
 
-// pause waits for a beat, or for wait where that is set; false means that ctx ended.
-func (m *member) pause(ctx context.Context, wait time.Duration) bool {
-	if wait == 0 {
-		_, wait = m.times()
-	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
+// pollInterval is how often a member checks who owns the queue.
+func (m *member) pollInterval() time.Duration {
+	_, interval := m.times()
+	return interval
 }
 
 // round looks at everything that tells who has the queue.
@@ -318,7 +310,7 @@ func (m *member) readOwner(ctx context.Context) {
 	last := *m.view.Load()
 	last.unasked = false
 	if err == nil {
-		started := cmp.Or(m.queue.serverStart(), last.serverStart)
+		started := cmp.Or(m.queue.ServerStart(), last.serverStart)
 		if term != nil && (last.cause != nil || !started.Equal(last.serverStart) || term.loadMissingFrom(owner)) {
 			term.producer.QueueAnswers()
 		}

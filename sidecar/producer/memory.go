@@ -113,7 +113,8 @@ func (m memoryBounds) boundCall(ctx context.Context, call func() (any, error)) (
 	if err != nil {
 		return nil, err
 	}
-	if response, ok = m.responses.Hold(ctx, response.(proto.Message)); !ok {
+	response, ok = m.responses.Hold(ctx, response.(proto.Message))
+	if !ok {
 		return nil, noMemoryFor("large response")
 	}
 	return response, nil

@@ -1,6 +1,8 @@
 package producer
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
@@ -14,7 +16,7 @@ func (s *Sidecar) Metrics() prometheus.Gatherer { return s.parts.registry }
 
 // registerVolumeSpace registers the space of the queue's volume, if the queue is Local.
 func (s *sidecar) registerVolumeSpace(document runtimeconfig.Producer) {
-	if orElse(document.QueueType, queueLocal) == queueLocal {
+	if cmp.Or(document.QueueType, queueLocal) == queueLocal {
 		telemetry.RegisterVolumeSpace(s.registry, func() (size, available uint64, err error) { return posix.DiskSpace(s.DataDir) })
 	}
 }

@@ -3,19 +3,14 @@ package producer
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-type snapshotWatcher interface {
-	OldSnapshot(context.Context) (holder string, age time.Duration, err error)
-}
-
 // checkSnapshot updates q.oldSnapshot, and logs a new one.
 func (q *lazyQueue) checkSnapshot(ctx context.Context) {
-	database, err := backAs[snapshotWatcher](q)
+	database, err := q.SnapshotWatcher()
 	if err != nil {
 		return
 	}

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 )
 
-var _ snapshotWatcher = (*postgres.Queue)(nil)
+var _ store.SnapshotWatcher = (*postgres.Queue)(nil)
 
 type behindSnapshot struct {
 	queue.WorkQueue
@@ -25,7 +26,7 @@ func (b behindSnapshot) OldSnapshot(context.Context) (string, time.Duration, err
 }
 
 func TestSnapshotIsReportedFromItsFirstMinuteToItsEnd(t *testing.T) {
-	q := &lazyQueue{}
+	q := newLazyQueue(nil)
 	for _, step := range []struct {
 		age  time.Duration
 		want string

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -21,14 +22,14 @@ var errNoConnection = errors.New("the connection string of the queue is missing"
 // openPostgreSQL opens the database that the user's Secret names. The Secret is read anew when any of its keys has changed: the connection
 // string, or a certificate that it names.
 func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
-	file := filepath.Join(o.QueueDir, orElse(document.QueueKey, "dsn"))
+	file := filepath.Join(o.QueueDir, cmp.Or(document.QueueKey, "dsn"))
 	q.shared = true
 	q.version = func() string { return fingerprint(o.QueueDir) }
 	q.open = func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
 		dsn, err := queuespec.ReadConnString(file)
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, queuespec.ErrEmptyConnString) {
 			return nil, fmt.Errorf("%w: Secret %q in namespace %s does not exist, or has no key %q",
-				errNoConnection, document.QueueSecret, document.Namespace, orElse(document.QueueKey, "dsn"))
+				errNoConnection, document.QueueSecret, document.Namespace, cmp.Or(document.QueueKey, "dsn"))
 		}
 		if err != nil {
 			return nil, err

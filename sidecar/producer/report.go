@@ -15,7 +15,6 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
-	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
 // Report returns what the sidecar would now report to the operator.
@@ -38,8 +37,8 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	default:
 		out = jobs.Report(stats)
 		out.RecoverNonce = document.RecoverNonce
-		if back, err := backAs[*local.Queue](m.queue); err == nil {
-			out.Volume = volumeUsage(m.dataDir, back.UnusedBytes(), document, stats)
+		if unused, err := m.queue.UnusedBytes(); err == nil {
+			out.Volume = volumeUsage(m.dataDir, unused, document, stats)
 		}
 		out.Sources = m.sources.statuses()
 		callbacks := m.callbackStatus()

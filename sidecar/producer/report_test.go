@@ -76,9 +76,9 @@ func TestReportTellsOfWhatMayHeal(t *testing.T) {
 
 // What is not known yet is not told: it would be an alarm at each start.
 func TestAStandbyIsSilentBeforeItHasAskedTheQueue(t *testing.T) {
-	q := &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) {
+	q := newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) {
 		return nil, errors.New("password authentication failed")
-	}}
+	})
 	m := &member{log: logr.Discard(), shared: true, queue: q}
 	m.init(fencing.CandidateConfig{})
 	if told, err := m.report(t.Context(), runtimeconfig.Producer{}, ""); err == nil {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -41,7 +42,7 @@ type reporter struct {
 
 // run reports until ctx ends.
 func (r *reporter) run(ctx context.Context) {
-	wait := reportRetryFirst
+	retry := backoff.Exponential{Initial: reportRetryFirst, Max: reportRetryLast}
 	complained := false
 	for ctx.Err() == nil {
 		began := time.Now() //nolint:forbidigo // pacing of reports
@@ -50,18 +51,14 @@ func (r *reporter) run(ctx context.Context) {
 			return
 		}
 		if time.Since(began) > reportRetryLast { //nolint:forbidigo // pacing of reports
-			wait, complained = reportRetryFirst, false
+			retry.Reset()
+			complained = false
 		}
 		if err != nil && !complained {
 			complained = true
 			r.log.Info("The operator gets no reports; jobs are not affected", "cause", err.Error())
 		}
-		pause := time.Duration(float64(wait) * (0.75 + rand.Float64()/2))
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		wait = min(2*wait, reportRetryLast)
+		backoff.Sleep(ctx, time.Duration(float64(retry.Next())*(0.75+rand.Float64()/2)))
 	}
 }
 

@@ -96,7 +96,8 @@ func (s *Sidecar) Stats(ctx context.Context) (endpoint.ProducerStats, error) {
 // SetSuspended suspends or resumes the flow until the configuration file changes. Calls must not overlap.
 func (s *Sidecar) SetSuspended(suspended bool) {
 	next := *s.parts.wanted.Load()
-	if next.Value.Intake = runtimeconfig.IntakeOpen; suspended {
+	next.Value.Intake = runtimeconfig.IntakeOpen
+	if suspended {
 		next.Value.Intake = runtimeconfig.IntakeSuspended
 	}
 	s.parts.apply(next)
@@ -130,7 +131,7 @@ type sidecar struct {
 
 // build makes the parts and opens the listeners.
 func (s *sidecar) build(document runtimeconfig.Producer) error {
-	lazy, err := newLazyQueue(s.Options, document)
+	lazy, err := queueFor(s.Options, document)
 	if err != nil {
 		return err
 	}
@@ -352,7 +353,7 @@ func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
 	if was := s.document.Load().Value.QueueType; was != next.Value.QueueType {
 		s.Log.Info("The type of the queue changes with the next start of this pod only", "running", was, "configured", next.Value.QueueType)
 	}
-	s.queue.setWindow(deduplication(next.Value))
+	s.queue.SetDeduplicationWindow(deduplication(next.Value))
 	s.queue.guard.Configure(next.Value.RecoverNonce, next.Value.Position)
 	former := s.wanted.Swap(&next)
 	if former.Value.RecoverNonce != next.Value.RecoverNonce {

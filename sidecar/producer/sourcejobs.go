@@ -35,12 +35,8 @@ func (q *lazyQueue) currentTally() *sourcejobs.Tally {
 
 // Apply implements queue.WorkQueue.
 func (q *lazyQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
-	back, err := q.current()
-	if err != nil {
-		return queue.Result{}, err
-	}
 	tally := q.currentTally()
-	result, err := back.Apply(ctx, epoch, batch)
+	result, err := q.Adapter.Apply(ctx, epoch, batch)
 	if err == nil {
 		tally.Applied(&batch, result)
 	}
@@ -49,17 +45,13 @@ func (q *lazyQueue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Ba
 
 // Redrive implements queue.WorkQueue.
 func (q *lazyQueue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
-	back, err := q.current()
-	if err != nil {
-		return queue.Row{}, err
-	}
 	tally := q.currentTally()
-	row, err := back.Redrive(ctx, epoch, ref, audit)
+	row, err := q.Adapter.Redrive(ctx, epoch, ref, audit)
 	switch {
 	case err == nil:
 		tally.Redriven(row)
 	case errors.Is(err, queue.ErrNotFound): // the answer to an earlier try may be lost
-		state, _, lookupErr := back.Lookup(ctx, ref.MessageID)
+		state, _, lookupErr := q.Lookup(ctx, ref.MessageID)
 		if lookupErr != nil {
 			return queue.Row{}, lookupErr
 		}
@@ -72,12 +64,8 @@ func (q *lazyQueue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.Jo
 
 // Drop implements queue.WorkQueue.
 func (q *lazyQueue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	back, err := q.current()
-	if err != nil {
-		return err
-	}
 	tally := q.currentTally()
-	err = back.Drop(ctx, epoch, ref, audit)
+	err := q.Adapter.Drop(ctx, epoch, ref, audit)
 	if err == nil || errors.Is(err, queue.ErrNotFound) {
 		tally.Dropped(ref)
 	}

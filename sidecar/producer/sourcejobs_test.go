@@ -88,7 +88,7 @@ func TestASourcesJobsAreCountedAsTheQueueHasThem(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := &randomWrites{t: t, random: rand.New(rand.NewPCG(seed, 0)), back: back}
-		w.lazy = &lazyQueue{open: func(context.Context, time.Duration) (queue.WorkQueue, error) { return back, nil }}
+		w.lazy = newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return back, nil })
 		for round := range 8 {
 			w.load()
 			err := w.lazy.currentTally().ReadDeadLetters(func(after int64) ([]queue.DeadLetter, error) {

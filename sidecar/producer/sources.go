@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -98,16 +99,26 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 // wantedSlots returns the flow's wanted slots with the known depths of the sources that read.
 func (r *sourceRegistry) wantedSlots(stats endpoint.ProducerStats, tally *sourcejobs.Tally) int {
 	wanted := stats.WantedSlots
-	if reason, _ := r.paused(stats); reason != "" {
+	if reason, _ := r.paused(stats); reason != "" || r.document == nil {
 		return wanted
 	}
-	for _, source := range r.statuses() {
-		if source.GetReason() == runtimeconfig.SourceReading {
-			slots := r.readAheadOf(source.GetName(), &stats, tally).slotsFor(source.GetDepth())
+	for _, source := range r.document().Sources {
+		if report := r.latestReport(source.Name); !source.Suspended && report.GetReason() == runtimeconfig.SourceReading {
+			slots := r.readAheadOf(source.Name, &stats, tally).slotsFor(report.GetDepth())
 			wanted += min(slots, max(stats.SlotLimit-wanted, 0))
 		}
 	}
 	return wanted
+}
+
+// latestReport returns nil if the source has no active pod. The caller must not change the report.
+func (r *sourceRegistry) latestReport(name string) *protocolv1.SourceStatus {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if pod := r.active[name]; pod != nil {
+		return pod.status
+	}
+	return nil
 }
 
 func (r *sourceRegistry) readAheadOf(name string, stats *endpoint.ProducerStats, tally *sourcejobs.Tally) readAhead {
@@ -150,10 +161,10 @@ func (r *sourceRegistry) paused(stats endpoint.ProducerStats) (reason, message s
 }
 
 // grant answers a report.
-func (r *sourceRegistry) grant(active bool, ahead readAhead, now time.Time) *protocolv1.SourceGrant {
+func (r *sourceRegistry) grant(active bool, ahead readAhead, jobs *protocolv1.SourceJobs, now time.Time) *protocolv1.SourceGrant {
 	document, stats := r.document(), ahead.flow
 	grant := &protocolv1.SourceGrant{
-		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: ahead.jobs(),
+		Active: active, MaxPayloadBytes: int64(maxPayload(document)), Strict: document.StrictKeys, Jobs: jobs,
 	}
 	grant.PausedReason, grant.PausedMessage = r.paused(*stats)
 	if grant.GetPausedReason() == "" && ahead.own.Incomplete && ahead.maxJobs > 0 {
@@ -234,16 +245,16 @@ func (s *services) awaitGrant(ctx context.Context, pod *sourcePod, report *proto
 			return nil, err
 		}
 		ahead := sources.readAheadOf(report.GetName(), &stats, s.member.queue.currentTally())
-		grant := sources.grant(sources.note(pod, report, ahead.jobs()), ahead, time.Now()) //nolint:forbidigo // pacing of sources
+		jobs := ahead.jobs()
+		grant := sources.grant(sources.note(pod, report, jobs), ahead, jobs, time.Now()) //nolint:forbidigo // pacing of sources
 		// A released source ignores RoomWithCredit and asks again at once, so that answer is paced.
 		if !wait || grant.GetRoom() > 0 || grant.GetRoomWithCredit() > 0 && waited > 0 || waited >= grantWait {
 			now := &protocolv1.SourceStatus{Reason: report.GetReason(), Depth: report.Depth, Jobs: grant.GetJobs()}
+			grant.Jobs = proto.CloneOf(jobs) // other goroutines read the registry's copy
 			grant.Jobs.ReadAheadBlocked = flowstate.Flow{}.ReadAheadBlocked(now).Found()
 			return grant, nil
 		}
-		select {
-		case <-time.After(grantPoll):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, grantPoll) {
 			return nil, ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -85,7 +86,7 @@ func (m *member) keep(ctx context.Context, term *leaderTerm, failed <-chan struc
 			}
 			m.leaveWord(ctx, term, stats)
 		}
-		m.attend(ctx, failed)
+		backoff.SleepOrWake(ctx, m.pollInterval(), failed)
 		if term.fencedOut.Load() {
 			if stats, err := term.producer.Stats(ctx); err == nil { // it may have loaded and failed within one beat
 				term.epoch.Store(uint64(stats.Epoch))
@@ -119,18 +120,6 @@ func (m *member) review(term *leaderTerm, stats endpoint.ProducerStats, began, s
 		m.candidate.Kept()
 	}
 	return false
-}
-
-// attend waits for a beat, or until the term's producer has failed.
-func (m *member) attend(ctx context.Context, failed <-chan struct{}) {
-	_, beat := m.times()
-	timer := time.NewTimer(beat)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	case <-failed:
-	}
 }
 
 // fencedOut ends the turn: this member stands by again, and the flow goes on elsewhere.

@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -30,7 +31,7 @@ func watermarkScope(document runtimeconfig.Producer) string {
 }
 
 func queueName(document runtimeconfig.Producer) string {
-	return queueID(document) + "/" + orElse(document.QueueType, queueLocal)
+	return queueID(document) + "/" + cmp.Or(document.QueueType, queueLocal)
 }
 
 // watermarkFile keeps the latest watermark outside the queue, for the next leader term and the next
@@ -81,7 +82,8 @@ func (w *watermarkFile) save(watermark string) {
 	if watermark == "" || watermark == w.latest && !w.unsaved {
 		return
 	}
-	if w.latest = watermark; w.path == "" {
+	w.latest = watermark
+	if w.path == "" {
 		return
 	}
 	err := atomicfile.Write(w.path, []byte(watermark+"\n"), 0o600)

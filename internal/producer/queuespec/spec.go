@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
@@ -90,7 +91,7 @@ func (s Spec) Import(ctx context.Context, snapshot queue.Snapshot) error {
 		return err
 	}
 	err = fmt.Errorf("%w: importing into a %s queue", errors.ErrUnsupported, s.Type)
-	if importer, ok := q.(queue.Importer); ok {
+	if importer, missing := store.From(q).Importer(); missing == nil {
 		err = importer.Import(ctx, snapshot, nil)
 	}
 	return errors.Join(err, q.Close())

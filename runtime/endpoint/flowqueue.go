@@ -1,0 +1,64 @@
+package endpoint
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// flowQueue is a Producer's store, with the epoch and the capabilities of its newest load. It is
+// safe for concurrent use.
+type flowQueue struct {
+	*store.Adapter
+	epoch          atomic.Uint64 // 0 before the first load
+	capabilities   atomic.Uint32
+	omittedResults atomic.Uint64 // results that the queue had no room for
+}
+
+func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilities) {
+	q.capabilities.Store(uint32(capabilities)) // first, because readers check the epoch
+	q.epoch.Store(uint64(epoch))
+}
+
+func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }
+
+func (q *flowQueue) currentCapabilities() (protocol.Capabilities, error) {
+	if q.currentEpoch() == 0 {
+		return 0, fmt.Errorf("%w: the queue is not loaded", ErrUnavailable)
+	}
+	return protocol.Capabilities(q.capabilities.Load()), nil
+}
+
+// require returns an error that wraps errors.ErrUnsupported if the queue lacks a capability.
+func (q *flowQueue) require(capability protocol.Capabilities) error {
+	announced, err := q.currentCapabilities()
+	if !q.Implements(capability) || err == nil && !announced.Has(capability) {
+		return unsupported(capability)
+	}
+	return err
+}
+
+// findJob is Lookup with the errors of this package.
+func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobState, error) {
+	state, ok, err := q.Lookup(ctx, messageID)
+	switch {
+	case err != nil:
+		return queue.JobState{}, fmt.Errorf("%w: looking up a job: %w", ErrUnavailable, err)
+	case !ok:
+		return queue.JobState{}, ErrNotFound
+	}
+	return state, nil
+}
+
+func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	result, err := q.Apply(ctx, epoch, batch)
+	q.omittedResults.Add(uint64(result.OmittedResults))
+	if err != nil || len(result.Stores) != len(batch.Stores) { // the Controller reports a wrong count
+		return result, err
+	}
+	return q.correctVerdicts(ctx, &batch, result)
+}

@@ -1,0 +1,144 @@
+package endpoint
+
+import (
+	"context"
+	"errors"
+
+	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Capabilities returns those of the queue; ErrUnavailable until it has been loaded.
+func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) {
+	return p.queue.currentCapabilities()
+}
+
+// Lookup finds a job by its id, settled ones within the deduplication window included; ErrNotFound otherwise.
+func (p *Producer) Lookup(ctx context.Context, messageID string) (queue.JobState, error) {
+	return p.queue.findJob(ctx, messageID)
+}
+
+// Progress returns the state of a job, or the zero value if nothing is known about it. It returns
+// ErrUnavailable after Run has ended.
+func (p *Producer) Progress(ctx context.Context, ref queue.JobRef) (JobProgress, error) {
+	return p.queries.progress(ctx, ref)
+}
+
+// Cancel cancels a stored job, and returns when the request is durable. It can be repeated. audit says
+// who and why. ErrNotFound if the job is not known.
+func (p *Producer) Cancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
+	return p.requests.cancel(ctx, ref, audit)
+}
+
+// CancelJobs cancels one page of stored jobs, at most 10,000, and returns when that is durable. The
+// audit line counts them. A state of finished jobs is an error that wraps protocol.ErrInvalid.
+func (p *Producer) CancelJobs(ctx context.Context, q JobQuery, audit string) (BulkCancellation, error) {
+	return p.requests.cancelPage(ctx, q, audit)
+}
+
+// RunNow ends the delay or back-off of a stored job, and returns when that is durable. Keys and limits
+// still apply. audit says who and why. ErrNotFound unless the job is stored.
+func (p *Producer) RunNow(ctx context.Context, ref queue.JobRef, audit string) error {
+	return p.requests.runNow(ctx, ref, audit)
+}
+
+// Inspect returns all that is known about a job; ErrNotFound as for Lookup. If the queue lacks
+// protocol.CanInspect or is not loaded, it returns what Lookup knows.
+func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, error) {
+	return p.queries.inspect(ctx, messageID)
+}
+
+// ListJobs returns one page of jobs in store order, 100 by default and at most 1,000. An unknown
+// state is an error that wraps protocol.ErrInvalid.
+func (p *Producer) ListJobs(ctx context.Context, q JobQuery) (JobPage, error) {
+	return p.queries.list(ctx, q)
+}
+
+// BusiestKeys returns the keys that a dead letter blocks, and then those with the most stored jobs:
+// 100 by default and at most 1,000.
+func (p *Producer) BusiestKeys(ctx context.Context, limit int) ([]KeySummary, error) {
+	return p.queries.busiestKeys(ctx, limit)
+}
+
+// ReadJob returns the job of a sequence that is stored or a dead letter; ErrNotFound if it is settled or was never issued.
+func (p *Producer) ReadJob(ctx context.Context, seq int64) (protocol.Job, error) {
+	jobs, err := p.queue.ReadJobs(ctx, []int64{seq})
+	switch {
+	case err != nil:
+		return protocol.Job{}, queueError("reading a job", err)
+	case jobs[0].MessageID == "":
+		return protocol.Job{}, ErrNotFound
+	}
+	return jobs[0], nil
+}
+
+// ListDeadLetters returns at most limit dead letters with a store sequence above after, ascending.
+func (p *Producer) ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error) {
+	letters, err := p.queue.ListDeadLetters(ctx, after, limit)
+	return letters, queueError("listing dead letters", err)
+}
+
+// Redrive puts a dead letter back among the stored jobs, its attempts reset. audit says who and why. ErrNotFound if it is none.
+func (p *Producer) Redrive(ctx context.Context, ref queue.JobRef, audit string) error {
+	return p.deadLetters.redrive(ctx, ref, audit)
+}
+
+// Drop settles a dead letter for good. audit says who and why. ErrNotFound if it is none.
+func (p *Producer) Drop(ctx context.Context, ref queue.JobRef, audit string) error {
+	return p.deadLetters.drop(ctx, ref, audit)
+}
+
+// ListOrphans returns at most limit orphans with a store sequence above after, ascending.
+func (p *Producer) ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error) {
+	return p.orphans.list(ctx, after, limit)
+}
+
+// AcceptOrphan is a person's word that the producer has forgotten the job. An unsettled one runs on; a settled one may be forgotten
+// after the deduplication window. audit says who and why. ErrNotFound if it is none.
+func (p *Producer) AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error {
+	return p.orphans.accept(ctx, ref, audit)
+}
+
+// ListAudit returns at most limit lines of the audit trail with a number above after, ascending.
+func (p *Producer) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
+	lines, err := p.queue.ListAudit(ctx, after, limit)
+	if errors.Is(err, store.ErrNotImplemented) {
+		err = errors.New("this queue keeps none")
+	}
+	return lines, queueError("reading the audit trail", err)
+}
+
+// SetResultBounds replaces ProducerOptions.Results.
+func (p *Producer) SetResultBounds(bounds queue.ResultBounds) {
+	p.results.setBounds(bounds)
+}
+
+// KeepsResults reports whether the flow is configured to keep results.
+func (p *Producer) KeepsResults() bool {
+	return p.results.enabled()
+}
+
+// Result returns the result of a job. ErrNotFound: the job has not succeeded, or its result is past
+// its retention or was removed to make room. ErrResultsOff: the flow keeps no results.
+func (p *Producer) Result(ctx context.Context, messageID string) (queue.StoredResult, error) {
+	return p.results.read(ctx, messageID)
+}
+
+// ListCallbacks returns at most limit undelivered outcomes with a number above after, ascending, and
+// how many there are in all.
+func (p *Producer) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	if err := p.queue.require(protocol.CanCallBack); err != nil {
+		return nil, 0, err
+	}
+	callbacks, pending, err := p.queue.ListCallbacks(ctx, after, limit)
+	return callbacks, pending, queueError("listing callbacks", err)
+}
+
+// RemoveCallbacks forgets outcomes that have been delivered.
+func (p *Producer) RemoveCallbacks(ctx context.Context, numbers []int64) error {
+	if err := p.queue.require(protocol.CanCallBack); err != nil {
+		return err
+	}
+	return queueError("removing callbacks", p.queue.RemoveCallbacks(ctx, p.queue.currentEpoch(), numbers))
+}

@@ -1,0 +1,47 @@
+package endpoint
+
+import (
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// controllerState is what the parts of a Producer see of its Controller. They use the other fields
+// only on the loop.
+type controllerState struct {
+	loop         *loop
+	controller   *delivery.Controller // nil before Run
+	failure      *delivery.Failed     // nil unless the flow is halted
+	queueChanged signal               // raised by each write and load
+}
+
+// live reports whether a Controller has started and has not failed.
+func (c *controllerState) live() bool { return c.controller != nil && c.failure == nil }
+
+// maintenance is what each background task of a Producer needs.
+type maintenance struct {
+	queue    *flowQueue
+	clock    clock.Clock
+	log      logr.Logger
+	interval time.Duration
+}
+
+// buildParts creates the background tasks and the handlers of job operations.
+func (p *Producer) buildParts() {
+	o, state := &p.options, &p.controllerState
+	m := maintenance{queue: p.queue, clock: o.Clock, log: o.Log, interval: o.CompactEvery}
+	p.compactor = compactor{maintenance: m, onRegressed: p.QueueAnswers}
+	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
+	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}
+	p.results = resultKeeper{maintenance: m, bounds: o.Results, trim: make(chan struct{}, 1)}
+	p.queries = jobQueries{controllerState: state, queue: p.queue}
+	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
+	p.deadLetters = deadLetters{
+		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes,
+		deciding: map[queue.JobRef]bool{}, tried: map[triedLetter]bool{},
+	}
+}
