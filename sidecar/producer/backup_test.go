@@ -21,6 +21,7 @@ func (p *pod) backupRequest(method, route, body string) (int, string) {
 }
 
 func TestImportIntoASuspendedFlowRunsAfterResume(t *testing.T) {
+	t.Parallel()
 	source := newPod(t)
 	source.start()
 	for i := range 20 {

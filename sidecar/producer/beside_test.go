@@ -103,6 +103,7 @@ func (a *besideApp) submit(t *testing.T, id, body string) protocol.ToProducer {
 
 // The app beside produces over the socket without a token, by the rules that hold over TLS.
 func TestTheAppBesideProducesOverTheSocket(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.configure(func(d *runtimeconfig.Producer) { d.QueueType = "Memory" })
 	p.start()
@@ -129,6 +130,7 @@ func TestTheAppBesideProducesOverTheSocket(t *testing.T) {
 
 // Whoever reaches the socket is no worker, and no member of the flow.
 func TestTheSocketServesProducersAlone(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	client := p.dialBeside()
@@ -151,6 +153,7 @@ func TestTheSocketServesProducersAlone(t *testing.T) {
 
 // The app beside a standby produces too: its stream is passed on, with the token of the pod.
 func TestTheProducerSocketOfAStandbyWorks(t *testing.T) {
+	t.Parallel()
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")

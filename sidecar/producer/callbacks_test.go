@@ -60,6 +60,7 @@ func TestCallbackAndResultsAreConfiguredWithoutARestart(t *testing.T) {
 }
 
 func TestCallbacksWaitForTheirSigningSecret(t *testing.T) {
+	t.Parallel()
 	secret := "whsec_" + strings.Repeat("a", 32)
 	webhook, err := standardwebhooks.NewWebhook(secret)
 	if err != nil {

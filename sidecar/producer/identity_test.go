@@ -22,6 +22,7 @@ func onDurableQueues(t *testing.T, test func(*testing.T, *pod)) {
 }
 
 func TestOnlyARestoredFlowAdoptsItsQueue(t *testing.T) {
+	t.Parallel()
 	onDurableQueues(t, func(t *testing.T, p *pod) {
 		p.start()
 		p.store("a", "b")
@@ -51,6 +52,7 @@ func TestOnlyARestoredFlowAdoptsItsQueue(t *testing.T) {
 }
 
 func TestLargestPayloadRunsAndRaisesTheReportedFormat(t *testing.T) {
+	t.Parallel()
 	onDurableQueues(t, func(t *testing.T, p *pod) {
 		p.document.PayloadMaxBytes = protocol.MaxPayloadBytes
 		p.start()

@@ -24,6 +24,7 @@ func (s *service) Accept() (net.Conn, error) {
 
 // Of a thousand flows, one meets the standby ten times in a row. A back-off for each would outlast the patience of this test.
 func TestTheLeaderIsFoundBehindItsStandbys(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.operator.service.misses.Store(10)
 	p.start()

@@ -11,6 +11,7 @@ import (
 
 // A producer that finds its volume in use says who has it, lives on, and works as soon as that process has let it go.
 func TestAProducerWaitsForItsVolume(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.configure(nil)
 	former, err := local.Open(t.Context(), local.Options{Dir: p.options.DataDir, FlowUID: "flow-uid", Holder: "pod orders-producer-0 of UID former on node n1"})

@@ -62,6 +62,7 @@ func (p *pod) speakHTTP1() {
 }
 
 func TestTheSwitchTakesEffectWithoutARestart(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.inhabit()
 	p.start()
@@ -80,6 +81,7 @@ func TestTheSwitchTakesEffectWithoutARestart(t *testing.T) {
 // A standby judges who has no token itself: the active producer sees the standby's address, which is that of a pod of the namespace. Whichever
 // producer takes a job, its id is the same.
 func TestAStandbyLetsNobodyInByItsOwnAddress(t *testing.T) {
+	t.Parallel()
 	c := newReplicas(t, 2)
 	villages := map[*pod]*village{}
 	for _, p := range c.members {

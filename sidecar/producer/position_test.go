@@ -31,6 +31,7 @@ func (p *pod) savedPosition() string {
 }
 
 func TestAbsentQueueIsCreatedOnlyAfterTheNonceChanges(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	for name, tc := range map[string]struct{ newPods, restore bool }{
 		"running producer, restored": {restore: true},
@@ -39,6 +40,7 @@ func TestAbsentQueueIsCreatedOnlyAfterTheNonceChanges(t *testing.T) {
 		"new pods, accepted":         {newPods: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			database := server.Database(t)
 			c := newReplicas(t, 3)
 			c.connectAll(server.URL(database))
@@ -76,8 +78,10 @@ func TestAbsentQueueIsCreatedOnlyAfterTheNonceChanges(t *testing.T) {
 }
 
 func TestFailoverThatLosesACancellationHaltsTheFlow(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"running", "restart", "standby", "nothing lost"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			primary := postgrestest.Start(t)
 			proxy := transporttest.NewProxy(t, primary.Address())
 			c := newReplicas(t, 2)
@@ -136,6 +140,7 @@ func (p *pod) storeToCancel(key string) func() {
 }
 
 func TestLocalQueueThatLostACancellationHaltsTheFlow(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	cancel := p.storeToCancel("1")
@@ -150,6 +155,7 @@ func TestLocalQueueThatLostACancellationHaltsTheFlow(t *testing.T) {
 }
 
 func TestAnIdleLeaderReportsThatItsDatabaseIsDown(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	c := newReplicas(t, 1)
 	c.connectAll(server.URL(server.Database(t)))

@@ -55,6 +55,7 @@ func (c *replicas) worker(except int) int {
 
 // Two producers on a real database: jobs survive a hand-over, and nothing runs twice that was confirmed.
 func TestProducersShareAPostgreSQLDatabase(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	c := newReplicas(t, 2)
 	c.connectAll(server.URL(server.Database(t)))
@@ -85,6 +86,7 @@ func TestProducersShareAPostgreSQLDatabase(t *testing.T) {
 
 // A Secret that appears late, and one that changes, are read without a restart.
 func TestTheConnectionStringIsReadAnew(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	database := server.Database(t)
 	c := newReplicas(t, 1)
@@ -123,6 +125,7 @@ func startAlone(t *testing.T, dsn string) (c *replicas, p *pod, file string) {
 
 // A changed connection that does not work is told of, and costs nothing while the one before works.
 func TestAConnectionStringThatDoesNotWorkIsTold(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	dsn := server.URL(server.Database(t))
 	c, p, file := startAlone(t, dsn)
@@ -141,6 +144,7 @@ func TestAConnectionStringThatDoesNotWorkIsTold(t *testing.T) {
 
 // A certificate beside the connection string is a part of the connection.
 func TestEveryKeyOfTheSecretIsReadAnew(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	c, p, file := startAlone(t, server.URL(server.Database(t)))
 	sessions := func() (pids string) {
@@ -167,6 +171,7 @@ func TestEveryKeyOfTheSecretIsReadAnew(t *testing.T) {
 // A Secret that comes to name another database does not carry an owner into it: it loads what is there, once
 // a person has accepted that the jobs of the first are missing.
 func TestAnotherDatabaseIsLoadedFirst(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	c, p, file := startAlone(t, server.URL(server.Database(t)))
 	c.stored(p, "in the first", "")

@@ -2,6 +2,7 @@ package producer_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -27,7 +28,14 @@ import (
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// Most tests wait for the timers of real sidecars, so more of them run at once than a small machine
+// has cores. Those that measure the heap or a latency, or set the environment, run alone.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "8"); err != nil { // the command line is parsed later, and wins
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 const host = "orders-producer.shop.svc"
 
@@ -268,6 +276,7 @@ func (o *operator) stats() *protocolv1.FlowStats {
 }
 
 func TestJobsGoThroughTheWholeSidecar(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	for i := range 20 {
@@ -297,6 +306,7 @@ func TestJobsGoThroughTheWholeSidecar(t *testing.T) {
 
 // A stop keeps what was stored, and the next start knows it; the app beside reaches it over the socket.
 func TestRestartKeepsJobs(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	if status, body := p.submit("kept", ""); status != 201 {
@@ -327,6 +337,7 @@ func TestRestartKeepsJobs(t *testing.T) {
 // A stop answers everybody who waits for a confirmation: those whose job ends meanwhile by its end, the others by what is known.
 // Nobody finds a broken connection.
 func TestA008_StopAnswersThoseWhoWaitForAConfirmation(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	type said struct {
@@ -366,6 +377,7 @@ func TestA008_StopAnswersThoseWhoWaitForAConfirmation(t *testing.T) {
 
 // Edits take effect in the running process, without a restart (B-264).
 func TestEditsTakeEffect(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	p.configure(func(d *runtimeconfig.Producer) { d.Intake = runtimeconfig.IntakeSuspended })
@@ -393,6 +405,7 @@ func TestEditsTakeEffect(t *testing.T) {
 
 // A volume that cannot be opened is no crash: the pod is not ready, says why, and recovers by itself.
 func TestUnusableVolumeIsShownAndRetried(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	if err := os.WriteFile(p.options.DataDir, []byte("in the way"), 0o600); err != nil {
 		t.Fatal(err)
@@ -428,6 +441,7 @@ func TestUnusableVolumeIsShownAndRetried(t *testing.T) {
 }
 
 func TestUnknownQueueTypeIsRefused(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.configure(func(d *runtimeconfig.Producer) { d.QueueType = "Cassette" })
 	if err := producer.Run(t.Context(), p.options); err == nil || !strings.Contains(err.Error(), "Cassette") {
@@ -437,6 +451,7 @@ func TestUnknownQueueTypeIsRefused(t *testing.T) {
 
 // A pod that takes the place of a failed one loads nothing until spec.recoverNonce changes, and says why (B-237).
 func TestRecoverNonceStartsTheFlowAnew(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.document.Halted = &runtimeconfig.Halt{Stage: "Store", Code: runtimeconfig.FailureConflict, Reason: "row 7 is torn"}
 	p.launch()

@@ -53,6 +53,7 @@ func (p *pod) awaitRegression(missing string) {
 }
 
 func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
+	t.Parallel()
 	for name, run := range map[string]func(first, second *pod, failOver func()) *pod{
 		"running": func(first, _ *pod, failOver func()) *pod {
 			failOver()
@@ -76,6 +77,7 @@ func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			primary := postgrestest.Start(t)
 			database := primary.Database(t)
 			c := newReplicas(t, 2)
@@ -118,6 +120,7 @@ func (s *restartingServer) Apply(ctx context.Context, epoch queue.Epoch, batch q
 }
 
 func TestIdleFlowWritesAfterASilentRestartOfItsDatabase(t *testing.T) {
+	t.Parallel()
 	c := newReplicas(t, 1)
 	p, server := c.members[0], &restartingServer{connection: c.connections[0]}
 	p.options.OpenQueue = func(context.Context, time.Duration) (queue.WorkQueue, error) { return server, nil }
@@ -131,6 +134,7 @@ func TestIdleFlowWritesAfterASilentRestartOfItsDatabase(t *testing.T) {
 }
 
 func TestOlderCopyOfLocalQueueHaltsTheFlow(t *testing.T) {
+	t.Parallel()
 	p := newPod(t)
 	p.start()
 	p.store("1")
