@@ -23,9 +23,9 @@ type attempt struct {
 	stop  context.CancelCauseFunc
 	ended bool
 	cause error
-	// rest is the context of what follows a cancellation, and nil until then.
-	rest   *attempt
-	output *protocol.Output
+	// afterCancel is the context of what follows a cancellation, and nil until then.
+	afterCancel *attempt
+	output      *protocol.Output
 }
 
 // attemptKey finds the attempt in a context that is derived from it.
@@ -35,14 +35,14 @@ type attemptKey struct{}
 func (a *attempt) Deadline() (time.Time, bool) { return a.worker.Deadline() }
 
 // Done implements context.Context.
-func (a *attempt) Done() <-chan struct{} { return a.asked().Done() }
+func (a *attempt) Done() <-chan struct{} { return a.cancelable().Done() }
 
 // Value implements context.Context. It is also how context finds the real one, and with it the cause.
 func (a *attempt) Value(key any) any {
 	if key == (attemptKey{}) {
 		return a
 	}
-	return a.asked().Value(key)
+	return a.cancelable().Value(key)
 }
 
 // Err implements context.Context.
@@ -58,7 +58,7 @@ func (a *attempt) Err() error {
 	return a.worker.Err()
 }
 
-func (a *attempt) asked() context.Context {
+func (a *attempt) cancelable() context.Context {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.real == nil {
@@ -76,7 +76,7 @@ func (a *attempt) end(cause error) {
 	if !a.ended {
 		a.ended, a.cause = true, cause
 	}
-	stop, first, rest := a.stop, a.cause, a.rest
+	stop, first, rest := a.stop, a.cause, a.afterCancel
 	a.mu.Unlock()
 	if stop != nil {
 		stop(first)
@@ -107,7 +107,7 @@ func (a *attempt) cancel() {
 	if a.ended {
 		return
 	}
-	a.ended, a.cause, a.rest = true, ErrCancelRequested, &attempt{worker: a.worker}
+	a.ended, a.cause, a.afterCancel = true, ErrCancelRequested, &attempt{worker: a.worker}
 	if a.stop != nil {
 		a.stop(a.cause)
 	}

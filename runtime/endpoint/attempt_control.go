@@ -28,23 +28,23 @@ func AttemptOf(ctx context.Context) Attempt {
 // AfterCancel returns a context that ends like ctx, a handler's, but outlasts a cancellation of the
 // job: it ends when the attempt is abandoned or the worker stops. Call it once ctx has ended.
 func AfterCancel(ctx context.Context) context.Context {
-	if rest := AttemptOf(ctx).rest(); rest != nil {
+	if rest := AttemptOf(ctx).afterCancel(); rest != nil {
 		return rest
 	}
 	return ctx
 }
 
-func (t Attempt) rest() *attempt {
+func (t Attempt) afterCancel() *attempt {
 	if t.a == nil {
 		return nil
 	}
 	t.a.mu.Lock()
 	defer t.a.mu.Unlock()
-	return t.a.rest
+	return t.a.afterCancel
 }
 
 // Cancelled reports whether the job was cancelled.
-func (t Attempt) Cancelled() bool { return t.rest() != nil }
+func (t Attempt) Cancelled() bool { return t.afterCancel() != nil }
 
 // SetOutput sets the answer of a handler whose Result has none.
 func (t Attempt) SetOutput(output protocol.Output) {

@@ -4,7 +4,7 @@ import "sync"
 
 // batch gathers the answers to submissions whose caller waits for all of them.
 type batch struct {
-	places   []place
+	replies  []batchReply
 	complete chan struct{} // closed with the last answer
 
 	mu        sync.Mutex // guards the rest
@@ -13,22 +13,22 @@ type batch struct {
 	abandoned bool
 }
 
-// place is the Reply to one submission of a batch.
-type place struct {
+// batchReply is the Reply to one submission of a batch.
+type batchReply struct {
 	batch *batch
 	at    int
 }
 
 func newBatch(size int) *batch {
-	b := &batch{places: make([]place, size), answers: make([]Answer, size), complete: make(chan struct{})}
-	for i := range b.places {
-		b.places[i] = place{batch: b, at: i}
+	b := &batch{replies: make([]batchReply, size), answers: make([]Answer, size), complete: make(chan struct{})}
+	for i := range b.replies {
+		b.replies[i] = batchReply{batch: b, at: i}
 	}
 	return b
 }
 
 // Answered implements Reply. What is answered to nobody counts as delivered.
-func (p *place) Answered(answer Answer) (acknowledge bool) {
+func (p *batchReply) Answered(answer Answer) (acknowledge bool) {
 	b := p.batch
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -70,7 +70,7 @@ func (r *jobRequests) request(ctx context.Context, ref queue.JobRef, doing strin
 		case state.Status != queue.StatusStored:
 			return state.Status, nil
 		case again: // the Controller has not heard of the job's store or redrive yet
-			if !sleep(ctx, r.loop.clock, insistAfter) {
+			if !sleep(ctx, r.loop.clock, retryInitial) {
 				return "", queueError(doing, ctx.Err())
 			}
 		}

@@ -172,9 +172,9 @@ const clientBeat = 200 * time.Millisecond
 // connect keeps one stream open until ctx ends.
 func (c *Client) connect(ctx context.Context) {
 	delays := backoff.Exponential{Initial: c.options.ReconnectMin, Max: c.options.ReconnectMax}
-	var failures pace
+	var failures logLimiter
 	for {
-		granted, err := c.visit(ctx)
+		granted, err := c.serveStream(ctx)
 		select {
 		case <-c.loop.done:
 			return
@@ -182,7 +182,7 @@ func (c *Client) connect(ctx context.Context) {
 		}
 		if granted {
 			delays.Reset()
-			failures = pace{}
+			failures = logLimiter{}
 		}
 		if failures.due(c.options.Clock.Now()) {
 			c.options.Log.Info("no stream to the producer, trying again", "cause", err.Error())
@@ -195,8 +195,8 @@ func (c *Client) connect(ctx context.Context) {
 	}
 }
 
-// visit opens one stream and serves it until it ends, which is always an error. granted says that it has given credit.
-func (c *Client) visit(ctx context.Context) (granted bool, err error) {
+// serveStream opens one stream and serves it until it ends, which is always an error. granted says that it has given credit.
+func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
 	stream, err := c.options.Dial(ctx)
 	if err != nil {
 		return false, err
@@ -266,10 +266,10 @@ func (c *Client) received(message protocol.ToProducer) {
 // streamHost is a Client as the host of its submitter.
 type streamHost struct{ *Client }
 
-func (h streamHost) produce(message protocol.Produced, _ queue.Digest) { h.say(message) }
-func (h streamHost) acknowledge(message protocol.StoredAck)            { h.say(message) }
+func (h streamHost) produce(message protocol.Produced, _ queue.Digest) { h.send(message) }
+func (h streamHost) acknowledge(message protocol.StoredAck)            { h.send(message) }
 
-func (h streamHost) say(message protocol.FromProducer) {
+func (h streamHost) send(message protocol.FromProducer) {
 	if h.out != nil {
 		h.out.Offer(message)
 	}

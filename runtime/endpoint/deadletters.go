@@ -33,14 +33,14 @@ type deadLetters struct {
 }
 
 func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit string) error {
-	return d.settleLetter(ctx, ref, "re-driving a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+	return d.decide(ctx, ref, "re-driving a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
 		var row queue.Row
-		err := d.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
+		err := d.retryDecision(ref, queue.StatusStored, func(ctx context.Context) (err error) {
 			row, err = d.queue.Redrive(ctx, epoch, ref, audit)
 			return err
 		})
 		if err == nil && row.StoreSeq == 0 { // an earlier try did it, and its answer was lost
-			err = d.insist(ref, queue.StatusStored, func(ctx context.Context) (err error) {
+			err = d.retryDecision(ref, queue.StatusStored, func(ctx context.Context) (err error) {
 				row, err = d.rowOf(ctx, ref)
 				return err
 			})
@@ -50,8 +50,8 @@ func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit strin
 }
 
 func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) error {
-	return d.settleLetter(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
-		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.insist(ref, queue.StatusDropped, func(ctx context.Context) error {
+	return d.decide(ctx, ref, "dropping a dead letter", func(epoch queue.Epoch) (delivery.Event, error) {
+		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.retryDecision(ref, queue.StatusDropped, func(ctx context.Context) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			return d.queue.Drop(ctx, epoch, ref, audit)
@@ -59,9 +59,9 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 	})
 }
 
-// settleLetter writes a person's decision and tells the controller. It goes on after its caller was told that the outcome is not
+// decide writes a person's decision and tells the controller. It goes on after its caller was told that the outcome is not
 // known: a decision that may have happened must reach the controller, or the job would wait for the next load.
-func (d *deadLetters) settleLetter(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
+func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
 	ctx, cancel := d.queue.WithTimeout(ctx)
 	defer cancel()
 	written := make(chan error, 1)
@@ -72,7 +72,7 @@ func (d *deadLetters) settleLetter(ctx context.Context, ref queue.JobRef, doing 
 		}
 		var retry <-chan time.Time
 		if held {
-			retry = d.loop.clock.After(insistAfter)
+			retry = d.loop.clock.After(retryInitial)
 		}
 		select {
 		case err := <-written:
@@ -114,14 +114,14 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 	return held, err
 }
 
-// insist repeats a decision until the queue gives a definite answer: an error that is none of the queue's own leaves open whether
+// retryDecision repeats a decision until the queue gives a definite answer: an error that is none of the queue's own leaves open whether
 // it happened. A repeat that finds no dead letter any more then asks whether the earlier try has made it what it should become. One that
 // it dropped may be forgotten by then.
 // A fenced epoch ends the matter: the load that fenced it has seen what happened. So does what no repeat can heal, such as a damaged row.
-func (d *deadLetters) insist(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
+func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
 	var err error
 	d.repeat(func(again bool) (done bool) {
-		err = d.within(decide)
+		err = d.withTimeout(decide)
 		switch {
 		case err == nil, queue.Terminal(err):
 			return true
@@ -145,7 +145,7 @@ func (d *deadLetters) insist(ref queue.JobRef, becomes string, decide func(conte
 
 // repeat tries until it is done or the producer ends, slower and slower.
 func (d *deadLetters) repeat(try func(again bool) (done bool)) {
-	delays := backoff.Exponential{Initial: insistAfter, Max: insistAtMost}
+	delays := backoff.Exponential{Initial: retryInitial, Max: retryMax}
 	for again := false; !try(again); again = true {
 		if !sleep(d.executor.base, d.loop.clock, delays.Next()) {
 			return
@@ -155,12 +155,12 @@ func (d *deadLetters) repeat(try func(again bool) (done bool)) {
 
 // The pauses between tries.
 const (
-	insistAfter  = 100 * time.Millisecond
-	insistAtMost = 10 * time.Second
+	retryInitial = 100 * time.Millisecond
+	retryMax     = 10 * time.Second
 )
 
-// within gives one operation of the queue its deadline.
-func (d *deadLetters) within(operation func(context.Context) error) error {
+// withTimeout gives one operation of the queue its deadline.
+func (d *deadLetters) withTimeout(operation func(context.Context) error) error {
 	ctx, cancel := d.queue.WithTimeout(d.executor.base)
 	defer cancel()
 	return operation(ctx)

@@ -229,7 +229,7 @@ func (jq *jobQueries) until(ctx context.Context, doing string, try func() bool) 
 		}
 		select {
 		case <-next:
-		case <-jq.loop.clock.After(insistAfter): // the Controller may have ignored a request
+		case <-jq.loop.clock.After(retryInitial): // the Controller may have ignored a request
 		case <-ctx.Done():
 		}
 	}

@@ -52,15 +52,15 @@ type loop struct {
 	last delivery.Now
 	m    machine
 
-	mu      sync.Mutex // guards all below
-	queue   []func()
-	spare   []func()
-	driven  bool // somebody drives the machine, and runs what is queued; true before run and after its end, when nobody may
-	ended   bool
-	stops   bool          // the loop is about to end: it drives alone
-	room    chan struct{} // closed when there is room in the queue; nil while nobody waits for it
-	timer   clock.Timer
-	ringsAt delivery.Now // when timer fires, 0 if it is not armed
+	mu       sync.Mutex // guards all below
+	queue    []func()
+	spare    []func()
+	driven   bool // somebody drives the machine, and runs what is queued; true before run and after its end, when nobody may
+	ended    bool
+	stopping bool          // the loop is about to end: it drives alone
+	room     chan struct{} // closed when there is room in the queue; nil while nobody waits for it
+	timer    clock.Timer
+	firesAt  delivery.Now // when timer fires, 0 if it is not armed
 }
 
 func newLoop(c clock.Clock) *loop {
@@ -103,20 +103,20 @@ func (l *loop) put(stop <-chan struct{}, f func(), here bool) bool {
 	l.queue = append(l.queue, f)
 	switch {
 	case l.driven: // who drives runs it
-	case here && !l.stops:
+	case here && !l.stopping:
 		l.driven = true
 		l.mu.Unlock()
 		l.drive()
 		return true
 	default:
-		l.rouse()
+		l.wakeUp()
 	}
 	l.mu.Unlock()
 	return true
 }
 
-// rouse makes the loop look at the queue.
-func (l *loop) rouse() {
+// wakeUp makes the loop look at the queue.
+func (l *loop) wakeUp() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -159,7 +159,7 @@ func (l *loop) run(ctx context.Context, m machine, stop func() bool) {
 			l.endSoon()
 		case <-l.wake:
 		case <-l.timer.C():
-			l.rang()
+			l.timerFired()
 		}
 		if !l.claim() {
 			continue // the goroutine that drives sets the timer
@@ -180,13 +180,13 @@ func (l *loop) begin(m machine) {
 func (l *loop) endSoon() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stops = true
+	l.stopping = true
 }
 
-func (l *loop) rang() {
+func (l *loop) timerFired() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ringsAt = 0
+	l.firesAt = 0
 }
 
 // claim makes the caller the one who drives, if there is none.
@@ -219,7 +219,7 @@ func (l *loop) finish(stop func() bool) bool {
 func (l *loop) drive() {
 	defer l.crash()
 	for ran := 0; ran < burst; {
-		l.awake()
+		l.advanceClock()
 		taken := l.take()
 		for i, f := range taken {
 			f()
@@ -234,7 +234,7 @@ func (l *loop) drive() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.driven = false
-	l.rouse()
+	l.wakeUp()
 }
 
 // crash ends the process if the machine panicked in the hands of a caller who would recover, such as an HTTP server does: a machine that
@@ -267,19 +267,19 @@ func (l *loop) release(sleep time.Duration) bool {
 	if len(l.queue) > 0 {
 		return false
 	}
-	if l.stops {
+	if l.stopping {
 		sleep = minSleep // not every reason to end is an event, so a stopping loop polls
 	}
-	if at := l.last + sleep; l.ringsAt == 0 || at < l.ringsAt {
-		l.ringsAt = at
+	if at := l.last + sleep; l.firesAt == 0 || at < l.firesAt {
+		l.firesAt = at
 		l.timer.Reset(sleep)
 	}
 	l.driven = false
 	return true
 }
 
-// awake looks at the clock, and for a pause of the whole process before anything else is believed about time.
-func (l *loop) awake() {
+// advanceClock looks at the clock, and for a pause of the whole process before anything else is believed about time.
+func (l *loop) advanceClock() {
 	now := l.now()
 	gap := now - l.last
 	l.last = now

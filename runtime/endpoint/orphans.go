@@ -19,9 +19,9 @@ type orphanTracker struct {
 }
 
 const (
-	// orphanPage and mostOrphans bound one count of them.
-	orphanPage  = 1000
-	mostOrphans = 100_000
+	// orphanPage and maxOrphans bound one count of them.
+	orphanPage = 1000
+	maxOrphans = 100_000
 )
 
 // errNoOrphans: a queue that keeps no record of accepts has none.
@@ -59,7 +59,7 @@ func (o *orphanTracker) run(ctx context.Context) {
 }
 
 func (o *orphanTracker) count(ctx context.Context) (n int64, err error) {
-	for after := int64(0); n < mostOrphans; {
+	for after := int64(0); n < maxOrphans; {
 		page, err := o.list(ctx, after, orphanPage)
 		if err != nil {
 			return 0, err

@@ -9,8 +9,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// mostStreams is how many streams a pod may have at a time. It needs one; others may have broken without anybody noticing yet.
-const mostStreams = 8
+// maxPodStreams is how many streams a pod may have at a time. It needs one; others may have broken without anybody noticing yet.
+const maxPodStreams = 8
 
 var errTooManyStreams = errors.New("the pod has opened newer streams than this one, more than it needs")
 
@@ -25,7 +25,7 @@ type podStream struct {
 // add ends the oldest stream of a pod that has too many. What waits in it is lost, for its peer may not be reading.
 func (s podStreams) add(podUID string, opened podStream) {
 	s[podUID] = append(s[podUID], opened)
-	if streams := s[podUID]; len(streams) > mostStreams {
+	if streams := s[podUID]; len(streams) > maxPodStreams {
 		streams[0].out.Abort(errTooManyStreams)
 		s[podUID] = slices.Delete(streams, 0, 1)
 	}

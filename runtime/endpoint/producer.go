@@ -103,14 +103,14 @@ func setDefault[T int | time.Duration](value *T, otherwise T) {
 // Producer hosts one Controller, its queue, the submissions of this process and the streams of its peers.
 type Producer struct {
 	controllerState
-	queue     *flowQueue
-	options   ProducerOptions
-	log       logr.Logger
-	executor  *queueExecutor
-	penalties *transport.Penalties
-	refused   transport.Refusals
-	lastConn  atomic.Uint64
-	silence   atomic.Int64 // time.Duration, see SetStreamTimeout
+	queue         *flowQueue
+	options       ProducerOptions
+	log           logr.Logger
+	executor      *queueExecutor
+	penalties     *transport.Penalties
+	refused       transport.Refusals
+	lastConn      atomic.Uint64
+	streamTimeout atomic.Int64 // time.Duration, see SetStreamTimeout
 
 	compactor   compactor
 	orphans     orphanTracker
@@ -266,7 +266,7 @@ func (p *Producer) SetOperationTimeout(d time.Duration) {
 
 // SetStreamTimeout ends producer streams that are silent for longer, and with them the credit they hold; 0, the default, never.
 // It counts from the next message of each stream on.
-func (p *Producer) SetStreamTimeout(d time.Duration) { p.silence.Store(int64(d)) }
+func (p *Producer) SetStreamTimeout(d time.Duration) { p.streamTimeout.Store(int64(d)) }
 
 // WorkerGone reports positive evidence that a pod is over, such as the deletion of its object.
 func (p *Producer) WorkerGone(podUID, reason string) {

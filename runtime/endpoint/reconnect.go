@@ -26,15 +26,15 @@ type link struct {
 	close func()
 	beat  time.Duration
 
-	refusals pace // of lines about refused deliveries
+	refusalLog logLimiter // of lines about refused deliveries
 
-	complaints pace // of lines about malformed frames; of the goroutine that receives
+	malformedLog logLimiter // of lines about malformed frames; of the goroutine that receives
 }
 
-// pace lets a line into the log once in logEvery.
-type pace struct{ last time.Time }
+// logLimiter lets a line into the log once in logEvery.
+type logLimiter struct{ last time.Time }
 
-func (p *pace) due(now time.Time) bool {
+func (p *logLimiter) due(now time.Time) bool {
 	due := now.Sub(p.last) >= logEvery
 	if due {
 		p.last = now
@@ -47,15 +47,15 @@ func (p *pace) due(now time.Time) bool {
 func (l *link) connect(ctx context.Context) {
 	w := l.worker
 	delays := backoff.Exponential{Initial: w.options.ReconnectMin, Max: w.options.ReconnectMax}
-	var failures pace
+	var failures logLimiter
 	for ctx.Err() == nil {
-		visit, err := l.visit(ctx, delivery.ConnID(w.conns.Add(1)))
+		visit, err := l.serveStream(ctx, delivery.ConnID(w.conns.Add(1)))
 		if ctx.Err() != nil {
 			return
 		}
 		if visit.bound {
 			delays.Reset()
-			failures = pace{}
+			failures = logLimiter{}
 		}
 		if failures.due(w.options.Clock.Now()) {
 			w.log.Info("no stream to the producer, trying again", "flow", l.source.Flow, "cause", err.Error())
@@ -64,18 +64,18 @@ func (l *link) connect(ctx context.Context) {
 	}
 }
 
-// visit is what became of one stream.
-type visit struct {
+// streamResult is what became of one stream.
+type streamResult struct {
 	bound      bool
 	retryAfter time.Duration
 }
 
-// visit opens one stream and serves it until it ends, which is always an error.
-func (l *link) visit(ctx context.Context, id delivery.ConnID) (visit, error) {
+// serveStream opens one stream and serves it until it ends, which is always an error.
+func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResult, error) {
 	w := l.worker
 	stream, err := l.source.Dial(ctx)
 	if err != nil {
-		return visit{}, err
+		return streamResult{}, err
 	}
 	out := transport.NewOutbox[protocol.FromWorker]()
 	var sent = make(chan error, 1)
@@ -105,7 +105,7 @@ func (l *link) visit(ctx context.Context, id delivery.ConnID) (visit, error) {
 }
 
 // receive hands the stream's messages to the loop until it ends. Malformed ones are dropped and counted.
-func (l *link) receive(id delivery.ConnID, stream Stream) (ended visit, err error) {
+func (l *link) receive(id delivery.ConnID, stream Stream) (ended streamResult, err error) {
 	for {
 		message, err := stream.Recv()
 		switch {
@@ -119,7 +119,7 @@ func (l *link) receive(id delivery.ConnID, stream Stream) (ended visit, err erro
 		}
 		switch m := message.(type) {
 		case protocol.RegistrationAck:
-			ended = visit{bound: true}
+			ended = streamResult{bound: true}
 		case protocol.RegistrationRefused:
 			ended.retryAfter = m.RetryAfter
 		case protocol.BindingEnded:
@@ -134,7 +134,7 @@ func (l *link) receive(id delivery.ConnID, stream Stream) (ended visit, err erro
 // malformed counts a frame that nobody can read, and says so at most once in a while: who sends them must not fill the log.
 func (l *link) malformed(id delivery.ConnID, err error) {
 	w := l.worker
-	if l.complaints.due(w.options.Clock.Now()) {
+	if l.malformedLog.due(w.options.Clock.Now()) {
 		w.log.Info("dropped a malformed message of the producer", "flow", l.source.Flow, "cause", err.Error())
 	}
 	w.loop.post(func() { w.step(delivery.Malformed{Conn: id}) })
@@ -143,7 +143,7 @@ func (l *link) malformed(id delivery.ConnID, err error) {
 // refused says that a delivery was not admissible, at most once in a while, for the same reason.
 func (l *link) refused(a delivery.DeliveryRefused) {
 	w := l.worker
-	if l.refusals.due(w.options.Clock.Now()) {
+	if l.refusalLog.due(w.options.Clock.Now()) {
 		w.log.Info("refused a delivery that is not admissible", "flow", a.Flow, "workerSeq", a.WorkerSeq, "cause", a.Cause.Error())
 	}
 }

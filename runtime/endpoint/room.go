@@ -9,8 +9,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// roomForgotten is when a queue that cannot be asked counts as having room again: nobody was turned away for so long.
-const roomForgotten = time.Minute
+// assumeRoomAfter is when a queue that cannot be asked counts as having room again: nobody was turned away for so long.
+const assumeRoomAfter = time.Minute
 
 // fullHold is how long a queue must keep its room before ProducerStats.RecentlyFull is cleared. A
 // queue at its limit has room again after each settled job or garbage collection.
@@ -56,18 +56,18 @@ type roomWatcher struct {
 // run looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
 // figures tell the truth also when nobody submits.
 func (w *roomWatcher) run(ctx context.Context) {
-	told := false
+	loggedFull := false
 	var checked queue.Epoch
 	for sleep(ctx, w.clock, w.interval) {
 		since, reason := w.fullness(ctx)
 		switch full := reason != nil; {
-		case full && !told:
+		case full && !loggedFull:
 			w.log.Info("the queue is full: new jobs are refused until there is room, and stored ones are worked off; enlarge the volume or the memory, or look after the database",
 				"cause", reason.Error())
-			told = true
-		case !full && told:
+			loggedFull = true
+		case !full && loggedFull:
 			w.log.Info("the queue takes new jobs again")
-			told = false
+			loggedFull = false
 		}
 		if reason != nil && w.hasRoom(ctx, since) {
 			w.loop.post(func() { w.step(delivery.QueueHasRoom{}) })
@@ -126,5 +126,5 @@ func (w *roomWatcher) fullness(ctx context.Context) (ago time.Duration, reason e
 
 func (w *roomWatcher) hasRoom(ctx context.Context, ago time.Duration) bool {
 	err := w.queue.HasRoom(ctx, w.queue.currentEpoch())
-	return err == nil || errors.Is(err, errors.ErrUnsupported) && ago >= roomForgotten
+	return err == nil || errors.Is(err, errors.ErrUnsupported) && ago >= assumeRoomAfter
 }

@@ -124,8 +124,8 @@ func (w *Worker) takeResults() {
 	w.act()
 }
 
-// dismiss ends the runners, once the loop has ended; those that still run a handler end with it.
-func (w *Worker) dismiss() {
+// stopRunners ends the runners, once the loop has ended; those that still run a handler end with it.
+func (w *Worker) stopRunners() {
 	for _, r := range w.results.close() {
 		if r.result.Outcome == protocol.Confirmed { // the loop ended before it heard; what else the end has broken off stays in the running set
 			w.options.Running.End(r.start.Delivery.Job.MessageID)

@@ -56,7 +56,7 @@ func (s service) Pull(stream pb.WorkPulling_PullServer) error {
 	transport.AnnounceFlow(stream, p.options.Flow)
 	conn, out := p.nextConn(), transport.NewOutbox[protocol.ToWorker]()
 	writer := workerWriter{stream: stream}
-	out.Unhurried = writer.unhurried
+	out.Unhurried = writer.canDelay
 	if !p.loop.post(func() { p.attachWorker(conn, worker, out) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
@@ -260,7 +260,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
 			pressure := backpressure{producer: p}
 			for {
-				frame, err := p.patient(out, stream.Recv)
+				frame, err := p.receiveWithTimeout(out, stream.Recv)
 				if err != nil {
 					return err
 				}
@@ -373,9 +373,9 @@ func (p *Producer) fromProducer(
 // errSilent ends a producer stream that says nothing, so that others get its credit.
 var errSilent = errors.New("the stream was silent for longer than the flow allows")
 
-// patient waits for the next frame, but not for longer than the flow allows.
-func (p *Producer) patient(out *transport.Outbox[protocol.ToProducer], receive func() (*pb.ProducerFrame, error)) (*pb.ProducerFrame, error) {
-	if limit := time.Duration(p.silence.Load()); limit > 0 {
+// receiveWithTimeout waits for the next frame, but not for longer than the flow allows.
+func (p *Producer) receiveWithTimeout(out *transport.Outbox[protocol.ToProducer], receive func() (*pb.ProducerFrame, error)) (*pb.ProducerFrame, error) {
+	if limit := time.Duration(p.streamTimeout.Load()); limit > 0 {
 		timer := time.AfterFunc(limit, func() { out.Abort(errSilent) })
 		defer timer.Stop()
 	}

@@ -151,7 +151,7 @@ func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answ
 		if b.answers[i].Err != nil {
 			continue
 		}
-		submissions[i].entry.Reply = &b.places[i]
+		submissions[i].entry.Reply = &b.replies[i]
 		pending = append(pending, &submissions[i])
 	}
 	b.open = len(pending)

@@ -43,7 +43,7 @@ type submitter struct {
 	open      map[uint64]*submission
 	// capabilities are those that the producer announced on this stream.
 	capabilities protocol.Capabilities
-	asked        []*submission // oldest first; answered ones leave when they reach the front
+	unanswered   []*submission // oldest first; answered ones leave when they reach the front
 }
 
 // submission is one job between its caller and the controller.
@@ -93,7 +93,7 @@ func (sb *submitter) submit(submissions []*submission) {
 		s.expires, s.overdue = expires, overdue
 	}
 	sb.waiting = append(sb.waiting, submissions...)
-	sb.asked = append(sb.asked, submissions...)
+	sb.unanswered = append(sb.unanswered, submissions...)
 	sb.advance()
 }
 
@@ -120,22 +120,22 @@ func (s *submission) reply(a Answer) {
 // nextDeadline returns the earliest deadline of the pending submissions.
 func (sb *submitter) nextDeadline() (at delivery.Now, waits bool) {
 	sb.forgetAnswered()
-	if len(sb.asked) > 0 {
-		at, waits = sb.asked[0].overdue, true
+	if len(sb.unanswered) > 0 {
+		at, waits = sb.unanswered[0].overdue, true
 	}
 	for _, s := range sb.waiting {
 		if s.token == 0 && !s.withdrawn {
-			return min(s.expires, at), true // at is set: s is also in asked
+			return min(s.expires, at), true // at is set: s is also in unanswered
 		}
 	}
 	return at, waits
 }
 
-// forgetAnswered drops the answered submissions from the front of asked.
+// forgetAnswered drops the answered submissions from the front of unanswered.
 func (sb *submitter) forgetAnswered() {
-	for len(sb.asked) > 0 && sb.asked[0].answered {
-		sb.asked[0] = nil
-		sb.asked = sb.asked[1:]
+	for len(sb.unanswered) > 0 && sb.unanswered[0].answered {
+		sb.unanswered[0] = nil
+		sb.unanswered = sb.unanswered[1:]
 	}
 }
 
@@ -143,8 +143,8 @@ func (sb *submitter) forgetAnswered() {
 // has no deadline for credit, only for its answer.
 func (sb *submitter) expire() {
 	now := sb.host.now()
-	for sb.forgetAnswered(); len(sb.asked) > 0 && sb.asked[0].overdue <= now; sb.forgetAnswered() {
-		sb.asked[0].undecided()
+	for sb.forgetAnswered(); len(sb.unanswered) > 0 && sb.unanswered[0].overdue <= now; sb.forgetAnswered() {
+		sb.unanswered[0].undecided()
 	}
 	for _, s := range sb.waiting {
 		if s.token != 0 || s.withdrawn {
@@ -357,7 +357,7 @@ func (sb *submitter) refuseAll(err error) {
 		s.reply(Answer{Err: err})
 	}
 	clear(sb.open)
-	sb.waiting, sb.withdrawn, sb.asked = nil, 0, nil
+	sb.waiting, sb.withdrawn, sb.unanswered = nil, 0, nil
 	sb.session, sb.used, sb.upTo, sb.free = "", 0, 0, nil
 }
 

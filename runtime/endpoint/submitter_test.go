@@ -64,14 +64,14 @@ func TestReceiptKeepsWhatItSaid(t *testing.T) {
 }
 
 // alone is the place of a batch of one.
-func alone() *place {
+func alone() *batchReply {
 	b := newBatch(1)
 	b.open = 1
-	return &b.places[0]
+	return &b.replies[0]
 }
 
 func answerTo(s *submission) Answer {
-	b := s.entry.Reply.(*place).batch
+	b := s.entry.Reply.(*batchReply).batch
 	<-b.complete
 	return b.answers[0]
 }
@@ -81,11 +81,11 @@ func TestAbandonedBatch(t *testing.T) {
 	b := newBatch(3)
 	b.open = 3
 	first := Answer{Err: ErrSuspended}
-	if b.places[1].Answered(first) {
+	if b.replies[1].Answered(first) {
 		t.Error("an answer counts as delivered before its caller has it")
 	}
 	b.abandon(ErrUnavailable)
-	if !b.places[0].Answered(Answer{Receipt: &Receipt{}}) {
+	if !b.replies[0].Answered(Answer{Receipt: &Receipt{}}) {
 		t.Error("an answer to nobody has to be acknowledged")
 	}
 	if want := []Answer{{Err: ErrUnavailable}, first, {Err: ErrUnavailable}}; !slices.Equal(b.answers, want) {

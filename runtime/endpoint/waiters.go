@@ -17,10 +17,10 @@ type Settled struct {
 
 // waiters are the callers of Wait by job; a sequence alone can be issued twice. Each receives at
 // most one verdict: how its job ended, or that this producer will never know.
-type waiters map[queue.JobRef][]chan verdict
+type waiters map[queue.JobRef][]chan waitResult
 
-// verdict is the word.
-type verdict struct {
+// waitResult is the word.
+type waitResult struct {
 	settled Settled
 	err     error
 }
@@ -30,7 +30,7 @@ func (w waiters) settle(a delivery.JobSettled) {
 		return
 	}
 	for _, waiter := range w[a.Ref] {
-		waiter <- verdict{settled: Settled{DeadLettered: a.DeadLettered, Reason: a.Reason, Cancelled: a.Cancelled}}
+		waiter <- waitResult{settled: Settled{DeadLettered: a.DeadLettered, Reason: a.Reason, Cancelled: a.Cancelled}}
 	}
 	delete(w, a.Ref)
 }
@@ -39,14 +39,14 @@ func (w waiters) settle(a delivery.JobSettled) {
 func (w waiters) refuseAll(err error) {
 	for _, callers := range w {
 		for _, waiter := range callers {
-			waiter <- verdict{err: err}
+			waiter <- waitResult{err: err}
 		}
 	}
 	clear(w)
 }
 
-func (w waiters) remove(ref queue.JobRef, waiter chan verdict) {
-	left := slices.DeleteFunc(w[ref], func(other chan verdict) bool { return other == waiter })
+func (w waiters) remove(ref queue.JobRef, waiter chan waitResult) {
+	left := slices.DeleteFunc(w[ref], func(other chan waitResult) bool { return other == waiter })
 	if len(left) == 0 {
 		delete(w, ref)
 		return
@@ -58,7 +58,7 @@ func (w waiters) remove(ref queue.JobRef, waiter chan verdict) {
 // or settled so long ago that it is forgotten. ErrUnavailable: this producer stopped or failed before that, so that it will
 // never know; the job is stored all the same.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
-	waiter := make(chan verdict, 1)
+	waiter := make(chan waitResult, 1)
 	if err := p.loop.call(ctx, func() { p.addWaiter(ref, waiter) }); err != nil {
 		return Settled{}, err
 	}
@@ -94,9 +94,9 @@ func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) 
 	return Settled{}, ErrUnavailable
 }
 
-func (p *Producer) addWaiter(ref queue.JobRef, waiter chan verdict) {
+func (p *Producer) addWaiter(ref queue.JobRef, waiter chan waitResult) {
 	if p.failure != nil {
-		waiter <- verdict{err: ErrUnavailable}
+		waiter <- waitResult{err: ErrUnavailable}
 		return
 	}
 	p.waiters[ref] = append(p.waiters[ref], waiter)

@@ -188,7 +188,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	})
 	cancel()
 	background.Wait()
-	w.dismiss()
+	w.stopRunners()
 	w.handlers.Wait()
 	return nil
 }

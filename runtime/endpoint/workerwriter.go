@@ -9,8 +9,8 @@ import (
 // workerWriter writes to one worker's stream. It belongs to the goroutine that sends.
 type workerWriter struct {
 	stream pb.WorkPulling_PullServer
-	// window is that of the binding, delivered the highest sequence sent, and told up to where the worker knows that all is taken over.
-	window, delivered, told int64
+	// window is that of the binding, delivered the highest sequence sent, and acknowledged up to where the worker knows that all is taken over.
+	window, delivered, acknowledged int64
 }
 
 func (w *workerWriter) send(messages ...protocol.ToWorker) error {
@@ -23,19 +23,19 @@ func (w *workerWriter) send(messages ...protocol.ToWorker) error {
 func (w *workerWriter) note(message protocol.ToWorker) {
 	switch m := message.(type) {
 	case protocol.RegistrationAck:
-		w.window, w.delivered, w.told = int64(m.Window), m.NextSeq-1, m.NextSeq-1
+		w.window, w.delivered, w.acknowledged = int64(m.Window), m.NextSeq-1, m.NextSeq-1
 	case protocol.SequencedMessage:
 		if n := len(m.Deliveries); n > 0 {
 			w.delivered = max(w.delivered, m.Deliveries[n-1].WorkerSeq)
 		}
 	case protocol.SettledAck:
-		w.told = max(w.told, m.UpTo)
+		w.acknowledged = max(w.acknowledged, m.UpTo)
 	}
 }
 
-// unhurried is the word that settlements are taken over, while the worker has demand for half a window without it: else that word is what
+// canDelay is the word that settlements are taken over, while the worker has demand for half a window without it: else that word is what
 // lets it ask for more.
-func (w *workerWriter) unhurried(message protocol.ToWorker) bool {
+func (w *workerWriter) canDelay(message protocol.ToWorker) bool {
 	_, settled := message.(protocol.SettledAck)
-	return settled && w.delivered-w.told < w.window/2
+	return settled && w.delivered-w.acknowledged < w.window/2
 }

@@ -17,7 +17,7 @@ type queueBackup struct{ sidecar *sidecar }
 
 func (b queueBackup) Export(ctx context.Context, read func(queue.Snapshot) error) error {
 	// The queue may not be open yet, because a halted flow never loads it.
-	if _, err := b.sidecar.queue.opened(ctx); err != nil {
+	if _, err := b.sidecar.queue.ensureOpen(ctx); err != nil {
 		return err
 	}
 	back, err := b.sidecar.queue.Exporter()
@@ -64,7 +64,7 @@ func (b queueBackup) Import(ctx context.Context, snapshot queue.Snapshot) error 
 		return err
 	}
 	s.queue.importing.Store(true)
-	_, err := s.queue.opened(ctx)
+	_, err := s.queue.ensureOpen(ctx)
 	s.queue.importing.Store(false)
 	if err != nil {
 		return err

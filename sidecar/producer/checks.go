@@ -57,7 +57,7 @@ func (s *sidecar) checks() health.Checks {
 
 // canTakeOver says why this member, which has not loaded the queue, could not.
 func (m *member) canTakeOver() error {
-	if trouble := m.view.Load().trouble; trouble != "" {
+	if trouble := m.view.Load().readError; trouble != "" {
 		return fmt.Errorf("the queue cannot be read: %s", trouble)
 	}
 	return nil

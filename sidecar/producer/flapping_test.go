@@ -84,7 +84,7 @@ func startInBubble(t *testing.T, q *refusingQueue, shared bool) *bubbleProducer 
 	m := &member{
 		log: log, shared: shared,
 		queue: newLazyQueue(func(context.Context, time.Duration) (queue.WorkQueue, error) { return q, nil }),
-		take: func(owner, _ string, _ func(delivery.Failed)) (*endpoint.Producer, int64) {
+		newProducer: func(owner, _ string, _ func(delivery.Failed)) (*endpoint.Producer, int64) {
 			return endpoint.NewProducer(endpoint.ProducerOptions{
 				Config: delivery.DefaultControllerConfig(), Queue: q, Owner: owner, Log: log,
 				Intake: delivery.SetIntake{Open: true, Dispatch: true},
@@ -189,7 +189,7 @@ func TestFullMemoryInvitesNoTakeover(t *testing.T) {
 					t.Fatalf("a job gets %d %s", status, body)
 				}
 				<-time.After(30 * time.Second)
-				if since := p.member.troubled(p.member.term.Load()); (since > 0) != tc.troubled {
+				if since := p.member.unavailableFor(p.member.term.Load()); (since > 0) != tc.troubled {
 					t.Errorf("standbys are told of trouble for %s, want trouble: %t", since, tc.troubled)
 				}
 			})

@@ -32,11 +32,11 @@ type haltRecord struct {
 // the Lease, or by the file. A record that cannot be read is that of a failure which nobody knows any more; it is replaced by one that says
 // so, under the nonce in force, so that changing the nonce answers it. A record of another nonce is answered, and removed. The error
 // says that this could not be done: the failure is returned nevertheless.
-func haltedBy(file, word string, document runtimeconfig.Producer) (*delivery.Failed, error) {
+func haltedBy(file, annotation string, document runtimeconfig.Producer) (*delivery.Failed, error) {
 	if document.Halted != nil {
 		return haltRecord{Halt: *document.Halted}.failure(), nil
 	}
-	if left, err := decodeHalt([]byte(word)); err == nil && left.RecoverNonce == document.RecoverNonce {
+	if left, err := decodeHalt([]byte(annotation)); err == nil && left.RecoverNonce == document.RecoverNonce {
 		return left.failure(), nil
 	}
 	record, err := readHalt(file)
@@ -92,8 +92,8 @@ func haltOf(document runtimeconfig.Producer, f delivery.Failed) (record haltReco
 	return record, ok
 }
 
-// word is the record as text.
-func (r haltRecord) word() string {
+// encode is the record as text.
+func (r haltRecord) encode() string {
 	raw, err := json.Marshal(r)
 	if err != nil { // impossible for strings and a number
 		return ""
@@ -107,7 +107,7 @@ func recordHalt(file string, document runtimeconfig.Producer, f delivery.Failed)
 	if !ok {
 		return nil
 	}
-	if err := atomicfile.Write(file, []byte(record.word()), 0o600); err != nil {
+	if err := atomicfile.Write(file, []byte(record.encode()), 0o600); err != nil {
 		return fmt.Errorf("writing the record of a failure: %w", err)
 	}
 	return nil

@@ -132,8 +132,8 @@ func TestAWordAtTheLeaseHalts(t *testing.T) {
 		nonce  int64
 		halted bool
 	}{
-		"not answered": {record.word(), 2, true},
-		"answered":     {record.word(), 3, false},
+		"not answered": {record.encode(), 2, true},
+		"answered":     {record.encode(), 3, false},
 		"no word":      {"", 2, false},
 		"garbage":      {"{", 2, false},
 	} {

@@ -47,15 +47,15 @@ type lazyQueue struct {
 	tally    atomic.Pointer[sourcejobs.Tally]
 	isSource func(name string) bool
 
-	loading sync.Mutex // one opens at a time
-	mu      sync.Mutex
-	back    queue.WorkQueue
-	window  time.Duration
-	closed  bool
-	opening string // the version that is open
-	loaded  string // the owner argument of the last Load that succeeded
-	refused refusal
-	absent  *queue.RegressedError // set while the database lacks the queue that the guard expects
+	loading     sync.Mutex // one opens at a time
+	mu          sync.Mutex
+	back        queue.WorkQueue
+	window      time.Duration
+	closed      bool
+	openVersion string // the version that is open
+	loadedOwner string // the owner argument of the last Load that succeeded
+	refused     refusal
+	absent      *queue.RegressedError // set while the database lacks the queue that the guard expects
 }
 
 // refusal is a version that cannot be opened while the one before works on.
@@ -65,8 +65,8 @@ type refusal struct {
 	at      time.Time
 }
 
-// refusalStands is how long a refused version is not tried again: it may be a password, and too many wrong ones lock a user out.
-const refusalStands = 10 * time.Second
+// reopenDelay is how long a refused version is not tried again: it may be a password, and too many wrong ones lock a user out.
+const reopenDelay = 10 * time.Second
 
 // openFunc opens a back-end with a deduplication window.
 type openFunc func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
@@ -160,8 +160,8 @@ func (q *lazyQueue) SetDeduplicationWindow(window time.Duration) {
 	}
 }
 
-// opened returns the back-end, after opening it if need be.
-func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
+// ensureOpen returns the back-end, after opening it if need be.
+func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 	q.loading.Lock()
 	defer q.loading.Unlock()
 	version := ""
@@ -169,7 +169,7 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 		version = q.version()
 	}
 	former, err := q.current()
-	if err == nil && version == q.opening && !q.stale.Load() || errors.Is(err, errClosed) {
+	if err == nil && version == q.openVersion && !q.stale.Load() || errors.Is(err, errClosed) {
 		q.refuse(refusal{})
 		return former, err
 	}
@@ -177,7 +177,7 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 	window, refused, replaced := q.window, q.refused, q.back
 	q.mu.Unlock()
 	now := time.Now() //nolint:forbidigo // pacing of attempts
-	if former != nil && refused.version == version && now.Sub(refused.at) < refusalStands {
+	if former != nil && refused.version == version && now.Sub(refused.at) < reopenDelay {
 		return former, nil
 	}
 	back, err := q.open(ctx, window)
@@ -196,7 +196,7 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 	if err := q.identity.noteOpen(err); err != nil {
 		return nil, fmt.Errorf("opening the queue: %w", err)
 	}
-	if !q.exchange(back, version, window) {
+	if !q.replaceBackend(back, version, window) {
 		return nil, errors.Join(errClosed, back.Close())
 	}
 	if replaced != nil {
@@ -206,8 +206,8 @@ func (q *lazyQueue) opened(ctx context.Context) (queue.WorkQueue, error) {
 	return back, nil
 }
 
-// exchange puts a back-end in the place of the one before; false means that the queue is closed.
-func (q *lazyQueue) exchange(back queue.WorkQueue, version string, window time.Duration) bool {
+// replaceBackend puts a back-end in the place of the one before; false means that the queue is closed.
+func (q *lazyQueue) replaceBackend(back queue.WorkQueue, version string, window time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -219,7 +219,7 @@ func (q *lazyQueue) exchange(back queue.WorkQueue, version string, window time.D
 	if q.window != window {
 		store.From(back).SetDeduplicationWindow(q.window)
 	}
-	q.back, q.opening, q.refused, q.absent = back, version, refusal{}, nil
+	q.back, q.openVersion, q.refused, q.absent = back, version, refusal{}, nil
 	q.stale.Store(false)
 	return true
 }
@@ -230,8 +230,8 @@ func (q *lazyQueue) refuse(r refusal) {
 	q.refused = r
 }
 
-// caution says why the newest version is not the one in use. Empty means that it is.
-func (q *lazyQueue) caution() string {
+// connectionWarning says why the newest version is not the one in use. Empty means that it is.
+func (q *lazyQueue) connectionWarning() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.refused.cause == nil {
@@ -242,7 +242,7 @@ func (q *lazyQueue) caution() string {
 
 // Load implements queue.WorkQueue.
 func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
-	back, err := q.opened(ctx)
+	back, err := q.ensureOpen(ctx)
 	if err != nil {
 		return queue.State{}, 0, err
 	}
@@ -251,7 +251,7 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	}
 	// A writer that lost its connection for a while loads again when that is back. Another may have taken over by then, and must not be
 	// fenced by the one that it has replaced.
-	if q.loaded == owner {
+	if q.loadedOwner == owner {
 		last, err := q.Owner(ctx)
 		if err != nil {
 			return queue.State{}, 0, err
@@ -262,7 +262,7 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	}
 	state, epoch, err := q.loadCounting(ctx, back, owner, visit)
 	if err == nil {
-		q.loaded = owner
+		q.loadedOwner = owner
 		if why := store.From(back).MissingFeatures(); why != nil {
 			q.identity.log.Error(why, "The queue runs without scheduling, cancelling and results")
 		}
@@ -276,7 +276,7 @@ var errNotShared = errors.New("the queue belongs to one process")
 // Owner implements queue.Shared; it opens the queue if need be. Members call it regularly, so it
 // also refreshes the stranded queues and oldSnapshot.
 func (q *lazyQueue) Owner(ctx context.Context) (queue.Owner, error) {
-	back, err := q.opened(ctx)
+	back, err := q.ensureOpen(ctx)
 	if errors.As(err, new(*queue.RegressedError)) {
 		return queue.Owner{}, nil // nobody owns an absent queue; the member that tries to load it halts
 	}

@@ -38,13 +38,13 @@ func TestAFormerBackEndThatIsBusyHoldsUpNobody(t *testing.T) {
 		return back, err
 	})
 	q.version = func() string { return version }
-	if _, err := q.opened(t.Context()); err != nil {
+	if _, err := q.ensureOpen(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	version = "2"
 	opened := make(chan error, 1)
 	go func() {
-		_, err := q.opened(t.Context())
+		_, err := q.ensureOpen(t.Context())
 		opened <- err
 	}()
 	<-former.closing
@@ -137,7 +137,7 @@ func TestContractThroughTheWrappers(t *testing.T) {
 			q := store.From(bounds.bound(lazy, runtimeconfig.Producer{QueueType: queueMemory}, nil))
 			q.SetTimeout(time.Minute)
 			q.SetDeduplicationWindow(options.DeduplicationWindow)
-			_, err := lazy.opened(t.Context())
+			_, err := lazy.ensureOpen(t.Context())
 			return struct{ store.Store }{q}, err // hides the methods of durable queues from the suite
 		}}
 	}})

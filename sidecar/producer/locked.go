@@ -16,12 +16,12 @@ type lockedOut struct {
 	log logr.Logger
 	now func() time.Time
 
-	mu          sync.Mutex
-	since, told time.Time // zero while nobody keeps this process out
+	mu              sync.Mutex
+	since, loggedAt time.Time // zero while nobody keeps this process out
 }
 
-// lockTold is how often the log is told of a lock that lasts.
-const lockTold = time.Minute
+// lockLogInterval is how often the log is told of a lock that lasts.
+const lockLogInterval = time.Minute
 
 // opened takes in what came of an attempt to open the volume.
 func (l *lockedOut) opened(err error) {
@@ -32,14 +32,14 @@ func (l *lockedOut) opened(err error) {
 		if !l.since.IsZero() {
 			l.log.Info("No other process holds the volume of the queue any more", "waited", now.Sub(l.since).Round(time.Second).String())
 		}
-		l.since, l.told = time.Time{}, time.Time{}
+		l.since, l.loggedAt = time.Time{}, time.Time{}
 		return
 	}
 	if l.since.IsZero() {
 		l.since = now
 	}
-	if l.told.IsZero() || now.Sub(l.told) >= lockTold {
-		l.told = now
+	if l.loggedAt.IsZero() || now.Sub(l.loggedAt) >= lockLogInterval {
+		l.loggedAt = now
 		l.log.Info("Another process holds the volume of the queue; this one waits until it ends", "cause", err.Error(),
 			"waiting", now.Sub(l.since).Round(time.Second).String())
 	}

@@ -40,11 +40,11 @@ type member struct {
 	dataDir   string
 	exclusive bool
 	lease     Lease // nil where the API server is not reached
-	// ask looks what the process at an address is doing.
-	ask func(ctx context.Context, address string) fencing.Answer
-	// take makes a producer that records owner. halted is what the Lease says of a failure for good. It returns the nonce, too, under which it
+	// probe looks what the process at an address is doing.
+	probe func(ctx context.Context, address string) fencing.Answer
+	// newProducer makes a producer that records owner. halted is what the Lease says of a failure for good. It returns the nonce, too, under which it
 	// looked whether the flow has failed.
-	take func(owner, halted string, failed func(delivery.Failed)) (*endpoint.Producer, int64)
+	newProducer func(owner, halted string, failed func(delivery.Failed)) (*endpoint.Producer, int64)
 	// halt is what the Lease is to say of a failure; ok is false where the failure is none of the flow.
 	halt func(delivery.Failed) (record haltRecord, ok bool)
 	// nonce is spec.recoverNonce as far as it is known here.
@@ -58,20 +58,20 @@ type member struct {
 	// times are the silence after which an owner is given up, and the pace of looking.
 	times func() (silence, beat time.Duration)
 
-	began     time.Time
-	candidate *fencing.Candidate // belongs to run
-	turn      int64
-	loaded    queue.Epoch // the highest epoch of an ended term
-	watermark watermarkFile
-	gone      chan string // UIDs of deleted pods
+	began       time.Time
+	candidate   *fencing.Candidate // belongs to run
+	turn        int64
+	loaded      queue.Epoch // the highest epoch of an ended term
+	watermark   watermarkFile
+	deletedPods chan string // UIDs of deleted pods
 	// waiting holds a token when jobs have begun to wait and the operator has not been told.
 	waiting chan struct{}
 
-	term   atomic.Pointer[leaderTerm]
-	sender atomic.Pointer[callback.Sender] // of the latest term
-	view   atomic.Pointer[view]
-	fenced atomic.Uint64
-	turns  fencedTurns // that ended so
+	term        atomic.Pointer[leaderTerm]
+	sender      atomic.Pointer[callback.Sender] // of the latest term
+	view        atomic.Pointer[view]
+	fenced      atomic.Uint64
+	fencedTerms fencedTerms // that ended so
 	// refused are the callers that were turned away while standing by.
 	refused transport.Refusals
 	sources sourceRegistry
@@ -83,8 +83,8 @@ type leaderTerm struct {
 	self     fencing.Member
 	// fencedOut says that another member has the queue now; this turn is over.
 	fencedOut atomic.Bool
-	// troubledSince is when the queue stopped working, in nanoseconds since the process began; 0 while it works.
-	troubledSince atomic.Int64
+	// unavailableSince is when the queue stopped working, in nanoseconds since the process began; 0 while it works.
+	unavailableSince atomic.Int64
 	// epoch is that of the load, 0 before it; fencedBy is what was refused because another member has the queue.
 	epoch    atomic.Uint64
 	fencedBy atomic.Pointer[delivery.Failed]
@@ -110,10 +110,10 @@ type view struct {
 	alive bool
 	// unasked says that nothing is known yet, and so nothing is to be told.
 	unasked bool
-	// trouble is why the queue cannot be read; troubledSince is when that began.
-	trouble       string
-	cause         error
-	troubledSince time.Time
+	// readError is why the queue cannot be read; unreadableSince is when that began.
+	readError       string
+	cause           error
+	unreadableSince time.Time
 	// serverStart is the start time of the database server that answered last.
 	serverStart time.Time
 	// failedLoad is the latest load that this member gave up, or nil.
@@ -123,9 +123,9 @@ type view struct {
 // unreadableAlarm is how long a leader's reads may fail before its queue counts as unavailable.
 const unreadableAlarm = 5 * time.Second
 
-// troubledFor reports whether the queue has been unreadable for at least d.
-func (v *view) troubledFor(d time.Duration) bool {
-	return !v.troubledSince.IsZero() && time.Since(v.troubledSince) >= d //nolint:forbidigo // for a report
+// unreadableFor reports whether the queue has been unreadable for at least d.
+func (v *view) unreadableFor(d time.Duration) bool {
+	return !v.unreadableSince.IsZero() && time.Since(v.unreadableSince) >= d //nolint:forbidigo // for a report
 }
 
 // failedLoad says why a readable queue could not be loaded. It holds until any member loads the
@@ -161,10 +161,10 @@ var errStandby = errors.New("this producer stands by")
 
 func (m *member) init(config fencing.CandidateConfig) {
 	m.began = time.Now() //nolint:forbidigo // the origin of a monotonic clock
-	m.gone = make(chan string, 64)
+	m.deletedPods = make(chan string, 64)
 	m.waiting = make(chan struct{}, 1)
 	m.candidate = fencing.NewCandidate(config)
-	m.view.Store(&view{unasked: true, trouble: "the queue has not been asked yet"})
+	m.view.Store(&view{unasked: true, readError: "the queue has not been asked yet"})
 }
 
 func (m *member) now() fencing.Now { return time.Since(m.began) } //nolint:forbidigo // a monotonic clock
@@ -177,7 +177,7 @@ func (m *member) run(ctx context.Context) error {
 		return nil
 	}
 	for ctx.Err() == nil {
-		if !m.stand(ctx) {
+		if !m.standBy(ctx) {
 			break
 		}
 		owner, epoch, _, _ := m.candidate.Owner()
@@ -192,15 +192,15 @@ func (m *member) run(ctx context.Context) error {
 // follow keeps the view fresh after run has ended, so that requests still find their way, until ctx ends.
 func (m *member) follow(ctx context.Context) {
 	for backoff.Sleep(ctx, m.pollInterval()) {
-		m.round(ctx)
+		m.poll(ctx)
 	}
 }
 
-// stand stands by until it is time to try for the queue; false means that ctx ended.
-func (m *member) stand(ctx context.Context) bool {
-	told := ""
+// standBy stands by until it is time to try for the queue; false means that ctx ended.
+func (m *member) standBy(ctx context.Context) bool {
+	logged := ""
 	for {
-		m.round(ctx)
+		m.poll(ctx)
 		if m.candidate.WantsLease(m.now()) {
 			m.readLease(ctx)
 		}
@@ -215,13 +215,13 @@ func (m *member) stand(ctx context.Context) bool {
 			m.log.Info("Taking the queue", "cause", decision.Why)
 			return true
 		}
-		if decision.Why != told {
-			told = decision.Why
-			m.log.V(1).Info("Standing by", "cause", told)
+		if decision.Why != logged {
+			logged = decision.Why
+			m.log.V(1).Info("Standing by", "cause", logged)
 		}
 		wait := m.pollInterval()
 		if m.candidate.Soon() {
-			wait = soon
+			wait = redialDelay
 		}
 		if !backoff.Sleep(ctx, wait) {
 			return false
@@ -229,8 +229,8 @@ func (m *member) stand(ctx context.Context) bool {
 	}
 }
 
-// soon is when a refused connection is tried again.
-const soon = 200 * time.Millisecond
+// redialDelay is when a refused connection is tried again.
+const redialDelay = 200 * time.Millisecond
 
 // acquire gets the Lease, and looks whether the queue has not changed its owner meanwhile.
 func (m *member) acquire(ctx context.Context) bool {
@@ -255,11 +255,11 @@ func (m *member) pollInterval() time.Duration {
 	return interval
 }
 
-// round looks at everything that tells who has the queue.
-func (m *member) round(ctx context.Context) {
+// poll looks at everything that tells who has the queue.
+func (m *member) poll(ctx context.Context) {
 	silence, beat := m.times()
 	m.candidate.Reconfigure(silence, beat)
-	m.buryDead()
+	m.applyDeletedPods()
 	known, _, _, ok := m.candidate.Owner()
 	limited, cancel := context.WithTimeout(ctx, max(beat, time.Second))
 	defer cancel()
@@ -267,7 +267,7 @@ func (m *member) round(ctx context.Context) {
 	var answer fencing.Answer
 	ask := ok && known.Streams != "" && m.term.Load() == nil
 	if ask {
-		looks.Go(func() { answer = m.ask(limited, known.Streams) })
+		looks.Go(func() { answer = m.probe(limited, known.Streams) })
 	}
 	m.readOwner(ctx)
 	looks.Wait()
@@ -277,7 +277,7 @@ func (m *member) round(ctx context.Context) {
 	if ask {
 		m.candidate.Asked(m.now(), known, answer)
 	}
-	m.show()
+	m.publishView()
 }
 
 // readLease asks the API server, which is done only where the answer matters.
@@ -294,12 +294,12 @@ func (m *member) readLease(ctx context.Context) {
 
 var errNoLease = errors.New("this process has no way to the API server")
 
-// ownerPatience bounds the question who has the queue: an answer that takes longer is none to act on. No other question of a look is
+// ownerTimeout bounds the question who has the queue: an answer that takes longer is none to act on. No other question of a look is
 // waited for so long.
-const ownerPatience = 3 * time.Second
+const ownerTimeout = 3 * time.Second
 
 func (m *member) readOwner(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, ownerPatience)
+	limited, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	term := m.term.Load()
 	owner, err := m.queue.Owner(limited)
@@ -314,18 +314,18 @@ func (m *member) readOwner(ctx context.Context) {
 		if term != nil && (last.cause != nil || !started.Equal(last.serverStart) || term.loadMissingFrom(owner)) {
 			term.producer.QueueAnswers()
 		}
-		last.trouble, last.cause, last.troubledSince, last.serverStart = "", nil, time.Time{}, started
+		last.readError, last.cause, last.unreadableSince, last.serverStart = "", nil, time.Time{}, started
 	} else {
-		if last.troubledSince.IsZero() {
-			last.troubledSince = time.Now() //nolint:forbidigo // for a report
+		if last.unreadableSince.IsZero() {
+			last.unreadableSince = time.Now() //nolint:forbidigo // for a report
 		}
-		last.trouble, last.cause = err.Error(), err
+		last.readError, last.cause = err.Error(), err
 	}
 	m.view.Store(&last)
 }
 
-// show makes what the candidate knows visible to other goroutines.
-func (m *member) show() {
+// publishView makes what the candidate knows visible to other goroutines.
+func (m *member) publishView() {
 	next := *m.view.Load()
 	owner, epoch, alive, ok := m.candidate.Owner()
 	next.epoch = epoch
@@ -336,11 +336,11 @@ func (m *member) show() {
 	m.view.Store(&next)
 }
 
-// buryDead takes in which pods were deleted.
-func (m *member) buryDead() {
+// applyDeletedPods takes in which pods were deleted.
+func (m *member) applyDeletedPods() {
 	for {
 		select {
-		case uid := <-m.gone:
+		case uid := <-m.deletedPods:
 			m.candidate.PodGone(uid)
 		default:
 			return
@@ -357,7 +357,7 @@ func (m *member) podGone(uid string) {
 		return
 	}
 	select {
-	case m.gone <- uid:
+	case m.deletedPods <- uid:
 	default: // silence tells the same, later
 	}
 }
@@ -432,8 +432,8 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 		return endpoint.ProducerStats{}, errStandby // it is about to resign
 	}
 	// An idle flow writes nothing that could fail, but its leader keeps asking who owns the queue.
-	if v := m.view.Load(); stats.QueueAvailable && v.troubledFor(unreadableAlarm) {
-		stats.QueueAvailable, stats.QueueMessage = false, v.trouble
+	if v := m.view.Load(); stats.QueueAvailable && v.unreadableFor(unreadableAlarm) {
+		stats.QueueAvailable, stats.QueueMessage = false, v.readError
 	}
 	stats.WantedSlots = m.sources.wantedSlots(stats, m.queue.currentTally())
 	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())

@@ -50,7 +50,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	}
 	m.view.Load().addFailedLoad(out)
 	if out.QueueAvailable {
-		out.ConnectionMessage, out.OldSnapshot = m.queue.caution(), m.queue.oldSnapshot.Load()
+		out.ConnectionMessage, out.OldSnapshot = m.queue.connectionWarning(), m.queue.oldSnapshot.Load()
 		notes := append([]string{out.ConnectionMessage}, m.lowered().list()...)
 		out.QueueMessage = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 	}
@@ -61,7 +61,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	out.PodUid, out.PodName, out.FencedTotal, out.Shared = m.self.PodUID, m.self.Pod, m.fenced.Load(), m.shared
 	m.queue.identity.addTo(out)
 	m.reportPosition(out)
-	out.Fenced = m.turns.list()
+	out.Fenced = m.fencedTerms.list()
 	if m.verification != nil {
 		v := m.verification()
 		out.Verification, out.VerificationMessage = string(v.Way), v.Message
@@ -85,7 +85,7 @@ func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
 // standbyReport is that of a standby: it knows who leads, and whether it could take over.
 func standbyReport(v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
-		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.trouble == "", QueueMessage: v.trouble,
+		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.readError == "", QueueMessage: v.readError,
 		Capabilities: protocol.AllCapabilities.Names(), // the runtime's: only a load tells the queue's
 	}
 	if errors.Is(v.cause, errNoConnection) {
@@ -93,9 +93,9 @@ func standbyReport(v view) *protocolv1.FlowStats {
 	}
 	switch {
 	case errors.Is(v.cause, queue.ErrUnsupportedFormat):
-		out.FailureStage, out.FailureCode, out.FailureReason = string(delivery.StageLoad), runtimeconfig.FailureFormat, v.trouble
-	case v.troubledFor(loadAlarm):
-		out.FailureStage, out.FailureReason = string(delivery.StageLoad), v.trouble
+		out.FailureStage, out.FailureCode, out.FailureReason = string(delivery.StageLoad), runtimeconfig.FailureFormat, v.readError
+	case v.unreadableFor(loadAlarm):
+		out.FailureStage, out.FailureReason = string(delivery.StageLoad), v.readError
 	}
 	return out
 }

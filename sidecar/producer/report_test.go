@@ -122,7 +122,7 @@ func TestAReportKeepsTheCauseOfAFailedLoad(t *testing.T) {
 			m.candidate.OwnerRead(m.now(), queue.Owner{Epoch: 3}, nil)
 			m.view.Store(&view{epoch: 3})
 			stats := endpoint.ProducerStats{QueueMessage: "load failed", Stats: delivery.Stats{QueueLacksMemory: !tc.otherCause}}
-			if !m.review(&leaderTerm{}, stats, 0, 0) {
+			if !m.termIsOver(&leaderTerm{}, stats, 0, 0) {
 				t.Fatal("the member keeps its term")
 			}
 			v := m.view.Load()

@@ -122,7 +122,7 @@ type sidecar struct {
 	certificate      *transport.Certificate
 	guard            *fencing.Guard // nil with an Authenticator of the options
 	streams          *streams
-	beside           *socket.Server // nil without a ProducerSocket
+	appSocket        *socket.Server // nil without a ProducerSocket
 	intake           *intake.Intake
 	intakeServers    []*intake.Server
 	serving          atomic.Bool
@@ -166,7 +166,7 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 		if s.SocketAdministrator != "" {
 			beside.subject, beside.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
 		}
-		if s.beside, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, beside.registerBeside); err != nil {
+		if s.appSocket, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, beside.registerForApp); err != nil {
 			return err
 		}
 	}
@@ -292,8 +292,8 @@ func (s *sidecar) run(ctx context.Context) error {
 		return s.member.run(controllerCtx)
 	})
 	parts.Go(func() error { return s.streams.run(base) })
-	if s.beside != nil {
-		parts.Go(func() error { return s.beside.Run(base, closingTime) })
+	if s.appSocket != nil {
+		parts.Go(func() error { return s.appSocket.Run(base, closingTime) })
 	}
 	if s.HealthAddress != "" {
 		parts.Go(func() error { return health.Serve(base, s.HealthAddress, s.checks()) })

@@ -17,7 +17,7 @@ import (
 func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator transport.Authenticator) (*member, error) {
 	m := &member{
 		log: s.Log.WithName("member"), queue: s.queue, shared: s.queue.shared, exclusive: s.Exclusive, dataDir: s.DataDir,
-		ask:       func(ctx context.Context, address string) fencing.Answer { return ask(ctx, s.peer(address)) },
+		probe:     func(ctx context.Context, address string) fencing.Answer { return probeMember(ctx, s.peer(address)) },
 		watermark: openWatermarkFile(s.Options),
 		times:     s.times,
 		configure: s.configure,
@@ -30,9 +30,9 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 	s.queue.isSource = func(name string) bool { return m.sources.configOf(name).Name != "" }
 	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
 	m.nonce = func() int64 { return s.wanted.Load().Value.RecoverNonce }
-	m.take = func(owner, word string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {
+	m.newProducer = func(owner, annotation string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {
 		document := s.wanted.Load().Value
-		halted, err := haltedBy(s.HaltFile, word, document)
+		halted, err := haltedBy(s.HaltFile, annotation, document)
 		if err != nil {
 			s.Log.Error(err, "The record of an earlier failure can be neither read nor replaced: every restart ends here until it is removed")
 		}
@@ -76,21 +76,21 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 	}
 	silence, beat := s.times()
 	m.init(fencing.CandidateConfig{
-		Self: m.self, Silence: silence, Beat: beat, Patience: ownerPatience, Random: endpoint.CryptoRandom{}.Float64,
+		Self: m.self, Silence: silence, Beat: beat, Patience: ownerTimeout, Random: endpoint.CryptoRandom{}.Float64,
 	})
 	return m, nil
 }
 
 // Bounds of the pace at which members look for each other.
 const (
-	slowestBeat = time.Second
-	fastestBeat = 100 * time.Millisecond
+	maxPollInterval = time.Second
+	minPollInterval = 100 * time.Millisecond
 )
 
 // times are those that the flow gives its workers: whoever is silent for longer than spec.liveness.deadlineSeconds is given up.
 func (s *sidecar) times() (silence, beat time.Duration) {
 	liveness := controllerConfig(s.wanted.Load().Value)
-	return liveness.Deadline, min(max(liveness.Heartbeat/4, fastestBeat), slowestBeat)
+	return liveness.Deadline, min(max(liveness.Heartbeat/4, minPollInterval), maxPollInterval)
 }
 
 // configure puts the tunables of the newest document in force.

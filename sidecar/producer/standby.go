@@ -34,13 +34,13 @@ type services struct {
 }
 
 func (s *services) register(server *grpc.Server) {
-	s.registerBeside(server)
+	s.registerForApp(server)
 	protocolv1.RegisterProducerMemberServer(server, s)
 	protocolv1.RegisterSourcesServer(server, s)
 }
 
-// registerBeside is register for the socket.
-func (s *services) registerBeside(server grpc.ServiceRegistrar) {
+// registerForApp is register for the socket.
+func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 	protocolv1.RegisterWorkPullingServer(server, s)
 	operations := &jobs.Server{
 		Producer: s.member.producer, Active: func() transport.Peer { return s.peer(s.active()) },
@@ -87,13 +87,13 @@ func (s *services) Look(context.Context, *protocolv1.LookRequest) (*protocolv1.M
 	m := s.member
 	status := &protocolv1.MemberStatus{PodUid: m.self.PodUID, BootNonce: m.self.BootNonce}
 	if term := m.term.Load(); term != nil && !term.fencedOut.Load() {
-		status.Turn, status.TroubledMilliseconds = term.self.Turn, m.troubled(term).Milliseconds()
+		status.Turn, status.TroubledMilliseconds = term.self.Turn, m.unavailableFor(term).Milliseconds()
 	}
 	return status, nil
 }
 
-// ask asks the member behind peer. Each time is a new connection: a process that is gone is then told from one that does not answer.
-func ask(ctx context.Context, peer transport.Peer) fencing.Answer {
+// probeMember asks the member behind peer. Each time is a new connection: a process that is gone is then told from one that does not answer.
+func probeMember(ctx context.Context, peer transport.Peer) fencing.Answer {
 	var refused atomic.Bool
 	peer.DialContext = func(ctx context.Context, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)

@@ -24,7 +24,7 @@ func TestTheNonceChangesWhileTheFlowStarts(t *testing.T) {
 	defer q.Close()
 	m := &member{
 		log: logr.Discard(), queue: newLazyQueue(nil),
-		take: func(string, string, func(delivery.Failed)) (*endpoint.Producer, int64) {
+		newProducer: func(string, string, func(delivery.Failed)) (*endpoint.Producer, int64) {
 			return endpoint.NewProducer(endpoint.ProducerOptions{
 				Config: delivery.DefaultControllerConfig(), Queue: q, Owner: "test", Log: logr.Discard(),
 				Halted: &delivery.Failed{Stage: delivery.StageStore, Cause: queue.ErrConflict},

@@ -23,7 +23,7 @@ func (m *member) lead(ctx context.Context) {
 	failed := make(chan struct{}, 1)
 	lease, _ := m.candidate.Lease()
 	var nonce int64
-	term.producer, nonce = m.take(term.self.Owner(), lease.Halted, func(f delivery.Failed) {
+	term.producer, nonce = m.newProducer(term.self.Owner(), lease.Halted, func(f delivery.Failed) {
 		if record, ok := m.halt(f); ok {
 			term.halt.Store(&record)
 		} else if m.shared && errors.Is(f.Cause, queue.ErrFenced) {
@@ -32,7 +32,7 @@ func (m *member) lead(ctx context.Context) {
 		}
 		select {
 		case failed <- struct{}{}:
-		default: // the one that is there makes keep look
+		default: // superviseTerm already has a wake-up pending
 		}
 	})
 	m.term.Store(term)
@@ -48,7 +48,7 @@ func (m *member) lead(ctx context.Context) {
 	var saving sync.WaitGroup
 	saving.Go(func() { m.watermark.follow(ctx, term.producer, done) })
 	saving.Go(func() { m.sendCallbacks(ctx, term.producer) })
-	lost := m.shared && m.keep(ctx, term, failed)
+	lost := m.shared && m.superviseTerm(ctx, term, failed)
 	if m.shared {
 		leave()
 	}
@@ -59,18 +59,18 @@ func (m *member) lead(ctx context.Context) {
 	}
 	m.term.Store(nil)
 	m.loaded = max(m.loaded, queue.Epoch(term.epoch.Load()))
-	m.letGo(context.WithoutCancel(ctx), term)
+	m.releaseLease(context.WithoutCancel(ctx), term)
 	if lost {
 		m.candidate.Lost(m.now(), term.loadTook)
 	}
 }
 
-// keep renews the Lease and watches over the term. It returns true where the term was lost, and false where ctx ended.
-func (m *member) keep(ctx context.Context, term *leaderTerm, failed <-chan struct{}) bool {
+// superviseTerm renews the Lease and watches over the term. It returns true where the term was lost, and false where ctx ended.
+func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-chan struct{}) bool {
 	began := m.now()
 	renewed := began - time.Hour
 	for {
-		m.round(ctx)
+		m.poll(ctx)
 		silence, _ := m.times()
 		if now := m.now(); now-renewed >= silence/4 && m.renew(ctx, silence) {
 			renewed = now
@@ -81,10 +81,10 @@ func (m *member) keep(ctx context.Context, term *leaderTerm, failed <-chan struc
 			if stats.Failure == nil {
 				term.halt.CompareAndSwap(left, nil) // recovered from: it is not said again, also where the nonce is changed back
 			}
-			if over := m.review(term, stats, began, silence); over {
+			if over := m.termIsOver(term, stats, began, silence); over {
 				return true
 			}
-			m.leaveWord(ctx, term, stats)
+			m.publishHalt(ctx, term, stats)
 		}
 		backoff.SleepOrWake(ctx, m.pollInterval(), failed)
 		if term.fencedOut.Load() {
@@ -99,12 +99,12 @@ func (m *member) keep(ctx context.Context, term *leaderTerm, failed <-chan struc
 	}
 }
 
-// review decides whether the turn is over.
-func (m *member) review(term *leaderTerm, stats endpoint.ProducerStats, began, silence time.Duration) bool {
-	m.noteTrouble(term, stats)
+// termIsOver decides whether the turn is over.
+func (m *member) termIsOver(term *leaderTerm, stats endpoint.ProducerStats, began, silence time.Duration) bool {
+	m.noteAvailability(term, stats)
 	owner, epoch, _, _ := m.candidate.Owner()
 	switch {
-	case stats.Epoch == 0 && m.troubled(term) >= silence:
+	case stats.Epoch == 0 && m.unavailableFor(term) >= silence:
 		m.log.Info("The queue cannot be loaded; standing by until the next attempt", "cause", stats.QueueMessage)
 		next := *m.view.Load()
 		next.failedLoad = &failedLoad{epoch: epoch, cause: stats.QueueMessage, lacksMemory: stats.QueueLacksMemory}
@@ -126,7 +126,7 @@ func (m *member) review(term *leaderTerm, stats endpoint.ProducerStats, began, s
 func (m *member) fencedOut(term *leaderTerm, cause string) bool {
 	term.fencedOut.Store(true)
 	m.fenced.Add(1)
-	m.turns.add(term.epoch.Load(), term.fencedBy.Load(), cause)
+	m.fencedTerms.add(term.epoch.Load(), term.fencedBy.Load(), cause)
 	m.log.Info("Another member has the queue now; standing by", "cause", cause)
 	return true
 }
@@ -152,42 +152,42 @@ func (m *member) renew(ctx context.Context, silence time.Duration) bool {
 	return true
 }
 
-// word is what the Lease is to say of the turn's failure for good, empty if there is none that nobody has answered.
-func (m *member) word(term *leaderTerm) string {
+// haltAnnotation is what the Lease is to say of the turn's failure for good, empty if there is none that nobody has answered.
+func (m *member) haltAnnotation(term *leaderTerm) string {
 	if record := term.halt.Load(); record != nil && record.RecoverNonce == m.nonce() {
-		return record.word()
+		return record.encode()
 	}
 	return ""
 }
 
-// leaveWord has the Lease say how the turn has failed, so that a member that takes over at once does not load what no load heals; and
+// publishHalt has the Lease say how the turn has failed, so that a member that takes over at once does not load what no load heals; and
 // nothing once the queue is loaded again.
-func (m *member) leaveWord(ctx context.Context, term *leaderTerm, stats endpoint.ProducerStats) {
-	word := m.word(term)
+func (m *member) publishHalt(ctx context.Context, term *leaderTerm, stats endpoint.ProducerStats) {
+	annotation := m.haltAnnotation(term)
 	seen, ok := m.candidate.Lease()
-	if m.lease == nil || !ok || seen.Holder != m.self.Holder() || seen.Halted == word {
+	if m.lease == nil || !ok || seen.Holder != m.self.Holder() || seen.Halted == annotation {
 		return
 	}
-	if word == "" && (stats.Failure != nil || stats.Epoch == 0) {
+	if annotation == "" && (stats.Failure != nil || stats.Epoch == 0) {
 		return
 	}
-	record, err := m.lease.Halt(ctx, word, seen)
+	record, err := m.lease.Halt(ctx, annotation, seen)
 	m.candidate.LeaseRead(m.now(), record, err)
 }
 
-// letGo releases the Lease, so that another member need not wait, and says first how the turn has failed.
-func (m *member) letGo(ctx context.Context, term *leaderTerm) {
+// releaseLease releases the Lease, so that another member need not wait, and says first how the turn has failed.
+func (m *member) releaseLease(ctx context.Context, term *leaderTerm) {
 	if m.lease == nil {
 		return
 	}
-	word := m.word(term)
+	annotation := m.haltAnnotation(term)
 	for range 2 {
 		seen, err := m.lease.Read(ctx)
 		if err != nil || seen.Holder != m.self.Holder() {
 			return
 		}
-		if word != "" && seen.Halted != word {
-			if seen, err = m.lease.Halt(ctx, word, seen); err != nil {
+		if annotation != "" && seen.Halted != annotation {
+			if seen, err = m.lease.Halt(ctx, annotation, seen); err != nil {
 				continue
 			}
 		}
@@ -198,21 +198,21 @@ func (m *member) letGo(ctx context.Context, term *leaderTerm) {
 	}
 }
 
-// noteTrouble remembers since when the queue does not work, so that a standby can take over. A
+// noteAvailability remembers since when the queue does not work, so that a standby can take over. A
 // backlog that fills the memory does not count: stored jobs run, and a standby has the same limit.
-func (m *member) noteTrouble(term *leaderTerm, stats endpoint.ProducerStats) {
+func (m *member) noteAvailability(term *leaderTerm, stats endpoint.ProducerStats) {
 	memoryFull := stats.Phase == delivery.PhaseRunning && stats.QueueFull && stats.QueueLacksMemory
 	switch {
 	case stats.QueueAvailable || stats.Failure != nil || memoryFull:
-		term.troubledSince.Store(0)
-	case term.troubledSince.Load() == 0:
-		term.troubledSince.Store(int64(m.now()))
+		term.unavailableSince.Store(0)
+	case term.unavailableSince.Load() == 0:
+		term.unavailableSince.Store(int64(m.now()))
 	}
 }
 
-// troubled is how long the queue has not worked for the term.
-func (m *member) troubled(term *leaderTerm) time.Duration {
-	since := term.troubledSince.Load()
+// unavailableFor is how long the queue has not worked for the term.
+func (m *member) unavailableFor(term *leaderTerm) time.Duration {
+	since := term.unavailableSince.Load()
 	if since == 0 {
 		return 0
 	}
