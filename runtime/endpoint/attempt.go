@@ -10,8 +10,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// attempt is the context of one invocation of a handler. It costs a map entry, a lock that all handlers share and some memory to be told of the
-// end of a context, and many handlers never ask: the real one is made for the first who does.
+// attempt is the context of one invocation of a handler. A cancelable context costs a map entry,
+// memory and a lock that all handlers share, and many handlers never use it. So it is created on
+// first use.
 type attempt struct {
 	worker context.Context //nolint:containedctx // what the real one comes from
 	host   *Worker

@@ -43,7 +43,7 @@ func (p *batchReply) Answered(answer Answer) (acknowledge bool) {
 	return false
 }
 
-// abandon answers what is open with err, and takes no answer any more.
+// abandon fails the unanswered submissions with err, and ignores later answers.
 func (b *batch) abandon(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,16 +8,16 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// triedLetter is of one epoch: what happened under an older one is counted by the load.
+// triedLetter identifies a confirmation within one epoch. The load counts those of older epochs.
 type triedLetter struct {
 	epoch queue.Epoch
 	ref   queue.JobRef
 }
 
-// resolve finds out what became of jobs that a worker has finished and the Controller does not hold, and confirms those of them
-// that lie among the dead letters. It goes on until it knows: the worker may not claim them again for long, and a dead letter whose
-// confirm has lost its answer would be counted for ever. The same job may be asked about more than once at a time, for several workers
-// and for the Controller itself.
+// resolve looks up jobs that a worker has finished and the Controller does not hold, and confirms
+// those that are dead letters. It retries until it succeeds: the worker may not claim them again
+// soon, and a dead letter whose confirmation lost its answer would stay counted. Calls for the same
+// job can overlap, for several workers and for the Controller itself.
 func (d *deadLetters) resolve(a delivery.ResolveClaims) delivery.ClaimsResolved {
 	var event delivery.ClaimsResolved
 	d.repeat(func(bool) (done bool) {
@@ -27,7 +27,8 @@ func (d *deadLetters) resolve(a delivery.ResolveClaims) delivery.ClaimsResolved 
 	return event
 }
 
-// resolveOnce is one try; it is done if it found out about every job. One that is not has told nothing.
+// resolveOnce makes one attempt. Unless it resolves every job, done is false and the event must be
+// discarded.
 func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.ClaimsResolved, done bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -84,9 +84,9 @@ func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string
 	}
 }
 
-// beginDecision starts the write of a decision, unless the controller still holds the job: it does not know yet that its dead letter is
-// written, and might write it again after the decision. Nor does it start beside another one, or neither could tell which of them it was
-// that happened.
+// beginDecision starts the write of a decision. It returns held instead if the Controller still
+// holds the job, and so might dead-letter it again after the decision. It does the same during
+// another decision about the job, because neither could tell which one took effect.
 func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, written chan<- error, write func(queue.Epoch) (delivery.Event, error)) (held bool, err error) {
 	err = d.loop.call(ctx, func() {
 		if !d.live() || d.controller.Stats().Epoch == 0 {
@@ -114,10 +114,10 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 	return held, err
 }
 
-// retryDecision repeats a decision until the queue gives a definite answer: an error that is none of the queue's own leaves open whether
-// it happened. A repeat that finds no dead letter any more then asks whether the earlier try has made it what it should become. One that
-// it dropped may be forgotten by then.
-// A fenced epoch ends the matter: the load that fenced it has seen what happened. So does what no repeat can heal, such as a damaged row.
+// retryDecision repeats a write until its outcome is known; after a retriable error it may or may
+// not have happened. If a retry finds no dead letter, the job's status shows whether an earlier
+// attempt succeeded. A dropped job may be compacted by then. A terminal error ends the retries: the
+// load that fenced the epoch has seen the outcome, and no retry repairs a damaged row.
 func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide func(context.Context) error) error {
 	var err error
 	d.repeat(func(again bool) (done bool) {
@@ -143,7 +143,7 @@ func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide fun
 	return err
 }
 
-// repeat tries until it is done or the producer ends, slower and slower.
+// repeat calls try with exponential back-off until it is done or the producer stops.
 func (d *deadLetters) repeat(try func(again bool) (done bool)) {
 	delays := backoff.Exponential{Initial: retryInitial, Max: retryMax}
 	for again := false; !try(again); again = true {

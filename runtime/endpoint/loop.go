@@ -39,9 +39,9 @@ func pauseThreshold(heartbeat, deadline time.Duration) time.Duration {
 	return max(heartbeat, min(deadline/5, time.Second), minSleep)
 }
 
-// loop runs closures one at a time and keeps a machine's timers. Who brings a closure to a machine that nobody drives may drive it
-// itself: that saves the hand-over to another goroutine, which costs more than most steps do. Order holds all the same, for everything goes
-// through one queue.
+// loop runs closures one at a time and keeps a state machine's timers. If the machine is idle, the
+// goroutine that posts a closure may run it, because a switch of goroutines costs more than most
+// steps. All closures pass through one queue, which keeps their order.
 type loop struct {
 	clock clock.Clock
 	start time.Time
@@ -189,7 +189,7 @@ func (l *loop) timerFired() {
 	l.firesAt = 0
 }
 
-// claim makes the caller the one who drives, if there is none.
+// claim makes the caller the machine's driver, unless it has one.
 func (l *loop) claim() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -237,8 +237,8 @@ func (l *loop) drive() {
 	l.wakeUp()
 }
 
-// crash ends the process if the machine panicked in the hands of a caller who would recover, such as an HTTP server does: a machine that
-// stopped halfway through a step must not go on.
+// crash ends the process after a panic in the machine, even if the caller would recover, as an HTTP
+// server does. A machine must not continue after half a step.
 func (l *loop) crash() {
 	if cause := recover(); cause != nil {
 		go panic(fmt.Sprintf("%v\n%s", cause, debug.Stack()))
@@ -259,8 +259,8 @@ func (l *loop) take() []func() {
 	return taken
 }
 
-// release lets go of the machine, unless something was queued meanwhile. The timer is moved only if it would ring too late: one that rings
-// too early costs a look, once, where moving it costs something at every event.
+// release gives up driving, unless more was queued. It resets the timer only if that would fire too
+// late: firing early costs one wake-up, whereas a reset would cost time at every event.
 func (l *loop) release(sleep time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -278,7 +278,7 @@ func (l *loop) release(sleep time.Duration) bool {
 	return true
 }
 
-// advanceClock looks at the clock, and for a pause of the whole process before anything else is believed about time.
+// advanceClock reads the clock, and reports a pause of the process before any deadline is checked.
 func (l *loop) advanceClock() {
 	now := l.now()
 	gap := now - l.last

@@ -84,7 +84,7 @@ func (p *Producer) Redrive(ctx context.Context, ref queue.JobRef, audit string) 
 	return p.deadLetters.redrive(ctx, ref, audit)
 }
 
-// Drop settles a dead letter for good. audit says who and why. ErrNotFound if it is none.
+// Drop settles a dead letter permanently. audit says who and why. ErrNotFound if it is none.
 func (p *Producer) Drop(ctx context.Context, ref queue.JobRef, audit string) error {
 	return p.deadLetters.drop(ctx, ref, audit)
 }
@@ -94,7 +94,7 @@ func (p *Producer) ListOrphans(ctx context.Context, after int64, limit int) ([]q
 	return p.orphans.list(ctx, after, limit)
 }
 
-// AcceptOrphan is a person's word that the producer has forgotten the job. An unsettled one runs on; a settled one may be forgotten
+// AcceptOrphan records that the producer has forgotten the job. An unsettled one runs on; a settled one may be forgotten
 // after the deduplication window. audit says who and why. ErrNotFound if it is none.
 func (p *Producer) AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error {
 	return p.orphans.accept(ctx, ref, audit)

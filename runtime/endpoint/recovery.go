@@ -39,7 +39,7 @@ func (p *Producer) Reload(ctx context.Context) error {
 	})
 }
 
-// begin starts a Controller. What the one before it still has under way concerns nobody any more.
+// begin starts a new Controller. Results of the previous one's operations are ignored.
 func (p *Producer) begin() {
 	p.incarnation++
 	p.forgetUnwritten()
@@ -66,7 +66,7 @@ func (p *Producer) begin() {
 	}
 }
 
-// halt takes up a failure of an earlier process, without telling it again.
+// halt restores the failure of an earlier process without reporting it again.
 func (p *Producer) halt(f delivery.Failed) {
 	p.failure = &f
 	p.log.Info("the flow failed for good before this process started; it waits for spec.recoverNonce to change", "stage", f.Stage, "cause", f.Cause.Error())

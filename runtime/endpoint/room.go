@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// assumeRoomAfter is when a queue that cannot be asked counts as having room again: nobody was turned away for so long.
+// assumeRoomAfter is how long after its last refusal a queue without HasRoom counts as having room.
 const assumeRoomAfter = time.Minute
 
 // fullHold is how long a queue must keep its room before ProducerStats.RecentlyFull is cleared. A
@@ -53,8 +53,8 @@ type roomWatcher struct {
 	recent recentFullness // belongs to the loop
 }
 
-// run looks after a full queue until ctx ends: it says when it became full and when it has room again, and asks for room, so that the
-// figures tell the truth also when nobody submits.
+// run logs when the queue becomes full and when it has room again, until ctx ends. It polls a full
+// queue, so that the statistics stay current without submissions.
 func (w *roomWatcher) run(ctx context.Context) {
 	loggedFull := false
 	var checked queue.Epoch

@@ -19,7 +19,7 @@ type Settled struct {
 // most one verdict: how its job ended, or that this producer will never know.
 type waiters map[queue.JobRef][]chan waitResult
 
-// waitResult is the word.
+// waitResult is what one call of Wait returns.
 type waitResult struct {
 	settled Settled
 	err     error
@@ -83,7 +83,7 @@ func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) 
 	case <-p.loop.done:
 	case <-ctx.Done():
 	}
-	select { // the truth beats the end of patience
+	select { // prefer a result that arrived at the same time
 	case v := <-waiter:
 		return v.settled, v.err
 	default:

@@ -377,8 +377,8 @@ func (w *Worker) link(conn delivery.ConnID) *link {
 	return nil
 }
 
-// handled takes the word of a handler. A failure after the end of Run says nothing: it may be this worker that broke off, and the app may
-// still be at it, which the next process of the pod has to know.
+// handled records a handler's result. It ignores a failure after Run has ended: the worker may have
+// aborted the call while the app still runs the job, which the pod's next process must know.
 func (w *Worker) handled(r *runner) {
 	start, result := &r.start, &r.result
 	delete(w.runs, start.Run)

@@ -33,8 +33,8 @@ func (w *workerWriter) note(message protocol.ToWorker) {
 	}
 }
 
-// canDelay is the word that settlements are taken over, while the worker has demand for half a window without it: else that word is what
-// lets it ask for more.
+// canDelay reports whether a message is a SettledAck that the worker does not need yet, because it
+// still has demand for half a window. Otherwise it needs the message to request more jobs.
 func (w *workerWriter) canDelay(message protocol.ToWorker) bool {
 	_, settled := message.(protocol.SettledAck)
 	return settled && w.delivered-w.acknowledged < w.window/2

@@ -12,15 +12,15 @@ import (
 // maxFenced bounds how many ends of this process are reported. The operator takes each in within seconds.
 const maxFenced = 8
 
-// fencedTerms are the turns of this process that another member has ended, the oldest first. The epoch tells them apart, also from those of
-// other processes of the pod: every load of a queue has one of its own.
+// fencedTerms lists the leader terms that another member ended, oldest first. Each load has its own
+// epoch, so the epoch identifies a term even across restarts.
 type fencedTerms struct {
 	mu    sync.Mutex
 	terms []*protocolv1.FencedIncarnation
 }
 
-// add takes in the end of a turn. failure is what was refused, nil where the member saw by itself that it has lost the queue. A turn that
-// never loaded the queue was no incarnation of its writer.
+// add records a fenced term, unless it never loaded the queue. failure is the refused write, or nil
+// if the member noticed the takeover by polling.
 func (f *fencedTerms) add(epoch uint64, failure *delivery.Failed, cause string) {
 	if epoch == 0 {
 		return

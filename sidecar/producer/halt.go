@@ -28,10 +28,10 @@ type haltRecord struct {
 	SeenCursor int64 `json:"seenCursor,omitempty"`
 }
 
-// haltedBy returns the failure that keeps the queue from being loaded, nil if none does: by the configuration, by the word that was left at
-// the Lease, or by the file. A record that cannot be read is that of a failure which nobody knows any more; it is replaced by one that says
-// so, under the nonce in force, so that changing the nonce answers it. A record of another nonce is answered, and removed. The error
-// says that this could not be done: the failure is returned nevertheless.
+// haltedBy returns the failure that blocks loading, or nil. It checks the configuration, the Lease's
+// annotation and the file. An unreadable file counts as an unknown failure and is rewritten under
+// the current nonce, so that a new nonce clears it. A file of another nonce is removed. The error is
+// about updating the file; the failure is valid regardless.
 func haltedBy(file, annotation string, document runtimeconfig.Producer) (*delivery.Failed, error) {
 	if document.Halted != nil {
 		return haltRecord{Halt: *document.Halted}.failure(), nil
@@ -79,8 +79,8 @@ func decodeHalt(raw []byte) (haltRecord, error) {
 	return record, nil
 }
 
-// haltOf is what is written down of a terminal failure. Two kinds are left out: data of a newer format, which the right version can load,
-// and the end of one member of several, which is none of the flow.
+// haltOf returns the record of a terminal failure. ok is false for data of a newer format, which the
+// right version can load, and for a fenced member of a shared queue, whose flow continues.
 func haltOf(document runtimeconfig.Producer, f delivery.Failed) (record haltRecord, ok bool) {
 	halt := runtimeconfig.Halt{Stage: string(f.Stage), Code: jobs.FailureCode(f), Reason: protocol.ClipReason(f.Cause.Error())}
 	shared := document.QueueType != queueLocal && document.QueueType != queueMemory && document.QueueType != ""

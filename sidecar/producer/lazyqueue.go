@@ -58,7 +58,7 @@ type lazyQueue struct {
 	absent      *queue.RegressedError // set while the database lacks the queue that the guard expects
 }
 
-// refusal is a version that cannot be opened while the one before works on.
+// refusal records a version that failed to open while the previous one stays in use.
 type refusal struct {
 	version string
 	cause   error

@@ -10,8 +10,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
-// lockedOut knows whether another process keeps this one out of the volume: the lock of a Local queue is its fence, and whoever waits
-// behind it says so. It is over by itself when the other process ends.
+// lockedOut tracks and logs that another process holds the lock which fences a Local queue. The lock
+// is released when that process ends.
 type lockedOut struct {
 	log logr.Logger
 	now func() time.Time

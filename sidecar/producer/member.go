@@ -255,7 +255,7 @@ func (m *member) pollInterval() time.Duration {
 	return interval
 }
 
-// poll looks at everything that tells who has the queue.
+// poll reads the queue's owner and, on a standby, probes that member.
 func (m *member) poll(ctx context.Context) {
 	silence, beat := m.times()
 	m.candidate.Reconfigure(silence, beat)
@@ -294,8 +294,8 @@ func (m *member) readLease(ctx context.Context) {
 
 var errNoLease = errors.New("this process has no way to the API server")
 
-// ownerTimeout bounds the question who has the queue: an answer that takes longer is none to act on. No other question of a look is
-// waited for so long.
+// ownerTimeout bounds a read of the queue's owner; a later answer is too stale to act on. It is the
+// longest timeout of a poll.
 const ownerTimeout = 3 * time.Second
 
 func (m *member) readOwner(ctx context.Context) {
@@ -378,7 +378,8 @@ func (m *member) noteRefusal(refusal *transport.Refusal) {
 	m.refused.Note(m.log, refusal, time.Now()) //nolint:forbidigo // the pace of a log
 }
 
-// noteWaiting has the operator told at once that jobs have begun to wait: workers may have to be made for them.
+// noteWaiting triggers a report that jobs have begun to wait, because the operator may have to start
+// workers.
 func (m *member) noteWaiting() {
 	select {
 	case m.waiting <- struct{}{}:

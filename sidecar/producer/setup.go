@@ -87,7 +87,8 @@ const (
 	minPollInterval = 100 * time.Millisecond
 )
 
-// times are those that the flow gives its workers: whoever is silent for longer than spec.liveness.deadlineSeconds is given up.
+// times returns how long a leader may be silent, which is spec.liveness.deadlineSeconds as for
+// workers, and the interval at which members poll.
 func (s *sidecar) times() (silence, beat time.Duration) {
 	liveness := controllerConfig(s.wanted.Load().Value)
 	return liveness.Deadline, min(max(liveness.Heartbeat/4, minPollInterval), maxPollInterval)

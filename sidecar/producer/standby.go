@@ -92,7 +92,8 @@ func (s *services) Look(context.Context, *protocolv1.LookRequest) (*protocolv1.M
 	return status, nil
 }
 
-// probeMember asks the member behind peer. Each time is a new connection: a process that is gone is then told from one that does not answer.
+// probeMember requests a member's status. It uses a new connection each time, to tell a dead process
+// from a slow one.
 func probeMember(ctx context.Context, peer transport.Peer) fencing.Answer {
 	var refused atomic.Bool
 	peer.DialContext = func(ctx context.Context, address string) (net.Conn, error) {

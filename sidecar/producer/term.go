@@ -12,8 +12,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// lead starts a term and keeps it until ctx ends, or another member has fenced it out, or the queue could not be loaded for so long
-// that somebody else should try. A permanent failure does not end the term: nobody loads again what no load heals.
+// lead runs a leader term until ctx ends, another member fences it, or loads have failed for so long
+// that another member should try. A permanent failure does not end the term, because another load
+// would not fix it.
 func (m *member) lead(ctx context.Context) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
@@ -99,7 +100,7 @@ func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-c
 	}
 }
 
-// termIsOver decides whether the turn is over.
+// termIsOver updates the term from the producer's statistics, and reports whether it has to end.
 func (m *member) termIsOver(term *leaderTerm, stats endpoint.ProducerStats, began, silence time.Duration) bool {
 	m.noteAvailability(term, stats)
 	owner, epoch, _, _ := m.candidate.Owner()
@@ -152,7 +153,8 @@ func (m *member) renew(ctx context.Context, silence time.Duration) bool {
 	return true
 }
 
-// haltAnnotation is what the Lease is to say of the turn's failure for good, empty if there is none that nobody has answered.
+// haltAnnotation returns the term's permanent failure, encoded for the Lease. It is empty if there
+// is none under the current nonce.
 func (m *member) haltAnnotation(term *leaderTerm) string {
 	if record := term.halt.Load(); record != nil && record.RecoverNonce == m.nonce() {
 		return record.encode()
@@ -160,8 +162,8 @@ func (m *member) haltAnnotation(term *leaderTerm) string {
 	return ""
 }
 
-// publishHalt has the Lease say how the turn has failed, so that a member that takes over at once does not load what no load heals; and
-// nothing once the queue is loaded again.
+// publishHalt writes the term's failure to the Lease, so that a member that takes over does not load
+// the failed queue. It clears the annotation after a successful load.
 func (m *member) publishHalt(ctx context.Context, term *leaderTerm, stats endpoint.ProducerStats) {
 	annotation := m.haltAnnotation(term)
 	seen, ok := m.candidate.Lease()
@@ -175,7 +177,8 @@ func (m *member) publishHalt(ctx context.Context, term *leaderTerm, stats endpoi
 	m.candidate.LeaseRead(m.now(), record, err)
 }
 
-// releaseLease releases the Lease, so that another member need not wait, and says first how the turn has failed.
+// releaseLease publishes the term's failure, if any, and releases the Lease so that another member
+// need not wait.
 func (m *member) releaseLease(ctx context.Context, term *leaderTerm) {
 	if m.lease == nil {
 		return
