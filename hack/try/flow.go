@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 const manifest = `
@@ -96,10 +98,8 @@ func (f *flow) runJob(ctx context.Context, name string, text []byte) (string, er
 				return "", fmt.Errorf("%q: %s: %s", name, response.Status, body)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return "", context.Cause(ctx)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -71,7 +72,8 @@ func (l *Loop) Run(ctx context.Context) {
 	defer stopReporting()
 	reports.Go(func() { l.report(reporting) })
 
-	for wait := firstRetry; ctx.Err() == nil; {
+	delays := backoff.Exponential{Initial: firstRetry, Max: lastRetry}
+	for ctx.Err() == nil {
 		grant := l.state.grant()
 		if !grant.GetActive() {
 			l.state.noteBroker(runtimeconfig.SourceConnecting, "", "")
@@ -84,10 +86,10 @@ func (l *Loop) Run(ctx context.Context) {
 			continue
 		}
 		if worked := l.state.noteBroker(Diagnose(err)); worked {
-			wait = firstRetry
+			delays.Reset()
 		}
-		sleep(ctx, wait/2+rand.N(wait/2))
-		wait = min(2*wait, lastRetry)
+		wait := delays.Next()
+		backoff.Sleep(ctx, wait/2+rand.N(wait/2))
 	}
 }
 
@@ -98,7 +100,8 @@ func (l *Loop) awaitGrant(ctx context.Context, noProducer bool) {
 	var standby sync.WaitGroup
 	if noProducer {
 		standby.Go(func() {
-			for wait := depthEvery; sleep(ctx, wait); wait = min(2*wait, lastRetry) {
+			delays := backoff.Exponential{Initial: depthEvery, Max: lastRetry}
+			for delays.Wait(ctx) {
 				l.Log.V(1).Info("The standby connection to the broker has ended", "cause", l.standBy(ctx).Error())
 			}
 		})
@@ -125,7 +128,7 @@ func (l *Loop) standBy(ctx context.Context) error {
 			l.state.noteStandbyDepth(depth)
 			return err
 		})
-		if err != nil || !sleep(ctx, depthEvery) {
+		if err != nil || !backoff.Sleep(ctx, depthEvery) {
 			return cmp.Or(err, ctx.Err())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -25,19 +26,21 @@ const (
 func (l *Loop) report(ctx context.Context) {
 	expiry := time.AfterFunc(grantLifetime, l.state.expireGrant)
 	defer expiry.Stop()
-	for hint, wait := "", firstRetry; ; wait = min(2*wait, reportEvery) {
+	delays := backoff.Exponential{Initial: firstRetry, Max: reportEvery}
+	var hint string
+	for {
 		producer := l.Producer
 		producer.Address = cmp.Or(hint, producer.Address)
 		var err error
 		hint, err = l.exchange(ctx, producer, func() {
-			wait = firstRetry
+			delays.Reset()
 			expiry.Reset(grantLifetime)
 		})
 		if ctx.Err() != nil {
 			return
 		}
 		l.state.noteProducer(diagnoseProducer(err))
-		sleep(ctx, wait)
+		delays.Wait(ctx)
 	}
 }
 
@@ -69,10 +72,7 @@ func (l *Loop) exchange(ctx context.Context, producer transport.Peer, granted fu
 		if report.GetWait() && roomOf(grant) == 0 {
 			continue // the producer has waited already
 		}
-		select {
-		case <-l.state.reportDue:
-		case <-time.After(reportEvery):
-		case <-ctx.Done():
+		if !backoff.SleepOrWake(ctx, reportEvery, l.state.reportDue) {
 			return "", ctx.Err()
 		}
 	}

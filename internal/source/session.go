@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
@@ -286,7 +287,7 @@ func (s *session) measureDepth(ctx context.Context) error {
 		}
 		// A failure that each session repeats at once must not look healed in between.
 		s.state.noteDepth(depth, round > 0)
-		if !sleep(ctx, depthEvery) {
+		if !backoff.Sleep(ctx, depthEvery) {
 			return nil
 		}
 	}
@@ -307,7 +308,7 @@ func (s *session) keepStream(ctx context.Context) {
 				s.window.restart("")
 			})
 		}
-		sleep(ctx, redialPause)
+		backoff.Sleep(ctx, redialPause)
 	}
 }
 
@@ -330,14 +331,4 @@ func withTimeout(ctx context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return call(ctx)
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

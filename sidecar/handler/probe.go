@@ -6,6 +6,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 const (
@@ -35,7 +37,7 @@ func Probe(ctx context.Context, target func() Target, poke <-chan struct{}, hurr
 		where := target()
 		if where.Port == 0 {
 			known = false
-			if !pause(ctx, poke, probeSlow) {
+			if !backoff.SleepOrWake(ctx, probeSlow, poke) {
 				return
 			}
 			continue
@@ -61,23 +63,10 @@ func Probe(ctx context.Context, target func() Target, poke <-chan struct{}, hurr
 		if !ready || hurry != nil && hurry() {
 			wait = retry
 		}
-		if !pause(ctx, poke, wait) {
+		if !backoff.SleepOrWake(ctx, wait, poke) {
 			return
 		}
 	}
-}
-
-// pause waits, or until it is poked; false means that ctx ended.
-func pause(ctx context.Context, poke <-chan struct{}, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-poke:
-	case <-timer.C:
-	}
-	return true
 }
 
 func look(ctx context.Context, dialer *net.Dialer, address string) error {

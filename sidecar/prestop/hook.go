@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // Hook is the user's own preStop hook: the JSON form of a Kubernetes LifecycleHandler. Exactly one field is set. A tcpSocket, which
@@ -59,7 +61,8 @@ func (h *Hook) Run(ctx context.Context) error {
 	case h.HTTPGet != nil:
 		return h.get(ctx)
 	default:
-		return pause(ctx, time.Duration(h.Sleep.Seconds)*time.Second)
+		backoff.Sleep(ctx, time.Duration(h.Sleep.Seconds)*time.Second)
+		return ctx.Err()
 	}
 }
 
@@ -107,15 +110,4 @@ func (h *Hook) get(ctx context.Context) error {
 		return fmt.Errorf("the hook answered %d", answer.StatusCode)
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // startupTimeout is as long as the startup probe of the runtime's other containers allows.
@@ -20,7 +22,7 @@ func AwaitSidecar(ctx context.Context, socket string) error {
 		if err == nil {
 			return conn.Close()
 		}
-		if pause(ctx, retryEvery) != nil {
+		if !backoff.Sleep(ctx, retryEvery) {
 			return fmt.Errorf("waiting for the sidecar to listen: %w", err)
 		}
 	}

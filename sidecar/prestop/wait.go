@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/sidecar/drain"
 )
 
@@ -59,10 +60,8 @@ func Wait(ctx context.Context, socket string, timeout time.Duration) (drain.Repo
 		case ctx.Err() == nil:
 			last = err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, retryEvery) {
 			return announceEnd(ctx, client), errors.Join(ErrNotDrained, last)
-		case <-time.After(retryEvery):
 		}
 	}
 }
@@ -79,10 +78,8 @@ func announceEnd(ctx context.Context, client *http.Client) drain.Report {
 func awaitIdle(ctx context.Context, idle func(context.Context) bool) {
 	const interval = 5 * time.Second
 	for left := reportTimeout; left > 0; {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, interval) {
 			return
-		case <-time.After(interval):
 		}
 		left -= interval
 		if !idle(ctx) {

@@ -28,6 +28,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/base/pgconfig"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
@@ -165,7 +166,8 @@ func (r *reader) heldIDs() []string {
 // Receive implements source.Reader.
 func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Message, error) {
 	giveUp := time.After(time.Second) // the limit may have changed
-	for pause := firstPoll; ; pause = min(2*pause, lastPoll) {
+	delays := backoff.Exponential{Initial: firstPoll, Max: lastPoll}
+	for {
 		select {
 		case <-r.nextPoll:
 		case <-giveUp:
@@ -181,7 +183,7 @@ func (r *reader) Receive(ctx context.Context, limit source.Limit) ([]source.Mess
 			}
 			return messages, err
 		}
-		r.nextPoll = time.After(max(pause, min(r.pollCost.backoff(), maxPollBackoff)))
+		r.nextPoll = time.After(max(delays.Next(), min(r.pollCost.backoff(), maxPollBackoff)))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/source"
 )
 
@@ -43,9 +44,7 @@ func (r *reader) renewQueues(ctx context.Context) {
 		r.mu.Lock()
 		r.notRenewed = trouble
 		r.mu.Unlock()
-		select {
-		case <-time.After(renewEvery):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, renewEvery) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-logr/logr"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -130,7 +131,7 @@ func (m *Monitor) Start() {
 		previous[s.container] = done
 		m.polling.Go(func() {
 			defer close(done)
-			sleep(ctx, seconds(s.probe.InitialDelaySeconds))
+			backoff.Sleep(ctx, seconds(s.probe.InitialDelaySeconds))
 			if started != nil {
 				<-started
 			}
@@ -169,9 +170,9 @@ func (m *Monitor) poll(ctx context.Context, s *state) {
 		case passed && s.startup:
 			return
 		case !passed && result != nil:
-			sleep(ctx, retryPeriod)
+			backoff.Sleep(ctx, retryPeriod)
 		default:
-			sleep(ctx, max(seconds(s.probe.PeriodSeconds), retryPeriod))
+			backoff.Sleep(ctx, max(seconds(s.probe.PeriodSeconds), retryPeriod))
 		}
 	}
 }
@@ -192,11 +193,4 @@ func (m *Monitor) record(ctx context.Context, s *state, result error) (passed bo
 	}
 	m.changed()
 	return passed
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

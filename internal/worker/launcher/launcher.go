@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/internal/worker/proctree"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -68,13 +69,12 @@ func Run(ctx context.Context, options Options) error {
 	var reported string
 	for ctx.Err() == nil {
 		welcomed, err := l.runStream(ctx)
-		select {
-		case <-ctx.Done(): // a sidecar that stops just before the launcher is not worth a message
-		case <-time.After(reconnectAfter):
-			if err != nil && (welcomed || err.Error() != reported) {
-				reported = err.Error()
-				l.log.Printf("launcher: %s; connecting again", reported)
-			}
+		if !backoff.Sleep(ctx, reconnectAfter) {
+			break // a sidecar that stops just before the launcher is not worth a message
+		}
+		if err != nil && (welcomed || err.Error() != reported) {
+			reported = err.Error()
+			l.log.Printf("launcher: %s; connecting again", reported)
 		}
 	}
 	return nil

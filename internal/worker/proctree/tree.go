@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/base/posix"
 )
 
@@ -97,14 +98,12 @@ func (t *Tree) Terminate() (names []string) {
 
 // Wait returns when no process of the scope is running, or when ctx ends.
 func (t *Tree) Wait(ctx context.Context, scope Scope) {
-	for pause := firstPoll; ctx.Err() == nil; pause = min(2*pause, lastPoll) {
+	delays := backoff.Exponential{Initial: firstPoll, Max: lastPoll}
+	for ctx.Err() == nil {
 		if members, _ := t.members(scope); len(members) == 0 { // Kill reports the error
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		delays.Wait(ctx)
 	}
 }
 
@@ -112,7 +111,8 @@ func (t *Tree) Wait(ctx context.Context, scope Scope) {
 // names. An error means that others may still be running.
 func (t *Tree) Kill(scope Scope) (killed []string, err error) {
 	seen := map[identity]bool{}
-	for pause := firstPoll; ; pause = min(2*pause, lastPoll) {
+	delays := backoff.Exponential{Initial: firstPoll, Max: lastPoll}
+	for {
 		members, err := t.members(scope)
 		t.signalGroup(syscall.SIGKILL)
 		dying := false
@@ -130,7 +130,7 @@ func (t *Tree) Kill(scope Scope) (killed []string, err error) {
 		if !dying {
 			return killed, err
 		}
-		<-time.After(pause)
+		<-time.After(delays.Next())
 	}
 }
 

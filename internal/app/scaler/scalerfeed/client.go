@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/scaling/autoscale"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -78,23 +79,24 @@ func (c *Client) Heard() (age time.Duration, ever bool) {
 
 // Run follows the leader until ctx ends.
 func (c *Client) Run(ctx context.Context) error {
-	pause, quiet := retryFirst, false
+	delays := backoff.Exponential{Initial: retryFirst, Max: retryLast}
+	quiet := false
 	for ctx.Err() == nil {
 		followed, cause := c.follow(ctx)
 		if followed {
-			pause, quiet = retryFirst, false
+			delays.Reset()
+			quiet = false
 		}
 		if !quiet && ctx.Err() == nil {
 			quiet = true
 			c.options.Log.Info("Not connected to the operator's leader; trying again", "cause", cause.Error(), "maxAge", c.options.MaxAge.String())
 		}
-		timer := c.options.Clock.NewTimer(time.Duration(float64(pause) * (0.75 + rand.Float64()/2)))
+		timer := c.options.Clock.NewTimer(time.Duration(float64(delays.Next()) * (0.75 + rand.Float64()/2)))
 		select {
 		case <-ctx.Done():
 		case <-timer.C():
 		}
 		timer.Stop()
-		pause = min(2*pause, retryLast)
 	}
 	return nil
 }
