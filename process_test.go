@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // childEnv makes the test binary a worker process; it holds the directory of the shared secret. addressEnv is where the producer listens.
@@ -53,7 +55,7 @@ func childWorker(dir string) int {
 
 // process is a worker process and what it said.
 type process struct {
-	cmd *exec.Cmd
+	*testkit.Process
 
 	mu           sync.Mutex
 	begun, ended map[string]int
@@ -63,22 +65,21 @@ type process struct {
 func spawn(t *testing.T, dir, address string) *process {
 	t.Helper()
 	p := &process{begun: map[string]int{}, ended: map[string]int{}, read: make(chan struct{})}
-	p.cmd = exec.Command(os.Args[0])
-	p.cmd.Env = append(os.Environ(), childEnv+"="+dir, addressEnv+"="+address)
-	p.cmd.Stderr = os.Stderr
-	out, err := p.cmd.StdoutPipe()
+	out, childEnd, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	defer childEnd.Close()
 	go p.follow(out)
-	t.Cleanup(func() { _ = p.end(syscall.SIGKILL) })
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), childEnv+"="+dir, addressEnv+"="+address)
+	cmd.Stdout = childEnd
+	p.Process = testkit.Spawn(t, cmd)
 	return p
 }
 
-func (p *process) follow(out io.Reader) {
+func (p *process) follow(out io.ReadCloser) {
+	defer out.Close()
 	defer close(p.read)
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
@@ -99,12 +100,9 @@ func (p *process) follow(out io.Reader) {
 
 // end sends a signal and returns how the process ended.
 func (p *process) end(signal os.Signal) error {
-	if p.cmd.ProcessState != nil {
-		return nil
-	}
-	_ = p.cmd.Process.Signal(signal)
+	_ = p.Signal(signal) // Wait reports an earlier exit
 	<-p.read
-	return p.cmd.Wait()
+	return p.Wait()
 }
 
 func (p *process) count() (begun, ended int) {

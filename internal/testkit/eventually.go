@@ -36,6 +36,19 @@ func Poll(ctx context.Context, interval time.Duration, check func() error) error
 	}
 }
 
+// Await calls condition at each interval, and reports whether it held before timeout or the end of ctx.
+func Await(ctx context.Context, timeout, interval time.Duration, condition func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := Poll(ctx, interval, func() error {
+		if !condition() {
+			return errors.New("the condition does not hold")
+		}
+		return nil
+	})
+	return err == nil
+}
+
 // EventuallySucceeds fails the test unless check returns nil within Timeout.
 func EventuallySucceeds(t testing.TB, check func() error) {
 	t.Helper()

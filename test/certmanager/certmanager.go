@@ -5,16 +5,11 @@ package certmanager
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"slices"
 	"time"
 
@@ -22,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Kind is the kind of a request.
@@ -29,49 +26,28 @@ var Kind = schema.GroupVersionKind{Group: "cert-manager.io", Version: "v1", Kind
 
 // CA is an issuer of kind CA.
 type CA struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	ca *testkit.CA
 }
 
 // NewCA makes an authority that is good for ten years.
 func NewCA(name string, now time.Time) (*CA, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	ca, err := testkit.NewCA(name, now)
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(10 * 365 * 24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	raw, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		return nil, err
-	}
-	cert, err := x509.ParseCertificate(raw)
-	return &CA{cert, key}, err
+	return &CA{ca}, nil
 }
 
 // PEM is the certificate of the authority.
-func (c *CA) PEM() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.cert.Raw})
-}
+func (c *CA) PEM() []byte { return c.ca.PEM() }
 
 // Cert is the certificate of the authority.
-func (c *CA) Cert() *x509.Certificate { return c.cert }
+func (c *CA) Cert() *x509.Certificate { return c.ca.Cert }
 
 // Sign makes a certificate of a template and a public key.
 func (c *CA) Sign(template *x509.Certificate, public any) ([]byte, error) {
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 100))
-	if err != nil {
-		return nil, err
-	}
-	template.SerialNumber = serial
-	raw, err := x509.CreateCertificate(rand.Reader, template, c.cert, public, c.key)
-	if err != nil {
-		return nil, err
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), nil
+	template.SerialNumber = nil // each certificate gets a random one
+	return c.ca.Sign(template, public)
 }
 
 // Manager answers requests.

@@ -43,7 +43,7 @@ func (c *container) run() {
 	for {
 		p := c.start()
 		if p != nil {
-			<-p.exited
+			<-p.Done()
 			c.ended(p)
 		}
 		if !c.rest() {
@@ -99,7 +99,7 @@ func (c *container) ended(p *process) {
 	c.process = nil
 	c.died()
 	if !c.killed {
-		c.unasked(c.name, p.end())
+		c.unasked(c.name, p.State().String())
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *container) pause(over <-chan struct{}) (bool, error) {
 	}
 	select {
 	case <-over:
-	case <-p.exited:
+	case <-p.Done():
 	case <-c.stopped:
 	}
 	return true, c.goOn(p, at)
@@ -203,7 +203,7 @@ func (c *container) running() (pid, starts int) {
 	if c.process == nil {
 		return 0, c.starts
 	}
-	return c.process.pid(), c.starts
+	return c.process.PID(), c.starts
 }
 
 // probe asks the readiness of a sidecar.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/base/docgen"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/test/prober"
@@ -190,9 +191,9 @@ func judge(ctx context.Context, t *testing.T, bed *Bed, f *figures) {
 // awaitIdle waits until the producer itself says that nothing is left.
 func (b *Bed) awaitIdle(ctx context.Context, t *testing.T) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for {
-		left, told := 0.0, false
+	left, told := 0.0, false
+	idle := testkit.Await(ctx, time.Minute, 100*time.Millisecond, func() bool {
+		left, told = 0, false
 		for _, p := range b.Node.podsOf(v1alpha1.RoleProducer) {
 			backlog, err1 := b.metric(p, "workpulling_flow_backlog_jobs")
 			inFlight, err2 := b.metric(p, "workpulling_flow_in_flight_jobs")
@@ -200,14 +201,10 @@ func (b *Bed) awaitIdle(ctx context.Context, t *testing.T) {
 				left, told = left+backlog+inFlight, true
 			}
 		}
-		if told && left == 0 {
-			return
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			t.Errorf("at the end %v jobs are left in the flow (a producer says so: %t)", left, told)
-			return
-		}
-		prober.Pause(ctx, 100*time.Millisecond)
+		return told && left == 0
+	})
+	if !idle {
+		t.Errorf("at the end %v jobs are left in the flow (a producer says so: %t)", left, told)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 	"github.com/workpulling/workpulling/test/prober"
 )
@@ -91,12 +92,10 @@ func (o *outage) once(ctx context.Context) error {
 		o.Errorf("%v of %d workers are bound at the end of the outage, in which two started anew", bound, o.bed.Workers)
 	}
 	o.api.Thaw()
-	for deadline := time.Now().Add(time.Minute); o.figure("workpulling_flow_bound_workers") != float64(o.bed.Workers); {
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			o.Errorf("a minute after the outage %v of %d workers are bound", o.figure("workpulling_flow_bound_workers"), o.bed.Workers)
-			return nil
-		}
-		prober.Pause(ctx, 100*time.Millisecond)
+	allBound := func() bool { return o.figure("workpulling_flow_bound_workers") == float64(o.bed.Workers) }
+	if !testkit.Await(ctx, time.Minute, 100*time.Millisecond, allBound) {
+		o.Errorf("a minute after the outage %v of %d workers are bound", o.figure("workpulling_flow_bound_workers"), o.bed.Workers)
+		return nil
 	}
 	o.Logf("all workers are bound %s after the outage", milliseconds(time.Since(began)-outageLasts))
 	return nil

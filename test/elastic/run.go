@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/util/wait"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/test/integration/audit"
 )
 
@@ -147,12 +148,8 @@ func (b *bench) awaitEnd(ctx context.Context, t trace, start time.Time, lastEven
 }
 
 func sleepUntil(ctx context.Context, at time.Time) error {
-	select {
-	case <-time.After(time.Until(at)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	backoff.Sleep(ctx, time.Until(at))
+	return ctx.Err()
 }
 
 func readAuditLog(path string, since time.Time) ([]audit.Request, error) {

@@ -2,16 +2,10 @@ package harness
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"net/url"
 	"os"
@@ -20,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
@@ -30,7 +25,7 @@ type Database struct {
 	// Name is the database, Role its user, who has what docs/operations.md asks for and no more.
 	Name, Role string
 
-	certificate, key []byte
+	ca, certificate, key []byte
 }
 
 // NewDatabase plans a server that the pods of a cluster reach. Settings are those to start it with, before Encrypt.
@@ -39,7 +34,12 @@ func NewDatabase(ctx context.Context, kubectl *Kubectl, name, role string) (d *D
 	if d.Host, err = HostAddress(ctx, kubectl); err != nil {
 		return nil, nil, err
 	}
-	d.certificate, d.key, err = selfSigned(d.Host)
+	ca, err := testkit.NewCA("database of the tests", time.Now())
+	if err != nil {
+		return nil, nil, err
+	}
+	d.ca = ca.PEM()
+	d.certificate, d.key, err = ca.Issue("database", d.Host, x509.ExtKeyUsageServerAuth)
 	return d, []string{"listen_addresses=127.0.0.1," + d.Host}, err
 }
 
@@ -90,29 +90,6 @@ func (d *Database) Encrypt(ctx context.Context, password string) error {
 	return nil
 }
 
-// selfSigned is a certificate for an address that is its own authority, and its key.
-func selfSigned(address string) (certificate, key []byte, err error) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, nil, err
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "database of the tests"}, IPAddresses: []net.IP{net.ParseIP(address)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	signed, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		return nil, nil, err
-	}
-	encoded, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		return nil, nil, err
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded}), nil
-}
-
 // DSN is the connection string as config/samples/postgresql writes it.
 func (d *Database) DSN(user, password string) string {
 	u := url.URL{
@@ -126,7 +103,7 @@ func (d *Database) DSN(user, password string) string {
 func (d *Database) Secret(ctx context.Context, kubectl *Kubectl, namespace, name, dsn string) error {
 	object, err := json.Marshal(map[string]any{
 		"apiVersion": "v1", "kind": "Secret", "metadata": map[string]string{"name": name, "namespace": namespace},
-		"stringData": map[string]string{"dsn": dsn, "ca.crt": string(d.certificate)},
+		"stringData": map[string]string{"dsn": dsn, "ca.crt": string(d.ca)},
 	})
 	if err != nil {
 		return err

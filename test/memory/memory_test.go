@@ -21,6 +21,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -203,10 +204,7 @@ func (r *run) must(err error) {
 // retry calls try until it succeeds or the case ends.
 func (r *run) retry(try func() bool) {
 	for r.ctx.Err() == nil && !try() {
-		select {
-		case <-r.ctx.Done():
-		case <-time.After(500 * time.Millisecond):
-		}
+		backoff.Sleep(r.ctx, 500*time.Millisecond)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/go-logr/logr/funcr"
 
 	"github.com/workpulling/workpulling/internal/process/heap"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
@@ -97,34 +98,30 @@ func (r *run) start(p pod) (stop func()) {
 	r.must(err)
 	self, err := os.Executable()
 	r.must(err)
-	log, err := os.Create(p.path("log"))
-	r.must(err)
-	defer log.Close()
 
 	// The shell joins the group first, so that all memory of the sidecar counts.
 	cmd := exec.Command("sh", "-c", `echo $$ >"$1/cgroup.procs" && exec "$2"`, "sh", group.dir, self)
-	cmd.Env, cmd.Stdout, cmd.Stderr = []string{podVariable + "=" + string(text)}, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	r.must(cmd.Start())
-	exited, peak, limit := make(chan struct{}), make(chan int), r.limit
+	cmd.Env = []string{podVariable + "=" + string(text)}
+	process, err := testkit.StartLogged(cmd, p.path("log"))
+	r.must(err)
+	peak, limit := make(chan int), r.limit
 	var stopped atomic.Bool
 	go func() {
-		defer close(exited)
-		if err := cmd.Wait(); !stopped.Load() {
+		if err := process.Wait(); !stopped.Load() {
 			r.cancel(fmt.Errorf("%s ended: %w", p.Name, err))
 		}
 	}()
-	go func() { peak <- peakResident(cmd.Process.Pid, exited) }()
+	go func() { peak <- peakResident(process.PID(), process.Done()) }()
 	stop = sync.OnceFunc(func() {
 		throttled := throttledBuffers(p.Metrics)
 		stopped.Store(true)
-		_ = cmd.Process.Kill() // fails if it has ended
+		process.Kill()
 		t.Logf("%-10s peak %3d MiB, with page cache %3d of %d MiB; throttled: %v", p.Name, <-peak>>20, group.peak()>>20, limit>>20, throttled)
 		if group.oomKills() > 0 {
 			t.Errorf("%s was killed for memory", p.Name)
 		}
-		if text, err := os.ReadFile(p.path("log")); t.Failed() && err == nil && !*brief {
-			t.Logf("the log of %s ends with:\n%s", p.Name, text[max(0, len(text)-2000):])
+		if t.Failed() && !*brief {
+			t.Logf("the log of %s ends with:\n%s", p.Name, testkit.Tail(p.path("log")))
 		}
 	})
 	t.Cleanup(stop)

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Moment is a reading of the machine's monotonic clock, which all processes share.
@@ -20,24 +23,11 @@ func Now() Moment {
 }
 
 // Pause waits, or less if ctx ends.
-func Pause(ctx context.Context, length time.Duration) {
-	timer := time.NewTimer(length)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
+func Pause(ctx context.Context, length time.Duration) { backoff.Sleep(ctx, length) }
 
 // Await polls a condition, and says whether it came true in time.
 func Await(ctx context.Context, limit, every time.Duration, condition func(context.Context) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for !condition(ctx) {
-		if ctx.Err() != nil {
-			return false
-		}
-		Pause(ctx, every)
-	}
-	return true
+	return testkit.Await(ctx, limit, every, func() bool { return condition(ctx) })
 }

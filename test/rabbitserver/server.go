@@ -16,6 +16,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // The credentials of the node's administrator.
@@ -44,7 +46,7 @@ type Server struct {
 
 	dir, program string
 	environment  []string
-	epmd, node   *process
+	epmd, node   *testkit.Process
 }
 
 // Program returns the script that runs as whoever starts it. That in Debian's PATH changes the user.
@@ -65,9 +67,13 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(4)
-	if err != nil {
-		return nil, err
+	var ports []string
+	for range 4 {
+		port, err := testkit.FindPort()
+		if err != nil {
+			return nil, err
+		}
+		ports = append(ports, strconv.Itoa(port))
 	}
 	host, path := cmp.Or(options.Host, "127.0.0.1"), func(name string) string { return filepath.Join(options.Dir, name) }
 	s := &Server{Address: net.JoinHostPort(host, ports[0]), dir: options.Dir, program: program}
@@ -104,7 +110,7 @@ func Start(ctx context.Context, options Options) (*Server, error) {
 func (s *Server) URL() string { return "amqp://" + Username + ":" + Password + "@" + s.Address + "/" }
 
 // Kill ends the node with SIGKILL.
-func (s *Server) Kill() { s.node.kill() }
+func (s *Server) Kill() { s.node.Kill() }
 
 // Restart kills the node if it runs, starts it with its data, and returns when it answers.
 func (s *Server) Restart(ctx context.Context) (err error) {
@@ -112,22 +118,11 @@ func (s *Server) Restart(ctx context.Context) (err error) {
 	if s.node, err = s.run(s.program); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
-	defer cancel()
-	for {
-		err := s.probe()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-			continue
-		case <-s.node.exited:
-		case <-ctx.Done():
-		}
+	if err := s.node.AwaitReady(ctx, 3*time.Minute, s.probe); err != nil {
 		log, _ := os.ReadFile(filepath.Join(s.dir, "server.log"))
 		return fmt.Errorf("RabbitMQ does not answer: %w\n%s", err, log)
 	}
+	return nil
 }
 
 // probe tries both listeners, because that with TLS starts later.
@@ -146,8 +141,8 @@ func (s *Server) probe() error {
 
 // Stop ends all processes of the server.
 func (s *Server) Stop() {
-	s.node.kill()
-	s.epmd.kill()
+	s.node.Kill()
+	s.epmd.Kill()
 }
 
 // Control runs rabbitmqctl.
@@ -160,53 +155,9 @@ func (s *Server) Control(ctx context.Context, arguments ...string) error {
 	return nil
 }
 
-// process is a program in a process group of its own.
-type process struct {
-	pid    int
-	exited chan struct{}
-}
-
-func (s *Server) run(program string, arguments ...string) (*process, error) {
-	log, err := os.OpenFile(filepath.Join(s.dir, "server.log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer log.Close()
+func (s *Server) run(program string, arguments ...string) (*testkit.Process, error) {
 	command := exec.Command(program, arguments...)
-	command.Env, command.Stdout, command.Stderr = s.environment, log, log
+	command.Env = s.environment
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	if err := command.Start(); err != nil {
-		return nil, err
-	}
-	p := &process{pid: command.Process.Pid, exited: make(chan struct{})}
-	go func() {
-		defer close(p.exited)
-		_ = command.Wait() // kill is how it ends
-	}()
-	return p, nil
-}
-
-func (p *process) kill() {
-	if p == nil {
-		return
-	}
-	select {
-	case <-p.exited:
-	default:
-		_ = syscall.Kill(-p.pid, syscall.SIGKILL) // it fails if the group has just ended
-		<-p.exited
-	}
-}
-
-// freePorts holds all of them until it has the last, so that they differ.
-func freePorts(n int) (ports []string, err error) {
-	for range n {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer listener.Close() //nolint:gocritic // held on purpose
-		ports = append(ports, strconv.Itoa(listener.Addr().(*net.TCPAddr).Port))
-	}
-	return ports, nil
+	return testkit.StartLogged(command, filepath.Join(s.dir, "server.log"))
 }

@@ -186,10 +186,8 @@ func (b *bed) publish(messages ...sourcetest.Outgoing) {
 
 func (b *bed) until(what string, condition func() bool) {
 	b.t.Helper()
-	for deadline := time.Now().Add(patience); !condition(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("not within %s: %s; %d jobs ran, and the source is %v", patience, what, b.count(), b.status())
-		}
+	if !testkit.Await(context.Background(), patience, 10*time.Millisecond, condition) {
+		b.t.Fatalf("not within %s: %s; %d jobs ran, and the source is %v", patience, what, b.count(), b.status())
 	}
 }
 

@@ -92,15 +92,14 @@ func startNATS(t *testing.T, server string, nodes int) *jetStream {
 }
 
 // retry repeats a request while the cluster elects a leader.
-func retry(request func(context.Context) error) (err error) {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-time.After(100 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-		err = request(ctx)
-		if cancel(); err == nil {
-			break
-		}
-	}
-	return err
+func retry(request func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	return testkit.Poll(ctx, 100*time.Millisecond, func() error {
+		attempt, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		return request(attempt)
+	})
 }
 
 // Crash kills the leader of the latest stream's consumer, once the node before has caught up.

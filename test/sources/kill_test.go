@@ -15,13 +15,13 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source/sourcetest"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
 
@@ -47,49 +47,42 @@ func TestMain(m *testing.M) {
 
 // process is a program that a test kills and starts again.
 type process struct {
+	*testkit.Process
 	t    *testing.T
 	argv []string
 	env  []string
-	log  *os.File
-	cmd  *exec.Cmd
+	log  string // shared by all starts
 }
 
 // startProcess starts a program that ends with the test. A failed test shows the end of its output.
 func startProcess(t *testing.T, env []string, argv ...string) *process {
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
-	p := &process{t: t, argv: argv, env: env, log: log}
+	p := &process{t: t, argv: argv, env: env, log: filepath.Join(t.TempDir(), "log")}
 	p.start()
 	t.Cleanup(func() {
-		p.kill()
-		log.Close()
-		if text, _ := os.ReadFile(log.Name()); t.Failed() {
-			t.Logf("%s:\n%s", argv[0], text[max(0, len(text)-4000):])
+		p.Kill()
+		if t.Failed() {
+			t.Logf("%s:\n%s", argv[0], testkit.Tail(p.log))
 		}
 	})
 	return p
 }
 
 func (p *process) start() {
-	p.cmd = exec.Command(p.argv[0], p.argv[1:]...)
-	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(os.Environ(), p.env...), p.log, p.log
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(p.t, p.cmd.Start())
-}
-
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have ended
-	_ = p.cmd.Wait()
+	cmd := exec.Command(p.argv[0], p.argv[1:]...)
+	cmd.Env = append(os.Environ(), p.env...)
+	var err error
+	p.Process, err = testkit.StartLogged(cmd, p.log)
+	must(p.t, err)
 }
 
 func (p *process) crash() {
-	p.kill()
+	p.Kill()
 	p.start()
 }
 
 // peakMiB returns the most memory that the process has had resident.
 func (p *process) peakMiB() int {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 	must(p.t, err)
 	kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
 	must(p.t, err)

@@ -69,7 +69,7 @@ func startSQS(t *testing.T) *sqsBroker {
 	must(t, err)
 	address := testkit.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(address)
-	startProcess(t, nil, filepath.Join(strings.TrimSpace(string(programs)), "python"), "-I", "testdata/moto_server.py", port)
+	moto := startProcess(t, nil, filepath.Join(strings.TrimSpace(string(programs)), "python"), "-I", "testdata/moto_server.py", port)
 
 	b := &sqsBroker{moto: "http://" + address}
 	b.proxy = httptest.NewUnstartedServer(b)
@@ -80,12 +80,11 @@ func startSQS(t *testing.T) *sqsBroker {
 		Region: sqsRegion, BaseEndpoint: &b.proxy.URL, HTTPClient: b.proxy.Client(),
 		Credentials: credentials.NewStaticCredentialsProvider(dummyKey, dummyKey, ""),
 	})
-	for deadline := time.Now().Add(patience); ; <-time.After(100 * time.Millisecond) {
-		if _, err := b.client.ListQueues(t.Context(), &sqs.ListQueuesInput{}); err == nil || time.Now().After(deadline) {
-			must(t, err)
-			return b
-		}
-	}
+	must(t, moto.AwaitReady(t.Context(), patience, func() error {
+		_, err := b.client.ListQueues(t.Context(), &sqs.ListQueuesInput{})
+		return err
+	}))
+	return b
 }
 
 func refuse(w http.ResponseWriter, status int, code string) {

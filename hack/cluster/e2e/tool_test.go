@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/hack/cluster/internal/image"
+	"github.com/workpulling/workpulling/hack/cluster/internal/poll"
 )
 
 // clusterName is not the default one, so that the test does not touch a cluster that somebody uses.
@@ -111,19 +112,8 @@ func (x *tool) loadApp(t *testing.T) {
 // eventually polls until the condition gives no error.
 func eventually(t *testing.T, limit time.Duration, condition func() error) {
 	t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %v", limit, err)
-		}
-		select {
-		case <-t.Context().Done():
-			t.Fatal(err)
-		case <-time.After(100 * time.Millisecond):
-		}
+	err := poll.Until(t.Context(), limit, "the condition", func(context.Context) error { return condition() })
+	if err != nil {
+		t.Fatal(err)
 	}
 }

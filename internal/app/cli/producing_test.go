@@ -163,7 +163,7 @@ func (b *bench) guard() int {
 		}
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		line, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "cmdline"))
-		if len(fields) > 1 && fields[0] != "Z" && fields[1] == strconv.Itoa(b.run.Process.Pid) && bytes.HasSuffix(line, []byte("\x00guard\x00")) {
+		if len(fields) > 1 && fields[0] != "Z" && fields[1] == strconv.Itoa(b.run.PID()) && bytes.HasSuffix(line, []byte("\x00guard\x00")) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			return pid
 		}

@@ -57,7 +57,7 @@ type bench struct {
 	dir, results, manifests string
 	environ                 []string // on top of the test's
 	client                  *http.Client
-	run                     *exec.Cmd
+	run                     *testkit.Process
 	output                  *os.File
 }
 
@@ -106,33 +106,32 @@ func (b *bench) start(arguments ...string) {
 		b.t.Fatal(err)
 	}
 	arguments = append([]string{"run", "-f", b.manifests, "--data", filepath.Join(b.dir, "data"), "--listen", "127.0.0.1:0"}, arguments...)
-	b.run = exec.Command(self, arguments...)
-	b.run.Env = append(append(os.Environ(), asWorkpulling+"=1"), b.environ...)
-	b.run.Stdout, b.run.Stderr = b.output, b.output
-	b.run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := b.run.Start(); err != nil {
+	cmd := exec.Command(self, arguments...)
+	cmd.Env = append(append(os.Environ(), asWorkpulling+"=1"), b.environ...)
+	cmd.Stdout, cmd.Stderr = b.output, b.output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if b.run, err = testkit.Start(cmd); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
 // kill kills the process group of the program, which its apps are not in.
 func (b *bench) kill() {
-	_ = syscall.Kill(-b.run.Process.Pid, syscall.SIGKILL) // it may be gone
+	b.run.Kill()
 	b.wait()
 }
 
 // signal sends a signal to the program alone.
 func (b *bench) signal(s os.Signal) {
 	b.t.Helper()
-	if err := b.run.Process.Signal(s); err != nil {
+	if err := b.run.Signal(s); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
 // wait returns the exit code.
 func (b *bench) wait() int {
-	_ = b.run.Wait() // the code says it
-	code := b.run.ProcessState.ExitCode()
+	code := b.run.State().ExitCode()
 	b.run = nil
 	if raw, _ := os.ReadFile(b.output.Name()); b.t.Failed() {
 		b.t.Logf("the run said:\n%s", raw)

@@ -1,14 +1,8 @@
 package postgres_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
@@ -24,7 +19,10 @@ import (
 // is signed by one of the system's roots.
 func TestManagedServer(t *testing.T) {
 	server := postgrestest.Start(t, "fsync=off")
-	certificate, key := selfSigned(t)
+	ca, err := testkit.NewCA("test authority", time.Now())
+	must(t, err)
+	certificate, key, err := ca.Issue("database", "127.0.0.1", x509.ExtKeyUsageServerAuth)
+	must(t, err)
 	server.EnableTLS(t, certificate, key)
 	with := func(query string) postgres.Options {
 		options := optionsAt(server.Address(), server.Database(t))
@@ -58,7 +56,7 @@ func TestManagedServer(t *testing.T) {
 	})
 	t.Run("sslrootcert=system accepts a root of the system", func(t *testing.T) {
 		roots := filepath.Join(t.TempDir(), "roots.pem")
-		must(t, os.WriteFile(roots, certificate, 0o600))
+		must(t, os.WriteFile(roots, ca.PEM(), 0o600))
 		// A process reads the system's roots only once.
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOpenInChildProcess$", "-test.v")
 		child.Env = append(os.Environ(), "SSL_CERT_FILE="+roots, childConnString+"="+with(systemRoots).ConnString)
@@ -66,21 +64,6 @@ func TestManagedServer(t *testing.T) {
 			t.Errorf("%v: %s", err, output)
 		}
 	})
-}
-
-// selfSigned returns a certificate for 127.0.0.1 and its key, in PEM.
-func selfSigned(t *testing.T) (certificate, key []byte) {
-	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "database"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: time.Now().Add(time.Hour),
-	}
-	certificate, err = x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	must(t, err)
-	key, err = x509.MarshalPKCS8PrivateKey(private)
-	must(t, err)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
 const childConnString = "WORKPULLING_TEST_CONN_STRING"

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/wait"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 const (
@@ -42,13 +42,28 @@ func startControlPlane(ctx context.Context, options Options) (*Environment, erro
 	for _, arg := range options.APIServerArgs {
 		args = append(args, "--apiserver-arg="+arg)
 	}
-	running, err := run(binary, root, args)
+	cmd := exec.Command(binary, args...)
+	cmd.Dir = root
+	cmd.Stderr = os.Stderr                   // shows progress, because the first start is slow
+	cmd.SysProcAttr = &syscall.SysProcAttr{} // no parent-death signal: it must clean up first
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	stop := func() error { return errors.Join(running.stop(), os.RemoveAll(dir)) }
-	if err := running.awaitFile(ctx, kubeconfig); err != nil {
-		return nil, errors.Join(err, stop())
+	process, err := testkit.Start(cmd)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	stop := func() error {
+		_ = stdin.Close() // fails if the command has ended
+		return errors.Join(process.AwaitExit(stopLimit), os.RemoveAll(dir))
+	}
+	err = process.AwaitReady(ctx, startLimit, func() error {
+		_, err := os.Stat(kubeconfig) // it appears when the API answers
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("waiting for the control plane: %w", err), stop())
 	}
 	return connectTo(kubeconfig, stop)
 }
@@ -69,64 +84,4 @@ func clusterBinary(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("building the cluster command: %w\n%s", err, output)
 	}
 	return binary, nil
-}
-
-// command is a running cluster command.
-type command struct {
-	cmd    *exec.Cmd
-	stdin  io.Closer
-	exited chan struct{}
-	err    error
-}
-
-func run(binary, dir string, args []string) (*command, error) {
-	c := &command{cmd: exec.Command(binary, args...), exited: make(chan struct{})}
-	c.cmd.Dir = dir
-	// Its progress goes to the terminal, for the first start is slow.
-	c.cmd.Stderr = os.Stderr
-	stdin, err := c.cmd.StdinPipe()
-	if err != nil {
-		return nil, fmt.Errorf("preparing the cluster command: %w", err)
-	}
-	c.stdin = stdin
-	if err := c.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("starting the cluster command: %w", err)
-	}
-	go func() {
-		defer close(c.exited)
-		c.err = c.cmd.Wait()
-	}()
-	return c, nil
-}
-
-// awaitFile waits for the kubeconfig, which appears when the API answers.
-func (c *command) awaitFile(ctx context.Context, path string) error {
-	err := wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, startLimit, true, func(context.Context) (bool, error) {
-		select {
-		case <-c.exited:
-			return false, fmt.Errorf("the control plane ended early, its output says why (%s)", c.cmd.ProcessState)
-		default:
-		}
-		_, err := os.Stat(path)
-		return err == nil, nil
-	})
-	if err != nil {
-		return fmt.Errorf("waiting for the control plane: %w", err)
-	}
-	return nil
-}
-
-// stop closes the standard input, which ends the command, and kills it when it
-// does not.
-func (c *command) stop() error {
-	err := c.stdin.Close()
-	select {
-	case <-c.exited:
-		if errors.Is(err, os.ErrClosed) {
-			return nil // the command ended before
-		}
-		return err
-	case <-time.After(stopLimit):
-		return errors.Join(err, errors.New("the control plane did not stop"), c.cmd.Process.Kill())
-	}
 }

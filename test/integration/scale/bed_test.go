@@ -270,8 +270,7 @@ func (b *bed) await(what string, limit time.Duration, lacks func() string) time.
 		}
 		// A check of many objects must not take the CPU from what is measured.
 		<-time.After(min(max(10*time.Since(checked), 100*time.Millisecond), time.Second))
-		if b.operator != nil && b.operator.ended() {
-			b.operator.showLog()
+		if b.operator != nil && b.operator.Exited() {
 			b.t.Fatalf("%s: the operator has ended", what)
 		}
 		if time.Since(began) > limit {

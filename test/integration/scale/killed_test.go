@@ -54,7 +54,7 @@ func TestAKilledOperatorMakesNoWorkerTooMany(t *testing.T) {
 		for range 1 + random.IntN(3) {
 			c.awaitChange(2 * time.Second)
 			<-time.After(time.Duration(random.Int64N(int64(killWithin))))
-			b.operator.kill()
+			b.operator.Kill()
 			begin()
 			kills++
 		}

@@ -40,7 +40,7 @@ type phase struct {
 func (m *meter) usages() map[string]usage {
 	parts := components()
 	if m.operator != nil {
-		parts["operator"] = usageOf(strconv.Itoa(m.operator.cmd.Process.Pid))
+		parts["operator"] = usageOf(strconv.Itoa(m.operator.PID()))
 	}
 	return parts
 }

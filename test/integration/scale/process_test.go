@@ -3,14 +3,12 @@
 package scale
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -20,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/workpulling/workpulling/internal/app/operator"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/integration/environment"
 )
 
@@ -30,11 +29,9 @@ const stopLimit = 30 * time.Second
 
 // process is a running operator.
 type process struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	log    string
-	exited chan struct{}
-	began  time.Time
+	*testkit.Process
+	t     testing.TB
+	began time.Time
 }
 
 // program builds the operator, once for all tests.
@@ -71,74 +68,16 @@ func launch(t testing.TB, kubeconfig string, args ...string) *process {
 	t.Helper()
 	binary, err := program()
 	must(t, err)
-	log, err := os.CreateTemp(t.TempDir(), "operator-*.log")
-	must(t, err)
-	p := &process{t: t, log: log.Name(), exited: make(chan struct{}), began: time.Now()}
-	p.cmd = exec.Command(binary, args...)
-	p.cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	cmd := exec.Command(binary, args...)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	// In a pod the operator derives this from its cgroup.
-	p.cmd.Env = append(p.cmd.Env, fmt.Sprintf("GOMEMLIMIT=%.0f", operator.HeapShare*chartLimit(t)))
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started := make(chan error)
-	go func() {
-		// The kernel ends the operator with the thread that began it.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer log.Close()
-		err := p.cmd.Start()
-		started <- err
-		if err == nil {
-			_ = p.cmd.Wait()
-			close(p.exited)
-		}
-	}()
-	must(t, <-started)
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			p.showLog()
-		}
-	})
-	return p
-}
-
-// kill ends it at once.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // one that has ended cannot be killed
-	<-p.exited
-}
-
-// ended says whether it runs no more.
-func (p *process) ended() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
+	cmd.Env = append(cmd.Env, fmt.Sprintf("GOMEMLIMIT=%.0f", operator.HeapShare*chartLimit(t)))
+	return &process{t: t, began: time.Now(), Process: testkit.Spawn(t, cmd)}
 }
 
 // stop has it end as a kubelet does.
-func (p *process) stop(ctx context.Context) {
+func (p *process) stop() {
 	p.t.Helper()
-	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
-	select {
-	case <-p.exited:
-	case <-ctx.Done():
-		p.t.Fatal(ctx.Err())
-	case <-time.After(stopLimit):
-		p.t.Fatalf("the operator did not end within %s", stopLimit)
-	}
-}
-
-// showLog says how it ended.
-func (p *process) showLog() {
-	text, err := os.ReadFile(p.log)
-	if err != nil {
-		p.t.Log(err)
-		return
-	}
-	const most = 4 << 10
-	p.t.Logf("the end of the operator's log:\n%s", text[max(0, len(text)-most):])
+	must(p.t, p.Signal(syscall.SIGTERM))
+	must(p.t, p.AwaitExit(stopLimit))
 }

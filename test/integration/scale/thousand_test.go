@@ -128,7 +128,7 @@ func (m *meter) restAndRestart(s size) {
 	t.Helper()
 	b.rest(m.of, time.Time{}, statusInterval)
 	idle := m.phase(phaseIdle, 0, func() { <-time.After(*watched) })
-	b.operator.stop(t.Context())
+	b.operator.stop()
 	b.operator, m.last = nil, nil
 	restart := m.phase(phaseRestart, statusInterval, func() {
 		b.startOperator()

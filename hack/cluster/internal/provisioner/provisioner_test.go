@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
+
+	"github.com/workpulling/workpulling/hack/cluster/internal/poll"
 )
 
 const name = "example.test/directory"
@@ -125,16 +127,8 @@ func TestReleased(t *testing.T) {
 
 func eventually(t *testing.T, condition func() error) {
 	t.Helper()
-	deadline := time.After(30 * time.Second)
-	for {
-		err := condition()
-		if err == nil {
-			return
-		}
-		select {
-		case <-deadline:
-			t.Fatal(err)
-		case <-time.After(5 * time.Millisecond):
-		}
+	err := poll.Until(t.Context(), 30*time.Second, "the condition", func(context.Context) error { return condition() })
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/testkit"
@@ -50,14 +49,7 @@ server_round_robin = 1
 	}
 	command := exec.Command(program, config)
 	command.Dir, command.SysProcAttr = s.Dir, s.attributes()
-	pooler, err := launch(command)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = command.Process.Signal(syscall.SIGKILL)
-		<-pooler.done
-	})
+	testkit.Spawn(t, command)
 	testkit.Eventually(t, "PgBouncer listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil

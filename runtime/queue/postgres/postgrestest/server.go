@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 	"syscall"
@@ -38,7 +37,7 @@ type Server struct {
 	programs programs
 	settings []string
 	user     *syscall.Credential // nil: that of this process
-	process  *process
+	process  *testkit.Process
 	volumes  []string // mounted below Dir
 	mu       sync.Mutex
 	count    int
@@ -181,18 +180,16 @@ func (s *Server) run() error {
 	}
 	command := exec.Command(s.programs.postgres, arguments...) //nolint:noctx // ended by stop
 	command.Dir, command.SysProcAttr, command.Stdout, command.Stderr = s.Dir, s.attributes(), log, log
-	if s.process, err = launch(command); err != nil {
+	if s.process, err = testkit.Start(command); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(2 * time.Minute)
-	for time.Now().Before(deadline) && !s.process.ended() {
+	err = s.process.AwaitReady(context.Background(), 2*time.Minute, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		err = s.Exec(ctx, "postgres", "SELECT 1")
-		cancel()
-		if err == nil {
-			return nil
-		}
-		<-time.After(20 * time.Millisecond)
+		defer cancel()
+		return s.Exec(ctx, "postgres", "SELECT 1")
+	})
+	if err == nil {
+		return nil
 	}
 	_ = s.stop(syscall.SIGQUIT)
 	text, _ := os.ReadFile(filepath.Join(s.Dir, "log"))
@@ -202,54 +199,14 @@ func (s *Server) run() error {
 	return fmt.Errorf("the server did not come up: %w; its log: %s", err, text)
 }
 
-// process is a child whose parent thread lives as long as it does: the signal at the parent's death goes by thread.
-type process struct {
-	pid  int
-	done chan struct{}
-}
-
-func launch(command *exec.Cmd) (*process, error) {
-	started := make(chan error)
-	p := &process{done: make(chan struct{})}
-	go func() {
-		runtime.LockOSThread()
-		defer close(p.done)
-		err := command.Start()
-		if err == nil {
-			p.pid = command.Process.Pid
-		}
-		started <- err
-		if err == nil {
-			_ = command.Wait()
-		}
-	}()
-	return p, <-started
-}
-
-func (p *process) ended() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
 func (s *Server) stop(signal syscall.Signal) error {
-	if s.process == nil || s.process.ended() {
+	if s.process == nil || s.process.Exited() {
 		return nil
 	}
-	if err := syscall.Kill(s.process.pid, signal); err != nil {
+	if err := s.process.Signal(signal); err != nil {
 		return err
 	}
-	select {
-	case <-s.process.done:
-		return nil
-	case <-time.After(time.Minute):
-		_ = syscall.Kill(-s.process.pid, syscall.SIGKILL)
-		<-s.process.done
-		return fmt.Errorf("the server did not end within a minute of %v", signal)
-	}
+	return s.process.AwaitExit(time.Minute)
 }
 
 // Kill ends the server as a crash does: all of its processes at once.
@@ -257,7 +214,7 @@ func (s *Server) Kill() error {
 	if err := s.signalAll(syscall.SIGKILL); err != nil {
 		return err
 	}
-	<-s.process.done
+	<-s.process.Done()
 	return nil
 }
 
@@ -280,10 +237,10 @@ func (s *Server) Resume(t testing.TB) {
 // signalAll reaches the postmaster, which is stopped first so that it starts no other process, and its children: each has a session of
 // its own.
 func (s *Server) signalAll(signal syscall.Signal) error {
-	if err := syscall.Kill(s.process.pid, syscall.SIGSTOP); err != nil {
+	if err := syscall.Kill(s.process.PID(), syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("stopping the postmaster: %w", err)
 	}
-	for _, pid := range append([]int{s.process.pid}, childrenOf(s.process.pid)...) {
+	for _, pid := range append([]int{s.process.PID()}, childrenOf(s.process.PID())...) {
 		if err := syscall.Kill(pid, signal); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("sending %s to process %d of the server: %w", signal, pid, err)
 		}

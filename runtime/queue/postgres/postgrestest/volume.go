@@ -71,4 +71,4 @@ func (s *Server) MoveLog(t testing.TB, to string) {
 }
 
 // Ended tells whether the server has given up.
-func (s *Server) Ended() bool { return s.process.ended() }
+func (s *Server) Ended() bool { return s.process.Exited() }

@@ -283,16 +283,17 @@ func answers(health, probe string) error { return answersWith(health, probe, "")
 // answersWith also waits until the reply contains a text.
 func answersWith(health, probe, text string) error {
 	client := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(10 * time.Millisecond) {
+	healthy := testkit.Await(context.Background(), 30*time.Second, 10*time.Millisecond, func() bool {
 		answer, err := client.Get("http://" + health + "/" + probe)
 		if err != nil {
-			continue
+			return false
 		}
 		body, _ := io.ReadAll(answer.Body)
 		_ = answer.Body.Close()
-		if answer.StatusCode == http.StatusOK && strings.Contains(string(body), text) {
-			return nil
-		}
+		return answer.StatusCode == http.StatusOK && strings.Contains(string(body), text)
+	})
+	if !healthy {
+		return fmt.Errorf("the sidecar is not well: %s fails", probe)
 	}
-	return fmt.Errorf("the sidecar is not well: %s fails", probe)
+	return nil
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
 
 	"github.com/hibiken/asynq"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
@@ -54,16 +56,25 @@ func (*Asynq) Processes(s *trial.Stage) []trial.Process {
 // Serve implements trial.System.
 func (*Asynq) Serve(ctx context.Context, s *trial.Stage, _ string) (func() error, error) {
 	arguments := append([]string{"--port", "0", "--unixsocket", s.Path(redisSocket), "--dir", s.Dir, "--daemonize", "no"}, redisSettings...)
-	server, err := startServer(exec.Command(redisProgram, arguments...)) //nolint:noctx // ended by stop
+	command := exec.Command(redisProgram, arguments...)
+	command.Stdout, command.Stderr = os.Stderr, os.Stderr
+	server, err := testkit.Start(command)
 	if err != nil {
 		return nil, err
 	}
 	client := asynq.NewClient(redisAt(s))
 	defer client.Close()
-	if err := server.answers(ctx, client.Ping); err != nil {
-		return nil, errors.Join(err, server.stop())
+	if err := server.AwaitReady(ctx, time.Minute, client.Ping); err != nil {
+		server.Kill()
+		return nil, fmt.Errorf("%s does not answer: %w", redisProgram, err)
 	}
-	return server.stop, nil
+	return func() error {
+		if server.Exited() {
+			return fmt.Errorf("%s had ended by itself", redisProgram)
+		}
+		server.Kill() // its data is no longer needed
+		return nil
+	}, nil
 }
 
 func redisAt(s *trial.Stage) asynq.RedisClientOpt {

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
@@ -62,8 +62,7 @@ type server struct {
 	dir, programs string
 	port          int
 	as            *syscall.SysProcAttr
-	process       *exec.Cmd
-	exited        chan struct{}
+	process       *testkit.Process
 }
 
 // Serve starts a server with an empty database and tells its URL under a name.
@@ -72,11 +71,11 @@ func Serve(ctx context.Context, s *trial.Stage, name string) (stop func() error,
 	if err != nil {
 		return nil, err
 	}
-	db := &server{dir: s.Path("postgres"), programs: programs, exited: make(chan struct{})}
+	db := &server{dir: s.Path("postgres"), programs: programs}
 	if db.as, err = db.home(); err != nil {
 		return nil, err
 	}
-	if db.port, err = freePort(); err != nil {
+	if db.port, err = testkit.FindPort(); err != nil {
 		return nil, err
 	}
 	if err := db.start(ctx); err != nil {
@@ -112,15 +111,6 @@ func (db *server) home() (*syscall.SysProcAttr, error) {
 	return as, os.Chown(db.dir, int(uid), int(gid))
 }
 
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
-}
-
 func (db *server) start(ctx context.Context) error {
 	data := filepath.Join(db.dir, "data")
 	init := exec.CommandContext(ctx, filepath.Join(db.programs, "initdb"), "--pgdata="+data, "--username=bench", "--no-sync", "--auth=trust",
@@ -133,15 +123,12 @@ func (db *server) start(ctx context.Context) error {
 	for _, setting := range settings {
 		arguments = append(arguments, "-c", setting)
 	}
-	db.process = exec.Command(filepath.Join(db.programs, "postgres"), arguments...) //nolint:noctx // ended by stop
-	db.process.Dir, db.process.SysProcAttr, db.process.Stderr = db.dir, db.as, os.Stderr
-	if err := db.process.Start(); err != nil {
-		return fmt.Errorf("starting PostgreSQL: %w", err)
+	command := exec.Command(filepath.Join(db.programs, "postgres"), arguments...) //nolint:noctx // ended by stop
+	command.Dir, command.SysProcAttr, command.Stderr = db.dir, db.as, os.Stderr
+	var err error
+	if db.process, err = testkit.Start(command); err != nil {
+		return err
 	}
-	go func() {
-		defer close(db.exited)
-		_ = db.process.Wait() // stop is how it ends
-	}()
 	if err := db.create(ctx); err != nil {
 		return errors.Join(err, db.stop())
 	}
@@ -151,25 +138,23 @@ func (db *server) start(ctx context.Context) error {
 // create waits for the server and makes the database.
 func (db *server) create(ctx context.Context) error {
 	url := fmt.Sprintf("postgres://bench@127.0.0.1:%d/postgres?sslmode=disable", db.port)
-	deadline := time.Now().Add(time.Minute)
-	for {
-		conn, err := pgx.Connect(ctx, url)
-		if err == nil {
-			_, err = conn.Exec(ctx, "CREATE DATABASE bench")
-			return errors.Join(err, conn.Close(ctx))
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("PostgreSQL does not answer: %w", err)
-		}
-		<-time.After(20 * time.Millisecond)
+	var conn *pgx.Conn
+	err := db.process.AwaitReady(ctx, time.Minute, func() (err error) {
+		conn, err = pgx.Connect(ctx, url)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("PostgreSQL does not answer: %w", err)
 	}
+	_, err = conn.Exec(ctx, "CREATE DATABASE bench")
+	return errors.Join(err, conn.Close(ctx))
 }
 
 // stop ends the server at once: nobody needs its data any more.
 func (db *server) stop() error {
-	if err := db.process.Process.Signal(syscall.SIGQUIT); err != nil {
+	if err := db.process.Signal(syscall.SIGQUIT); err != nil {
 		return fmt.Errorf("ending PostgreSQL: %w", err)
 	}
-	<-db.exited
+	<-db.process.Done()
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // Leg is a part of a trial over a backlog.
@@ -98,8 +100,8 @@ func (r run) filled(ctx context.Context) error {
 		case time.Now().After(deadline):
 			return fmt.Errorf("%d jobs accepted within %s", r.ledger.Accepted(), limit)
 		}
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return err
+		if !backoff.Sleep(ctx, time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 	return nil

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // assignment is what a parent tells a child, in the environment.
@@ -167,7 +169,7 @@ func together(ctx context.Context, parts ...func(context.Context) error) error {
 // full waits until the backlog is; false means that the trial ends before.
 func (c *child) full(ctx context.Context) bool {
 	for c.ledger.Phase() < Running {
-		if pause(ctx, time.Millisecond) != nil {
+		if !backoff.Sleep(ctx, time.Millisecond) {
 			return false
 		}
 	}

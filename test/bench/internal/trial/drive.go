@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // Histograms reach from a microsecond to a minute with three digits.
@@ -39,8 +41,8 @@ var errFull = errors.New("the ledger has no room for more jobs: measure for a sh
 func (d *driver) drive(ctx context.Context) error {
 	defer d.ledger.EndProducing()
 	for d.ledger.Phase() == Preparing {
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return err
+		if !backoff.Sleep(ctx, time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 	switch d.stage.Mode {
@@ -85,7 +87,7 @@ func (d *driver) flood(ctx context.Context) error {
 		callers.Go(func() {
 			for d.ledger.Phase() < Ending && ctx.Err() == nil {
 				if d.ledger.Submitted()-d.ledger.Handled() > d.stage.backlog() {
-					_ = pause(ctx, fullPause)
+					backoff.Sleep(ctx, fullPause)
 					continue
 				}
 				if err := d.submit(ctx, max(pace.Batch, 1), 0, 0); err != nil {
@@ -112,7 +114,7 @@ func (d *driver) paced(ctx context.Context) error {
 	for d.ledger.Phase() == Running && ctx.Err() == nil {
 		now := Monotonic()
 		if now < next {
-			_ = pause(ctx, time.Duration(next-now))
+			backoff.Sleep(ctx, time.Duration(next-now))
 			continue
 		}
 		due := min(int((now-next)/interval)+1, batch)
@@ -143,16 +145,4 @@ func (d *driver) single(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// pause waits; the context's error says that it ended first.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

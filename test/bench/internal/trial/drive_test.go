@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // gate is a submitter whose first call does not return before it is opened.
@@ -41,7 +43,7 @@ func TestPacedOmitsNothing(t *testing.T) {
 	driven := make(chan error, 1)
 	go func() { driven <- d.drive(t.Context()) }()
 	ledger.SetPhase(Running)
-	until(t, "jobs behind one that hangs", func() bool { return len(g.submitted()) >= jobs })
+	testkit.Eventually(t, "jobs behind one that hangs", func() bool { return len(g.submitted()) >= jobs })
 	if ledger.Accepted() >= uint64(len(g.submitted())) {
 		t.Error("a job whose call has not returned counts as accepted")
 	}
@@ -74,23 +76,12 @@ func TestFloodHasABound(t *testing.T) {
 	driven := make(chan error, 1)
 	go func() { driven <- d.drive(t.Context()) }()
 	ledger.SetPhase(Running)
-	until(t, "a full backlog", func() bool { return ledger.Accepted() > Backlog })
+	testkit.Eventually(t, "a full backlog", func() bool { return ledger.Accepted() > Backlog })
 	ledger.SetPhase(Ending)
 	if err := <-driven; err != nil {
 		t.Fatal(err)
 	}
 	if got, most := ledger.Accepted(), uint64(Backlog+g.Pace().Batch); got > most {
 		t.Errorf("%d jobs were accepted, at most %d may be", got, most)
-	}
-}
-
-func until(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	ticker := time.NewTicker(time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(time.Minute); !condition(); <-ticker.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
 	}
 }

@@ -60,7 +60,7 @@ func parseStatus(name string, raw []byte) (Memory, error) {
 func (r run) memory() ([]Memory, error) {
 	all := make([]Memory, 0, len(r.cast))
 	for _, p := range r.cast {
-		m, err := MemoryOf(p.name, p.pid)
+		m, err := MemoryOf(p.name, p.PID())
 		if err != nil {
 			return nil, err
 		}

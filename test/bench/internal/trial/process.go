@@ -9,11 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"syscall"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Limits of what a child may take.
@@ -24,12 +24,11 @@ const (
 
 // process is one child as its parent sees it.
 type process struct {
+	*testkit.Process
 	name  string
-	pid   int
 	stdin io.WriteCloser
 	log   string
 	words chan word
-	done  chan error // how it ended
 
 	stopped bool // stop was called
 }
@@ -45,11 +44,10 @@ func spawn(stage *Stage, p Process, at int) (*process, error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("%s-%d", p.Name, at)
-	c := &process{name: name, log: filepath.Join(stage.Dir, name+".log"), words: make(chan word, 4), done: make(chan error, 1)}
+	c := &process{name: name, log: filepath.Join(stage.Dir, name+".log"), words: make(chan word, 4)}
 	command := exec.Command(self) //nolint:noctx // ended by its standard input
 	command.Env = append(os.Environ(), assignmentVariable+"="+string(text))
 	command.Dir = stage.Dir
-	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := c.start(command); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", name, err)
 	}
@@ -64,37 +62,24 @@ func spawn(stage *Stage, p Process, at int) (*process, error) {
 	}
 }
 
-// start runs the command on a thread that lives as long as it does: the signal at a parent's death goes by thread.
-func (c *process) start(command *exec.Cmd) error {
-	log, err := os.Create(c.log)
-	if err != nil {
-		return err
-	}
-	command.Stderr = log
+func (c *process) start(command *exec.Cmd) (err error) {
 	if c.stdin, err = command.StdinPipe(); err != nil {
 		return err
 	}
-	stdout, err := command.StdoutPipe()
+	// Unlike a StdoutPipe, this one can still be read after the child has exited.
+	stdout, childEnd, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	started := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		defer log.Close()
-		if err := command.Start(); err != nil {
-			started <- err
-			return
-		}
-		c.pid = command.Process.Pid
-		started <- nil
-		c.listen(stdout)
-		c.done <- command.Wait()
-	}()
-	return <-started
+	defer childEnd.Close()
+	go c.listen(stdout)
+	command.Stdout = childEnd
+	c.Process, err = testkit.StartLogged(command, c.log)
+	return err
 }
 
-func (c *process) listen(stdout io.Reader) {
+func (c *process) listen(stdout io.ReadCloser) {
+	defer stdout.Close()
 	defer close(c.words)
 	lines := bufio.NewReaderSize(stdout, 1<<20)
 	for {
@@ -113,12 +98,12 @@ func (c *process) listen(stdout io.Reader) {
 func (c *process) stop() (last word, err error) {
 	c.stopped = true
 	_ = c.stdin.Close() // it may have ended by itself
-	limit := time.AfterFunc(stopLimit, func() { _ = syscall.Kill(-c.pid, syscall.SIGKILL) })
+	limit := time.AfterFunc(stopLimit, c.Kill)
 	defer limit.Stop()
 	for w := range c.words {
 		last = w
 	}
-	err = <-c.done
+	err = c.Wait()
 	if last.Error != "" {
 		err = errors.Join(errors.New(last.Error), err)
 	}
@@ -129,20 +114,16 @@ func (c *process) stop() (last word, err error) {
 }
 
 func (c *process) kill() error {
-	_ = syscall.Kill(-c.pid, syscall.SIGKILL)
+	c.Kill()
 	for range c.words { // until it has ended
 	}
-	return <-c.done
+	return c.Wait()
 }
 
 // failed adds the end of what the child has logged.
 func (c *process) failed(err, end error) error {
-	const tail = 4 << 10
-	log, _ := os.ReadFile(c.log)
-	if len(log) > tail {
-		log = log[len(log)-tail:]
-	}
-	if len(log) == 0 {
+	log := testkit.Tail(c.log)
+	if log == "" {
 		return errors.Join(err, end)
 	}
 	return fmt.Errorf("%w; its log ends with:\n%s", errors.Join(err, end), log)

@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Mode is how load is made.
@@ -85,15 +88,14 @@ func (s *Stage) peak() uint64 {
 
 // Told is the value that an earlier process left.
 func (s *Stage) Told(name string) (string, error) {
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		raw, err := os.ReadFile(s.Path(name))
-		if err == nil {
-			return string(raw), nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) || time.Now().After(deadline) {
-			return "", fmt.Errorf("nobody told %s: %w", name, err)
-		}
-		<-time.After(5 * time.Millisecond)
+	var raw []byte
+	var err error
+	testkit.Await(context.Background(), 10*time.Second, 5*time.Millisecond, func() bool {
+		raw, err = os.ReadFile(s.Path(name))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+	if err != nil {
+		return "", fmt.Errorf("nobody told %s: %w", name, err)
 	}
+	return string(raw), nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // Trial is one run of one system.
@@ -174,8 +176,8 @@ func (r run) await(ctx context.Context, d time.Duration) error {
 		if left <= 0 {
 			return nil
 		}
-		if err := pause(ctx, min(left, 50*time.Millisecond)); err != nil {
-			return err
+		if !backoff.Sleep(ctx, min(left, 50*time.Millisecond)) {
+			return ctx.Err()
 		}
 		if r.ledger.Ended() {
 			return errors.New("the producer ended before its time")
@@ -189,11 +191,12 @@ func drained(ctx context.Context, ledger *Ledger, limit time.Duration) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("not handled within %s: %w", limit, ledger.Verify())
 		}
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return err
+		if !backoff.Sleep(ctx, time.Millisecond) {
+			return ctx.Err()
 		}
 	}
-	return pause(ctx, linger)
+	backoff.Sleep(ctx, linger)
+	return ctx.Err()
 }
 
 func between(from, to mark, mode Mode) (f Figures) {
