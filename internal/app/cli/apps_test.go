@@ -12,6 +12,7 @@ import (
 )
 
 func TestRunWaitsForAnExecProbe(t *testing.T) {
+	t.Parallel()
 	const probe = `          startupProbe: {exec: {command: [sh, -c, 'test -e "$RESULTS/warm"']}, timeoutSeconds: 60}`
 	b := newBench(t, fmt.Sprintf(manifests, "Memory")+probe)
 	b.start(append(b.ourApp(appPosted), "--replicas=jobs=1", "--log-level=info")...)
@@ -27,6 +28,7 @@ func TestRunWaitsForAnExecProbe(t *testing.T) {
 }
 
 func TestRunExplainsAFailingJob(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Memory"))
 	if err := os.Mkdir(filepath.Join(b.results, "handled"), 0o700); err != nil { // the app cannot write its results
 		t.Fatal(err)

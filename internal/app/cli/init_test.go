@@ -20,6 +20,7 @@ func runInit(t *testing.T, arguments ...string) (code int, output string) {
 }
 
 func TestInitWritesAProjectThatRuns(t *testing.T) {
+	t.Parallel()
 	for language, program := range map[string]string{"python": "python3", "node": "node", "go": "go", "command": "sh"} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()

@@ -48,6 +48,7 @@ func scrapedInCluster(t *testing.T) map[string][]string {
 }
 
 func TestRunServesTheMetricsOfACluster(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.start(b.ourApp(appPosted)...)
 	b.submit("jobs", "1", "payload")

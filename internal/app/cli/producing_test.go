@@ -86,6 +86,7 @@ func (b *bench) content(name string) string {
 // The producing app of a flow runs beside its workers: it submits over the socket that it is told of, is started again when it ends, and
 // ends with the run.
 func TestAProducingApp(t *testing.T) {
+	t.Parallel()
 	b, arguments := newProducingBench(t)
 	b.start(arguments...)
 	testkit.Eventually(t, "its jobs are handled", func() bool { return len(handled(b.results)) == produced && b.content("produced") != "" })
@@ -113,6 +114,7 @@ func TestAProducingApp(t *testing.T) {
 
 // Where the template has no command, the run says what is missing and goes on.
 func TestAProducingAppWithoutACommand(t *testing.T) {
+	t.Parallel()
 	b, _ := newProducingBench(t)
 	b.start(b.ourApp(appPosted)...)
 	id := b.submit("jobs", "1", "payload")
@@ -131,6 +133,7 @@ func TestAProducingAppWithoutACommand(t *testing.T) {
 
 // A guard that is killed is replaced, so that a run which is killed after it leaves no app behind, nor a guard.
 func TestAKilledGuardLeavesNoAppBehind(t *testing.T) {
+	t.Parallel()
 	b, arguments := newProducingBench(t)
 	b.start(arguments...)
 	testkit.Eventually(t, "the apps run", func() bool { return len(b.pids()) == 4 && b.content("produced") != "" })

@@ -70,6 +70,7 @@ func (b *bench) finishes(ids []string, arguments ...string) {
 }
 
 func TestRestoreOfAnOlderExportEndsInARunningFlow(t *testing.T) {
+	t.Parallel()
 	b, ids := startBacklog(t)
 	export := b.queue("export FLOW", "", 0, "Exported: 3 pending")
 	b.submit("jobs", "after the export", "payload")
@@ -86,6 +87,7 @@ func TestRestoreOfAnOlderExportEndsInARunningFlow(t *testing.T) {
 }
 
 func TestQueueMovesFromLocalToPostgreSQL(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	b, ids := startBacklog(t)
 	b.kill()
@@ -102,6 +104,7 @@ func TestQueueMovesFromLocalToPostgreSQL(t *testing.T) {
 }
 
 func TestSalvagedJournalRuns(t *testing.T) {
+	t.Parallel()
 	b, ids := startBacklog(t)
 	b.kill()
 	must(os.Rename(filepath.Join(b.dir, "data", "flows", "default", "jobs"), filepath.Join(b.dir, "old")))
@@ -115,6 +118,7 @@ func TestSalvagedJournalRuns(t *testing.T) {
 }
 
 func TestDamagedExportCreatesNothing(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	var export strings.Builder
 	must(backup.Write(&export, backup.Origin{}, generatedSnapshot(100, 10)))
@@ -132,6 +136,7 @@ func TestDamagedExportCreatesNothing(t *testing.T) {
 }
 
 func TestIntakeTokenCannotExport(t *testing.T) {
+	t.Parallel()
 	b, _ := startBacklog(t)
 	b.says("curl http://")
 	token, err := os.ReadFile(filepath.Join(b.dir, "data", "run", "token"))

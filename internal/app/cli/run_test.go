@@ -214,6 +214,7 @@ func (b *bench) allGone(pids []int) {
 }
 
 func TestNoJobIsLost(t *testing.T) {
+	t.Parallel()
 	t.Run("Local", func(t *testing.T) { losesNothing(newBench(t, fmt.Sprintf(manifests, "Local"))) })
 	t.Run("PostgreSQL", func(t *testing.T) {
 		server := postgrestest.Start(t)
@@ -275,6 +276,7 @@ func losesNothing(b *bench, arguments ...string) {
 
 // The first signal lets a running job finish; the job is confirmed and does not come back.
 func TestASignalDrains(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.start(b.ourApp(appPosted)...)
 	id := b.submit("jobs", "1", "wait")
@@ -299,6 +301,7 @@ func TestASignalDrains(t *testing.T) {
 
 // An app that opens streams finds the socket of its worker, and a program the socket for producer streams.
 func TestAnAppWithStreams(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, strings.Replace(fmt.Sprintf(manifests, "Memory"), "  concurrency: 4\n", "  concurrency: 4\n  handler: {stream: {timeoutSeconds: 60}}\n", 1))
 	b.start(b.ourApp(appStreamed)...)
 	var ids []string
@@ -323,6 +326,7 @@ func TestAnAppWithStreams(t *testing.T) {
 
 // The second signal ends the run at once, and its apps with it.
 func TestASecondSignalEndsAtOnce(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Memory"))
 	b.start(append(b.ourApp(appPosted), "--replicas", "jobs=1")...)
 	b.submit("jobs", "1", "wait")
@@ -339,6 +343,7 @@ func TestASecondSignalEndsAtOnce(t *testing.T) {
 
 // A data directory has one run at a time, and the second says which is in its way.
 func TestOneRunAtATime(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Memory"))
 	b.start(b.ourApp(appPosted)...)
 	b.submit("jobs", "1", "payload")

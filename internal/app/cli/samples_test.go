@@ -15,6 +15,7 @@ import (
 
 // The samples that run without a cluster do: their handlers confirm jobs, and send what they can never handle to the dead letters.
 func TestSamples(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ interpreter, dir string }{
 		{"python3", "../../../config/samples/standalone"},
 		{"node", "../../../examples/node"},

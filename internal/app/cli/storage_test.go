@@ -45,6 +45,7 @@ func (b *bench) fails(text string, arguments ...string) {
 }
 
 func TestRunStartsOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	volume, elsewhere := filepath.Join(b.dir, "data"), t.TempDir()
 	b.environ = []string{"XDG_RUNTIME_DIR=" + elsewhere}
@@ -73,6 +74,7 @@ func TestRunStartsOnAFullDisk(t *testing.T) {
 }
 
 func TestRunPrintsTheFlagThatAdoptsStrandedJobs(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	b := newBench(t, fmt.Sprintf(manifests, "PostgreSQL\n    postgreSQL: {connectionSecretRef: {name: db}}"))
 	b.environ = []string{"DATABASE_URL=" + server.URL(server.Database(t))}
@@ -96,6 +98,7 @@ func TestRunPrintsTheFlagThatAdoptsStrandedJobs(t *testing.T) {
 }
 
 func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.leaveTwoJobs()
 	if err := os.RemoveAll(filepath.Join(b.dir, "data", "flows", "default", "jobs", "queue")); err != nil {
@@ -120,6 +123,7 @@ func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
 }
 
 func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	setType := func(name string) { must(os.WriteFile(b.manifests, fmt.Appendf(nil, manifests, name), 0o600)) }
 	b.leaveTwoJobs()
@@ -134,6 +138,7 @@ func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {
 }
 
 func TestRegressedQueueIsNotExported(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.leaveTwoJobs()
 	older := filepath.Join(b.dir, "older")
@@ -154,6 +159,7 @@ func TestRegressedQueueIsNotExported(t *testing.T) {
 }
 
 func TestRunOnPostgreSQLExplainsItself(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	b := newBench(t, fmt.Sprintf(manifests, postgreSQLQueue))
 	arguments := append(b.ourApp(appPosted), "--dsn=jobs=env:DB", "--replicas=jobs=1")

@@ -134,6 +134,7 @@ func workersOf(results string) (pids []int) {
 
 // The sidecar goes away under the app and comes back: the app opens a new stream once its job is over. Told to stop, it ends what it runs.
 func TestStreamedSamplesComeBack(t *testing.T) {
+	t.Parallel()
 	forStreamedSamples(t, func(t *testing.T, dir string, command, environ []string) {
 		base, err := os.MkdirTemp("", "wp") //nolint:usetesting // t.TempDir is too long for a socket
 		if err != nil {
