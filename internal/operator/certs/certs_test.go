@@ -10,8 +10,10 @@ import (
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	clientscheme "k8s.io/client-go/kubernetes/scheme"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	certutil "k8s.io/client-go/util/cert"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -19,13 +21,26 @@ import (
 
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/test/certmanager"
 )
 
 var authorityKey = types.NamespacedName{Namespace: "workpulling-system", Name: "workpulling-ca"}
 
+// clientBuilder builds a fake API server with the core kinds and CertificateRequests. Its scheme is
+// small because the fake client maps the whole scheme at every write.
+func clientBuilder() *fake.ClientBuilder {
+	scheme := runtime.NewScheme()
+	utilruntime.Must(corev1.AddToScheme(scheme))
+	list := certmanager.Kind
+	list.Kind += "List"
+	scheme.AddKnownTypeWithName(certmanager.Kind, &unstructured.Unstructured{})
+	scheme.AddKnownTypeWithName(list, &unstructured.UnstructuredList{})
+	return fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(requestObject())
+}
+
 func newWorld(t *testing.T) (client.Client, *clocktesting.FakeClock) {
 	t.Helper()
-	return fake.NewClientBuilder().WithScheme(clientscheme.Scheme).Build(), clocktesting.NewFakeClock(time.Now())
+	return clientBuilder().Build(), clocktesting.NewFakeClock(time.Now())
 }
 
 func newAuthority(t *testing.T, c client.Client, clock *clocktesting.FakeClock) *Authority {

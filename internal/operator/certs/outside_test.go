@@ -15,13 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
-	clientscheme "k8s.io/client-go/kubernetes/scheme"
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/workpulling/workpulling/internal/operator/children"
@@ -48,20 +45,6 @@ func requestObject() *unstructured.Unstructured {
 	return obj
 }
 
-// withManager is an API server that knows CertificateRequests.
-func withManager(t *testing.T) client.WithWatch {
-	t.Helper()
-	scheme := runtime.NewScheme()
-	if err := clientscheme.AddToScheme(scheme); err != nil {
-		t.Fatal(err)
-	}
-	list := certmanager.Kind
-	list.Kind += "List"
-	scheme.AddKnownTypeWithName(certmanager.Kind, &unstructured.Unstructured{})
-	scheme.AddKnownTypeWithName(list, &unstructured.UnstructuredList{})
-	return fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(requestObject()).Build()
-}
-
 func newCA(t *testing.T, now time.Time) *certmanager.CA {
 	t.Helper()
 	ca, err := certmanager.NewCA("corporate", now)
@@ -73,7 +56,7 @@ func newCA(t *testing.T, now time.Time) *certmanager.CA {
 
 func newForeign(t *testing.T) *foreign {
 	t.Helper()
-	c, clock := withManager(t), clocktesting.NewFakeClock(time.Now().Truncate(time.Second))
+	c, clock := clientBuilder().Build(), clocktesting.NewFakeClock(time.Now().Truncate(time.Second))
 	f := &foreign{
 		t: t, c: c, clock: clock,
 		manager: &certmanager.Manager{Client: c, Clock: clock, Issuers: map[string]*certmanager.CA{"corporate": newCA(t, clock.Now())}},
@@ -446,7 +429,7 @@ type switching struct {
 func newSwitching(t *testing.T, seed uint64, pause time.Duration) *switching {
 	t.Helper()
 	s := &switching{manager: &certmanager.Manager{}}
-	s.fabric = newFabricOn(t, seed, pause, withManager(t), func(i *Issuer) {
+	s.fabric = newFabricOn(t, seed, pause, clientBuilder().Build(), func(i *Issuer) {
 		i.Pause = pause
 		if s.ref != nil {
 			i.Outside = &Outside{Ref: *s.ref, Client: s.fabricClient()}
