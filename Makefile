@@ -31,7 +31,8 @@ export PATH := $(CACHE)/go/bin:$(PATH)
 
 # One way of compiling for tests, tools and images, so that they share one build cache. Only race tests need cgo.
 export CGO_ENABLED := 0
-export GOFLAGS := -trimpath
+# `make lint` vets every module with every build tag, so `go test` does not repeat that.
+export GOFLAGS := -trimpath -vet=off
 
 # Parameters.
 FOCUS ?=
@@ -82,28 +83,36 @@ images: ## Write the images for a local cluster into dist/
 TEST_RESULTS := bin/test-results.json
 # The slowest packages mostly wait, so they start first and several packages run at once.
 SLOW_TESTS := ./sidecar/producer ./runtime/queue/postgres ./runtime/queue/local ./internal/app/cli
-TESTS_AT_ONCE = -p $$(($$(getconf _NPROCESSORS_ONLN) + 4))
+CORES = $$(getconf _NPROCESSORS_ONLN)
+TESTS_AT_ONCE = -p $$(($(CORES) + 4))
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
 
-.PHONY: test-unit
-test-unit: $(GOTESTSUM)
+.PHONY: compile
+compile:
 	@hack/setup.sh go
 	@hack/build-progress.sh ./...
-	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
+
+.PHONY: test-unit
+test-unit: $(GOTESTSUM) compile
+	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m -parallel $$(($(CORES) + 2)) $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
 
 .PHONY: test
-test: test-unit ## Run the unit tests and a short run of the simulator (needs Go only)
+test: $(GOTESTSUM) ## Run the unit tests and a short run of the simulator (needs Go only)
+	@$(MAKE) -j2 test-unit test-modules
+	@echo "✓ all tests passed"
+
+# The other modules and the simulator use the CPU while the unit tests wait.
+.PHONY: test-modules
+test-modules: compile
 	@$(PROGRESS) "chart tests" go test -C test/helm -count=1 ./...
 	@$(PROGRESS) "GitOps tests" go test -C test/gitops -count=1 ./...
 	@$(PROGRESS) "tests of the alerts" go test -C hack/tools/alerts ./...
 	@$(PROGRESS) "tests of the release tool" go test -C hack/release .
 	@$(PROGRESS) "tests of the cluster command" go test -C hack/cluster ./internal/...
-	@$(PROGRESS) "vet of the benchmark" go vet -C test/bench ./...
 	@$(PROGRESS) "tests of the benchmark" go test -C test/bench ./...
 	@$(PROGRESS) "tests of the elastic benchmark" go test -C test/elastic ./...
 	@$(MAKE) bench-smoke
 	@$(MAKE) sim SEEDS=500
-	@echo "✓ all tests passed"
 
 .PHONY: test-sources
 test-sources: ## Test each job source against its broker, and kill all parts under load (FOCUS=regexp)

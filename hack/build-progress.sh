@@ -8,8 +8,9 @@ start=$SECONDS
 tty=0
 [ -t 2 ] && tty=1
 
+# Unlike `go build`, `go list -export` links no programs.
 # -v names each package that had to be compiled; the rest of the output are errors.
-go build -v -o /dev/null "$@" 2>&1 | awk -v total="$total" -v tty="$tty" '
+go list -export -v -f '{{""}}' "$@" 2>&1 | awk -v total="$total" -v tty="$tty" '
 	/^#/ || /[: ]/ { print > "/dev/stderr"; next }
 	{
 		n++
