@@ -15,6 +15,10 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
+func controllerRef(pool *v1alpha1.WorkerPool) metav1.OwnerReference {
+	return *metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))
+}
+
 // uncontrolledKey is the IndexController value of a pool's pods that have no controller.
 func uncontrolledKey(pool string) string { return "uncontrolled/" + pool }
 

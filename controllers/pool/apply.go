@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -244,20 +245,11 @@ func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, owne
 			})
 		}
 		_ = group.Wait()
-		if err := firstOf(errs); err != nil {
+		if err := cmp.Or(errs...); err != nil {
 			return r.refused(ctx, pool, err, known, out)
 		}
 		known.refusal = flowstate.Problem{}
 		n -= size
-	}
-	return nil
-}
-
-func firstOf(errs []error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func configOf(pool *v1alpha1.WorkerPool, document runtimeconfig.Worker, workers 
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: pool.Namespace, Name: podbuilder.ConfigName(pool), Labels: podbuilder.WorkerLabels(pool),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
+			OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
 		},
 		Data: map[string]string{configKey: text},
 	}, nil

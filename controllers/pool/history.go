@@ -33,7 +33,7 @@ func revisionOf(pool *v1alpha1.WorkerPool, hash string) (*appsv1.ControllerRevis
 	revision := &appsv1.ControllerRevision{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: pool.Namespace, Name: pool.Name + "-" + hash, Labels: labels,
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
+			OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
 		},
 		Data: runtime.RawExtension{Raw: data},
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/flowcontrol"
@@ -323,8 +322,7 @@ func (r *Reconciler) unable(ctx context.Context, o *observation, known *remember
 
 // complain tells once in an Event why nothing can be done.
 func (o *observation) complain(out *outcome) {
-	before := meta.FindStatusCondition(o.pool.Status.Conditions, v1alpha1.ConditionProgressing)
-	if o.unable.Reason != "" && (before == nil || before.Reason != o.unable.Reason) {
+	if o.unable.Reason != "" && reasonOf(o.pool) != o.unable.Reason {
 		out.say(corev1.EventTypeWarning, o.unable.Reason, "Reconciling", "%s", o.unable.Message())
 	}
 }

@@ -32,7 +32,7 @@ func Rights(pool *v1alpha1.WorkerPool, accounts ...string) []client.Object {
 func rightsMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Namespace: pool.Namespace, Name: runtimeconfig.WorkerName(pool.Name), Labels: podbuilder.WorkerLabels(pool),
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pool, v1alpha1.GroupVersion.WithKind(v1alpha1.KindWorkerPool))},
+		OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
 	}
 }
 

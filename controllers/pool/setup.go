@@ -102,11 +102,7 @@ func addIndexes(ctx context.Context, indexer client.FieldIndexer) error {
 		return fmt.Errorf("indexing pods by their node: %w", err)
 	}
 	if err := indexer.IndexField(ctx, &v1alpha1.WorkerPool{}, IndexFlow, func(o client.Object) []string {
-		pool, ok := o.(*v1alpha1.WorkerPool)
-		if !ok {
-			return nil
-		}
-		return pool.Spec.Flows
+		return o.(*v1alpha1.WorkerPool).Spec.Flows
 	}); err != nil {
 		return fmt.Errorf("indexing pools by their flow: %w", err)
 	}

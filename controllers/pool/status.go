@@ -83,16 +83,18 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
 	scaling, draining := o.scalingActive(), drained(s, t)
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, drainCoversJobs(o.pool))
-	var disrupted conditions.Condition
+	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
+	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining)
 	if failure := o.recentFailure(); failure.Found() {
-		disrupted = conditions.TrueWith(v1alpha1.ConditionWorkersDisrupted, failure.AsWarning())
+		disrupted := conditions.TrueWith(v1alpha1.ConditionWorkersDisrupted, failure.AsWarning())
 		changed = append(changed, conditions.Set(&status.Conditions, o.pool.Generation, disrupted)...)
+		// A past failure comes last, or it would hide the stopped rollout that it has caused.
+		if !slices.ContainsFunc(status.Problems, func(p v1alpha1.Problem) bool { return p.Reason == failure.Reason }) {
+			status.Problems = append(status.Problems, disrupted.Problem.ToAPI())
+		}
 	} else {
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionWorkersDisrupted)
 	}
-	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
-	// A past failure comes last, or it would hide the stopped rollout that it has caused.
-	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, ready, disrupted)
 	if o.dedicated.Type != "" {
 		conditions.Set(&status.Conditions, o.pool.Generation, o.dedicated)
 	}
