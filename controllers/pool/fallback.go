@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -73,12 +72,7 @@ func (o *observation) lastGoodRevision() string {
 		}
 		good = cmp.Or(good, w.Revision)
 	}
-	// Earlier releases recorded no good revision, and a sleeping pool has no worker to go by.
-	upgraded := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRolledOut) == nil
-	if upgraded && meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionReady) {
-		return cmp.Or(good, status.CurrentRevision)
-	}
-	return good
+	return cmp.Or(good, goodRevisionBeforeUpgrade(status))
 }
 
 // trials returns the live pods of the newest revision that have a node, or may still get one.

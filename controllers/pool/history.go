@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -58,36 +57,6 @@ func sortKeys(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(tree)
-}
-
-// detachUnsortedRevisions recreates the revisions of earlier releases with sorted keys and no
-// controller. They would block a foreground or orphan deletion of the pool: see sortKeys.
-func (r *Reconciler) detachUnsortedRevisions(ctx context.Context, pool *v1alpha1.WorkerPool) error {
-	collecting := slices.Contains(pool.Finalizers, metav1.FinalizerOrphanDependents) || slices.Contains(pool.Finalizers, metav1.FinalizerDeleteDependents)
-	if pool.DeletionTimestamp == nil || !collecting {
-		return nil
-	}
-	history, err := r.liveHistory(ctx, pool)
-	if err != nil {
-		return err
-	}
-	for _, revision := range history {
-		sorted, err := sortKeys(revision.Data.Raw)
-		if err != nil || bytes.Equal(sorted, revision.Data.Raw) {
-			continue
-		}
-		replacement := revision.DeepCopy()
-		replacement.UID, replacement.ResourceVersion, replacement.Data.Raw = "", "", sorted
-		replacement.OwnerReferences = slices.DeleteFunc(replacement.OwnerReferences, func(ref metav1.OwnerReference) bool { return ref.UID == pool.UID })
-		// Client would wait forever for its cache to see a revision that has lost our label.
-		if err := client.IgnoreNotFound(r.Direct.Delete(ctx, &revision, client.Preconditions{UID: &revision.UID})); err != nil {
-			return fmt.Errorf("deleting revision %s: %w", revision.Name, err)
-		}
-		if err := r.Direct.Create(ctx, replacement); err != nil {
-			return fmt.Errorf("recreating revision %s: %w", revision.Name, err)
-		}
-	}
-	return nil
 }
 
 // ensureRevision records what the pool asks for, before there is a worker of it. The number of a revision that comes back becomes the
