@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -13,10 +14,10 @@ import (
 )
 
 // connect makes the pool; it does not wait for a connection.
-func connect(ctx context.Context, options Options) (*pgxpool.Pool, concealer, error) {
+func connect(ctx context.Context, options Options) (*Queue, error) {
 	config, fsyncOptional, err := pgconfig.Parse(options.ConnString, ErrConnectionString)
 	if err != nil {
-		return nil, concealer{}, err
+		return nil, err
 	}
 	if options.MaxConnections > 0 {
 		config.MaxConns = int32(min(options.MaxConnections, 1<<16))
@@ -56,9 +57,9 @@ func connect(ctx context.Context, options Options) (*pgxpool.Pool, concealer, er
 	hide := concealer{password: config.ConnConfig.Password}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
-		return nil, concealer{}, hide.conceal(fmt.Errorf("making the connection pool: %w", err))
+		return nil, hide.conceal(fmt.Errorf("making the connection pool: %w", err))
 	}
-	return pool, hide, nil
+	return &Queue{pool: pool, hide: hide, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), false), name: options.Flow}, nil
 }
 
 // helpful settings are not there on every platform; they make the server notice sooner that its client is gone.

@@ -147,12 +147,12 @@ func Exec(ctx context.Context, q *Queue, sql string, args ...any) error {
 // Format1 makes the tables of format 1 in an empty database, with one flow as a build of that time would have left it: the entries, each with
 // "payload of " its id, and an epoch of 3 under no mark.
 func Format1(ctx context.Context, connString, flowUID string, cursor int64, entries []ledger.Entry) (err error) {
-	pool, _, err := connect(ctx, Options{ConnString: connString})
+	q, err := connect(ctx, Options{ConnString: connString})
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return step(ctx, tx, DefaultSchema, 0) })
+	defer q.pool.Close()
+	err = pgx.BeginFunc(ctx, q.pool, func(tx pgx.Tx) error { return step(ctx, tx, DefaultSchema, 0) })
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func Format1(ctx context.Context, connString, flowUID string, cursor int64, entr
 	for _, e := range entries {
 		counts[e.Status]++
 	}
-	if err := pool.QueryRow(ctx, `INSERT INTO workpulling.flows (uid, epoch, last_seq, stored, dead, secret) VALUES ($1, 3, $2, $3, $4, $5) RETURNING flow`,
+	if err := q.pool.QueryRow(ctx, `INSERT INTO workpulling.flows (uid, epoch, last_seq, stored, dead, secret) VALUES ($1, 3, $2, $3, $4, $5) RETURNING flow`,
 		flowUID, cursor, counts[ledger.Stored], counts[ledger.DeadLettered], make([]byte, 32)).Scan(&flow); err != nil {
 		return err
 	}
@@ -171,11 +171,11 @@ func Format1(ctx context.Context, connString, flowUID string, cursor int64, entr
 			[]byte(e.MessageID), e.Digest[:],
 		}
 		if e.Settled() {
-			_, err = pool.Exec(ctx, `INSERT INTO workpulling.settled (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest)
+			_, err = q.pool.Exec(ctx, `INSERT INTO workpulling.settled (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest)
 				VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`, common...)
 		} else {
 			b := body{headers: []byte{}, payload: []byte("payload of " + e.MessageID)}
-			_, err = pool.Exec(ctx, `INSERT INTO workpulling.jobs (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest,
+			_, err = q.pool.Exec(ctx, `INSERT INTO workpulling.jobs (flow, seq, status, accepted, attempts, uncounted, stored_at, since, sum, message_id, digest,
 				payload_bytes, reason, headers, payload, body_sum) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16)`,
 				append(common, e.PayloadBytes, []byte(e.Reason), b.headers, b.payload, b.checksum(e.JobRef))...)
 		}
@@ -194,12 +194,12 @@ const MostAccepted = mostAccepted
 
 // FirstReleaseSchema makes the tables of format 2 without the additions of later releases.
 func FirstReleaseSchema(ctx context.Context, options Options) error {
-	pool, _, err := connect(ctx, options)
+	q, err := connect(ctx, options)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	return migrate(ctx, pool, DefaultSchema)
+	defer q.pool.Close()
+	return migrate(ctx, q.pool, DefaultSchema)
 }
 
 // SkipCommits makes the next commit the one after which OldSnapshot asks the server.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -103,9 +104,7 @@ func (q *Queue) useFeatures(ctx context.Context) error {
 		switch code := codeOf(err); {
 		case err == nil:
 		case (code == lockTimeout || code == deadlock) && try < addFeaturesTries:
-			select {
-			case <-time.After(addFeaturesPause):
-			case <-ctx.Done():
+			if !backoff.Sleep(ctx, addFeaturesPause) {
 				return ctx.Err()
 			}
 		case code == lockTimeout || code == deadlock:

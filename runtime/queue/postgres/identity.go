@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,22 +20,20 @@ func Claim(ctx context.Context, options Options) error {
 	if options.Flow.IsZero() {
 		return errors.New("postgres queue: Flow is required")
 	}
-	pool, hide, err := connect(ctx, options)
+	q, err := connect(ctx, options)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	schema := cmp.Or(options.Schema, DefaultSchema)
-	q := &Queue{hide: hide, sql: statementsIn(schema), name: options.Flow}
-	return q.explain(ctx, transactionally(ctx, pool, func(tx pgx.Tx) error {
-		if _, err := formatOf(ctx, tx, schema); err != nil {
+	defer q.pool.Close()
+	return q.explain(ctx, transactionally(ctx, q.pool, func(tx pgx.Tx) error {
+		if _, err := formatOf(ctx, tx, q.sql.schema); err != nil {
 			return err
 		}
 		found, err := q.findQueue(ctx, tx, options.FlowUID)
 		if err != nil {
 			return err
 		}
-		return q.claim(ctx, tx, schema, found, false)
+		return q.claim(ctx, tx, found, false)
 	}))
 }
 
@@ -56,11 +53,11 @@ func (q *Queue) findQueue(ctx context.Context, tx pgx.Tx, id string) (found foun
 }
 
 // claim records q.name if the queue may be claimed, and refuses a queue that then has another name.
-func (q *Queue) claim(ctx context.Context, tx pgx.Tx, schema string, found foundQueue, adopt bool) error {
-	if err := lockSchema(ctx, tx, schema); err != nil {
+func (q *Queue) claim(ctx context.Context, tx pgx.Tx, found foundQueue, adopt bool) error {
+	if err := lockSchema(ctx, tx, q.sql.schema); err != nil {
 		return err
 	}
-	there, err := hasTable(ctx, tx, schema, namesTable)
+	there, err := hasTable(ctx, tx, q.sql.schema, namesTable)
 	if err == nil && !there {
 		_, err = tx.Exec(ctx, q.sql.createNames)
 	}
@@ -70,7 +67,7 @@ func (q *Queue) claim(ctx context.Context, tx pgx.Tx, schema string, found found
 	if err != nil {
 		return err
 	}
-	recorded, err := q.recordedName(ctx, tx, schema)
+	recorded, err := q.recordedName(ctx, tx)
 	if err == nil && recorded != q.name {
 		return &queue.ForeignError{Summary: found.Summary, Flow: recorded}
 	}
@@ -78,8 +75,8 @@ func (q *Queue) claim(ctx context.Context, tx pgx.Tx, schema string, found found
 }
 
 // recordedName returns the queue's flow, or the zero value if there is no record.
-func (q *Queue) recordedName(ctx context.Context, tx pgx.Tx, schema string) (name queue.FlowName, err error) {
-	if there, err := hasTable(ctx, tx, schema, namesTable); err != nil || !there {
+func (q *Queue) recordedName(ctx context.Context, tx pgx.Tx) (name queue.FlowName, err error) {
+	if there, err := hasTable(ctx, tx, q.sql.schema, namesTable); err != nil || !there {
 		return name, err
 	}
 	if err = tx.QueryRow(ctx, q.sql.findName, q.flow).Scan(&name.Namespace, &name.Name); errors.Is(err, pgx.ErrNoRows) {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -73,16 +74,18 @@ func (q *Queue) learn(t *transaction) {
 	}
 }
 
+var errCacheMiss = errors.New("postgres queue: the cached rows are incomplete or stale")
+
 // remembering runs a group on what the last transaction left, in one round trip. It says no, and has changed nothing, where that is not enough,
 // turns out to be no longer true, or leads to an error: what is wrong is then for a look at the tables to say.
-func (q *Queue) remembering(ctx context.Context, conn *pgxpool.Conn, group []*operation) (errs []error, err error, ok bool) { //nolint:revive // the error is not the point
+func (q *Queue) remembering(ctx context.Context, conn *pgxpool.Conn, group []*operation) (errs []error, err error) {
 	m := q.memory
 	if m == nil || m.sql != q.statements() || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.foreseen || q.wary > 0 && len(op.Body.ids) > 0 }) {
-		return nil, nil, false
+		return nil, errCacheMiss
 	}
 	now, ok := m.now(q.clock)
 	if !ok {
-		return nil, nil, false
+		return nil, errCacheMiss
 	}
 	t := &transaction{q: q, sql: q.statements(), conn: conn, now: now, flow: m.flow, met: m.flow, view: rememberedView(m.entries, sizeOfGroup(group))}
 	failed := false
@@ -95,26 +98,26 @@ func (q *Queue) remembering(ctx context.Context, conn *pgxpool.Conn, group []*op
 		return err
 	})
 	if failed {
-		return nil, nil, false
+		return nil, errCacheMiss
 	}
 	if !slices.Contains(errs, nil) {
-		return errs, nil, true
+		return errs, nil
 	}
 	if err = t.commit(ctx, true); err == nil {
 		q.remembered++
-		return errs, nil, true
+		return errs, nil
 	}
 	switch codeOf(err) {
 	case moved:
 	case duplicate, diskFull: // an id that was taken for new may be a known one, which needs no room
 		q.wary = wariness
 	default:
-		return nil, err, true
+		return nil, err
 	}
 	if _, err := conn.Exec(ctx, "ROLLBACK"); err != nil {
-		return nil, err, true
+		return nil, err
 	}
-	return nil, nil, false
+	return nil, errCacheMiss
 }
 
 func sizeOfGroup(group []*operation) (n int) {

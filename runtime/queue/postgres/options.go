@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -137,28 +136,25 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 	if err := protocol.CheckID("flow UID", options.FlowUID); err != nil {
 		return nil, err
 	}
-	pool, hide, err := connect(ctx, options)
+	q, err := connect(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{
-		pool: pool, hide: hide, sql: statementsIn(cmp.Or(options.Schema, DefaultSchema)),
-		clock: options.Clock, random: options.Random, name: options.Flow, uid: options.FlowUID, guard: options.Guard,
-	}
+	q.clock, q.random, q.uid, q.guard = options.Clock, options.Random, options.FlowUID, options.Guard
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.run, Apart: refused})
 	if q.random == nil {
 		q.random = rand.Reader
 	}
 	q.SetDeduplicationWindow(options.DeduplicationWindow)
-	if err := q.prepare(ctx, cmp.Or(options.Schema, DefaultSchema), options); err != nil {
-		pool.Close()
+	if err := q.prepare(ctx, options); err != nil {
+		q.pool.Close()
 		return nil, fmt.Errorf("opening the queue in PostgreSQL: %w", q.explain(ctx, err))
 	}
 	return q, nil
 }
 
 // prepare makes the tables and the flow's row.
-func (q *Queue) prepare(ctx context.Context, schema string, options Options) error {
+func (q *Queue) prepare(ctx context.Context, options Options) error {
 	if options.BeforeCreate != nil {
 		exists, err := q.exists(ctx)
 		if err == nil && !exists {
@@ -168,7 +164,7 @@ func (q *Queue) prepare(ctx context.Context, schema string, options Options) err
 			return err
 		}
 	}
-	if err := migrate(ctx, q.pool, schema); err != nil {
+	if err := migrate(ctx, q.pool, q.sql.schema); err != nil {
 		return err
 	}
 	if err := q.useFeatures(ctx); err != nil {
@@ -186,10 +182,10 @@ func (q *Queue) prepare(ctx context.Context, schema string, options Options) err
 		if err != nil || q.name.IsZero() {
 			return err
 		}
-		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return q.claim(ctx, savepoint, schema, found, options.Adopt) })
+		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return q.claim(ctx, savepoint, found, options.Adopt) })
 		if code := codeOf(err); !options.Adopt && (code == denied || code == diskFull) {
 			// The UID proves ownership, so a flow that ran without the record keeps running.
-			q.nameErr = fmt.Errorf("recording the flow's name in table %s.%s: %w", schema, namesTable, q.hide.conceal(err))
+			q.nameErr = fmt.Errorf("recording the flow's name in table %s.%s: %w", q.sql.schema, namesTable, q.hide.conceal(err))
 			return nil
 		}
 		return err

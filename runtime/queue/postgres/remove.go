@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,13 +24,12 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 	if err := protocol.CheckID("flow UID", options.FlowUID); err != nil {
 		return false, err
 	}
-	pool, hide, err := connect(ctx, options)
+	q, err := connect(ctx, options)
 	if err != nil {
 		return false, err
 	}
-	defer pool.Close()
-	q := &Queue{pool: pool, hide: hide, sql: statementsIn(cmp.Or(options.Schema, DefaultSchema))}
-	version, err := formatOf(ctx, pool, cmp.Or(options.Schema, DefaultSchema))
+	defer q.pool.Close()
+	version, err := formatOf(ctx, q.pool, q.sql.schema)
 	if err == nil && version > 0 {
 		found, err = q.remove(ctx, version, options)
 	}
@@ -58,7 +56,7 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 		if err != nil {
 			return err
 		}
-		if recorded, err = q.recordedName(ctx, tx, cmp.Or(options.Schema, DefaultSchema)); err != nil {
+		if recorded, err = q.recordedName(ctx, tx); err != nil {
 			return err
 		}
 		if !recorded.IsZero() && recorded != options.Flow {

@@ -100,7 +100,8 @@ func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBou
 	b.Queue(q.statements().oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
 		targets := []any{&epoch, &writer, &now, &totals.Results, &totals.Bytes, &key.turn, &key.place, &storedAt, &bytes}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
-			if seen++; seen == 1 {
+			seen++
+			if seen == 1 {
 				plan.flow, plan.left = flowRow{epoch: queue.Epoch(epoch), writer: string(writer)}, totals
 			}
 			if bytes > 0 && plan.removed == seen-1 && ledger.ResultOutside(fromNanos(storedAt), plan.left, bounds, q.timeOr(now)) {

@@ -47,13 +47,12 @@ func (s *statements) inSchema(text string) string {
 
 // Export is Queue.Export without New: it creates, migrates and records nothing.
 func Export(ctx context.Context, options Options, read func(queue.Snapshot) error) error {
-	pool, hide, err := connect(ctx, options)
+	q, err := connect(ctx, options)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	q := &Queue{pool: pool, hide: hide, sql: statementsIn(cmp.Or(options.Schema, DefaultSchema))}
-	if err := transactionally(ctx, pool, func(tx pgx.Tx) error {
+	defer q.pool.Close()
+	if err := transactionally(ctx, q.pool, func(tx pgx.Tx) error {
 		if version, err := formatOf(ctx, tx, q.sql.schema); err != nil {
 			return err
 		} else if version < Format {
@@ -65,7 +64,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 		} else if err != nil {
 			return err
 		}
-		name, err := q.recordedName(ctx, tx, q.sql.schema)
+		name, err := q.recordedName(ctx, tx)
 		if err == nil && !name.IsZero() && !options.Flow.IsZero() && name != options.Flow {
 			return &queue.ForeignError{Summary: found.Summary, Flow: name}
 		}

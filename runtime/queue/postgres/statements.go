@@ -80,9 +80,6 @@ func choose(text string, features bool) string {
 	return alternatives.ReplaceAllString(text, "$2")
 }
 
-// statementsIn returns the statements that work with and without the additions, but ignore them.
-func statementsIn(schema string) statements { return statementsOf(schema, false) }
-
 func statementsOf(schema string, features bool) statements {
 	names := strings.NewReplacer("$ENTRY", choose(entryOfID, features), "$JOB", choose(entryOfJob, features),
 		"$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange, "$S", pgx.Identifier{schema}.Sanitize())

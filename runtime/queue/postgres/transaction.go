@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -73,7 +74,7 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		return nil, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // a connection with an open transaction is closed by this, which ends the transaction
-	if errs, err, ok := q.remembering(ctx, conn, group); ok {
+	if errs, err := q.remembering(ctx, conn, group); !errors.Is(err, errCacheMiss) {
 		return errs, err
 	}
 	q.wary = max(q.wary-1, 0)
@@ -299,7 +300,8 @@ func (t *transaction) accept() {
 			t.gone.add(h.after.StoreSeq)
 		}
 	}
-	if t.flow.accepted = t.gone; len(t.gone) <= mostAccepted {
+	t.flow.accepted = t.gone
+	if len(t.gone) <= mostAccepted {
 		return
 	}
 	t.flow.accepted = slices.Clone(t.met.accepted)
