@@ -43,7 +43,7 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 func (q *Queue) remove(ctx context.Context, version int, options Options) (found bool, err error) {
 	fence, drops := q.sql.fenceAll, []string{q.sql.dropJobs, q.sql.dropIDs, q.sql.dropSettlements}
 	if version == 1 {
-		fence, drops = q.sql.fenceFirst, []string{q.sql.dropJobs, q.sql.dropSettled}
+		fence, drops = q.sql.inSchema(fenceFormat1), []string{q.sql.dropJobs, q.sql.inSchema(dropSettledFormat1)}
 	}
 	if there, err := q.findFeatures(ctx, q.pool); err != nil {
 		return false, err

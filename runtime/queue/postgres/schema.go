@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -127,42 +126,6 @@ CREATE TABLE $S.settlements (
 	PRIMARY KEY (flow, since, turn)
 );
 `, then: addTombstones}}
-
-// addTombstones gives each job of format 1 the row of its id. Only we can: the row bears a checksum. Its statements stay those of format 2,
-// also in a build that has newer ones.
-func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
-	const chunk = 10_000
-	jobs := strings.ReplaceAll(`SELECT `+choose(entryOfJob, false)+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)
-	insert := strings.ReplaceAll(choose(insertIDs, false), "$S", quoted)
-	flow, seq := int32(math.MinInt32), int64(0)
-	for {
-		rows, err := tx.Query(ctx, jobs, flow, seq, chunk)
-		if err != nil {
-			return err
-		}
-		var flows []int32
-		entries, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*held, error) {
-			var of int32
-			e, err := scanEntryAnd(row, &of)
-			flows = append(flows, of)
-			return &held{after: e}, err
-		})
-		if err != nil || len(entries) == 0 {
-			return err
-		}
-		for start := 0; start < len(entries); { // flow by flow
-			end := start + 1
-			for end < len(entries) && flows[end] == flows[start] {
-				end++
-			}
-			if _, err := tx.Exec(ctx, insert, idsOf(flows[start], entries[start:end])...); err != nil {
-				return err
-			}
-			start = end
-		}
-		flow, seq = flows[len(flows)-1], entries[len(entries)-1].after.StoreSeq
-	}
-}
 
 // migrate brings the schema to this build's format, or finds that it is newer and leaves it alone. Processes that start at once
 // take turns.
