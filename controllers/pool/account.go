@@ -25,10 +25,10 @@ type accountCheck struct {
 }
 
 // accountDedicated returns the condition ServiceAccountDedicated, or the zero Condition after a
-// failure. The cache holds only our pods, so the API server is asked, at most every restEvery.
+// failure. The cache holds only our pods, so the API server is asked, at most every resyncPeriod.
 func (r *Reconciler) accountDedicated(ctx context.Context, o *observation) conditions.Condition {
-	key, m := types.NamespacedName{Namespace: o.pool.Namespace, Name: o.model().ServiceAccount()}, r.memory
-	expired := func(_ types.NamespacedName, check accountCheck) bool { return o.now.Sub(check.at) >= restEvery }
+	key, m := types.NamespacedName{Namespace: o.pool.Namespace, Name: o.effectivePool().ServiceAccount()}, r.states
+	expired := func(_ types.NamespacedName, check accountCheck) bool { return o.now.Sub(check.at) >= resyncPeriod }
 	m.mu.Lock()
 	check := m.accounts[key]
 	m.mu.Unlock()
@@ -62,10 +62,10 @@ func (r *Reconciler) checkAccount(ctx context.Context, namespace, account string
 	for i := range pods.Items {
 		names[i] = pods.Items[i].Name
 	}
-	return dedicated(account, names)
+	return dedicatedCondition(account, names)
 }
 
-func dedicated(account string, otherPods []string) conditions.Condition {
+func dedicatedCondition(account string, otherPods []string) conditions.Condition {
 	const kind = v1alpha1.ConditionServiceAccountDedicated
 	if len(otherPods) == 0 {
 		return conditions.True(kind, v1alpha1.ReasonOnlyWorkers, "")

@@ -50,7 +50,7 @@ func (r *Reconciler) adoptChildren(ctx context.Context, o *observation) error {
 		}
 	}
 	for _, list := range []client.ObjectList{&corev1.ConfigMapList{}, &appsv1.ControllerRevisionList{}} {
-		err := r.Client.List(ctx, list, client.InNamespace(o.pool.Namespace), client.MatchingFields{indexPool: o.pool.Name}, asTheyAre)
+		err := r.Client.List(ctx, list, client.InNamespace(o.pool.Namespace), client.MatchingFields{indexPool: o.pool.Name}, noCacheWait)
 		if err != nil {
 			return fmt.Errorf("listing the children: %w", err)
 		}

@@ -26,54 +26,54 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/panics"
 )
 
-// young is the age below which a pod that ended makes the next creation back off.
-const young = 2 * time.Minute
+// minStableAge is the age below which a pod that ended makes the next creation back off.
+const minStableAge = 2 * time.Minute
 
-// occurrence is an Event that is sent when the reconcile has succeeded.
-type occurrence struct {
+// pendingEvent is an Event that is sent when the reconcile has succeeded.
+type pendingEvent struct {
 	kind, reason, action, note string
 }
 
-// outcome is what an apply did.
-type outcome struct {
+// applyResult is what an apply did.
+type applyResult struct {
 	mu     sync.Mutex
-	events []occurrence
-	// again says that something has to be looked at soon, without an event of the API to wait for.
-	again bool
-	// unmarked says that node autoscalers may have to be told of more workers, when the budget for that is full again.
-	unmarked bool
+	events []pendingEvent
+	// requeue says that something has to be looked at soon, without an event of the API to wait for.
+	requeue bool
+	// markBudgetSpent says that node autoscalers may have to be told of more workers, when the budget for that is full again.
+	markBudgetSpent bool
 	// statusDue is how long a status that was held back may still wait; 0 if none was.
 	statusDue time.Duration
 }
 
-// say adds an Event, or extends the one with the same reason. The recorder would count a second
+// addEvent adds an Event, or extends the one with the same reason. The recorder would count a second
 // one as a repetition of the first, which costs a write and loses its text.
-func (o *outcome) say(kind, reason, action, format string, args ...any) {
+func (o *applyResult) addEvent(kind, reason, action, format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	note := fmt.Sprintf(format, args...)
-	if i := slices.IndexFunc(o.events, func(e occurrence) bool { return e.reason == reason }); i >= 0 {
+	if i := slices.IndexFunc(o.events, func(e pendingEvent) bool { return e.reason == reason }); i >= 0 {
 		o.events[i].note = conditions.Truncate(o.events[i].note + "; " + note)
 		return
 	}
-	o.events = append(o.events, occurrence{kind, reason, action, note})
+	o.events = append(o.events, pendingEvent{kind, reason, action, note})
 }
 
-func (o *outcome) lookAgain() {
+func (o *applyResult) requestRequeue() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.again = true
+	o.requeue = true
 }
 
 // apply carries the plan out. Steps are independent of each other; the failure of one does not stop the others.
-func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, plan Plan, known *remembered) (*outcome, error) {
-	out := &outcome{}
+func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, plan Plan, state *poolState) (*applyResult, error) {
+	out := &applyResult{}
 	errs := make([]error, len(plan.Steps)+1)
 	var group panics.Group
-	group.SetLimit(asking)
+	group.SetLimit(maxConcurrentCalls)
 	for i, step := range plan.Steps {
 		group.Go(func() error {
-			if err := r.step(ctx, pool, step, known, out); err != nil {
+			if err := r.applyStep(ctx, pool, step, state, out); err != nil {
 				errs[i] = fmt.Errorf("%s of worker %s: %w", step.Verb, step.Worker.Name, err)
 			}
 			return nil
@@ -81,54 +81,54 @@ func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owner
 	}
 	// The functions return no error; theirs are in errs.
 	_ = group.Wait()
-	errs[len(plan.Steps)] = r.create(ctx, pool, owners, plan.Create, known, out)
+	errs[len(plan.Steps)] = r.create(ctx, pool, owners, plan.Create, state, out)
 	err := errors.Join(errs...)
 	if err != nil {
-		known.trusted = false
+		state.cacheTrusted = false
 	}
 	return out, err
 }
 
-func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
+func (r *Reconciler) applyStep(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, state *poolState, out *applyResult) error {
 	w := step.Worker
-	known.written.begin(w.Name)
+	state.expectations.begin(w.Name)
 	target := controlTarget(pool, &w)
 	logger := log.FromContext(ctx).WithValues("pod", w.Name, "podUID", w.UID, "reason", step.Why)
 	r.Metrics.Step(pool.Namespace, pool.Name, string(step.Verb))
 	switch step.Verb {
 	case Remove:
-		if w.Age < young {
+		if w.Age < minStableAge {
 			r.BackOff.Next(string(pool.UID), r.Clock.Now())
 		}
-		out.say(corev1.EventTypeWarning, "WorkerEnded", "Replacing", "Worker %s ended: %s", w.Name, podhealth.TerminalCause(w.pod))
-		return r.delete(ctx, w)
+		out.addEvent(corev1.EventTypeWarning, "WorkerEnded", "Replacing", "Worker %s ended: %s", w.Name, podhealth.TerminalCause(w.pod))
+		return r.deletePod(ctx, w)
 	case Uncount:
-		return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: nil}, nil, known)
+		return r.patchMetadata(ctx, w, map[string]any{v1alpha1.LabelPoolUID: nil}, nil, state)
 	case Relabel:
 		labels := map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}
-		for key, value := range lifelong(pool, w.pod) {
+		for key, value := range permanentLabels(pool, w.pod) {
 			labels[key] = value
 		}
-		return r.relabel(ctx, w, labels, nil, known)
+		return r.patchMetadata(ctx, w, labels, nil, state)
 	case Release:
-		out.lookAgain()
+		out.requestRequeue()
 		cordoned, err := r.Control.CordonIfIdle(ctx, target)
 		if err != nil || !cordoned {
 			logger.V(1).Info("Leaving a worker that is busy after all", "error", err)
 			return nil
 		}
-		return r.dismiss(ctx, pool, step, known, out)
+		return r.deleteWorker(ctx, pool, step, state, out)
 	case Delete, terminate:
-		return r.dismiss(ctx, pool, step, known, out)
+		return r.deleteWorker(ctx, pool, step, state, out)
 	case Drain:
-		out.lookAgain()
+		out.requestRequeue()
 		if !w.Draining || w.displaced && !w.drainsForNode {
-			if err := r.mark(ctx, w, step.Why, known); err != nil {
+			if err := r.markDraining(ctx, w, step.Why, state); err != nil {
 				return err
 			}
-			out.say(corev1.EventTypeNormal, "WorkerDraining", "Draining", "Worker %s finishes its jobs and leaves: %s", w.Name, step.Why)
+			out.addEvent(corev1.EventTypeNormal, "WorkerDraining", "Draining", "Worker %s finishes its jobs and leaves: %s", w.Name, step.Why)
 		}
-		if known.reach.suspected(w.UID) {
+		if state.reach.suspected(w.UID) {
 			return nil // planLeaving goes on once the probes have a result
 		}
 		if w.displaced {
@@ -139,31 +139,31 @@ func (r *Reconciler) step(ctx context.Context, pool *v1alpha1.WorkerPool, step S
 		if err := r.Control.StartDrain(ctx, target); err != nil {
 			// The request is repeated for as long as the pod is marked, and the drain timeout runs already.
 			logger.Info("Cannot reach a worker to drain it", "error", err.Error())
-		} else if state := known.drains[w.UID]; state != nil {
-			state.announced, state.displaced = new(step.cutOffAfter), w.displaced
+		} else if drain := state.drains[w.UID]; drain != nil {
+			drain.announced, drain.displaced = new(step.cutOffAfter), w.displaced
 		}
 	case Expire:
-		out.say(corev1.EventTypeWarning, v1alpha1.ReasonDrainTimedOut, "Deleting", "Worker %s: %s; its jobs run again elsewhere", w.Name, step.Why)
-		return r.delete(ctx, w, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
+		out.addEvent(corev1.EventTypeWarning, v1alpha1.ReasonDrainTimedOut, "Deleting", "Worker %s: %s; its jobs run again elsewhere", w.Name, step.Why)
+		return r.deletePod(ctx, w, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
 	case Replace:
-		out.lookAgain()
-		if !r.stillExpired(ctx, pool.Namespace, w, known) {
+		out.requestRequeue()
+		if !r.stillExpired(ctx, pool.Namespace, w, state) {
 			return nil
 		}
-		out.say(corev1.EventTypeWarning, "WorkerReplaced", "Replacing", "Replaced worker %s: %s", w.Name, step.Why)
-		return r.delete(ctx, w)
+		out.addEvent(corev1.EventTypeWarning, "WorkerReplaced", "Replacing", "Replaced worker %s: %s", w.Name, step.Why)
+		return r.deletePod(ctx, w)
 	case Restart:
-		out.say(corev1.EventTypeWarning, "HandlerHung", "Replacing", "Replaced worker %s: %s", w.Name, step.Why)
-		return r.delete(ctx, w, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
+		out.addEvent(corev1.EventTypeWarning, "HandlerHung", "Replacing", "Replaced worker %s: %s", w.Name, step.Why)
+		return r.deletePod(ctx, w, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
 	case Undrain:
-		out.lookAgain()
-		return r.undrain(log.IntoContext(ctx, logger), pool, step, known, out)
+		out.requestRequeue()
+		return r.undrain(log.IntoContext(ctx, logger), pool, step, state, out)
 	}
 	return nil
 }
 
 // undrain has a worker take jobs again, unless it drains for a deletion of its pod that the cache does not show yet.
-func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
+func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, state *poolState, out *applyResult) error {
 	w := step.Worker
 	var pod corev1.Pod
 	if err := r.Live.Get(ctx, client.ObjectKeyFromObject(w.pod), &pod); err != nil || pod.DeletionTimestamp != nil {
@@ -176,13 +176,13 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	if !w.Draining {
 		return nil
 	}
-	out.say(corev1.EventTypeNormal, "WorkerTakenBack", "Undraining", "Worker %s stays: %s", w.Name, step.Why)
-	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, known)
+	out.addEvent(corev1.EventTypeNormal, "WorkerTakenBack", "Undraining", "Worker %s stays: %s", w.Name, step.Why)
+	return r.patchMetadata(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, state)
 }
 
-// dismiss deletes a worker. An idle one is not marked first, because the
+// deleteWorker deletes a worker. An idle one is not marked first, because the
 // deletion shows as well that it leaves, and a pod that ends quickly then needs no patch at all.
-func (r *Reconciler) dismiss(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, known *remembered, out *outcome) error {
+func (r *Reconciler) deleteWorker(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, state *poolState, out *applyResult) error {
 	w := step.Worker
 	var options []client.DeleteOption
 	// A drained worker does not need the part of the default grace period that is for jobs. An app
@@ -190,21 +190,21 @@ func (r *Reconciler) dismiss(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	if drained := w.Started && step.Verb != terminate; drained && pool.Spec.Template.Spec.TerminationGracePeriodSeconds == nil {
 		options = append(options, client.GracePeriodSeconds(v1alpha1.DrainGraceMarginSeconds))
 	}
-	if err := r.delete(ctx, w, options...); err != nil {
+	if err := r.deletePod(ctx, w, options...); err != nil {
 		return err
 	}
-	known.written.end(w.Name, writtenPod{uid: w.pod.UID, deleted: true})
-	out.say(corev1.EventTypeNormal, "WorkerDeleted", "Deleting", "Deleted worker %s of %s: %s", w.Name, pool.Name, step.Why)
+	state.expectations.end(w.Name, expectedPod{uid: w.pod.UID, deleted: true})
+	out.addEvent(corev1.EventTypeNormal, "WorkerDeleted", "Deleting", "Deleted worker %s of %s: %s", w.Name, pool.Name, step.Why)
 	return nil
 }
 
-// mark takes a worker out of the selector and notes that it leaves.
-func (r *Reconciler) mark(ctx context.Context, w Worker, why string, known *remembered) error {
-	return r.relabel(ctx, w, map[string]any{v1alpha1.LabelPoolUID: nil}, map[string]any{v1alpha1.AnnotationDraining: why}, known)
+// markDraining takes a worker out of the selector and notes that it leaves.
+func (r *Reconciler) markDraining(ctx context.Context, w Worker, why string, state *poolState) error {
+	return r.patchMetadata(ctx, w, map[string]any{v1alpha1.LabelPoolUID: nil}, map[string]any{v1alpha1.AnnotationDraining: why}, state)
 }
 
-// relabel patches labels and annotations; nil removes one. The UID in the patch makes the API server refuse it for another pod.
-func (r *Reconciler) relabel(ctx context.Context, w Worker, labels, annotations map[string]any, known *remembered) error {
+// patchMetadata patches labels and annotations; nil removes one. The UID in the patch makes the API server refuse it for another pod.
+func (r *Reconciler) patchMetadata(ctx context.Context, w Worker, labels, annotations map[string]any, state *poolState) error {
 	metadata := map[string]any{"uid": w.UID, "labels": labels}
 	if annotations != nil {
 		metadata["annotations"] = annotations
@@ -217,11 +217,11 @@ func (r *Reconciler) relabel(ctx context.Context, w Worker, labels, annotations 
 	if err := r.Client.Patch(ctx, pod, client.RawPatch(types.MergePatchType, body)); err != nil {
 		return client.IgnoreNotFound(err)
 	}
-	known.written.end(w.Name, writtenPod{uid: pod.UID, version: pod.ResourceVersion})
+	state.expectations.end(w.Name, expectedPod{uid: pod.UID, version: pod.ResourceVersion})
 	return nil
 }
 
-func (r *Reconciler) delete(ctx context.Context, w Worker, options ...client.DeleteOption) error {
+func (r *Reconciler) deletePod(ctx context.Context, w Worker, options ...client.DeleteOption) error {
 	uid := w.pod.UID
 	err := r.Client.Delete(ctx, w.pod.DeepCopy(), append(options, client.Preconditions{UID: &uid})...)
 	if apierrors.IsConflict(err) {
@@ -232,41 +232,41 @@ func (r *Reconciler) delete(ctx context.Context, w Worker, options ...client.Del
 }
 
 // create makes n workers, in batches that double, so that a refusal costs one request and not n.
-func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, n int, known *remembered, out *outcome) error {
+func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, n int, state *poolState, out *applyResult) error {
 	for batch := 1; n > 0; batch *= 2 {
 		size := min(batch, n)
 		errs := make([]error, size)
 		var group panics.Group
-		group.SetLimit(asking)
+		group.SetLimit(maxConcurrentCalls)
 		for i := range size {
 			group.Go(func() error {
-				errs[i] = r.createOne(ctx, pool, owners, known, out)
+				errs[i] = r.createOne(ctx, pool, owners, state, out)
 				return nil
 			})
 		}
 		_ = group.Wait()
 		if err := cmp.Or(errs...); err != nil {
-			return r.refused(ctx, pool, err, known, out)
+			return r.handleCreateError(ctx, pool, err, state, out)
 		}
-		known.refusal = flowstate.Problem{}
+		state.refusal = flowstate.Problem{}
 		n -= size
 	}
 	return nil
 }
 
-func (r *Reconciler) createOne(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, known *remembered, out *outcome) error {
+func (r *Reconciler) createOne(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, state *poolState, out *applyResult) error {
 	pod, err := r.newWorker(ctx, pool)
 	if err != nil {
 		return err
 	}
 	pod.OwnerReferences = slices.Clone(owners)
-	known.written.begin(pod.Name)
+	state.expectations.begin(pod.Name)
 	if err := r.Client.Create(ctx, pod); err != nil {
 		return &createError{pod: pod, cause: err}
 	}
-	known.written.end(pod.Name, writtenPod{uid: pod.UID, version: pod.ResourceVersion})
+	state.expectations.end(pod.Name, expectedPod{uid: pod.UID, version: pod.ResourceVersion})
 	r.Metrics.Step(pool.Namespace, pool.Name, "Create")
-	out.say(corev1.EventTypeNormal, "WorkerCreated", "Creating", "Created worker %s", pod.Name)
+	out.addEvent(corev1.EventTypeNormal, "WorkerCreated", "Creating", "Created worker %s", pod.Name)
 	return nil
 }
 
@@ -279,9 +279,9 @@ type createError struct {
 func (e *createError) Error() string { return e.cause.Error() }
 func (e *createError) Unwrap() error { return e.cause }
 
-// refused backs off. A refusal is a condition and not an error: trying again faster does not help.
-func (r *Reconciler) refused(ctx context.Context, pool *v1alpha1.WorkerPool, err error, known *remembered, out *outcome) error {
-	out.lookAgain()
+// handleCreateError backs off. A refusal is a condition and not an error: trying again faster does not help.
+func (r *Reconciler) handleCreateError(ctx context.Context, pool *v1alpha1.WorkerPool, err error, state *poolState, out *applyResult) error {
+	out.requestRequeue()
 	if apierrors.IsAlreadyExists(err) {
 		return nil
 	}
@@ -293,17 +293,17 @@ func (r *Reconciler) refused(ctx context.Context, pool *v1alpha1.WorkerPool, err
 	if failed := (*createError)(nil); errors.As(err, &failed) {
 		problem = podhealth.Refusal(err, failed.pod)
 	}
-	wrong := (*podbuilder.TemplateError)(nil)
-	if errors.As(err, &wrong) {
-		problem = flowstate.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Cause: wrong.Error()}
+	templateErr := (*podbuilder.TemplateError)(nil)
+	if errors.As(err, &templateErr) {
+		problem = flowstate.Problem{Reason: v1alpha1.ReasonTemplateInvalid, Cause: templateErr.Error()}
 	}
-	if problem.Reason != known.refusal.Reason {
-		out.say(corev1.EventTypeWarning, problem.Reason, "Creating", "%s", problem.Message())
+	if problem.Reason != state.refusal.Reason {
+		out.addEvent(corev1.EventTypeWarning, problem.Reason, "Creating", "%s", problem.Message())
 	}
-	known.refusal, known.refusedGeneration = problem, pool.Generation
+	state.refusal, state.refusedGeneration = problem, pool.Generation
 	log.FromContext(ctx).Info("Cannot create a worker", "reason", problem.Reason, "error", err.Error())
-	if wrong == nil && !podhealth.IsAnswer(err) {
-		known.trusted = false
+	if templateErr == nil && !podhealth.IsAnswer(err) {
+		state.cacheTrusted = false
 	}
 	return nil
 }

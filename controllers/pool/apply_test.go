@@ -32,17 +32,17 @@ func TestRefused(t *testing.T) {
 			clock := clocktesting.NewFakeClock(time.Now())
 			r := &Reconciler{Clock: clock, BackOff: flowcontrol.NewFakeBackOff(time.Second, time.Minute, clock)}
 			pool := builders.MakePool("packers", "shop", "orders").UID("pool-uid").Obj()
-			known, out := &remembered{trusted: true}, &outcome{}
+			known, out := &poolState{cacheTrusted: true}, &applyResult{}
 			for range 2 {
-				if err := r.refused(t.Context(), pool, tc.err, known, out); err != nil {
+				if err := r.handleCreateError(t.Context(), pool, tc.err, known, out); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if known.refusal.Reason != tc.wantReason || !strings.Contains(known.refusal.Message(), tc.wantText) {
 				t.Errorf("refusal %+v, want %s with %q", known.refusal, tc.wantReason, tc.wantText)
 			}
-			if known.trusted != tc.wantTrusted {
-				t.Errorf("the cache is trusted: %v, want %v", known.trusted, tc.wantTrusted)
+			if known.cacheTrusted != tc.wantTrusted {
+				t.Errorf("the cache is trusted: %v, want %v", known.cacheTrusted, tc.wantTrusted)
 			}
 			if len(out.events) != 1 {
 				t.Errorf("two refusals for one reason made %d Events", len(out.events))

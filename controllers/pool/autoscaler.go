@@ -18,21 +18,21 @@ import (
 // scalingDisabled is the reason of a HorizontalPodAutoscaler that has found no replica.
 const scalingDisabled = "ScalingDisabled"
 
-// stance is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
-type stance struct {
-	target          autoscalingv2.CrossVersionObjectReference
-	fewest, most    int32
-	inactive        bool
-	reason, message string
+// hpaSummary is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
+type hpaSummary struct {
+	target                   autoscalingv2.CrossVersionObjectReference
+	minReplicas, maxReplicas int32
+	inactive                 bool
+	reason, message          string
 }
 
-func stanceOf(o client.Object) (v stance) {
+func summarizeHPA(o client.Object) (v hpaSummary) {
 	autoscaler, ok := o.(*autoscalingv2.HorizontalPodAutoscaler)
 	if !ok {
 		return v
 	}
 	v.target = autoscaler.Spec.ScaleTargetRef
-	v.fewest, v.most = ptr.Deref(autoscaler.Spec.MinReplicas, 1), autoscaler.Spec.MaxReplicas
+	v.minReplicas, v.maxReplicas = ptr.Deref(autoscaler.Spec.MinReplicas, 1), autoscaler.Spec.MaxReplicas
 	for _, c := range autoscaler.Status.Conditions {
 		if c.Type == autoscalingv2.ScalingActive {
 			v.inactive, v.reason, v.message = c.Status != corev1.ConditionTrue, c.Reason, c.Message
@@ -41,19 +41,19 @@ func stanceOf(o client.Object) (v stance) {
 	return v
 }
 
-// stanceChanged keeps ScalingActive current. A status that is overdue would be written when the first job comes, and so in the moment in which
+// hpaChanged keeps ScalingActive current. A status that is overdue would be written when the first job comes, and so in the moment in which
 // KEDA writes the scale, which does not try again after a conflict.
-var stanceChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool { return stanceOf(e.ObjectOld) != stanceOf(e.ObjectNew) }}
+var hpaChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool { return summarizeHPA(e.ObjectOld) != summarizeHPA(e.ObjectNew) }}
 
 func poolOfAutoscaler(_ context.Context, o client.Object) []reconcile.Request {
-	target := stanceOf(o).target
+	target := summarizeHPA(o).target
 	if target.Kind != v1alpha1.KindWorkerPool {
 		return nil
 	}
 	return []reconcile.Request{{NamespacedName: client.ObjectKey{Namespace: o.GetNamespace(), Name: target.Name}}}
 }
 
-func madeByKEDA(autoscaler *autoscalingv2.HorizontalPodAutoscaler) bool {
+func ownedByKEDA(autoscaler *autoscalingv2.HorizontalPodAutoscaler) bool {
 	owner := metav1.GetControllerOf(autoscaler)
 	return owner != nil && owner.Kind == "ScaledObject"
 }

@@ -24,10 +24,10 @@ import (
 // controllers/scalemetrics divides the flow's jobs by that.
 
 const (
-	// placementTime is how long a new pod may be without a node before the status says so.
-	placementTime = 3 * time.Second
-	// longestStart ends the trust in a pod that neither fails nor becomes ready.
-	longestStart = 15 * time.Minute
+	// schedulingGrace is how long a new pod may be without a node before the status says so.
+	schedulingGrace = 3 * time.Second
+	// maxStartTime ends the trust in a pod that neither fails nor becomes ready.
+	maxStartTime = 15 * time.Minute
 )
 
 // cannotGrow are the reasons of ScalingActive with which replicas does not follow the jobs.
@@ -45,7 +45,7 @@ func (o *observation) shortage(refused bool) v1alpha1.WorkerShortage {
 	usable, failing, unplacedSince := 0, refused || stuck, o.now
 	for _, w := range filter(s.Workers, Worker.live) {
 		switch {
-		case s.Failing != "" && w.Revision == s.making():
+		case s.Failing != "" && w.Revision == s.targetRevision():
 			failing = true
 		case w.Ready:
 			usable++
@@ -53,7 +53,7 @@ func (o *observation) shortage(refused bool) v1alpha1.WorkerShortage {
 			if created := w.pod.CreationTimestamp.Time; created.Before(unplacedSince) {
 				unplacedSince = created
 			}
-		case w.restarts > 0 || w.Age >= longestStart || podhealth.Diagnose(w.pod).Found():
+		case w.restarts > 0 || w.Age >= maxStartTime || podhealth.Diagnose(w.pod).Found():
 			failing = true
 		default:
 			usable++
@@ -66,7 +66,7 @@ func (o *observation) shortage(refused bool) v1alpha1.WorkerShortage {
 	// Until the fallback, the time counts from the oldest pod without a node, so that a pool whose
 	// nodes keep arriving in time keeps its demand.
 	fellBack := o.now.Sub(before.Since.Time) >= autoscale.FallbackAfter(o.pool.Spec.Autoscaling.FallbackAfterSeconds)
-	recent := o.now.Sub(unplacedSince) < placementTime
+	recent := o.now.Sub(unplacedSince) < schedulingGrace
 	switch {
 	case before.Workers != nil && (failing || fellBack || recent):
 		shortage.Since = before.Since
@@ -78,17 +78,17 @@ func (o *observation) shortage(refused bool) v1alpha1.WorkerShortage {
 
 // replicaRange returns status.replicaRange.
 func (o *observation) replicaRange() v1alpha1.ReplicaRange {
-	fewest, most := o.pool.DesiredReplicas(), o.pool.DesiredReplicas()
+	minReplicas, maxReplicas := o.pool.DesiredReplicas(), o.pool.DesiredReplicas()
 	switch {
 	case len(o.peers) == 0, o.pool.HasAutoscaling() && len(o.autoscalers) == 0:
 		return v1alpha1.ReplicaRange{}
 	case len(o.autoscalers) > 0:
-		its := stanceOf(&o.autoscalers[0])
-		fewest, most = its.fewest, its.most
-	case o.pool.Spec.ScaleToZero != nil && most <= 1:
-		fewest, most = 0, 1
+		hpa := summarizeHPA(&o.autoscalers[0])
+		minReplicas, maxReplicas = hpa.minReplicas, hpa.maxReplicas
+	case o.pool.Spec.ScaleToZero != nil && maxReplicas <= 1:
+		minReplicas, maxReplicas = 0, 1
 	}
-	return v1alpha1.ReplicaRange{Min: &fewest, Max: &most}
+	return v1alpha1.ReplicaRange{Min: &minReplicas, Max: &maxReplicas}
 }
 
 // nextHandOver returns when time alone may next change the division of jobs, at most limit.
@@ -106,7 +106,7 @@ func (o *observation) nextHandOver(limit time.Duration) time.Duration {
 	}
 	for _, w := range o.snapshot.Workers {
 		if len(o.peers) > 0 && !w.Ready {
-			at(w.pod.CreationTimestamp.Add(placementTime))
+			at(w.pod.CreationTimestamp.Add(schedulingGrace))
 		}
 	}
 	return next
@@ -117,7 +117,7 @@ func (r *Reconciler) peersOf(ctx context.Context, pool *v1alpha1.WorkerPool) (pe
 	listed := map[string]bool{pool.Name: true}
 	for _, flow := range pool.Spec.Flows {
 		var pools v1alpha1.WorkerPoolList
-		err := r.Client.List(ctx, &pools, client.InNamespace(pool.Namespace), client.MatchingFields{IndexFlow: flow}, asTheyAre, client.UnsafeDisableDeepCopy)
+		err := r.Client.List(ctx, &pools, client.InNamespace(pool.Namespace), client.MatchingFields{IndexFlow: flow}, noCacheWait, client.UnsafeDisableDeepCopy)
 		if err != nil {
 			return nil, fmt.Errorf("the pools of flow %q cannot be listed: %w", flow, err)
 		}

@@ -65,7 +65,7 @@ func TestWorkersWaitForTheIssuer(t *testing.T) {
 			Outside: &certs.Outside{Ref: certs.IssuerRef{Group: "cert-manager.io", Kind: "ClusterIssuer", Name: "corporate"}, Client: c},
 		},
 		Metrics: metrics.NewOperator(prometheus.NewRegistry(), authority),
-		BackOff: flowcontrol.NewFakeBackOff(time.Second, time.Minute, clock), memory: newMemory(),
+		BackOff: flowcontrol.NewFakeBackOff(time.Second, time.Minute, clock), states: newStateStore(),
 		NewName: func(pool string) string { return fmt.Sprintf("%s-%d", pool, made.Add(1)) },
 	}
 	manager := &certmanager.Manager{Client: c, Clock: clock, Deny: "not for shop"}

@@ -84,7 +84,7 @@ func (r *Reconciler) ensureConfigs(ctx context.Context, o *observation) error {
 		case fresh && (doc.Handler != stored.Handler || doc.HandlerPort != stored.HandlerPort || doc.HandlerPath != stored.HandlerPath):
 			name = revisionConfigName(o.pool, revision)
 		}
-		config, err := configOf(o.pool, doc, s.most())
+		config, err := configOf(o.pool, doc, s.maxPods())
 		if err != nil {
 			return err
 		}
@@ -96,14 +96,14 @@ func (r *Reconciler) ensureConfigs(ctx context.Context, o *observation) error {
 	return nil
 }
 
-// sweepConfigs deletes the documents that no worker reads any more.
-func (r *Reconciler) sweepConfigs(ctx context.Context, o *observation) error {
+// pruneConfigs deletes the documents that no worker reads any more.
+func (r *Reconciler) pruneConfigs(ctx context.Context, o *observation) error {
 	used := map[string]bool{podbuilder.ConfigName(o.pool): o.pool.DeletionTimestamp != nil}
 	for _, w := range o.snapshot.Workers {
 		used[podbuilder.ConfigOf(w.pod)] = true
 	}
 	var list corev1.ConfigMapList
-	if err := r.Client.List(ctx, &list, client.InNamespace(o.pool.Namespace), client.MatchingFields{indexPool: o.pool.Name}, asTheyAre); err != nil {
+	if err := r.Client.List(ctx, &list, client.InNamespace(o.pool.Namespace), client.MatchingFields{indexPool: o.pool.Name}, noCacheWait); err != nil {
 		return fmt.Errorf("listing the configurations: %w", err)
 	}
 	for i := range list.Items {

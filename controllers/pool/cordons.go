@@ -8,43 +8,43 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// cordonBook knows which live workers may be cordoned, by UID. No object shows a cordon, and one that nobody lifts leaves a replica that takes
+// cordonTracker knows which live workers may be cordoned, by UID. No object shows a cordon, and one that nobody lifts leaves a replica that takes
 // no jobs: after an answer that was lost, or after a failed probe, for kubelet runs the preStop hook before it restarts a container.
-type cordonBook map[string]cordonEntry
+type cordonTracker map[string]cordonEntry
 
 type cordonEntry struct {
-	// doubt says that the worker is to be asked, not before from.
-	doubt bool
-	from  time.Time
+	// needsCheck says that the worker is to be asked, not before from.
+	needsCheck bool
+	checkAfter time.Time
 	// restarts are those of its app when it was last heard not to drain; drained is when it was first heard to, zero for not.
-	restarts int32
-	drained  time.Time
+	restarts      int32
+	drainingSince time.Time
 }
 
 // due are the workers to ask now: those that have waited longest, and no more than are asked at a time.
-func (b cordonBook) due(workers []Worker, now time.Time) []Worker {
+func (t cordonTracker) due(workers []Worker, now time.Time) []Worker {
 	due := filter(workers, func(w Worker) bool {
-		e := b[w.UID]
-		return w.live() && w.Started && (e.doubt || e.restarts != w.restarts) && !now.Before(e.from)
+		e := t[w.UID]
+		return w.live() && w.Started && (e.needsCheck || e.restarts != w.restarts) && !now.Before(e.checkAfter)
 	})
-	slices.SortStableFunc(due, func(x, y Worker) int { return b[x.UID].from.Compare(b[y.UID].from) })
-	return due[:min(len(due), asking)]
+	slices.SortStableFunc(due, func(x, y Worker) int { return t[x.UID].checkAfter.Compare(t[y.UID].checkAfter) })
+	return due[:min(len(due), maxConcurrentCalls)]
 }
 
-// heard is the book after some of the workers were asked.
-func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
-	next := cordonBook{}
+// updated is the book after some of the workers were asked.
+func (t cordonTracker) updated(workers []Worker, now time.Time) cordonTracker {
+	next := cordonTracker{}
 	for _, w := range filter(workers, Worker.live) {
-		e := b[w.UID]
+		e := t[w.UID]
 		switch {
 		case w.Work != nil && w.Work.Draining:
-			e.doubt, e.from, e.drained = true, now, cmp.Or(e.drained, now)
+			e.needsCheck, e.checkAfter, e.drainingSince = true, now, cmp.Or(e.drainingSince, now)
 		case w.Work != nil:
-			e = cordonEntry{doubt: w.Work.Cordoned, from: now, restarts: w.restarts}
-		case w.asked:
-			e.doubt, e.from = true, now
+			e = cordonEntry{needsCheck: w.Work.Cordoned, checkAfter: now, restarts: w.restarts}
+		case w.queried:
+			e.needsCheck, e.checkAfter = true, now
 		}
-		if e.doubt || e.restarts > 0 {
+		if e.needsCheck || e.restarts > 0 {
 			next[w.UID] = e
 		}
 	}
@@ -52,19 +52,19 @@ func (b cordonBook) heard(workers []Worker, now time.Time) cordonBook {
 }
 
 // restarting says whether kubelet may still be stopping the app of a drained worker, which takes no longer than the grace period.
-func (b cordonBook) restarting(w Worker, now time.Time) bool {
-	e := b[w.UID]
+func (t cordonTracker) restarting(w Worker, now time.Time) bool {
+	e := t[w.UID]
 	grace := time.Duration(ptr.Deref(w.pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second
-	return e.restarts == w.restarts && now.Before(e.drained.Add(grace))
+	return e.restarts == w.restarts && now.Before(e.drainingSince.Add(grace))
 }
 
-// planned notes whose cordon a plan is going to change.
-func (b cordonBook) planned(plan Plan, now time.Time) {
+// recordPlan notes whose cordon a plan is going to change.
+func (t cordonTracker) recordPlan(plan Plan, now time.Time) {
 	for _, step := range plan.Steps {
 		if step.Verb == Release || step.Verb == Undrain {
-			e := b[step.Worker.UID]
-			e.doubt, e.from = true, now
-			b[step.Worker.UID] = e
+			e := t[step.Worker.UID]
+			e.needsCheck, e.checkAfter = true, now
+			t[step.Worker.UID] = e
 		}
 	}
 }

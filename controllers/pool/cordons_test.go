@@ -72,7 +72,7 @@ func TestTheDrainOfADeletionThatTheCacheMissesIsNotLifted(t *testing.T) {
 	}
 	worker.cordoned = true
 	plan := Plan{Steps: []Step{{Verb: Undrain, Worker: Worker{Name: cached.Name, pod: &cached}}}}
-	if _, err := s.r.apply(t.Context(), s.get("packers"), nil, plan, s.r.memory.of("pool-uid")); err != nil || !worker.cordoned {
+	if _, err := s.r.apply(t.Context(), s.get("packers"), nil, plan, s.r.states.getOrCreate("pool-uid")); err != nil || !worker.cordoned {
 		t.Errorf("cordoned: %v, %v", worker.cordoned, err)
 	}
 }
@@ -80,7 +80,7 @@ func TestTheDrainOfADeletionThatTheCacheMissesIsNotLifted(t *testing.T) {
 func TestACordonWhoseAnswerWasLostIsLifted(t *testing.T) {
 	for name, meanwhile := range map[string]func(*site){
 		"by the same operator": func(*site) {},
-		"by the next leader":   func(s *site) { s.r.memory = newMemory() },
+		"by the next leader":   func(s *site) { s.r.states = newStateStore() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, worker := siteOfOne(t)
@@ -112,13 +112,13 @@ func TestACordonWhoseAnswerWasLostIsLifted(t *testing.T) {
 }
 
 func TestSilentWorkersAreAskedInTurn(t *testing.T) {
-	book, now := cordonBook{}, time.Now()
-	workers := make([]Worker, 3*asking)
+	book, now := cordonTracker{}, time.Now()
+	workers := make([]Worker, 3*maxConcurrentCalls)
 	for i := range workers {
 		workers[i] = Worker{UID: strconv.Itoa(i), Started: true}
-		book[workers[i].UID] = cordonEntry{doubt: true, from: now.Add(-time.Duration(i) * time.Second)}
+		book[workers[i].UID] = cordonEntry{needsCheck: true, checkAfter: now.Add(-time.Duration(i) * time.Second)}
 	}
-	if due := book.due(workers, now); len(due) != asking || due[0].UID != workers[len(workers)-1].UID {
-		t.Errorf("due are %v, want the last %d", due, asking)
+	if due := book.due(workers, now); len(due) != maxConcurrentCalls || due[0].UID != workers[len(workers)-1].UID {
+		t.Errorf("due are %v, want the last %d", due, maxConcurrentCalls)
 	}
 }

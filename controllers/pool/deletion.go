@@ -34,9 +34,9 @@ func (h deletionHold) message() string {
 }
 
 // planDeletion decides whether a pool, deleted elapsed ago, keeps its workers. It is pure.
-func planDeletion(sources []pullSource, account string, elapsed time.Duration) deletionHold {
+func planDeletion(flows []observedFlow, account string, elapsed time.Duration) deletionHold {
 	var hold deletionHold
-	for _, s := range sources {
+	for _, s := range flows {
 		switch {
 		case s.flow == nil || !s.flow.DeletionWaitsForJobs() || !s.flow.AllowsWorkersOf(account):
 		case s.flow.DeletionTimestamp == nil:
@@ -49,7 +49,7 @@ func planDeletion(sources []pullSource, account string, elapsed time.Duration) d
 }
 
 // mayHaveJobs is false once the producer of a deleted flow reports that no job is left to run.
-func (s pullSource) mayHaveJobs() bool {
+func (s observedFlow) mayHaveJobs() bool {
 	stats := s.stats.Stats
 	switch {
 	case !s.stats.Connected || !flowstats.Loaded(stats) || stats.FlowUid != string(s.flow.UID):

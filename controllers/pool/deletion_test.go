@@ -48,7 +48,7 @@ func TestPlanDeletion(t *testing.T) {
 			if !tc.alive {
 				flow.DeletionTimestamp = ptr.To(metav1.Now())
 			}
-			sources := []pullSource{
+			sources := []observedFlow{
 				{name: "missing"},
 				{name: "orders", flow: flow, stats: flowstats.Snapshot{Stats: tc.stats, Connected: tc.stats != nil}},
 			}

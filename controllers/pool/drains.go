@@ -49,7 +49,7 @@ func (o *observation) observeDrains() map[string]*drainState {
 		if w.drain.awaited != nil && (!w.calls.unreachable() || w.finishing()) {
 			w.drain.extendedAt = w.DrainingFor
 		}
-		if w.leaving() || w.asked {
+		if w.leaving() || w.queried {
 			drains[w.UID] = new(w.drain)
 		}
 		w.drain.noticeDue = w.drain.announced == nil || *w.drain.announced != o.snapshot.cutOffAfter() || w.drain.displaced != w.displaced

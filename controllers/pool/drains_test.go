@@ -51,7 +51,7 @@ func TestADrainWaitsForAnExtendedJob(t *testing.T) {
 		wantPods int
 	}{
 		"as long as it runs":        {func(*site, *fakeSidecars) {}, 3 * time.Minute, 1},
-		"under a new leader":        {func(s *site, _ *fakeSidecars) { s.r.memory = newMemory() }, 3 * time.Minute, 1},
+		"under a new leader":        {func(s *site, _ *fakeSidecars) { s.r.states = newStateStore() }, 3 * time.Minute, 1},
 		"through missed answers":    {silence, time.Minute, 1},
 		"not on a lost node":        {silence, 3 * time.Minute, 0},
 		"while its result settles":  {stopExtending, time.Minute, 1},
@@ -113,7 +113,7 @@ func TestEachLimitOfADrainIsAnnouncedOnce(t *testing.T) {
 		s.after(0)
 		s.after(10 * time.Second)
 	}
-	s.r.memory = newMemory()
+	s.r.states = newStateStore()
 	s.after(0)
 	want := []workercontrol.Notice{{Deadline: new(600 * time.Second)}, {Deadline: new(90 * time.Second)}, {}, {}}
 	if diff := cmp.Diff(want, log.notices); diff != "" {
@@ -167,7 +167,7 @@ func TestOnlyADrainedWorkerGetsAShortGracePeriod(t *testing.T) {
 			return nil
 		}})
 		o.pool.Spec.Template.Spec.TerminationGracePeriodSeconds = tc.template
-		err := s.r.step(t.Context(), o.pool, Step{Verb: tc.verb, Worker: o.snapshot.Workers[0]}, s.r.memory.of(o.pool.UID), &outcome{})
+		err := s.r.applyStep(t.Context(), o.pool, Step{Verb: tc.verb, Worker: o.snapshot.Workers[0]}, s.r.states.getOrCreate(o.pool.UID), &applyResult{})
 		if diff := cmp.Diff(tc.want, got.GracePeriodSeconds); diff != "" || err != nil {
 			t.Errorf("%s: error %v, grace (-want +got):\n%s", name, err, diff)
 		}

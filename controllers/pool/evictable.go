@@ -13,36 +13,36 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/panics"
 )
 
-// movableRate is how many idle workers of all pools are marked per second. A large fleet that falls
+// idleMarkRate is how many idle workers of all pools are marked per second. A large fleet that falls
 // idle at once would otherwise use up the operator's requests for pods, and scaling would wait.
 // The marks that protect busy workers do not count.
-const movableRate, movableBurst = 10, 200
+const idleMarkRate, idleMarkBurst = 10, 200
 
-// evictableBook is what this process knows of the jobs of a pool's workers, and how many it may still mark.
-type evictableBook struct {
+// evictionTracker is what this process knows of the jobs of a pool's workers, and how many it may still mark.
+type evictionTracker struct {
 	activities map[string]activity
 	budget     int
-	filled     time.Time
+	refilledAt time.Time
 }
 
-// take refills the budget, a worker a second.
-func (b *evictableBook) take(now time.Time) int {
-	switch passed := int(now.Sub(b.filled) / time.Second); {
-	case b.filled.IsZero():
-		b.budget, b.filled = evictableBurst, now
+// refill refills the budget, a worker a second.
+func (t *evictionTracker) refill(now time.Time) int {
+	switch passed := int(now.Sub(t.refilledAt) / time.Second); {
+	case t.refilledAt.IsZero():
+		t.budget, t.refilledAt = evictableBurst, now
 	case passed > 0:
-		b.budget, b.filled = min(evictableBurst, b.budget+passed), now
+		t.budget, t.refilledAt = min(evictableBurst, t.budget+passed), now
 	}
-	return b.budget
+	return t.budget
 }
 
 // evictableOf is what a pod says, and whether we keep it.
 func evictableOf(pod *corev1.Pod) Evictable {
-	value, said := pod.Annotations[v1alpha1.AnnotationSafeToEvict]
+	value, annotated := pod.Annotations[v1alpha1.AnnotationSafeToEvict]
 	_, ours := pod.Annotations[v1alpha1.AnnotationEvictable]
 	_, karpenter := pod.Annotations[podbuilder.AnnotationDoNotDisrupt]
 	switch {
-	case !said:
+	case !annotated:
 		return EvictableUnsaid
 	case !ours:
 		return EvictableForeign
@@ -66,36 +66,38 @@ func evictionAnnotations(pool *v1alpha1.WorkerPool, to Evictable) map[string]any
 	return patch
 }
 
-// keepEvictable tells node autoscalers which workers are idle. Where a producer is silent, nothing is known and nothing changes.
-func (r *Reconciler) keepEvictable(ctx context.Context, o *observation, known *remembered, out *outcome) error {
+// syncSafeToEvict tells node autoscalers which workers are idle. Where a producer is silent, nothing is known and nothing changes.
+func (r *Reconciler) syncSafeToEvict(ctx context.Context, o *observation, state *poolState, out *applyResult) error {
 	if !r.SafeToEvict || o.snapshot.Deleting {
 		return nil
 	}
-	book, now := &known.evictable, r.Clock.Now()
+	tracker, now := &state.evictable, r.Clock.Now()
 	busy, complete := o.busyWorkers()
 	if !complete {
-		book.activities = nil // a worker may have had jobs meanwhile
+		tracker.activities = nil // a worker may have had jobs meanwhile
 		return nil
 	}
 	activities := make(map[string]activity, len(busy))
 	for _, w := range o.snapshot.Workers {
 		if has, reported := busy[w.UID]; reported {
-			activities[w.UID] = book.activities[w.UID].look(has, now)
+			activities[w.UID] = tracker.activities[w.UID].observe(has, now)
 		}
 	}
-	book.activities = activities
-	budget := book.take(now)
+	tracker.activities = activities
+	budget := tracker.refill(now)
 	markings := planEvictable(o.snapshot, busy, activities, now, budget)
-	out.unmarked = len(markings) == budget
-	markings = slices.DeleteFunc(markings, func(m marking) bool { return m.To == EvictableYes && r.movable != nil && !r.movable.TryAccept() })
-	book.budget -= len(markings)
+	out.markBudgetSpent = len(markings) == budget
+	markings = slices.DeleteFunc(markings, func(m evictionMark) bool {
+		return m.To == EvictableYes && r.idleMarkLimiter != nil && !r.idleMarkLimiter.TryAccept()
+	})
+	tracker.budget -= len(markings)
 	errs := make([]error, len(markings))
 	var group panics.Group
-	group.SetLimit(asking)
+	group.SetLimit(maxConcurrentCalls)
 	for i, m := range markings {
-		known.written.begin(m.Worker.Name)
+		state.expectations.begin(m.Worker.Name)
 		group.Go(func() error {
-			errs[i] = r.relabel(ctx, m.Worker, map[string]any{}, evictionAnnotations(o.pool, m.To), known)
+			errs[i] = r.patchMetadata(ctx, m.Worker, map[string]any{}, evictionAnnotations(o.pool, m.To), state)
 			return nil
 		})
 	}
@@ -111,7 +113,7 @@ func (o *observation) busyWorkers() (busy map[string]bool, complete bool) {
 		return nil, false
 	}
 	busy = make(map[string]bool, len(bound))
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		if s.flow == nil {
 			continue
 		}

@@ -51,7 +51,7 @@ func TestEvictableFollowsTheJobs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var a activity
 			for minute := range tc.until + 1 {
-				a = a.look(tc.looks[minute], start.Add(time.Duration(minute)*time.Minute))
+				a = a.observe(tc.looks[minute], start.Add(time.Duration(minute)*time.Minute))
 			}
 			if got := a.evictable(tc.says, tc.looks[tc.until], start.Add(time.Duration(tc.until)*time.Minute)); got != tc.want {
 				t.Errorf("it is to say %q, want %q", got, tc.want)
@@ -75,8 +75,8 @@ func TestTheBusyAreMarkedFirstAndNoMoreThanTheBudget(t *testing.T) {
 	s.Workers[2].Evictable = EvictableYes
 	busy := map[string]bool{"idle": false, "longer": false, "busy": true, "gone": false}
 	known := map[string]activity{
-		"idle": {seen: now.Add(-6 * time.Minute)}, "longer": {seen: now.Add(-7 * time.Minute)},
-		"busy": {seen: now, busySince: now.Add(-time.Hour)}, "gone": {seen: now.Add(-time.Hour)},
+		"idle": {lastBusy: now.Add(-6 * time.Minute)}, "longer": {lastBusy: now.Add(-7 * time.Minute)},
+		"busy": {lastBusy: now, busySince: now.Add(-time.Hour)}, "gone": {lastBusy: now.Add(-time.Hour)},
 	}
 	var got []string
 	for _, m := range planEvictable(s, busy, known, now, 10) {
@@ -96,14 +96,14 @@ type herd struct {
 	r      *Reconciler
 	o      *observation
 	clock  *clocktesting.FakeClock
-	known  *remembered
+	known  *poolState
 	mu     sync.Mutex
 	writes int
 }
 
 func newHerd(t *testing.T) *herd {
 	t.Helper()
-	h := &herd{t: t, clock: clocktesting.NewFakeClock(time.Unix(1e9, 0)), known: newMemory().of("pool-uid")}
+	h := &herd{t: t, clock: clocktesting.NewFakeClock(time.Unix(1e9, 0)), known: newStateStore().getOrCreate("pool-uid")}
 	workers := make([]*workerBuilder, thousand)
 	for i := range workers {
 		workers[i] = make1(fmt.Sprintf("uid-%04d", i))
@@ -145,11 +145,11 @@ func (h *herd) minutes(minutes, n int) int {
 		}
 		stats.Workers = append(stats.Workers, bound)
 	}
-	h.o.sources[0].stats = flowstats.Snapshot{Connected: true, Stats: stats}
+	h.o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: stats}
 	before := h.writes
 	for range minutes * 6 {
 		h.clock.Step(10 * time.Second)
-		if err := h.r.keepEvictable(h.t.Context(), h.o, h.known, &outcome{}); err != nil {
+		if err := h.r.syncSafeToEvict(h.t.Context(), h.o, h.known, &applyResult{}); err != nil {
 			h.t.Fatal(err)
 		}
 	}
@@ -186,10 +186,10 @@ func TestMarkingAThousandWorkersIsBounded(t *testing.T) {
 	}
 	h.minutes(30, thousand)
 	h.all(EvictableNo)
-	h.o.sources[0].stats.Connected = false
+	h.o.flows[0].stats.Connected = false
 	before := h.writes
 	h.clock.Step(time.Hour)
-	if err := h.r.keepEvictable(t.Context(), h.o, h.known, &outcome{}); err != nil || h.writes != before {
+	if err := h.r.syncSafeToEvict(t.Context(), h.o, h.known, &applyResult{}); err != nil || h.writes != before {
 		t.Errorf("%d writes while the producer is silent, %v", h.writes-before, err)
 	}
 	if n := h.minutes(4, 0); n != 0 {
@@ -200,7 +200,7 @@ func TestMarkingAThousandWorkersIsBounded(t *testing.T) {
 func TestIdleWorkersShareOneLimitAndBusyOnesDoNot(t *testing.T) {
 	h := newHerd(t)
 	const burst = 7
-	h.r.movable = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(1e-9, burst, h.clock)
+	h.r.idleMarkLimiter = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(1e-9, burst, h.clock)
 	if n := h.minutes(7, 0); n != burst {
 		t.Errorf("%d idle workers were marked, want %d", n, burst)
 	}
@@ -218,11 +218,11 @@ func TestMarksAreLeftWhereNothingIsKnown(t *testing.T) {
 	if _, complete := o.busyWorkers(); complete {
 		t.Error("a producer that never reported makes workers known")
 	}
-	o.sources[0].stats = bound(false)
+	o.flows[0].stats = bound(false)
 	if _, complete := o.busyWorkers(); complete {
 		t.Error("a producer that is silent makes workers known")
 	}
-	o.sources[0].stats = bound(true)
+	o.flows[0].stats = bound(true)
 	if busy, complete := o.busyWorkers(); !complete || !busy["a"] || len(busy) != 1 {
 		t.Errorf("%v, complete %v", busy, complete)
 	}
@@ -259,13 +259,13 @@ func TestMarksDoNotFlap(t *testing.T) {
 		for range 5000 {
 			now = now.Add(10 * time.Second)
 			busy := random.IntN(rate) == 0
-			a = a.look(busy, now)
+			a = a.observe(busy, now)
 			if to := a.evictable(says, busy, now); to != EvictableUnsaid {
 				says, changed = to, append(changed, now)
 			}
 		}
 		for i := 2; i < len(changed); i++ {
-			if again := changed[i].Sub(changed[i-2]); again < movableAfter {
+			if again := changed[i].Sub(changed[i-2]); again < evictableAfter {
 				t.Fatalf("seed %d: it changes twice in %s", seed, again)
 			}
 		}

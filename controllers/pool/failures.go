@@ -33,9 +33,9 @@ type workerFailure struct {
 type workerFailures map[string]workerFailure
 
 // observeFailures notes why workers have failed, for the status and for the producers.
-func (r *Reconciler) observeFailures(o *observation, known *remembered) {
-	known.failures.update(o)
-	o.failures = known.failures
+func (r *Reconciler) observeFailures(o *observation, state *poolState) {
+	state.failures.update(o)
+	o.failures = state.failures
 	answers := map[string]flowstats.WorkerFailure{}
 	for uid, f := range o.failures {
 		switch {
@@ -46,7 +46,7 @@ func (r *Reconciler) observeFailures(o *observation, known *remembered) {
 			answers[uid] = flowstats.WorkerFailure{Problem: f.Problem, At: f.since}
 		}
 	}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		r.Stats.SetWorkerFailures(s.key(o.pool.Namespace), o.pool.Name, answers)
 	}
 }
@@ -58,12 +58,12 @@ func (fs workerFailures) update(o *observation) {
 			last.Problem = flowstate.New(v1alpha1.ReasonPodEvicted, "pod "+w.Name+" was drained because node "+w.pod.Spec.NodeName+" was to be removed",
 				"let long jobs save checkpoints")
 		}
-		fs.note(w.UID, w, last, podhealth.Unrecovered(w.pod).Found(), o.now)
+		fs.record(w.UID, w, last, podhealth.Unrecovered(w.pod).Found(), o.now)
 	}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		for _, bound := range s.stats.Stats.GetWorkers() {
 			if s.stats.Connected && bound.GetOutOfMemory() {
-				fs.noteOutOfMemory(o, bound)
+				fs.recordOutOfMemory(o, bound)
 			}
 		}
 	}
@@ -77,8 +77,8 @@ func (fs workerFailures) update(o *observation) {
 	}
 }
 
-// noteOutOfMemory notes a kill that the container has survived, so that its pod does not show it.
-func (fs workerFailures) noteOutOfMemory(o *observation, bound *protocolv1.BoundWorker) {
+// recordOutOfMemory notes a kill that the container has survived, so that its pod does not show it.
+func (fs workerFailures) recordOutOfMemory(o *observation, bound *protocolv1.BoundWorker) {
 	i := slices.IndexFunc(o.snapshot.Workers, func(w Worker) bool { return w.UID == bound.PodUid })
 	if i < 0 {
 		return
@@ -86,10 +86,10 @@ func (fs workerFailures) noteOutOfMemory(o *observation, bound *protocolv1.Bound
 	w := o.snapshot.Workers[i]
 	problem := flowstate.New(v1alpha1.ReasonJobOutOfMemory, "a job in pod "+w.Name+" ran out of memory",
 		"raise the container's resources.limits.memory, or run fewer jobs at once")
-	fs.note(w.UID+"/job", w, podhealth.Failure{Problem: problem}, true, o.now)
+	fs.record(w.UID+"/job", w, podhealth.Failure{Problem: problem}, true, o.now)
 }
 
-func (fs workerFailures) note(key string, w Worker, failure podhealth.Failure, lasts bool, now time.Time) {
+func (fs workerFailures) record(key string, w Worker, failure podhealth.Failure, ongoing bool, now time.Time) {
 	if !failure.Found() {
 		return
 	}
@@ -102,7 +102,7 @@ func (fs workerFailures) note(key string, w Worker, failure podhealth.Failure, l
 		}
 	}
 	f.Remedy, f.ended = failure.Remedy, f.ended || w.Terminal && !w.Terminating
-	if lasts {
+	if ongoing {
 		f.until = now
 	}
 	fs[key] = f
@@ -148,6 +148,6 @@ func (o *observation) recentFailure() flowstate.Problem {
 // lostPod returns why a pod of the revision that new workers get is missing, if for one of the reasons.
 func (o *observation) lostPod(reasons ...string) flowstate.Problem {
 	return o.failures.latest(func(f workerFailure) bool {
-		return !f.replaced && f.revision == o.snapshot.making() && slices.Contains(reasons, f.Reason)
+		return !f.replaced && f.revision == o.snapshot.targetRevision() && slices.Contains(reasons, f.Reason)
 	})
 }

@@ -19,12 +19,12 @@ const minRetry, maxRetry = 2 * time.Minute, time.Hour
 
 // observeFallback gives new workers the last good revision while those of the newest fail to start.
 // The status records the failure, because the failed pods may have to give up their room.
-func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known *remembered) error {
+func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state *poolState) error {
 	s := &o.snapshot
 	s.lastGood = o.lastGoodRevision()
 	waiting := s.desired() > 0 && !slices.ContainsFunc(s.Workers, placed) && o.pool.Status.Fallback.RetryTime.IsZero()
-	if !waiting || known.strandedSince.IsZero() || o.revisionChanged() {
-		known.strandedSince = o.now
+	if !waiting || state.unscheduledSince.IsZero() || o.revisionChanged() {
+		state.unscheduledSince = o.now
 	}
 	if s.lastGood == "" || s.lastGood == s.Revision || s.PausedAt != "" || s.Deleting || o.unreadable() {
 		return nil
@@ -32,12 +32,12 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known 
 	fallback := o.pool.Status.Fallback
 	if !fallback.RetryTime.IsZero() && (o.revisionChanged() || o.retryDue(fallback)) {
 		fallback = v1alpha1.RevisionFallback{}
-		known.failures.resetEnded()
+		state.failures.resetEnded()
 	}
 	if fallback.RetryTime.IsZero() {
-		failure := cmp.Or(o.startFailure(), known.failures.endedRepeatedly(s.Revision))
-		if o.now.Sub(known.strandedSince) > stuckAfter {
-			failure = o.obstacle(known.refusal)
+		failure := cmp.Or(o.startFailure(), state.failures.endedRepeatedly(s.Revision))
+		if o.now.Sub(state.unscheduledSince) > progressDeadline {
+			failure = o.rolloutBlocker(state.refusal)
 		}
 		if !failure.Found() {
 			return nil
@@ -51,7 +51,7 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, known 
 		fallback.RetryTime = metav1.NewTime(o.now.Add(wait))
 		fallback.Problem = conditions.FalseBecause(v1alpha1.ConditionRolledOut, failure).Problem.ToAPI()
 	}
-	err := r.holdAt(ctx, o, s.lastGood)
+	err := r.pinRevision(ctx, o, s.lastGood)
 	if s.PausedAt != "" {
 		s.fallingBack, o.fallback = true, fallback
 	}
@@ -75,14 +75,14 @@ func (o *observation) lastGoodRevision() string {
 	return cmp.Or(good, goodRevisionBeforeUpgrade(status))
 }
 
-// trials returns the live pods of the newest revision that have a node, or may still get one.
-func (s Snapshot) trials() []Worker {
+// updatedPods returns the live pods of the newest revision that have a node, or may still get one.
+func (s Snapshot) updatedPods() []Worker {
 	return filter(s.Workers, func(w Worker) bool { return w.live() && placed(w) && !s.outdated(w) })
 }
 
 // startFailure returns why the newest revision fails, unless one of its pods is still starting.
 func (o *observation) startFailure() flowstate.Problem {
-	trials := o.snapshot.trials()
+	trials := o.snapshot.updatedPods()
 	if len(trials) == 0 || slices.ContainsFunc(trials, func(w Worker) bool { return !w.startFailed }) {
 		return flowstate.Problem{}
 	}
@@ -90,23 +90,23 @@ func (o *observation) startFailure() flowstate.Problem {
 }
 
 func (o *observation) startFailureOf(w Worker) flowstate.Problem {
-	return cmp.Or(podhealth.StartFailure(w.pod), podhealth.NotSetUp(w.pod, o.now.Add(-stuckAfter)))
+	return cmp.Or(podhealth.StartFailure(w.pod), podhealth.NotSetUp(w.pod, o.now.Add(-progressDeadline)))
 }
 
 // retryDue reports whether to roll out a failed revision again. One that got no pod onto a node
-// waits until the pool wakes, because each try would stop all jobs for stuckAfter.
+// waits until the pool wakes, because each try would stop all jobs for progressDeadline.
 func (o *observation) retryDue(fallback v1alpha1.RevisionFallback) bool {
 	s := o.snapshot
 	// A try may take the room of the pool's only worker, so that worker must be ready and idle. A
 	// model that loads for longer than the wait would otherwise never get to a job.
 	good := filter(s.Workers, func(w Worker) bool { return w.live() && placed(w) && !w.startFailed })
 	idle := slices.ContainsFunc(good, func(w Worker) bool { return w.Ready && w.reported.InFlight == 0 }) &&
-		!slices.ContainsFunc(o.sources, func(flow pullSource) bool { return flow.stats.Stats.GetJobs().GetRunnable() > 0 })
+		!slices.ContainsFunc(o.flows, func(flow observedFlow) bool { return flow.stats.Stats.GetJobs().GetRunnable() > 0 })
 	if len(good) > 0 && count(good, ready) < 2 && !idle {
 		return false
 	}
 	neverPlaced := slices.Contains([]string{
 		v1alpha1.ReasonUnschedulable, v1alpha1.ReasonQuotaExceeded, v1alpha1.ReasonTemplateInvalid, v1alpha1.ReasonServiceAccountNotFound,
 	}, fallback.Problem.Reason)
-	return s.desired() > 0 && len(s.trials()) == 0 && o.now.After(fallback.RetryTime.Time) && (!neverPlaced || len(s.Workers) == 0)
+	return s.desired() > 0 && len(s.updatedPods()) == 0 && o.now.After(fallback.RetryTime.Time) && (!neverPlaced || len(s.Workers) == 0)
 }

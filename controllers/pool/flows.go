@@ -17,23 +17,23 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 )
 
-// pullSource is one of the flows that a pool names, as it is now.
-type pullSource struct {
+// observedFlow is one of the flows that a pool names, as it is now.
+type observedFlow struct {
 	name string
 	// flow is nil where there is none of that name.
 	flow  *v1alpha1.WorkPullingFlow
 	stats flowstats.Snapshot
-	// away says that the producer has no stream, and not for longer than it takes to connect again, as to an operator that has just started.
-	away bool
+	// reconnecting says that the producer has no stream, and not for longer than it takes to connect again, as to an operator that has just started.
+	reconnecting bool
 }
 
-// awayFor is how long a producer may be without a stream before what it said is not repeated any more.
-const awayFor = 30 * time.Second
+// reconnectGrace is how long a producer may be without a stream before what it said is not repeated any more.
+const reconnectGrace = 30 * time.Second
 
-func (r *Reconciler) sourcesOf(ctx context.Context, pool *v1alpha1.WorkerPool) ([]pullSource, error) {
-	sources := make([]pullSource, 0, len(pool.Spec.Flows))
+func (r *Reconciler) observeFlows(ctx context.Context, pool *v1alpha1.WorkerPool) ([]observedFlow, error) {
+	flows := make([]observedFlow, 0, len(pool.Spec.Flows))
 	for _, name := range slices.Sorted(slices.Values(pool.Spec.Flows)) {
-		s := pullSource{name: name}
+		s := observedFlow{name: name}
 		key := s.key(pool.Namespace)
 		var flow v1alpha1.WorkPullingFlow
 		switch err := r.Client.Get(ctx, key, &flow); {
@@ -43,13 +43,13 @@ func (r *Reconciler) sourcesOf(ctx context.Context, pool *v1alpha1.WorkerPool) (
 			return nil, fmt.Errorf("reading the flow %s: %w", name, err)
 		}
 		s.stats, _ = r.Stats.Published(key)
-		s.away = s.flow != nil && !s.stats.Connected && r.Clock.Now().Sub(later(r.started, s.stats.At)) < awayFor
-		sources = append(sources, s)
+		s.reconnecting = s.flow != nil && !s.stats.Connected && r.Clock.Now().Sub(later(r.started, s.stats.At)) < reconnectGrace
+		flows = append(flows, s)
 	}
-	return sources, nil
+	return flows, nil
 }
 
-func (s pullSource) key(namespace string) types.NamespacedName {
+func (s observedFlow) key(namespace string) types.NamespacedName {
 	return types.NamespacedName{Namespace: namespace, Name: s.name}
 }
 
@@ -62,12 +62,12 @@ func later(a, b time.Time) time.Time {
 
 // mayCreate says whether a new worker could bind to any flow: one that is missing does not stop the others.
 func (o *observation) mayCreate() bool {
-	account := o.model().ServiceAccount()
-	return slices.ContainsFunc(o.sources, func(s pullSource) bool { return s.flow != nil && s.flow.AllowsWorkersOf(account) })
+	account := o.effectivePool().ServiceAccount()
+	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.flow != nil && s.flow.AllowsWorkersOf(account) })
 }
 
-// severity orders what may be said of a flow, the worst first.
-var severity = []string{
+// reasonsBySeverity orders what may be said of a flow, the worst first.
+var reasonsBySeverity = []string{
 	v1alpha1.ReasonFlowNotFound, v1alpha1.ReasonServiceAccountNotAllowed, v1alpha1.ReasonFlowDeleting,
 	v1alpha1.ReasonFlowSuspended, v1alpha1.ReasonWindowCapped, v1alpha1.ReasonFlowFound,
 }
@@ -76,9 +76,9 @@ var severity = []string{
 func (o *observation) flowAccepted() conditions.Condition {
 	var worst conditions.Condition
 	var messages, serving []string
-	for i, s := range o.sources {
-		verdict := o.verdict(s)
-		if i == 0 || slices.Index(severity, verdict.Reason) < slices.Index(severity, worst.Reason) {
+	for i, s := range o.flows {
+		verdict := o.flowCondition(s)
+		if i == 0 || slices.Index(reasonsBySeverity, verdict.Reason) < slices.Index(reasonsBySeverity, worst.Reason) {
 			worst = verdict
 		}
 		if verdict.Message != "" {
@@ -95,10 +95,10 @@ func (o *observation) flowAccepted() conditions.Condition {
 	return worst
 }
 
-// verdict judges one flow.
-func (o *observation) verdict(s pullSource) conditions.Condition {
+// flowCondition judges one flow.
+func (o *observation) flowCondition(s observedFlow) conditions.Condition {
 	const kind = v1alpha1.ConditionFlowAccepted
-	account := o.model().ServiceAccount()
+	account := o.effectivePool().ServiceAccount()
 	switch {
 	case s.flow == nil:
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonFlowNotFound,
@@ -119,43 +119,43 @@ func (o *observation) verdict(s pullSource) conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }
 
-// served says whether any flow accepts the pool.
-func (o *observation) served() bool {
-	return slices.ContainsFunc(o.sources, func(s pullSource) bool { return o.verdict(s).Status == metav1.ConditionTrue })
+// acceptedByAnyFlow says whether any flow accepts the pool.
+func (o *observation) acceptedByAnyFlow() bool {
+	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return o.flowCondition(s).Status == metav1.ConditionTrue })
 }
 
-// flowless says whether none of the flows exists.
-func (o *observation) flowless() bool {
-	return !slices.ContainsFunc(o.sources, func(s pullSource) bool { return s.flow != nil })
+// noFlowExists says whether none of the flows exists.
+func (o *observation) noFlowExists() bool {
+	return !slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.flow != nil })
 }
 
-// away says whether any producer is about to connect again.
-func (o *observation) away() bool {
-	return slices.ContainsFunc(o.sources, func(s pullSource) bool { return s.away })
+// producerReconnecting says whether any producer is about to connect again.
+func (o *observation) producerReconnecting() bool {
+	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.reconnecting })
 }
 
-// bound counts the live workers that any producer knows. While one connects again the last counts stay; without a report nothing is known.
-func (o *observation) bound() (registered, busy *int32) {
-	if o.away() {
+// countRegistered counts the live workers that any producer knows. While one connects again the last counts stay; without a report nothing is known.
+func (o *observation) countRegistered() (registered, busy *int32) {
+	if o.producerReconnecting() {
 		return o.pool.Status.Registered, o.pool.Status.Busy
 	}
 	live := map[string]bool{}
 	for _, w := range o.snapshot.Workers {
 		live[w.UID] = !w.Terminal
 	}
-	known, inFlight := false, map[string]int32{}
-	for _, s := range o.sources {
+	reported, inFlight := false, map[string]int32{}
+	for _, s := range o.flows {
 		if !s.stats.Connected {
 			continue
 		}
-		known = true
+		reported = true
 		for _, worker := range s.stats.Stats.GetWorkers() {
 			if live[worker.PodUid] {
 				inFlight[worker.PodUid] += worker.InFlight
 			}
 		}
 	}
-	if !known {
+	if !reported {
 		return nil, nil
 	}
 	registered, busy = new(int32), new(int32)

@@ -26,43 +26,43 @@ import (
 )
 
 // pulling is a pool of one ready worker that pulls from orders and returns.
-func pulling(change func(orders, returns *pullSource)) *observation {
+func pulling(change func(orders, returns *observedFlow)) *observation {
 	o := observed(snapshotOf(1, make1("a")))
 	o.pool.Spec.Flows = []string{"orders", "returns"}
-	o.sources = append(o.sources, pullSource{name: "returns", flow: builders.MakeFlow("returns", "shop").Obj()})
-	change(&o.sources[0], &o.sources[1])
+	o.flows = append(o.flows, observedFlow{name: "returns", flow: builders.MakeFlow("returns", "shop").Obj()})
+	change(&o.flows[0], &o.flows[1])
 	return o
 }
 
 func TestSeveralFlows(t *testing.T) {
-	deleting := func(s *pullSource) { s.flow.DeletionTimestamp = ptr.To(metav1.Now()) }
+	deleting := func(s *observedFlow) { s.flow.DeletionTimestamp = ptr.To(metav1.Now()) }
 	cases := map[string]struct {
-		change   func(orders, returns *pullSource)
+		change   func(orders, returns *observedFlow)
 		accepted string
 		ready    string
 		create   bool
 		text     []string
 	}{
 		"all found": {
-			change: func(_, _ *pullSource) {}, accepted: "True/FlowFound", ready: "True/WorkersReady", create: true,
+			change: func(_, _ *observedFlow) {}, accepted: "True/FlowFound", ready: "True/WorkersReady", create: true,
 		},
 		"one missing": {
-			change:   func(_, returns *pullSource) { returns.flow = nil },
+			change:   func(_, returns *observedFlow) { returns.flow = nil },
 			accepted: "False/FlowNotFound", ready: "True/WorkersReady", create: true,
 			text: []string{`no WorkPullingFlow "returns"`, "the workers pull from orders"},
 		},
 		"both missing": {
-			change:   func(orders, returns *pullSource) { orders.flow, returns.flow = nil, nil },
+			change:   func(orders, returns *observedFlow) { orders.flow, returns.flow = nil, nil },
 			accepted: "False/FlowNotFound", ready: "False/FlowNotFound",
 			text: []string{`"orders"`, `"returns"`},
 		},
 		"one suspended": {
-			change:   func(orders, _ *pullSource) { orders.flow.Spec.Suspend = v1alpha1.SwitchEnabled },
+			change:   func(orders, _ *observedFlow) { orders.flow.Spec.Suspend = v1alpha1.SwitchEnabled },
 			accepted: "True/FlowSuspended", ready: "True/WorkersReady", create: true,
 			text: []string{`spec.suspend of flow "orders"`},
 		},
 		"one refuses, one caps": {
-			change: func(orders, returns *pullSource) {
+			change: func(orders, returns *observedFlow) {
 				orders.flow.Spec.MaxFlowControlWindow = 10
 				returns.flow.Spec.AllowedServiceAccounts = []string{"packer"}
 			},
@@ -70,7 +70,7 @@ func TestSeveralFlows(t *testing.T) {
 			text: []string{`flow "returns" does not allow`, `flow "orders" caps`, "the workers pull from orders"},
 		},
 		"one missing, one going": {
-			change: func(orders, returns *pullSource) {
+			change: func(orders, returns *observedFlow) {
 				orders.flow = nil
 				deleting(returns)
 			},
@@ -105,20 +105,20 @@ func TestCountsOverSeveralFlows(t *testing.T) {
 	bound := func(workers ...*protocolv1.BoundWorker) flowstats.Snapshot {
 		return flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{Workers: workers}}
 	}
-	o := pulling(func(orders, returns *pullSource) {
+	o := pulling(func(orders, returns *observedFlow) {
 		orders.stats = bound(&protocolv1.BoundWorker{PodUid: "a"}, &protocolv1.BoundWorker{PodUid: "b"})
 		returns.stats = bound(&protocolv1.BoundWorker{PodUid: "b", InFlight: 3}, &protocolv1.BoundWorker{PodUid: "stranger", InFlight: 1})
 	})
 	o.snapshot.Workers = snapshotOf(3, make1("a"), make1("b"), make1("c")).Workers
-	if registered, busy := o.bound(); *registered != 2 || *busy != 1 {
+	if registered, busy := o.countRegistered(); *registered != 2 || *busy != 1 {
 		t.Errorf("registered %d, busy %d; want 2 and 1", *registered, *busy)
 	}
-	o.sources[0].stats = flowstats.Snapshot{}
-	if registered, busy := o.bound(); *registered != 1 || *busy != 1 {
+	o.flows[0].stats = flowstats.Snapshot{}
+	if registered, busy := o.countRegistered(); *registered != 1 || *busy != 1 {
 		t.Errorf("with one producer silent: registered %d, busy %d; want 1 and 1", *registered, *busy)
 	}
-	o.sources[1].stats = flowstats.Snapshot{}
-	if registered, _ := o.bound(); registered != nil {
+	o.flows[1].stats = flowstats.Snapshot{}
+	if registered, _ := o.countRegistered(); registered != nil {
 		t.Error("something is known although no producer reports")
 	}
 }
@@ -143,7 +143,7 @@ func TestCountsOutliveTheOperator(t *testing.T) {
 	s.r.Stats, s.r.started = flowstats.NewRegistry(s.clock, 10*time.Second), s.clock.Now()
 	wrote := len(s.writes)
 	result, err := s.r.Reconcile(t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: "packers"}})
-	if err != nil || len(s.writes) != wrote || result.RequeueAfter > awayFor {
+	if err != nil || len(s.writes) != wrote || result.RequeueAfter > reconnectGrace {
 		t.Errorf("a new operator writes %v, looks again in %s, error %v", s.writes[wrote:], result.RequeueAfter, err)
 	}
 	report()
@@ -156,7 +156,7 @@ func TestCountsOutliveTheOperator(t *testing.T) {
 	if n := registered(); n == nil || *n != 1 {
 		t.Errorf("a moment without a stream, and registered is %v", n)
 	}
-	s.clock.Step(awayFor)
+	s.clock.Step(reconnectGrace)
 	s.reconcile("packers")
 	if n := registered(); n != nil {
 		t.Errorf("the producer is silent, and %d are registered", *n)
@@ -268,7 +268,7 @@ func TestEveryReasonOfFlowAcceptedIsInItsTable(t *testing.T) {
 			tables += table
 		}
 	}
-	for _, reason := range severity {
+	for _, reason := range reasonsBySeverity {
 		if !strings.Contains(tables, "| `"+reason+"` |") {
 			t.Errorf("%s is in no table of FlowAccepted", reason)
 		}

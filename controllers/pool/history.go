@@ -71,36 +71,36 @@ func (r *Reconciler) ensureRevision(ctx context.Context, o *observation) error {
 		if err != nil {
 			return err
 		}
-		same, err := noted(history, want)
+		same, err := matchesRecorded(history, want)
 		if err != nil {
 			return err
 		}
 		if !same {
-			o.collides(want)
+			o.recordCollision(want)
 			return nil
 		}
-		want.Revision = number(history, want.Name)
+		want.Revision = revisionNumber(history, want.Name)
 		if upToDate(history, want) {
 			return nil
 		}
 	}
-	return r.record(ctx, o, want)
+	return r.writeRevision(ctx, o, want)
 }
 
-// record writes the revision. One that lists did not show, because it has lost its labels, is compared too.
-func (r *Reconciler) record(ctx context.Context, o *observation, want *appsv1.ControllerRevision) error {
-	var there appsv1.ControllerRevision
-	err := r.Live.Get(ctx, client.ObjectKeyFromObject(want), &there)
+// writeRevision writes the revision. One that lists did not show, because it has lost its labels, is compared too.
+func (r *Reconciler) writeRevision(ctx context.Context, o *observation, want *appsv1.ControllerRevision) error {
+	var existing appsv1.ControllerRevision
+	err := r.Live.Get(ctx, client.ObjectKeyFromObject(want), &existing)
 	if client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("reading revision %s: %w", want.Name, err)
 	}
-	if err == nil && o.ownership.Includes(&there) {
-		same, err := noted([]appsv1.ControllerRevision{there}, want)
+	if err == nil && o.ownership.Includes(&existing) {
+		same, err := matchesRecorded([]appsv1.ControllerRevision{existing}, want)
 		if err != nil {
 			return err
 		}
 		if !same {
-			o.collides(want)
+			o.recordCollision(want)
 			return nil
 		}
 	}
@@ -143,8 +143,8 @@ func (r *Reconciler) findRevision(ctx context.Context, pool *v1alpha1.WorkerPool
 	return nil, nil
 }
 
-// noted is false where a revision of this name holds something else.
-func noted(history []appsv1.ControllerRevision, want *appsv1.ControllerRevision) (bool, error) {
+// matchesRecorded is false where a revision of this name holds something else.
+func matchesRecorded(history []appsv1.ControllerRevision, want *appsv1.ControllerRevision) (bool, error) {
 	for i := range history {
 		if history[i].Name == want.Name {
 			return podbuilder.SameRevision(history[i].Data.Raw, want.Data.Raw)
@@ -153,8 +153,8 @@ func noted(history []appsv1.ControllerRevision, want *appsv1.ControllerRevision)
 	return true, nil
 }
 
-// number is that of the newest revision: its own where no other has as high a one, else the next.
-func number(history []appsv1.ControllerRevision, name string) int64 {
+// revisionNumber is that of the newest revision: its own where no other has as high a one, else the next.
+func revisionNumber(history []appsv1.ControllerRevision, name string) int64 {
 	var own, highest int64
 	for i := range history {
 		if history[i].Name == name {
@@ -188,16 +188,16 @@ func upToDate(history []appsv1.ControllerRevision, want *appsv1.ControllerRevisi
 	return true
 }
 
-// collides notes that the hash is taken, so that a worker of the revision could not be told from one of the other.
-func (o *observation) collides(want *appsv1.ControllerRevision) {
+// recordCollision notes that the hash is taken, so that a worker of the revision could not be told from one of the other.
+func (o *observation) recordCollision(want *appsv1.ControllerRevision) {
 	o.snapshot.Unrecorded = true
-	o.unable = flowstate.New(v1alpha1.ReasonRevisionCollision,
+	o.reconcileProblem = flowstate.New(v1alpha1.ReasonRevisionCollision,
 		"ControllerRevision "+want.Name+" holds another template or other flows with the same hash",
 		"change anything in spec.template, for example an annotation, to get another one")
 }
 
-// sweepRevisions deletes the oldest revisions beyond the limit. Those in use do not count.
-func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
+// pruneRevisions deletes the oldest revisions beyond the limit. Those in use do not count.
+func (r *Reconciler) pruneRevisions(ctx context.Context, o *observation) error {
 	if o.pool.DeletionTimestamp != nil {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 	if err != nil {
 		return err
 	}
-	for _, revision := range o.snapshot.surplus(history, int(ptr.Deref(o.pool.Spec.RevisionHistoryLimit, v1alpha1.DefaultRevisionHistoryLimit))) {
+	for _, revision := range o.snapshot.revisionsToPrune(history, int(ptr.Deref(o.pool.Spec.RevisionHistoryLimit, v1alpha1.DefaultRevisionHistoryLimit))) {
 		err := r.Client.Delete(ctx, &revision, client.Preconditions{UID: &revision.UID})
 		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 			return fmt.Errorf("deleting revision %s: %w", revision.Name, err)
@@ -216,7 +216,7 @@ func (r *Reconciler) sweepRevisions(ctx context.Context, o *observation) error {
 
 // usedRevisions returns the revisions that workers have or may get.
 func (s Snapshot) usedRevisions() map[string]bool {
-	used := map[string]bool{s.Revision: true, s.making(): true, s.lastGood: true}
+	used := map[string]bool{s.Revision: true, s.targetRevision(): true, s.lastGood: true}
 	for _, w := range s.Workers {
 		used[w.Revision] = true
 	}
@@ -224,8 +224,8 @@ func (s Snapshot) usedRevisions() map[string]bool {
 	return used
 }
 
-// surplus are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
-func (s Snapshot) surplus(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
+// revisionsToPrune are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
+func (s Snapshot) revisionsToPrune(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
 	used := s.usedRevisions()
 	free := slices.DeleteFunc(slices.Clone(history), func(c appsv1.ControllerRevision) bool {
 		return used[c.Labels[v1alpha1.LabelRevision]] || c.DeletionTimestamp != nil

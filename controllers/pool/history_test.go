@@ -242,7 +242,7 @@ func TestNumber(t *testing.T) {
 		"a tie":          {map[string]int64{"a": 4, "c": 4}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := number(named(tc.history), "a"); got != tc.want {
+			if got := revisionNumber(named(tc.history), "a"); got != tc.want {
 				t.Errorf("number %d, want %d", got, tc.want)
 			}
 		})

@@ -3,7 +3,7 @@ package pool
 // observeHung marks the workers that ask a producer to be replaced because a handler hangs.
 func (o *observation) observeHung() {
 	hung := map[string]bool{}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		for _, w := range s.stats.Stats.GetWorkers() {
 			if s.stats.Connected && w.GetRestartWanted() {
 				hung[w.PodUid] = true

@@ -42,7 +42,7 @@ func TestMislabelled(t *testing.T) {
 				tc.edit(now)
 			}
 			r := &Reconciler{Clock: clock.RealClock{}}
-			if got := r.worker(now, pod, &remembered{}, r.Clock.Now()).Mislabelled; got != tc.want {
+			if got := r.worker(now, pod, &poolState{}, r.Clock.Now()).Mislabelled; got != tc.want {
 				t.Errorf("mislabelled is %v, want %v; labels %v", got, tc.want, pod.Labels)
 			}
 		})

@@ -148,7 +148,7 @@ func (c *cluster) begin(seen int) {
 		},
 	})
 	r := *c.r
-	r.Client, r.memory, r.BackOff = c.cache, newMemory(), flowcontrol.NewFakeBackOff(time.Second, time.Minute, c.clock)
+	r.Client, r.states, r.BackOff = c.cache, newStateStore(), flowcontrol.NewFakeBackOff(time.Second, time.Minute, c.clock)
 	r.Issuer.Keeper.Client = c.c
 	c.r = &r
 }
@@ -215,7 +215,7 @@ func (c *cluster) live() int {
 // ceiling is how many workers there may be: those that are wanted, and the surge of a rollout.
 func (c *cluster) ceiling() int {
 	pool := c.get(c.pool.Name)
-	surge, _, err := pace(pool.Spec.Update, int(pool.DesiredReplicas()))
+	surge, _, err := resolveRolloutLimits(pool.Spec.Update, int(pool.DesiredReplicas()))
 	if err != nil {
 		c.t.Fatal(err)
 	}

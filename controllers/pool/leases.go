@@ -26,66 +26,66 @@ const (
 	LeaseExpired LeaseState = "Expired"
 )
 
-// leaseBook remembers since when this process has seen each Lease of a pool unchanged. It compares versions, and never the times in a
+// leaseTracker remembers since when this process has seen each Lease of a pool unchanged. It compares versions, and never the times in a
 // Lease, which are those of another machine.
-type leaseBook struct {
-	seen map[types.UID]leaseSeen // by the UID of the pod
-	// soundSince is since when more Leases are fresh than expired; zero while they are not.
-	soundSince time.Time
+type leaseTracker struct {
+	seen map[types.UID]observedLease // by the UID of the pod
+	// healthySince is since when more Leases are fresh than expired; zero while they are not.
+	healthySince time.Time
 }
 
-type leaseSeen struct {
+type observedLease struct {
 	version string
 	since   time.Time
 	// bound means that the worker was not Unbound at the last look.
 	bound bool
 }
 
-// look notes the version of a Lease, and says what to think of it.
-func (b *leaseBook) look(now time.Time, pod types.UID, version string, good time.Duration, bound bool) LeaseState {
-	if version == "" || good <= 0 {
-		b.seen[pod] = leaseSeen{bound: bound} // the binding may end before the Lease is first seen
+// observe notes the version of a Lease, and says what to think of it.
+func (t *leaseTracker) observe(now time.Time, pod types.UID, version string, duration time.Duration, bound bool) LeaseState {
+	if version == "" || duration <= 0 {
+		t.seen[pod] = observedLease{bound: bound} // the binding may end before the Lease is first seen
 		return LeaseUnknown
 	}
-	seen := b.seen[pod]
+	seen := t.seen[pod]
 	switch {
 	case seen.bound && !bound:
 		// A worker that had always renewed would have done so up to an interval ago.
-		seen = leaseSeen{version: version, since: now.Add(-good / runtimeconfig.LeaseMissed)}
+		seen = observedLease{version: version, since: now.Add(-duration / runtimeconfig.LeaseMissed)}
 	case bound || seen.version != version:
-		seen = leaseSeen{version: version, since: now, bound: bound}
+		seen = observedLease{version: version, since: now, bound: bound}
 	}
-	b.seen[pod] = seen
-	if now.Sub(seen.since) > good {
+	t.seen[pod] = seen
+	if now.Sub(seen.since) > duration {
 		return LeaseExpired
 	}
 	return LeaseFresh
 }
 
-// judge says whether expired Leases tell of their workers. Many at once tell of the control plane instead, and for as long after that as a
+// expiryReliable says whether expired Leases tell of their workers. Many at once tell of the control plane instead, and for as long after that as a
 // Lease is good for, nothing is told, so that every worker can renew its own.
-func (b *leaseBook) judge(now time.Time, fresh, expired int, good time.Duration) bool {
+func (t *leaseTracker) expiryReliable(now time.Time, fresh, expired int, duration time.Duration) bool {
 	if expired > fresh {
-		b.soundSince = time.Time{}
+		t.healthySince = time.Time{}
 		return false
 	}
-	if b.soundSince.IsZero() {
-		b.soundSince = now
+	if t.healthySince.IsZero() {
+		t.healthySince = now
 	}
-	return now.Sub(b.soundSince) > good
+	return now.Sub(t.healthySince) > duration
 }
 
-// keep drops what is known of other pods.
-func (b *leaseBook) keep(pods map[types.UID]string) {
-	for uid := range b.seen {
+// retain drops what is known of other pods.
+func (t *leaseTracker) retain(pods map[types.UID]string) {
+	for uid := range t.seen {
 		if _, found := pods[uid]; !found {
-			delete(b.seen, uid)
+			delete(t.seen, uid)
 		}
 	}
 }
 
 // observeLeases fills in what the Leases and the producers say of the workers.
-func (r *Reconciler) observeLeases(ctx context.Context, o *observation, known *remembered) error {
+func (r *Reconciler) observeLeases(ctx context.Context, o *observation, state *poolState) error {
 	now, longest := r.Clock.Now(), time.Duration(0)
 	bound, complete := o.bindings()
 	for i := range o.snapshot.Workers {
@@ -99,12 +99,12 @@ func (r *Reconciler) observeLeases(ctx context.Context, o *observation, known *r
 		if client.IgnoreNotFound(err) != nil {
 			return fmt.Errorf("reading the Lease of worker %s: %w", w.Name, err)
 		}
-		good := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
-		longest = max(longest, good)
-		w.Lease = known.leases.look(now, w.pod.UID, lease.ResourceVersion, good, !w.Unbound)
+		duration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
+		longest = max(longest, duration)
+		w.Lease = state.leases.observe(now, w.pod.UID, lease.ResourceVersion, duration, !w.Unbound)
 	}
-	fresh, expired := o.snapshot.leases()
-	o.snapshot.LeasesTell = known.leases.judge(now, fresh, expired, longest)
+	fresh, expired := o.snapshot.countLeases()
+	o.snapshot.LeasesTell = state.leases.expiryReliable(now, fresh, expired, longest)
 	return nil
 }
 
@@ -115,7 +115,7 @@ func leaseKey(namespace, podUID string) types.NamespacedName {
 // bindings are the UIDs of the pods that have a binding to any flow; complete says that every producer reports.
 func (o *observation) bindings() (bound map[string]bool, complete bool) {
 	bound = map[string]bool{}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		if s.flow == nil {
 			continue
 		}
@@ -131,10 +131,10 @@ func (o *observation) bindings() (bound map[string]bool, complete bool) {
 }
 
 // stillExpired asks the API server itself whether a Lease is what the cache says. No answer is no.
-func (r *Reconciler) stillExpired(ctx context.Context, namespace string, w Worker, known *remembered) bool {
+func (r *Reconciler) stillExpired(ctx context.Context, namespace string, w Worker, state *poolState) bool {
 	var lease coordinationv1.Lease
 	if err := r.Live.Get(ctx, leaseKey(namespace, w.UID), &lease); err != nil {
 		return false
 	}
-	return known.leases.seen[w.pod.UID].version == lease.ResourceVersion
+	return state.leases.seen[w.pod.UID].version == lease.ResourceVersion
 }

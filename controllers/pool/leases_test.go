@@ -43,7 +43,7 @@ func TestPlanOfLapsedWorkers(t *testing.T) {
 
 // poolOfLeases are the Leases of a pool and a clock.
 type poolOfLeases struct {
-	book     leaseBook
+	book     leaseTracker
 	now      time.Time
 	versions map[types.UID]string
 }
@@ -58,7 +58,7 @@ func (p *poolOfLeases) pass(d time.Duration, renewed ...types.UID) (expired []ty
 	}
 	fresh := 0
 	for _, uid := range []types.UID{"a", "b", "c"} {
-		switch p.book.look(p.now, uid, p.versions[uid], good, false) {
+		switch p.book.observe(p.now, uid, p.versions[uid], good, false) {
 		case LeaseExpired:
 			expired = append(expired, uid)
 		case LeaseFresh:
@@ -66,13 +66,13 @@ func (p *poolOfLeases) pass(d time.Duration, renewed ...types.UID) (expired []ty
 		default:
 		}
 	}
-	return expired, p.book.judge(p.now, fresh, len(expired), good)
+	return expired, p.book.expiryReliable(p.now, fresh, len(expired), good)
 }
 
 func TestLeasesAreJudgedByThisProcessClock(t *testing.T) {
 	fresh := func() *poolOfLeases {
 		return &poolOfLeases{
-			leaseBook{seen: map[types.UID]leaseSeen{}}, time.Unix(1000, 0), map[types.UID]string{"a": "1", "b": "1", "c": "1"},
+			leaseTracker{seen: map[types.UID]observedLease{}}, time.Unix(1000, 0), map[types.UID]string{"a": "1", "b": "1", "c": "1"},
 		}
 	}
 	all := []types.UID{"a", "b", "c"}
@@ -115,7 +115,7 @@ func TestLeasesAreJudgedByThisProcessClock(t *testing.T) {
 }
 
 func TestALeaseExpiresOnlyWhileItsWorkerIsUnbound(t *testing.T) {
-	b, now := leaseBook{seen: map[types.UID]leaseSeen{}}, time.Unix(1000, 0)
+	b, now := leaseTracker{seen: map[types.UID]observedLease{}}, time.Unix(1000, 0)
 	for i, step := range []struct {
 		after   time.Duration
 		version string
@@ -132,23 +132,23 @@ func TestALeaseExpiresOnlyWhileItsWorkerIsUnbound(t *testing.T) {
 		{time.Second, "2", true, LeaseFresh},
 	} {
 		now = now.Add(step.after)
-		if got := b.look(now, "a", step.version, good, step.bound); got != step.want {
+		if got := b.observe(now, "a", step.version, good, step.bound); got != step.want {
 			t.Errorf("look %d: %s, want %s", i, got, step.want)
 		}
 	}
 }
 
 func TestALeaseFirstSeenAfterItsBindingEndedExpiresWithTheOthers(t *testing.T) {
-	b, now := leaseBook{seen: map[types.UID]leaseSeen{}}, time.Unix(1000, 0)
-	b.look(now, "early", "1", good, true)
-	b.look(now, "late", "", 0, true)
+	b, now := leaseTracker{seen: map[types.UID]observedLease{}}, time.Unix(1000, 0)
+	b.observe(now, "early", "1", good, true)
+	b.observe(now, "late", "", 0, true)
 	for _, step := range []struct {
 		after time.Duration
 		want  LeaseState
 	}{{time.Minute, LeaseFresh}, {good * 3 / 4, LeaseFresh}, {time.Second, LeaseExpired}} {
 		now = now.Add(step.after)
 		for _, pod := range []types.UID{"early", "late"} {
-			if got := b.look(now, pod, "1", good, false); got != step.want {
+			if got := b.observe(now, pod, "1", good, false); got != step.want {
 				t.Errorf("%s after another %s: %s, want %s", pod, step.after, got, step.want)
 			}
 		}
@@ -156,15 +156,15 @@ func TestALeaseFirstSeenAfterItsBindingEndedExpiresWithTheOthers(t *testing.T) {
 }
 
 func TestALeaseThatPromisesNothingSaysNothing(t *testing.T) {
-	b := leaseBook{seen: map[types.UID]leaseSeen{}}
-	if got := b.look(time.Unix(0, 0), "a", "1", 0, false); got != LeaseUnknown {
+	b := leaseTracker{seen: map[types.UID]observedLease{}}
+	if got := b.observe(time.Unix(0, 0), "a", "1", 0, false); got != LeaseUnknown {
 		t.Errorf("without a duration: %q", got)
 	}
-	if got := b.look(time.Unix(0, 0), "a", "", good, false); got != LeaseUnknown {
+	if got := b.observe(time.Unix(0, 0), "a", "", good, false); got != LeaseUnknown {
 		t.Errorf("without a Lease: %q", got)
 	}
-	b.look(time.Unix(0, 0), "a", "1", good, false)
-	b.keep(nil)
+	b.observe(time.Unix(0, 0), "a", "1", good, false)
+	b.retain(nil)
 	if len(b.seen) != 0 {
 		t.Errorf("%v is remembered of pods that are gone", b.seen)
 	}

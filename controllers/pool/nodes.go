@@ -25,7 +25,7 @@ var disruptionChanged = predicate.Funcs{
 
 func (r *Reconciler) poolsOnNode(ctx context.Context, node client.Object) (requests []reconcile.Request) {
 	var pods corev1.PodList
-	if err := r.Client.List(ctx, &pods, client.MatchingFields{indexNode: node.GetName()}, asTheyAre, client.UnsafeDisableDeepCopy); err != nil {
+	if err := r.Client.List(ctx, &pods, client.MatchingFields{indexNode: node.GetName()}, noCacheWait, client.UnsafeDisableDeepCopy); err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Cannot list the workers of a node")
 	}
 	for i := range pods.Items {
@@ -38,7 +38,7 @@ func (r *Reconciler) poolsOnNode(ctx context.Context, node client.Object) (reque
 func (r *Reconciler) observeNodes(ctx context.Context, o *observation) error {
 	if !r.Nodes.Watched() {
 		if r.Nodes.HasKarpenter(o.now) {
-			o.nodeTrouble = disruption.Unwatched
+			o.nodeWarning = disruption.Unwatched
 		}
 		return nil
 	}
@@ -46,10 +46,10 @@ func (r *Reconciler) observeNodes(ctx context.Context, o *observation) error {
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]
 		w.drainsForNode = w.pod.Annotations[v1alpha1.AnnotationDraining] == disruption.DrainReason
-		err := r.Client.Get(ctx, client.ObjectKey{Name: w.pod.Spec.NodeName}, &node, asTheyAre, client.UnsafeDisableDeepCopy)
+		err := r.Client.Get(ctx, client.ObjectKey{Name: w.pod.Spec.NodeName}, &node, noCacheWait, client.UnsafeDisableDeepCopy)
 		switch {
 		case err == nil:
-			w.displaced = disruption.Displaced(w.pod, &node, o.model().Spec.Template.Spec.NodeName != "")
+			w.displaced = disruption.Displaced(w.pod, &node, o.effectivePool().Spec.Template.Spec.NodeName != "")
 		case client.IgnoreNotFound(err) == nil:
 			w.displaced = w.drainsForNode // the pod is not scheduled yet, or its node is gone
 		default:

@@ -72,7 +72,7 @@ func TestKarpenterWithoutRightsOnNodes(t *testing.T) {
 func TestAPoolAtZeroReplacesItsEvictedDrainingWorker(t *testing.T) {
 	w := make1("a").marked(time.Hour).terminating()
 	w.w.reported.InFlight = 1
-	if plan := planScale(scaleView{Set: true, Demand: &demandView{Max: 1, Current: 1}, Workers: workersOf(w)}); plan.To != 1 {
+	if plan := planScale(scaleView{Enabled: true, Demand: &demandView{Max: 1, Current: 1}, Workers: workersOf(w)}); plan.To != 1 {
 		t.Errorf("got %+v, want one replica", plan)
 	}
 }
@@ -82,7 +82,7 @@ func TestADisplacedWorkerIsToldOfAnEndWithoutADeadline(t *testing.T) {
 	log := &noticeLog{Control: s}
 	s.r.Control = log
 	step := Step{Verb: Drain, Worker: o.snapshot.Workers[0], cutOffAfter: time.Hour}
-	if err := s.r.step(t.Context(), o.pool, step, s.r.memory.of(o.pool.UID), &outcome{}); err != nil {
+	if err := s.r.applyStep(t.Context(), o.pool, step, s.r.states.getOrCreate(o.pool.UID), &applyResult{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := log.notices; len(got) != 1 || !got[0].Terminating || got[0].Deadline != nil {

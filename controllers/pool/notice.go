@@ -53,7 +53,7 @@ func (r *Reconciler) setupNotices(mgr ctrl.Manager, options controller.Options) 
 // preemption delete the pod. The kubelet's own evictions do not, so they still cost an attempt.
 func (r *Reconciler) announceDeletion(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {
 	pod := &corev1.Pod{}
-	if err := r.Client.Get(ctx, request.NamespacedName, pod, asTheyAre); err != nil {
+	if err := r.Client.Get(ctx, request.NamespacedName, pod, noCacheWait); err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}
 	if pod.DeletionTimestamp == nil || pod.Labels[v1alpha1.LabelRole] != v1alpha1.RoleWorker || podhealth.IsTerminal(pod) {

@@ -33,22 +33,22 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// asking is how many workers are asked at a time.
-const asking = 16
+// maxConcurrentCalls is how many workers are asked at a time.
+const maxConcurrentCalls = 16
 
 // observation is the world around one pool.
 type observation struct {
-	now         time.Time
-	pool        *v1alpha1.WorkerPool
-	sources     []pullSource // by name
-	peers       []v1alpha1.WorkerPool
-	namespaceOf *metav1.PartialObjectMetadata
-	// namespaceGoes says that the pool is deleted, and its namespace too.
-	namespaceGoes bool
-	autoscalers   []autoscalingv2.HorizontalPodAutoscaler
-	snapshot      Snapshot
-	ownership     *children.Ownership
-	hold          deletionHold
+	now       time.Time
+	pool      *v1alpha1.WorkerPool
+	flows     []observedFlow // by name
+	peers     []v1alpha1.WorkerPool
+	namespace *metav1.PartialObjectMetadata
+	// namespaceTerminating says that the pool is deleted, and its namespace too.
+	namespaceTerminating bool
+	autoscalers          []autoscalingv2.HorizontalPodAutoscaler
+	snapshot             Snapshot
+	ownership            *children.Ownership
+	hold                 deletionHold
 	// pausedAt is the pool with the template of snapshot.PausedAt; nil without one.
 	pausedAt *v1alpha1.WorkerPool
 	// startTime is how long recent workers took to become ready, or 0.
@@ -62,12 +62,12 @@ type observation struct {
 	configPending string
 	// scale is what was decided about replicas, by spec.autoscaling or spec.scaleToZero.
 	scale scalePlan
-	// unable is why nothing can be done for the pool now, its running workers aside.
-	unable flowstate.Problem
-	// certificateTrouble is what a person has to look at before the certificate ends.
-	certificateTrouble string
-	// nodeTrouble is set if Karpenter removes nodes that the operator cannot watch.
-	nodeTrouble string
+	// reconcileProblem is why nothing can be done for the pool now, its running workers aside.
+	reconcileProblem flowstate.Problem
+	// certificateWarning is what a person has to look at before the certificate ends.
+	certificateWarning string
+	// nodeWarning is set if Karpenter removes nodes that the operator cannot watch.
+	nodeWarning string
 	// dedicated is the condition ServiceAccountDedicated; it has no type if it is not known.
 	dedicated conditions.Condition
 	// accountMissing is set if the ServiceAccount of a live worker does not exist.
@@ -76,14 +76,14 @@ type observation struct {
 	failures workerFailures
 	// reachable is the condition WorkersReachable; it has no type if it stays as it is.
 	reachable conditions.Condition
-	// probeAgain is when to look at the results of probes; 0 if there are none.
-	probeAgain time.Duration
+	// probeRequeue is when to look at the results of probes; 0 if there are none.
+	probeRequeue time.Duration
 }
 
-func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) (*observation, error) {
+func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState) (*observation, error) {
 	o := &observation{now: r.Clock.Now(), pool: pool}
 	var err error
-	if o.sources, err = r.sourcesOf(ctx, pool); err != nil {
+	if o.flows, err = r.observeFlows(ctx, pool); err != nil {
 		return nil, err
 	}
 	autoscalers, err := r.autoscalersOf(ctx, pool)
@@ -101,21 +101,21 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 		if err := r.observeNamespace(ctx, o); err != nil {
 			return nil, err
 		}
-		o.hold = planDeletion(o.sources, pool.ServiceAccount(), known.deletedFor(o.now))
+		o.hold = planDeletion(o.flows, pool.ServiceAccount(), state.deletedFor(o.now))
 		if len(o.hold.flows) > 0 {
 			o.ownership.Orphaning = false // a producer admits only pods that a pool controls
 		}
 	}
-	pods, err := r.podsOf(ctx, pool, o.isWorker, known)
+	pods, err := r.podsOf(ctx, pool, o.isWorker, state)
 	if err != nil {
 		return nil, err
 	}
-	if o.snapshot, err = r.snapshot(pool, pods, known); err != nil {
+	if o.snapshot, err = r.snapshot(pool, pods, state); err != nil {
 		return nil, err
 	}
 	o.hold.applyTo(&o.snapshot)
-	o.snapshot.Flowless = o.flowless()
-	if err := r.observeLeases(ctx, o, known); err != nil {
+	o.snapshot.Flowless = o.noFlowExists()
+	if err := r.observeLeases(ctx, o, state); err != nil {
 		return nil, err
 	}
 	if err := r.observeTokens(ctx, o); err != nil {
@@ -127,16 +127,16 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 	if err := r.observeNodes(ctx, o); err != nil {
 		return nil, err
 	}
-	o.observeRoom(known)
+	o.observeRoom(state)
 	o.observeReportedWork()
-	if err := r.observeFallback(ctx, o, known); err != nil {
+	if err := r.observeFallback(ctx, o, state); err != nil {
 		return nil, err
 	}
-	o.observeStarts(&known.starts)
+	o.observeStarts(&state.starts)
 	o.observeHung()
-	r.observeFailures(o, known)
-	known.reach.observe(o)
-	o.snapshot.Failing = o.failing()
+	r.observeFailures(o, state)
+	state.reach.observe(o)
+	o.snapshot.Failing = o.failingRevisionMessage()
 	o.snapshot.MayCreate = o.mayCreate() && !r.BackOff.IsInBackOffSinceUpdate(string(pool.UID), r.Clock.Now())
 	return o, nil
 }
@@ -144,22 +144,22 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, kno
 // observeNamespace finds out whether the namespace of a deleted pool is being deleted too.
 func (r *Reconciler) observeNamespace(ctx context.Context, o *observation) (err error) {
 	if r.Confined {
-		o.namespaceGoes, err = children.Terminating(ctx, r.Direct, o.pool.Namespace)
+		o.namespaceTerminating, err = children.Terminating(ctx, r.Direct, o.pool.Namespace)
 		return err
 	}
-	o.namespaceOf = &metav1.PartialObjectMetadata{}
-	o.namespaceOf.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Namespace"))
-	if err := r.Client.Get(ctx, types.NamespacedName{Name: o.pool.Namespace}, o.namespaceOf); err != nil {
+	o.namespace = &metav1.PartialObjectMetadata{}
+	o.namespace.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("Namespace"))
+	if err := r.Client.Get(ctx, types.NamespacedName{Name: o.pool.Namespace}, o.namespace); err != nil {
 		return fmt.Errorf("reading the namespace: %w", err)
 	}
-	o.namespaceGoes = o.namespaceOf.DeletionTimestamp != nil
+	o.namespaceTerminating = o.namespace.DeletionTimestamp != nil
 	return nil
 }
 
 // podsOf lists the pods that isWorker accepts, whatever their labels say now.
-func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWorker func(*corev1.Pod) bool, known *remembered) ([]corev1.Pod, error) {
+func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWorker func(*corev1.Pod) bool, state *poolState) ([]corev1.Pod, error) {
 	var list corev1.PodList
-	if err := r.listWorkers(ctx, pool, known, &list); err != nil {
+	if err := r.listWorkers(ctx, pool, state, &list); err != nil {
 		return nil, fmt.Errorf("listing the workers: %w", err)
 	}
 	pods := slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return !isWorker(&p) })
@@ -169,7 +169,7 @@ func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWo
 			seen[pods[i].UID] = pods[i].Name
 		}
 	}
-	for uid, name := range known.known {
+	for uid, name := range state.knownPods {
 		if _, found := seen[uid]; found || slices.ContainsFunc(pods, func(p corev1.Pod) bool { return p.UID == uid }) {
 			continue
 		}
@@ -184,25 +184,25 @@ func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWo
 			seen[uid] = name
 		}
 	}
-	known.keep(seen)
+	state.retain(seen)
 	slices.SortFunc(pods, func(a, b corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 	return pods, nil
 }
 
-// asTheyAre lists what the cache holds. A list would otherwise wait until the cache has seen every write of the kind that this process has made
+// noCacheWait lists what the cache holds. A list would otherwise wait until the cache has seen every write of the kind that this process has made
 // or begun, those for all other pools included.
-const asTheyAre = client.DisableReadYourWritesConsistency
+const noCacheWait = client.DisableReadYourWritesConsistency
 
 // listWorkers lists the pods of a pool as the cache holds them, with all that was written for this pool before; or, where the cache is not to be
 // trusted, as the API server does, by their labels. Those of the cache that are not among the latter are known besides: each may have lost its
 // labels, and is looked for.
-func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered, list *corev1.PodList) error {
-	if known.trusted {
-		if err := r.awaitWrites(ctx, pool.Namespace, known); err != nil {
+func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState, list *corev1.PodList) error {
+	if state.cacheTrusted {
+		if err := r.awaitWrites(ctx, pool.Namespace, state); err != nil {
 			return err
 		}
 	}
-	if known.trusted {
+	if state.cacheTrusted {
 		return r.listCached(ctx, pool, list)
 	}
 	var seen corev1.PodList
@@ -210,9 +210,9 @@ func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool,
 		return err
 	}
 	for i := range seen.Items {
-		known.known[seen.Items[i].UID] = seen.Items[i].Name
+		state.knownPods[seen.Items[i].UID] = seen.Items[i].Name
 	}
-	known.written.clear()
+	state.expectations.clear()
 	return r.Live.List(ctx, list, client.InNamespace(pool.Namespace),
 		client.MatchingLabels{v1alpha1.LabelRole: v1alpha1.RoleWorker, v1alpha1.LabelPool: pool.Name})
 }
@@ -221,10 +221,10 @@ func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool,
 func (r *Reconciler) listCached(ctx context.Context, pool *v1alpha1.WorkerPool, list *corev1.PodList) error {
 	var uncontrolled corev1.PodList
 	in := client.InNamespace(pool.Namespace)
-	if err := r.Client.List(ctx, &uncontrolled, in, client.MatchingFields{IndexController: uncontrolledKey(pool.Name)}, asTheyAre); err != nil {
+	if err := r.Client.List(ctx, &uncontrolled, in, client.MatchingFields{IndexController: uncontrolledKey(pool.Name)}, noCacheWait); err != nil {
 		return err
 	}
-	if err := r.Client.List(ctx, list, in, client.MatchingFields{IndexController: string(pool.UID)}, asTheyAre); err != nil {
+	if err := r.Client.List(ctx, list, in, client.MatchingFields{IndexController: string(pool.UID)}, noCacheWait); err != nil {
 		return err
 	}
 	for _, pod := range uncontrolled.Items {
@@ -238,33 +238,33 @@ func (r *Reconciler) listCached(ctx context.Context, pool *v1alpha1.WorkerPool, 
 // awaitWrites waits until the cache has seen what was written last for the pool. A read of a single pod waits for the writes of that pod alone.
 // It does not wait long enough where several namespaces are watched: a write counts as seen there as soon as a later one of any of them is. So
 // what it shows is compared, and a cache that is behind is not trusted; what it does not show at all is known, and looked for.
-func (r *Reconciler) awaitWrites(ctx context.Context, namespace string, known *remembered) error {
-	for name, wrote := range known.written.pods {
+func (r *Reconciler) awaitWrites(ctx context.Context, namespace string, state *poolState) error {
+	for name, wrote := range state.expectations.pods {
 		var pod corev1.Pod
 		switch err := r.Client.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, &pod, client.UnsafeDisableDeepCopy); {
 		case apierrors.IsNotFound(err):
 			if wrote.deleted {
-				delete(known.known, wrote.uid)
+				delete(state.knownPods, wrote.uid)
 			} else if wrote.uid != "" {
-				known.known[wrote.uid] = name
+				state.knownPods[wrote.uid] = name
 			}
 		case err != nil:
 			return fmt.Errorf("waiting for the cache to see worker %s: %w", name, err)
-		case wrote.uid == pod.UID && (older(pod.ResourceVersion, wrote.version) || wrote.deleted && pod.DeletionTimestamp == nil):
-			known.trusted = false
+		case wrote.uid == pod.UID && (olderVersion(pod.ResourceVersion, wrote.version) || wrote.deleted && pod.DeletionTimestamp == nil):
+			state.cacheTrusted = false
 		}
 	}
-	known.written.clear()
+	state.expectations.clear()
 	return nil
 }
 
-// older says whether one version of a pod is known to come before another.
-func older(version, than string) bool {
+// olderVersion says whether one version of a pod is known to come before another.
+func olderVersion(version, than string) bool {
 	order, err := resourceversion.CompareResourceVersion(version, than)
 	return err == nil && order < 0
 }
 
-func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, known *remembered) (Snapshot, error) {
+func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, state *poolState) (Snapshot, error) {
 	revision, err := podbuilder.WorkerRevision(pool)
 	if err != nil {
 		return Snapshot{}, err
@@ -274,7 +274,7 @@ func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, know
 		return Snapshot{}, err
 	}
 	desired := int(pool.DesiredReplicas())
-	surge, unavailable, err := pace(pool.Spec.Update, desired)
+	surge, unavailable, err := resolveRolloutLimits(pool.Spec.Update, desired)
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -289,12 +289,12 @@ func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, know
 	}
 	now := r.Clock.Now()
 	for i := range pods {
-		s.Workers = append(s.Workers, r.worker(pool, &pods[i], known, now))
+		s.Workers = append(s.Workers, r.worker(pool, &pods[i], state, now))
 	}
 	return s, nil
 }
 
-func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *remembered, now time.Time) Worker {
+func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *poolState, now time.Time) Worker {
 	_, draining := pod.Annotations[v1alpha1.AnnotationDraining]
 	_, askedFor := pod.Annotations[v1alpha1.AnnotationVictim]
 	w := Worker{
@@ -305,12 +305,12 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *r
 		Counted:  pod.Labels[v1alpha1.LabelPoolUID] == string(pool.UID),
 		Draining: draining, AskedFor: askedFor, Evictable: evictableOf(pod), pod: pod,
 	}
-	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(lifelong(pool, pod)).Matches(labels.Set(pod.Labels))
+	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(permanentLabels(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {
-		w.DrainingFor = known.drainingFor(pod.UID, now)
-		w.drain = ptr.Deref(known.drains[w.UID], drainState{})
+		w.DrainingFor = state.drainingFor(pod.UID, now)
+		w.drain = ptr.Deref(state.drains[w.UID], drainState{})
 	} else {
-		delete(known.drainingSince, pod.UID) // one that was taken back has all the time again
+		delete(state.drainingSince, pod.UID) // one that was taken back has all the time again
 	}
 	for i := range pod.Status.ContainerStatuses {
 		w.restarts += pod.Status.ContainerStatuses[i].RestartCount
@@ -318,14 +318,14 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, known *r
 	return w
 }
 
-// lifelong are the labels that a worker keeps as long as it is there. One of an earlier version may lack some.
-func lifelong(pool *v1alpha1.WorkerPool, pod *corev1.Pod) labels.Set {
+// permanentLabels are the labels that a worker keeps as long as it is there. One of an earlier version may lack some.
+func permanentLabels(pool *v1alpha1.WorkerPool, pod *corev1.Pod) labels.Set {
 	want := labels.Set{v1alpha1.LabelPool: pool.Name, v1alpha1.LabelRole: v1alpha1.RoleWorker}
 	return labels.Merge(want, podbuilder.FlowLabels(pod))
 }
 
-// pace resolves surge and unavailable as a Deployment does: never both 0.
-func pace(update v1alpha1.UpdateSpec, desired int) (surge, unavailable int, err error) {
+// resolveRolloutLimits resolves surge and unavailable as a Deployment does: never both 0.
+func resolveRolloutLimits(update v1alpha1.UpdateSpec, desired int) (surge, unavailable int, err error) {
 	quarter := intstr.FromString("25%")
 	surge, err = intstr.GetScaledValueFromIntOrPercent(ptr.To(ptr.Deref(update.MaxSurge, quarter)), desired, true)
 	if err != nil {
@@ -342,50 +342,50 @@ func pace(update v1alpha1.UpdateSpec, desired int) (surge, unavailable int, err 
 }
 
 // observeWork asks the workers that the plan depends on and those that may be cordoned; all where nothing is trusted.
-func (r *Reconciler) observeWork(ctx context.Context, o *observation, known *remembered) {
-	whom := o.snapshot.Workers
-	if known.trusted {
+func (r *Reconciler) observeWork(ctx context.Context, o *observation, state *poolState) {
+	selected := o.snapshot.Workers
+	if state.cacheTrusted {
 		busy, _ := o.busyWorkers()
-		whom = append(askAbout(o.snapshot, busy), known.cordons.due(whom, o.now)...)
+		selected = append(workersToQuery(o.snapshot, busy), state.cordons.due(selected, o.now)...)
 	}
-	r.ask(ctx, o, known, whom)
+	r.queryWorkers(ctx, o, state, selected)
 	if plan := MakePlan(o.snapshot); plan.startsDrain() {
 		// Another worker may be idle, and would then leave instead.
-		r.ask(ctx, o, known, filter(o.snapshot.Workers, func(w Worker) bool { return !w.asked }))
+		r.queryWorkers(ctx, o, state, filter(o.snapshot.Workers, func(w Worker) bool { return !w.queried }))
 	}
-	known.drains = o.observeDrains()
-	o.probeAgain = known.reach.probe(ctx, o, r.Control)
-	known.trusted, known.cordons = true, known.cordons.heard(o.snapshot.Workers, o.now)
+	state.drains = o.observeDrains()
+	o.probeRequeue = state.reach.probe(ctx, o, r.Control)
+	state.cacheTrusted, state.cordons = true, state.cordons.updated(o.snapshot.Workers, o.now)
 	for i, w := range o.snapshot.Workers {
-		o.snapshot.Workers[i].Restarting = known.cordons.restarting(w, o.now)
+		o.snapshot.Workers[i].Restarting = state.cordons.restarting(w, o.now)
 	}
 }
 
-// ask fills in the answers of some workers. It leaves the suspected ones to the probes.
-func (r *Reconciler) ask(ctx context.Context, o *observation, known *remembered, whom []Worker) {
+// queryWorkers fills in the answers of some workers. It leaves the suspected ones to the probes.
+func (r *Reconciler) queryWorkers(ctx context.Context, o *observation, state *poolState, selected []Worker) {
 	wanted := map[string]bool{}
-	for _, w := range whom {
+	for _, w := range selected {
 		wanted[w.UID] = true
 	}
 	var timedOut atomic.Bool // a large pool must not cost one timeout after another
 	var group panics.Group
-	group.SetLimit(asking)
+	group.SetLimit(maxConcurrentCalls)
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]
-		if !w.askable() || !wanted[w.UID] {
+		if !w.queryable() || !wanted[w.UID] {
 			continue
 		}
-		w.asked = true
-		if known.reach.suspected(w.UID) {
+		w.queried = true
+		if state.reach.suspected(w.UID) {
 			continue
 		}
 		group.Go(func() error {
 			if timedOut.Load() {
-				known.reach.suspect(w.UID)
+				state.reach.suspect(w.UID)
 				return nil
 			}
 			status, err := r.Control.Status(ctx, controlTarget(o.pool, w))
-			known.reach.record(w.UID, o.now, err)
+			state.reach.record(w.UID, o.now, err)
 			if err == nil {
 				w.Work, w.configHash = workOf(status), status.GetConfigHash()
 			} else if grpcstatus.Code(err) == codes.DeadlineExceeded {

@@ -18,13 +18,13 @@ func (r *Reconciler) observePause(ctx context.Context, o *observation) error {
 	if !o.snapshot.Paused || o.snapshot.Deleting || current == "" || current == o.snapshot.Revision {
 		return nil
 	}
-	return r.holdAt(ctx, o, current)
+	return r.pinRevision(ctx, o, current)
 }
 
-// holdAt gives new workers an older revision. They get the spec's if that revision is not recorded;
+// pinRevision gives new workers an older revision. They get the spec's if that revision is not recorded;
 // if it has other flows, because producers admit workers by the flows of the spec; or if only one of
 // the two has a command, because a revision does not record the other handlers.
-func (r *Reconciler) holdAt(ctx context.Context, o *observation, hash string) error {
+func (r *Reconciler) pinRevision(ctx context.Context, o *observation, hash string) error {
 	recorded, err := r.findRevision(ctx, o.pool, hash)
 	if recorded == nil {
 		return err
@@ -45,5 +45,5 @@ func (r *Reconciler) holdAt(ctx context.Context, o *observation, hash string) er
 	return nil
 }
 
-// model is the pool that new workers are made from.
-func (o *observation) model() *v1alpha1.WorkerPool { return cmp.Or(o.pausedAt, o.pool) }
+// effectivePool is the pool that new workers are made from.
+func (o *observation) effectivePool() *v1alpha1.WorkerPool { return cmp.Or(o.pausedAt, o.pool) }

@@ -55,11 +55,11 @@ func (p *Plan) add(verb Verb, w Worker, why string) {
 	p.Steps = append(p.Steps, Step{Verb: verb, Worker: w, Why: why})
 }
 
-// askAbout returns the workers whose answer the plan of s depends on: those that drain, and those
+// workersToQuery returns the workers whose answer the plan of s depends on: those that drain, and those
 // that would leave if every worker were idle. Each question costs a TLS handshake. busy is what the
 // producers last reported, and decides only who is asked first.
-func askAbout(s Snapshot, busy map[string]bool) []Worker {
-	whom := filter(s.Workers, func(w Worker) bool { return w.Started && w.leaving() })
+func workersToQuery(s Snapshot, busy map[string]bool) []Worker {
+	selected := filter(s.Workers, func(w Worker) bool { return w.Started && w.leaving() })
 	s.Workers = slices.Clone(s.Workers)
 	for i := range s.Workers {
 		if w := &s.Workers[i]; w.live() {
@@ -71,10 +71,10 @@ func askAbout(s Snapshot, busy map[string]bool) []Worker {
 	}
 	for _, step := range MakePlan(s).Steps {
 		if step.Verb == Release {
-			whom = append(whom, step.Worker)
+			selected = append(selected, step.Worker)
 		}
 	}
-	return whom
+	return selected
 }
 
 // startsDrain reports whether the plan removes a worker that is not known to be idle.
@@ -96,12 +96,12 @@ func MakePlan(s Snapshot) Plan {
 		}
 	}
 	live := planDisplaced(&p, planHung(s, &p))
-	back := planReturn(s, &p, len(live))
-	planLeaving(s, &p, back)
+	undrained := planUndrain(s, &p, len(live))
+	planLeaving(s, &p, undrained)
 	if s.fallingBack {
-		planFallback(s, &p, live, len(back))
+		planFallback(s, &p, live, len(undrained))
 	} else {
-		planSize(s, &p, live, back)
+		planSize(s, &p, live, undrained)
 	}
 	planUncordon(&p, live)
 	planDeadlines(s, &p)
@@ -109,43 +109,43 @@ func MakePlan(s Snapshot) Plan {
 }
 
 // planSize brings the pool to its replicas of the newest revision.
-func planSize(s Snapshot, p *Plan, live, back []Worker) {
+func planSize(s Snapshot, p *Plan, live, undrained []Worker) {
 	rolling := s.rolling()
 	ceiling := s.desired()
 	if rolling && s.Queued == "" && s.desired() > 0 {
 		ceiling += s.MaxSurge
 	}
-	p.Create = s.creations(live, back, rolling, ceiling)
-	excess := len(live) + len(back) - ceiling
+	p.Create = s.workersToCreate(live, undrained, rolling, ceiling)
+	excess := len(live) + len(undrained) - ceiling
 	chosen := planScaleDown(s, p, live, excess)
-	if (!rolling || s.held()) && excess <= 0 {
-		planLapsed(s, p, live)
+	if (!rolling || s.rolloutBlocked()) && excess <= 0 {
+		planExpiredLeases(s, p, live)
 	}
-	if rolling && !s.held() {
-		planRollout(s, p, without(live, chosen), len(back))
+	if rolling && !s.rolloutBlocked() {
+		planRollout(s, p, without(live, chosen), len(undrained))
 	}
 }
 
-// planReturn takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.
-func planReturn(s Snapshot, p *Plan, live int) []Worker {
+// planUndrain takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.
+func planUndrain(s Snapshot, p *Plan, live int) []Worker {
 	missing := s.desired() - live + s.needlessReplacements()
-	if s.rolling() && !s.held() {
-		missing += min(s.MaxSurge, s.tally().outdated) // after an undo, they are what the rollout would make
+	if s.rolling() && !s.rolloutBlocked() {
+		missing += min(s.MaxSurge, s.countWorkers().outdated) // after an undo, they are what the rollout would make
 	}
 	if missing <= 0 || s.Deleting {
 		return nil
 	}
-	var back []Worker
+	var undrained []Worker
 	for _, w := range s.Workers {
-		if len(back) < missing && s.mayReturn(w) {
-			back = append(back, w)
+		if len(undrained) < missing && s.mayUndrain(w) {
+			undrained = append(undrained, w)
 			p.add(Undrain, w, "more workers are wanted again")
 		}
 	}
-	return back
+	return undrained
 }
 
-// planUncordon frees the cordoned workers that the plan lets stay; cordonBook says how they come about.
+// planUncordon frees the cordoned workers that the plan lets stay; cordonTracker says how they come about.
 func planUncordon(p *Plan, live []Worker) {
 	for _, w := range live {
 		goes := func(s Step) bool { return s.Worker.UID == w.UID && s.Verb != Relabel }
@@ -155,14 +155,14 @@ func planUncordon(p *Plan, live []Worker) {
 	}
 }
 
-func (s Snapshot) creations(live, back []Worker, rolling bool, ceiling int) int {
+func (s Snapshot) workersToCreate(live, undrained []Worker, rolling bool, ceiling int) int {
 	if !s.MayCreate || s.Unrecorded || s.Deleting {
 		return 0
 	}
-	total := len(live) + len(back)
+	total := len(live) + len(undrained)
 	missing := s.desired() - total
-	if rolling && !s.held() {
-		current := len(back) + count(live, func(w Worker) bool { return !s.outdated(w) })
+	if rolling && !s.rolloutBlocked() {
+		current := len(undrained) + count(live, func(w Worker) bool { return !s.outdated(w) })
 		missing = min(s.desired()-current, ceiling-total)
 	}
 	return max(missing, 0)
@@ -179,20 +179,20 @@ func planScaleDown(s Snapshot, p *Plan, live []Worker, excess int) []Worker {
 	}
 	chosen := s.victims(live)[:min(excess, len(live))]
 	for _, w := range chosen {
-		p.dismiss(w, why)
+		p.removeWorker(w, why)
 	}
 	return chosen
 }
 
 // planRollout replaces workers of an old revision, as far as enough others are ready.
-func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
+func planRollout(s Snapshot, p *Plan, live []Worker, undrained int) {
 	current := filter(live, func(w Worker) bool { return !s.outdated(w) })
 	old := s.victims(filter(live, s.outdated))
 	minAvailable := max(s.desired()-s.MaxUnavailable, 0)
 	currentUnready := len(current) - count(current, ready)
 	// As in a Deployment: a new worker that is not ready must not be compensated by old ones that go.
-	budget := len(live) + back - minAvailable - currentUnready
-	spare := count(live, ready) + back - minAvailable
+	budget := len(live) + undrained - minAvailable - currentUnready
+	spare := count(live, ready) + undrained - minAvailable
 	for _, w := range old {
 		// An unschedulable old pod would take the room that is made for a new one.
 		if budget <= 0 && placed(w) {
@@ -205,7 +205,7 @@ func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
 			spare--
 		}
 		budget--
-		p.dismiss(w, "it is of an old revision")
+		p.removeWorker(w, "it is of an old revision")
 	}
 	// A pool without room for minAvailable workers replaces one at a time. The peak shows whether
 	// the previous one was replaced: the pods alone look like those of a smaller cluster.
@@ -213,7 +213,7 @@ func planRollout(s Snapshot, p *Plan, live []Worker, back int) {
 	if !acting && len(old) > 0 && s.awaitsRoom() {
 		replaced := s.peakReady > 0 && count(live, ready) >= s.peakReady
 		if !old[0].Ready || s.mayMakeRoom && replaced {
-			p.dismiss(old[0], "a worker of the new revision needs its room")
+			p.removeWorker(old[0], "a worker of the new revision needs its room")
 		}
 	}
 }
@@ -222,12 +222,12 @@ func ready(w Worker) bool    { return w.Ready }
 func placed(w Worker) bool   { return !w.unplaced }
 func unplaced(w Worker) bool { return w.unplaced }
 
-// dismiss makes a worker leave in the way its state allows.
-func (p *Plan) dismiss(w Worker, why string) {
+// removeWorker makes a worker leave in the way its state allows.
+func (p *Plan) removeWorker(w Worker, why string) {
 	switch {
 	case !w.Started:
 		p.add(Delete, w, why)
-	case w.surelyIdle():
+	case w.knownIdle():
 		p.add(Release, w, why)
 	default:
 		p.add(Drain, w, why)

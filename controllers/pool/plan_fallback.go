@@ -4,7 +4,7 @@ import "slices"
 
 // planFallback keeps a pool at its size with workers of the last good revision. One pod of the
 // failed revision stays if it is in nobody's way: the kubelet retries it, and it has the logs.
-func planFallback(s Snapshot, p *Plan, live []Worker, back int) {
+func planFallback(s Snapshot, p *Plan, live []Worker, undrained int) {
 	failed := s.victims(filter(live, func(w Worker) bool { return w.Revision == s.Revision || w.Revision != s.lastGood && !w.Ready }))
 	good := without(live, failed)
 	wanted := s.desired()
@@ -16,12 +16,12 @@ func planFallback(s Snapshot, p *Plan, live []Worker, back int) {
 		}
 	}
 	for _, w := range failed {
-		p.dismiss(w, "its revision fails to start")
+		p.removeWorker(w, "its revision fails to start")
 	}
-	missing := wanted - len(good) - back
+	missing := wanted - len(good) - undrained
 	planScaleDown(s, p, good, -missing)
 	if missing >= 0 && s.MayCreate && !s.Unrecorded {
 		p.Create = missing
-		planLapsed(s, p, good)
+		planExpiredLeases(s, p, good)
 	}
 }

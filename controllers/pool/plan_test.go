@@ -219,7 +219,7 @@ func TestAskAbout(t *testing.T) {
 		"a rollout that must wait":     {snapshot: snapshotOf(2, make1("a").unready(), make1("b").old(), make1("c").unready())},
 	} {
 		var got []string
-		for _, w := range askAbout(tc.snapshot, tc.busy) {
+		for _, w := range workersToQuery(tc.snapshot, tc.busy) {
 			got = append(got, w.Name)
 		}
 		if diff := cmp.Diff(tc.want, got); diff != "" {

@@ -107,7 +107,7 @@ func (r *reachability) observe(o *observation) {
 	for i := range o.snapshot.Workers {
 		w := &o.snapshot.Workers[i]
 		h, found := r.workers[w.UID]
-		if w.askable() && (found || reported) {
+		if w.queryable() && (found || reported) {
 			r.workers[w.UID], w.calls, present[w.UID] = h, h, true
 		}
 	}
@@ -158,7 +158,7 @@ func (r *reachability) probe(ctx context.Context, o *observation, control Contro
 // observeReportedWork notes what the producers know of each worker, for those that do not answer.
 func (o *observation) observeReportedWork() {
 	reported := map[string]Work{}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		if !s.stats.Connected {
 			continue
 		}
@@ -181,7 +181,7 @@ func (o *observation) reportsUnreachable() bool {
 // problem of its own, which Ready reports.
 func workersReachable(workers []Worker, mayClear bool) conditions.Condition {
 	const kind = v1alpha1.ConditionWorkersReachable
-	workers = filter(workers, func(w Worker) bool { return w.askable() && w.Ready })
+	workers = filter(workers, func(w Worker) bool { return w.queryable() && w.Ready })
 	if failing := filter(workers, func(w Worker) bool { return w.calls.unreachable() }); len(failing) > 0 {
 		cause := fmt.Sprintf("the operator cannot reach %s (pod %s: %.300s)",
 			flowstate.Count(len(failing), "worker", "workers"), failing[0].Name, failing[0].calls.cause)

@@ -113,7 +113,7 @@ func TestIdleUnreachableWorkersLeaveFirst(t *testing.T) {
 }
 
 func TestUnreachableWorkersHoldUpOneReconcileOnly(t *testing.T) {
-	s, f := siteWithFirewall(t, maxProbes+asking)
+	s, f := siteWithFirewall(t, maxProbes+maxConcurrentCalls)
 	f.release = make(chan struct{})
 	s.scaleTo(0)
 	for range 3 {
@@ -123,13 +123,13 @@ func TestUnreachableWorkersHoldUpOneReconcileOnly(t *testing.T) {
 		s.clock.Step(probeRetry)
 	}
 	close(f.release)
-	_ = s.r.memory.of("pool-uid").reach.probes.Wait()
+	_ = s.r.states.getOrCreate("pool-uid").reach.probes.Wait()
 	if n := f.probed.Load(); n != maxProbes {
 		t.Errorf("%d probes at a time, want %d", n, maxProbes)
 	}
 	s.runFor(time.Minute)
-	if n, left := f.awaited.Load(), len(s.pods()); n > asking || left > 0 {
-		t.Errorf("reconciles waited for %d calls and left %d pods, want at most %d and none", n, left, asking)
+	if n, left := f.awaited.Load(), len(s.pods()); n > maxConcurrentCalls || left > 0 {
+		t.Errorf("reconciles waited for %d calls and left %d pods, want at most %d and none", n, left, maxConcurrentCalls)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestAPoolReportsUnreachableWorkersUntilOneAnswers(t *testing.T) {
 
 	s.scaleTo(2)
 	s.settle("packers")
-	s.r.memory = newMemory()
+	s.r.states = newStateStore()
 	s.runFor(time.Minute)
 	s.wantReachable("under a new leader", v1alpha1.ReasonWorkersUnreachable)
 	s.writes = nil

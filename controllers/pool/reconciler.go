@@ -58,12 +58,12 @@ const (
 	IndexController = children.IndexController
 	IndexFlow       = children.IndexFlow
 
-	// pollEvery is how often draining workers are asked.
-	pollEvery = 2 * time.Second
+	// pollInterval is how often draining workers are asked.
+	pollInterval = 2 * time.Second
 	// quotaRetry is how often an object that a ResourceQuota refused is written again.
 	quotaRetry = 15 * time.Second
-	// restEvery is how often a pool at rest is looked at.
-	restEvery = 2 * time.Minute
+	// resyncPeriod is how often a pool at rest is looked at.
+	resyncPeriod = 2 * time.Minute
 )
 
 // Control asks and commands the workers.
@@ -108,12 +108,12 @@ type Reconciler struct {
 	// NewName makes the name of a new worker.
 	NewName func(pool string) string
 
-	memory *memory
-	turns  *turns
+	states   *stateStore
+	rollouts *rolloutQueue
 	// started is when this process began to look.
 	started time.Time
-	// movable limits how fast the idle workers of all pools are marked; nil means no limit.
-	movable flowcontrol.PassiveRateLimiter
+	// idleMarkLimiter limits how fast the idle workers of all pools are marked; nil means no limit.
+	idleMarkLimiter flowcontrol.PassiveRateLimiter
 }
 
 var _ reconcile.Reconciler = (*Reconciler)(nil)
@@ -126,7 +126,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 			return ctrl.Result{}, err
 		}
 		r.Metrics.ForgetPool(request.Namespace, request.Name)
-		r.turns.leave(request.NamespacedName)
+		r.rollouts.leave(request.NamespacedName)
 		return ctrl.Result{}, r.Issuer.Keeper.SweepAnchor(ctx, children.PoolAnchor(request.NamespacedName), &pool)
 	}
 	if pool.DeletionTimestamp != nil && !slices.Contains(pool.Finalizers, v1alpha1.FinalizerPool) {
@@ -137,110 +137,110 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 			return ctrl.Result{}, err
 		}
 	}
-	known := r.memory.of(pool.UID)
-	if known.refusal.Reason != "" && known.refusedGeneration != pool.Generation {
+	state := r.states.getOrCreate(pool.UID)
+	if state.refusal.Reason != "" && state.refusedGeneration != pool.Generation {
 		// The new spec may be the correction, so it neither waits nor inherits the refusal.
-		known.refusal = flowstate.Problem{}
+		state.refusal = flowstate.Problem{}
 		r.BackOff.DeleteEntry(string(pool.UID))
 	}
-	o, err := r.observe(ctx, &pool, known)
+	o, err := r.observe(ctx, &pool, state)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	if o.namespaceGoes {
-		return r.release(ctx, o)
+	if o.namespaceTerminating {
+		return r.finalize(ctx, o)
 	}
 	if err := r.detachUnsortedRevisions(ctx, &pool); err != nil {
 		return ctrl.Result{}, err
 	}
 	if o.ownership.Orphaning && slices.Contains(pool.Finalizers, metav1.FinalizerOrphanDependents) {
-		return ctrl.Result{RequeueAfter: pollEvery}, nil // the garbage collector is detaching the workers
+		return ctrl.Result{RequeueAfter: pollInterval}, nil // the garbage collector is detaching the workers
 	}
 	if o.unreadable() {
 		o.keepWorkers()
 	} else if pool.DeletionTimestamp == nil {
-		o.scale = r.decideScale(ctx, o, known)
+		o.scale = r.decideScale(ctx, o, state)
 	}
-	if again, taken := r.move(ctx, o, known); taken {
-		return ctrl.Result{RequeueAfter: again}, nil // the edit brings the next look
+	if requeue, stale := r.applyScale(ctx, o, state); stale {
+		return ctrl.Result{RequeueAfter: requeue}, nil // the edit brings the next look
 	}
 	o.dedicated = r.accountDedicated(ctx, o)
-	if err := r.takeTurn(ctx, o); err != nil {
+	if err := r.admitRollout(ctx, o); err != nil {
 		return ctrl.Result{}, err
 	}
-	certificate, err := r.ensureSurroundings(ctx, o)
+	certificate, err := r.ensureDependencies(ctx, o)
 	switch {
 	case children.NamespaceTerminating(err), errors.Is(err, children.ErrStale):
-		return ctrl.Result{RequeueAfter: pollEvery}, nil
+		return ctrl.Result{RequeueAfter: pollInterval}, nil
 	case err != nil:
-		return r.unable(ctx, o, known, err)
+		return r.reportFailure(ctx, o, state, err)
 	}
 	// Whom to ask depends on the rest of the snapshot, so it comes last.
-	r.observeWork(ctx, o, known)
+	r.observeWork(ctx, o, state)
 	plan := MakePlan(o.snapshot)
 	if certificate.Missing != "" {
 		plan.Create = 0
 	}
-	known.cordons.planned(plan, o.now)
-	r.reloadWorkers(ctx, o, known)
-	out, applyErr := r.apply(ctx, o.model(), o.ownership.References(), plan, known)
+	state.cordons.recordPlan(plan, o.now)
+	r.reloadWorkers(ctx, o, state)
+	out, applyErr := r.apply(ctx, o.effectivePool(), o.ownership.References(), plan, state)
 	if applyErr == nil && o.snapshot.Deleting && len(o.snapshot.Workers) == 0 {
-		return r.release(ctx, o)
+		return r.finalize(ctx, o)
 	}
 	if applyErr == nil {
-		applyErr = errors.Join(r.sweep(ctx, o), r.keepEvictable(ctx, o, known, out))
+		applyErr = errors.Join(r.prune(ctx, o), r.syncSafeToEvict(ctx, o, state, out))
 	}
-	if !o.snapshot.wanting() {
-		known.refusal = flowstate.Problem{}
+	if !o.snapshot.needsWorkers() {
+		state.refusal = flowstate.Problem{}
 	}
 	// The replacement of a pod that has freed its quota need not wait out the back-off.
-	freed := o.snapshot.quotaFull && len(o.snapshot.Workers) < known.pods
-	known.pods, out.again = len(o.snapshot.Workers), out.again || freed
+	freed := o.snapshot.quotaFull && len(o.snapshot.Workers) < state.podCount
+	state.podCount, out.requeue = len(o.snapshot.Workers), out.requeue || freed
 	if o.healthy() || freed {
 		r.BackOff.DeleteEntry(string(pool.UID))
 	}
-	refusal := known.refusal
+	refusal := state.refusal
 	if o.unreadable() {
-		refusal = o.unable
+		refusal = o.reconcileProblem
 	}
-	o.complain(out)
+	o.addFailureEvent(out)
 	if certificate.Missing != "" {
 		refusal = flowstate.Problem{Reason: v1alpha1.ReasonCertificatePending, Cause: certificate.Missing}
 	}
-	statusErr := r.writeStatus(ctx, o, known, out, refusal)
+	statusErr := r.writeStatus(ctx, o, state, out, refusal)
 	if err := errors.Join(applyErr, statusErr); err != nil {
 		return ctrl.Result{}, err
 	}
-	return ctrl.Result{RequeueAfter: r.nextLook(o, out, certificate.RenewIn)}, nil
+	return ctrl.Result{RequeueAfter: r.requeueAfter(o, out, certificate.RenewIn)}, nil
 }
 
-// sweep deletes the documents and revisions that the spec no longer needs.
-func (r *Reconciler) sweep(ctx context.Context, o *observation) error {
+// prune deletes the documents and revisions that the spec no longer needs.
+func (r *Reconciler) prune(ctx context.Context, o *observation) error {
 	if o.unreadable() {
 		return nil
 	}
-	return errors.Join(r.sweepConfigs(ctx, o), r.sweepRevisions(ctx, o))
+	return errors.Join(r.pruneConfigs(ctx, o), r.pruneRevisions(ctx, o))
 }
 
-// takeTurn finds out whether the pool may roll now.
-func (r *Reconciler) takeTurn(ctx context.Context, o *observation) error {
+// admitRollout finds out whether the pool may roll now.
+func (r *Reconciler) admitRollout(ctx context.Context, o *observation) error {
 	if o.unreadable() {
-		r.turns.leave(keyOf(o.pool))
+		r.rollouts.leave(keyOf(o.pool))
 		return nil
 	}
-	if r.turns.seeds() {
+	if r.rollouts.needsSeed() {
 		var pools v1alpha1.WorkerPoolList
 		if err := r.Client.List(ctx, &pools); err != nil {
 			return fmt.Errorf("listing the pools that roll: %w", err)
 		}
-		r.turns.seed(pools.Items, r.Clock.Now())
+		r.rollouts.seed(pools.Items, r.Clock.Now())
 	}
-	o.snapshot.Queued = r.turns.ask(keyOf(o.pool), o.snapshot, r.Clock.Now())
+	o.snapshot.Queued = r.rollouts.admit(keyOf(o.pool), o.snapshot, r.Clock.Now())
 	return nil
 }
 
-// ensureSurroundings makes what a worker mounts, before there is a worker.
-func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (certs.Issued, error) {
+// ensureDependencies makes what a worker mounts, before there is a worker.
+func (r *Reconciler) ensureDependencies(ctx context.Context, o *observation) (certs.Issued, error) {
 	pool := o.pool
 	if pool.DeletionTimestamp != nil && len(o.hold.flows) == 0 {
 		// No worker will be made, and a failure to adopt one must not block the deletion.
@@ -258,7 +258,7 @@ func (r *Reconciler) ensureSurroundings(ctx context.Context, o *observation) (ce
 	if err != nil {
 		return certs.Issued{}, err
 	}
-	o.certificateTrouble = issued.Trouble
+	o.certificateWarning = issued.Trouble
 	if o.unreadable() {
 		return issued, nil
 	}
@@ -283,55 +283,55 @@ func (r *Reconciler) ensureNetworkPolicy(ctx context.Context, o *observation) er
 		return o.ownership.Remove(ctx, policy)
 	}
 	if _, err := o.ownership.Ensure(ctx, policy); err != nil {
-		return &surroundingError{reason: networkpolicy.RefusalReason(policy, err), cause: err}
+		return &dependencyError{reason: networkpolicy.RefusalReason(policy, err), cause: err}
 	}
 	return nil
 }
 
-// surroundingError is what keeps workers from being made, with the reason that the conditions show.
-type surroundingError struct {
+// dependencyError is what keeps workers from being made, with the reason that the conditions show.
+type dependencyError struct {
 	reason string
 	cause  error
 }
 
-func (e *surroundingError) Error() string { return e.cause.Error() }
-func (e *surroundingError) Unwrap() error { return e.cause }
+func (e *dependencyError) Error() string { return e.cause.Error() }
+func (e *dependencyError) Unwrap() error { return e.cause }
 
-// unable says in the status why the pool cannot be reconciled, and has it tried again.
-func (r *Reconciler) unable(ctx context.Context, o *observation, known *remembered, err error) (ctrl.Result, error) {
+// reportFailure says in the status why the pool cannot be reconciled, and has it tried again.
+func (r *Reconciler) reportFailure(ctx context.Context, o *observation, state *poolState, err error) (ctrl.Result, error) {
 	reason := v1alpha1.ReasonReconcileFailed
-	if named := (*surroundingError)(nil); errors.As(err, &named) {
+	if named := (*dependencyError)(nil); errors.As(err, &named) {
 		reason = named.reason
 	}
 	if taken := (*children.NameConflictError)(nil); errors.As(err, &taken) {
 		reason = v1alpha1.ReasonNameConflict
 	}
-	o.unable = flowstate.Problem{Reason: reason, Cause: err.Error()}
+	o.reconcileProblem = flowstate.Problem{Reason: reason, Cause: err.Error()}
 	var result ctrl.Result
 	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
 		// The back-off of errors would notice a raised quota minutes late.
-		o.unable, result.RequeueAfter, err = problem, quotaRetry, nil
+		o.reconcileProblem, result.RequeueAfter, err = problem, quotaRetry, nil
 	}
-	out := &outcome{}
-	o.complain(out)
-	if err := errors.Join(err, r.writeStatus(ctx, o, known, out, o.unable)); err != nil {
+	out := &applyResult{}
+	o.addFailureEvent(out)
+	if err := errors.Join(err, r.writeStatus(ctx, o, state, out, o.reconcileProblem)); err != nil {
 		return ctrl.Result{}, err
 	}
 	return result, nil
 }
 
-// complain tells once in an Event why nothing can be done.
-func (o *observation) complain(out *outcome) {
-	if o.unable.Reason != "" && reasonOf(o.pool) != o.unable.Reason {
-		out.say(corev1.EventTypeWarning, o.unable.Reason, "Reconciling", "%s", o.unable.Message())
+// addFailureEvent tells once in an Event why nothing can be done.
+func (o *observation) addFailureEvent(out *applyResult) {
+	if o.reconcileProblem.Reason != "" && progressingReason(o.pool) != o.reconcileProblem.Reason {
+		out.addEvent(corev1.EventTypeWarning, o.reconcileProblem.Reason, "Reconciling", "%s", o.reconcileProblem.Message())
 	}
 }
 
-func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *remembered, out *outcome, refusal flowstate.Problem) error {
+func (r *Reconciler) writeStatus(ctx context.Context, o *observation, state *poolState, out *applyResult, refusal flowstate.Problem) error {
 	after := o.pool.DeepCopy()
 	var changed []conditions.Transition
 	after.Status, changed = makeStatus(o, refusal)
-	out.statusDue = known.statusDue(r.Clock.Now(), r.StatusDelay, interim(&o.pool.Status, &after.Status, changed))
+	out.statusDue = state.statusDue(r.Clock.Now(), r.StatusDelay, interim(&o.pool.Status, &after.Status, changed))
 	if out.statusDue > 0 {
 		after, changed = o.pool, nil
 	}
@@ -342,7 +342,7 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *rem
 	if wrote {
 		r.Metrics.StatusWrite(v1alpha1.KindWorkerPool)
 	}
-	t := o.snapshot.tally()
+	t := o.snapshot.countWorkers()
 	r.Metrics.Pool(o.pool.Namespace, o.pool.Name, metrics.PoolWorkers{
 		Desired: o.snapshot.desired(), Live: t.live, Ready: t.ready, Updated: t.updated, Draining: t.leaving,
 	})
@@ -355,11 +355,11 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, known *rem
 	return nil
 }
 
-// release lets a deleted pool go: because its workers are gone, or because the namespace goes, whose pods stop on their own. The Event of
+// finalize lets a deleted pool go: because its workers are gone, or because the namespace goes, whose pods stop on their own. The Event of
 // the latter is about the namespace, since inside it none can be made any more; a Confined operator makes none.
-func (r *Reconciler) release(ctx context.Context, o *observation) (ctrl.Result, error) {
+func (r *Reconciler) finalize(ctx context.Context, o *observation) (ctrl.Result, error) {
 	pool := o.pool
-	if !o.namespaceGoes {
+	if !o.namespaceTerminating {
 		if err := o.ownership.Release(ctx); err != nil {
 			return ctrl.Result{}, err
 		}
@@ -371,12 +371,12 @@ func (r *Reconciler) release(ctx context.Context, o *observation) (ctrl.Result, 
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	if released && o.namespaceGoes && o.namespaceOf != nil {
+	if released && o.namespaceTerminating && o.namespace != nil {
 		// The pool is named as the related object too: Events about one namespace that differ in their text alone are taken for repeats.
-		r.Recorder.Eventf(o.namespaceOf, pool, corev1.EventTypeNormal, "Released", "Deleting", "Released WorkerPool %s without waiting for its workers", pool.Name)
+		r.Recorder.Eventf(o.namespace, pool, corev1.EventTypeNormal, "Released", "Deleting", "Released WorkerPool %s without waiting for its workers", pool.Name)
 	}
-	r.memory.forget(pool.UID)
-	r.turns.leave(keyOf(pool))
+	r.states.forget(pool.UID)
+	r.rollouts.leave(keyOf(pool))
 	r.BackOff.DeleteEntry(string(pool.UID))
 	r.Metrics.ForgetPool(pool.Namespace, pool.Name)
 	return ctrl.Result{}, nil
@@ -384,43 +384,43 @@ func (r *Reconciler) release(ctx context.Context, o *observation) (ctrl.Result, 
 
 // healthy says whether the pool has what it wants, so that a new failure starts with a short back-off again.
 func (o *observation) healthy() bool {
-	t := o.snapshot.tally()
-	return t.gone == 0 && t.ready >= o.snapshot.desired() && !o.snapshot.wanting()
+	t := o.snapshot.countWorkers()
+	return t.terminal == 0 && t.ready >= o.snapshot.desired() && !o.snapshot.needsWorkers()
 }
 
-// nextLook is when the pool has to be looked at without an event of the API.
-func (r *Reconciler) nextLook(o *observation, out *outcome, renewIn time.Duration) time.Duration {
-	next := o.nextHandOver(restEvery)
+// requeueAfter is when the pool has to be looked at without an event of the API.
+func (r *Reconciler) requeueAfter(o *observation, out *applyResult, renewIn time.Duration) time.Duration {
+	next := o.nextHandOver(resyncPeriod)
 	if renewIn > 0 {
 		next = min(next, renewIn)
 	}
 	for _, w := range o.snapshot.Workers {
-		if wait, silent := o.silence(w); silent && wait > 0 {
+		if wait, silent := o.appStartWait(w); silent && wait > 0 {
 			next = min(next, wait)
 		}
 		if wait, exiting := o.timeToExit(w); exiting && wait > 0 {
 			next = min(next, wait)
 		}
 	}
-	if o.scale.Again > 0 {
-		next = min(next, o.scale.Again)
+	if o.scale.RequeueAfter > 0 {
+		next = min(next, o.scale.RequeueAfter)
 	}
-	if o.probeAgain > 0 {
-		next = min(next, o.probeAgain)
+	if o.probeRequeue > 0 {
+		next = min(next, o.probeRequeue)
 	}
-	if o.away() {
-		next = min(next, awayFor)
+	if o.producerReconnecting() {
+		next = min(next, reconnectGrace)
 	}
-	if out.again || o.reloading || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {
-		next = min(next, pollEvery)
+	if out.requeue || o.reloading || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {
+		next = min(next, pollInterval)
 	}
 	if out.statusDue > 0 {
 		next = min(next, out.statusDue)
 	}
-	if out.unmarked {
+	if out.markBudgetSpent {
 		next = min(next, evictableBurst*time.Second)
 	}
-	if wait := r.BackOff.Get(string(o.pool.UID)); wait > 0 && o.snapshot.wanting() {
+	if wait := r.BackOff.Get(string(o.pool.UID)); wait > 0 && o.snapshot.needsWorkers() {
 		next = min(next, wait)
 	}
 	return next

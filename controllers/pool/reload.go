@@ -37,41 +37,41 @@ type reload struct {
 
 // reloadWorkers brings an edit to the running workers, and notes in o whether a ready one lacks it.
 // It costs nothing once each has reported the hash of its document.
-func (r *Reconciler) reloadWorkers(ctx context.Context, o *observation, known *remembered) {
+func (r *Reconciler) reloadWorkers(ctx context.Context, o *observation, state *poolState) {
 	if o.configHashes == nil {
 		return
 	}
-	settings, before := podbuilder.WorkerDocument(o.pool), known.reloads
+	settings, before := podbuilder.WorkerDocument(o.pool), state.reloads
 	edited := !reflect.DeepEqual(settings, before.settings)
 	pending := map[string]reload{}
-	known.reloads = reloads{settings, pending}
+	state.reloads = reloads{settings, pending}
 	due := filter(o.snapshot.Workers, func(w Worker) bool {
-		state, found := before.pending[w.UID]
-		return w.askable() && !w.asked && (edited || found && !o.now.Before(state.due))
+		entry, found := before.pending[w.UID]
+		return w.queryable() && !w.queried && (edited || found && !o.now.Before(entry.due))
 	})
-	r.ask(ctx, o, known, due[:min(len(due), reloadBatch)])
+	r.queryWorkers(ctx, o, state, due[:min(len(due), reloadBatch)])
 	patches := 0
 	for _, w := range o.snapshot.Workers {
-		state, found := before.pending[w.UID]
+		entry, found := before.pending[w.UID]
 		if edited {
 			// A new leader has asked every worker, and assumes no edit for those that were silent.
-			state, found = reload{}, before.pending != nil || w.Work != nil
+			entry, found = reload{}, before.pending != nil || w.Work != nil
 		}
 		hash := o.configHashes[podbuilder.ConfigOf(w.pod)]
 		loaded := w.Work != nil && (w.configHash == hash || w.configHash == "")
-		if !found || hash == "" || loaded || w.calls.unreachable() && state.refreshes == maxRefreshes {
+		if !found || hash == "" || loaded || w.calls.unreachable() && entry.refreshes == maxRefreshes {
 			continue
 		}
-		if w.asked && !o.now.Before(state.due) && patches < reloadBatch {
-			state.due = o.now.Add(reloadWait << state.refreshes)
-			if state.refreshes < maxRefreshes {
-				state.refreshes++
+		if w.queried && !o.now.Before(entry.due) && patches < reloadBatch {
+			entry.due = o.now.Add(reloadWait << entry.refreshes)
+			if entry.refreshes < maxRefreshes {
+				entry.refreshes++
 				patches++
-				children.RefreshConfiguration(ctx, r.Client, []corev1.Pod{*w.pod}, fmt.Sprintf("%s-%d", hash, state.refreshes))
+				children.RefreshConfiguration(ctx, r.Client, []corev1.Pod{*w.pod}, fmt.Sprintf("%s-%d", hash, entry.refreshes))
 			}
 		}
-		pending[w.UID] = state
-		o.reloading = o.reloading || w.askable()
+		pending[w.UID] = entry
+		o.reloading = o.reloading || w.queryable()
 		if w.live() && w.Ready && !w.calls.unreachable() {
 			o.configPending = "worker " + w.Name + " has not loaded the new settings yet"
 		}

@@ -60,7 +60,7 @@ func TestAnEditIsDoneWhenEveryReachableWorkerHasIt(t *testing.T) {
 			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Concurrency = 7 })
 			s.reconcile("packers")
 			if tc.restart {
-				s.r.memory = newMemory()
+				s.r.states = newStateStore()
 				s.reconcile("packers")
 			}
 			s.wantCondition(v1alpha1.ConditionRolledOut, "False ConfigurationPending")

@@ -17,7 +17,7 @@ import (
 )
 
 // observeRoom notes what a rollout needs to know on a cluster that lacks room for some workers.
-func (o *observation) observeRoom(known *remembered) {
+func (o *observation) observeRoom(state *poolState) {
 	s, status := &o.snapshot, &o.pool.Status
 	for i, w := range s.Workers {
 		// A pod on a lost node terminates forever, and frees nothing worth waiting for.
@@ -25,9 +25,9 @@ func (o *observation) observeRoom(known *remembered) {
 		s.Workers[i].unplaced = w.Terminal || overdue || podhealth.Diagnose(w.pod).Reason == v1alpha1.ReasonUnschedulable
 		s.Workers[i].startFailed = o.startFailureOf(w).Found()
 	}
-	s.quotaFull = known.refusal.Reason == v1alpha1.ReasonQuotaExceeded
+	s.quotaFull = state.refusal.Reason == v1alpha1.ReasonQuotaExceeded
 	// With a surge, pace does not raise 0 to 1. It has accepted the field before.
-	_, unavailable, _ := pace(v1alpha1.UpdateSpec{MaxSurge: ptr.To(intstr.FromInt32(1)), MaxUnavailable: o.pool.Spec.Update.MaxUnavailable}, s.Desired)
+	_, unavailable, _ := resolveRolloutLimits(v1alpha1.UpdateSpec{MaxSurge: ptr.To(intstr.FromInt32(1)), MaxUnavailable: o.pool.Spec.Update.MaxUnavailable}, s.Desired)
 	s.mayMakeRoom = unavailable > 0
 	// An edit in mid-rollout keeps the peak, or each unschedulable revision would cost a worker.
 	if !o.revisionChanged() || !ptr.Equal(status.Updated, status.Replicas) {
@@ -36,7 +36,7 @@ func (o *observation) observeRoom(known *remembered) {
 }
 
 // nextPeak returns status.rolloutPeakReady, which lasts until the last replacement is ready.
-func (s Snapshot) nextPeak(t tally) int {
+func (s Snapshot) nextPeak(t workerCounts) int {
 	peak := min(max(s.peakReady, t.ready), s.desired())
 	if t.outdated == 0 && t.ready >= peak {
 		return 0
@@ -45,13 +45,13 @@ func (s Snapshot) nextPeak(t tally) int {
 }
 
 // rolledOut reports whether the newest revision runs in all the workers that there is room for.
-func (s Snapshot) rolledOut(t tally) bool {
+func (s Snapshot) rolledOut(t workerCounts) bool {
 	full := t.ready > 0 && s.awaitsRoom() && t.ready == count(s.Workers, placed) && t.ready >= s.peakReady
 	return t.outdated == 0 && s.PausedAt == "" && (t.ready >= s.desired() || full)
 }
 
 // recordRollout writes the revisions, and what a rollout must remember, into status.
-func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t tally) {
+func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t workerCounts) {
 	s := o.snapshot
 	status.UpdateRevision, status.LastGoodRevision = s.Revision, s.lastGood
 	status.Fallback, status.RolloutPeakReady = o.fallback, int32(s.nextPeak(t))
@@ -64,8 +64,8 @@ func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t tally) 
 	case s.fallingBack:
 		status.CurrentRevision = s.lastGood
 		c = conditions.FalseBecause(kind, o.fallbackProblem())
-	case o.unable.Found():
-		c = conditions.FalseBecause(kind, o.unable)
+	case o.reconcileProblem.Found():
+		c = conditions.FalseBecause(kind, o.reconcileProblem)
 	case !s.rolledOut(t):
 		c = conditions.False(kind, v1alpha1.ReasonRollingOut, "")
 	case o.configPending != "":
@@ -77,7 +77,7 @@ func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t tally) 
 func (o *observation) fallbackProblem() flowstate.Problem {
 	p := cmp.Or(o.startFailure(), flowstate.FromAPI(o.fallback.Problem)).Causing(fmt.Sprintf(
 		"revision %s fails to start, so new workers get the last good revision %s", o.snapshot.Revision, o.snapshot.lastGood))
-	if p.Reason == v1alpha1.ReasonPodsFailing && len(o.snapshot.trials()) == 0 {
+	if p.Reason == v1alpha1.ReasonPodsFailing && len(o.snapshot.updatedPods()) == 0 {
 		p.Remedy = fmt.Sprintf("that pod and its log are gone, so watch the next try with `workpulling logs %s -n %s --follow`",
 			o.pool.Spec.Flows[0], o.pool.Namespace)
 	}
@@ -86,9 +86,9 @@ func (o *observation) fallbackProblem() flowstate.Problem {
 }
 
 // makingRoom reports whether a rollout advances although some of its workers lack room.
-func (s Snapshot) makingRoom(obstacle flowstate.Problem) bool {
-	failing := slices.ContainsFunc(s.trials(), func(w Worker) bool { return w.startFailed })
-	return lacksRoom(obstacle) && s.peakReady > 0 && !s.awaitsRoom() && !failing && !s.held() && !s.Paused
+func (s Snapshot) makingRoom(blocker flowstate.Problem) bool {
+	failing := slices.ContainsFunc(s.updatedPods(), func(w Worker) bool { return w.startFailed })
+	return lacksRoom(blocker) && s.peakReady > 0 && !s.awaitsRoom() && !failing && !s.rolloutBlocked() && !s.Paused
 }
 
 // explainRoom adds to a lack of room what holds the room, and who runs the jobs meanwhile.
@@ -105,7 +105,7 @@ func (o *observation) explainRoom(p flowstate.Problem) flowstate.Problem {
 	case !s.rolling() || !s.awaitsRoom() || !slices.ContainsFunc(s.Workers, ready):
 	case !s.mayMakeRoom:
 		p.Remedy += "; or set spec.update.maxUnavailable, which is or rounds to 0, to 1 so that an old worker makes room"
-	case s.tally().ready < s.peakReady:
+	case s.countWorkers().ready < s.peakReady:
 		p.Remedy += "; or delete an old worker, because no other leaves until the previous one is replaced"
 	}
 	if slices.ContainsFunc(o.peers, func(peer v1alpha1.WorkerPool) bool {

@@ -36,10 +36,10 @@ func (w *scarceWorld) run(random *rand.Rand, steps int) (fewest int) {
 	fewest = w.gpus
 	for range steps {
 		s := w.snapshot()
-		fewest = min(fewest, s.tally().ready)
+		fewest = min(fewest, s.countWorkers().ready)
 		if len(w.pods) == 0 || random.IntN(4) == 0 {
 			w.reconcile()
-			w.spec.peakReady = s.nextPeak(s.tally())
+			w.spec.peakReady = s.nextPeak(s.countWorkers())
 			continue
 		}
 		switch p := w.pods[random.IntN(len(w.pods))]; {
@@ -82,8 +82,8 @@ func TestRolloutsOnScarceGPUsEndAndKeepTheirWorkers(t *testing.T) {
 		fewest = min(fewest, w.run(random, 800))
 		end := w.snapshot()
 		finishes := s.mayMakeRoom || w.gpus > s.Desired
-		if fewest < floor || end.tally().ready != min(w.gpus, s.Desired) || finishes && !end.rolledOut(end.tally()) || t.Failed() {
-			t.Fatalf("seed %d: %d GPUs, %+v: fewest ready %d, want %d; ends with %+v:\n%s", seed, w.gpus, *s, fewest, floor, end.tally(), w.log.String())
+		if fewest < floor || end.countWorkers().ready != min(w.gpus, s.Desired) || finishes && !end.rolledOut(end.countWorkers()) || t.Failed() {
+			t.Fatalf("seed %d: %d GPUs, %+v: fewest ready %d, want %d; ends with %+v:\n%s", seed, w.gpus, *s, fewest, floor, end.countWorkers(), w.log.String())
 		}
 	}
 }
@@ -172,7 +172,7 @@ func TestRolloutsWithoutRoom(t *testing.T) {
 		"a revision that fits nowhere costs one worker": func(s *gpuSite) {
 			s.image("packers", "huge")
 			s.want("good")
-			s.r.memory = newMemory()
+			s.r.states = newStateStore()
 			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.Hostname = "again" })
 			s.want("good")
 			s.image("packers", "new")
@@ -192,7 +192,7 @@ func TestRolloutsWithoutRoom(t *testing.T) {
 		"a failing pod gives its room back, and is retried": func(s *gpuSite) {
 			s.image("packers", "typo")
 			s.want("good", "good")
-			s.r.memory, s.unready = newMemory(), nil
+			s.r.states, s.unready = newStateStore(), nil
 			s.want("good", "good")
 			s.wantCondition(v1alpha1.ConditionProgressing, "last good revision")
 			s.clock.Step(maxRetry)
@@ -308,8 +308,8 @@ func TestARetryLeavesTheOnlyWorkerToItsJobs(t *testing.T) {
 		"failing too":      {[]Worker{{startFailed: true}}, 1, true},
 		"one of two":       {[]Worker{busy, busy}, 1, true},
 	} {
-		o := observation{now: time.Unix(2, 0), snapshot: Snapshot{Desired: 2, Revision: "new", Workers: tc.workers}, sources: make([]pullSource, 1)}
-		o.sources[0].stats.Stats = &protocolv1.FlowStats{Jobs: &protocolv1.JobCounts{Runnable: tc.runnable}}
+		o := observation{now: time.Unix(2, 0), snapshot: Snapshot{Desired: 2, Revision: "new", Workers: tc.workers}, flows: make([]observedFlow, 1)}
+		o.flows[0].stats.Stats = &protocolv1.FlowStats{Jobs: &protocolv1.JobCounts{Runnable: tc.runnable}}
 		if got := o.retryDue(v1alpha1.RevisionFallback{RetryTime: metav1.Unix(1, 0)}); got != tc.want {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
@@ -375,7 +375,7 @@ func TestAPoolIsCheckedWhenADeletedWorkerShouldHaveExited(t *testing.T) {
 	pod := o.snapshot.Workers[0].pod
 	pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(o.now.Add(time.Hour))), new(int64(3600))
 	r := &Reconciler{BackOff: flowcontrol.NewBackOff(time.Second, time.Minute)}
-	if got, want := r.nextLook(o, &outcome{}, 0), v1alpha1.DrainGraceMarginSeconds*time.Second; got != want {
+	if got, want := r.requeueAfter(o, &applyResult{}, 0), v1alpha1.DrainGraceMarginSeconds*time.Second; got != want {
 		t.Errorf("the next check is in %s, want %s", got, want)
 	}
 }

@@ -15,45 +15,45 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// afterConflict is how soon a pool is looked at again that was written since it was read.
-const afterConflict = 100 * time.Millisecond
+// conflictRetry is how soon a pool is looked at again that was written since it was read.
+const conflictRetry = 100 * time.Millisecond
 
-// moveReasons are the reasons of the Events that record the moves.
-var moveReasons = map[scaleMove]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
+// scaleEventReasons are the reasons of the Events that record the moves.
+var scaleEventReasons = map[scaleAction]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
 
 // decideScale decides on replicas, and asks around where the decision depends on it.
-func (r *Reconciler) decideScale(ctx context.Context, o *observation, known *remembered) scalePlan {
-	v := r.scaleView(o, known)
-	v.Demand = r.observeDemand(ctx, o, &known.demand)
-	if v.lastWorkerMayGo() {
-		v.Trap, v.TrapUnknown = r.trap(ctx, o, known)
+func (r *Reconciler) decideScale(ctx context.Context, o *observation, state *poolState) scalePlan {
+	v := r.scaleView(o, state)
+	v.Demand = r.observeDemand(ctx, o, &state.demand)
+	if v.mayScaleToZero() {
+		v.WakeBlocker, v.WakeBlockerUnknown = r.wakeBlocker(ctx, o, state)
 	}
 	plan := planScale(v)
-	if plan.Move == wake {
-		v.PausedBy = r.pausedBy(ctx, o.pool, known)
+	if plan.Action == wake {
+		v.PausedBy = r.pausedBy(ctx, o.pool, state)
 		return planScale(v)
 	}
-	if plan.Ask {
-		r.ask(ctx, o, known, o.snapshot.Workers)
-		v.Workers, v.Asked = o.snapshot.Workers, true
-	} else if plan.Move != resize {
+	if plan.NeedsQuery {
+		r.queryWorkers(ctx, o, state, o.snapshot.Workers)
+		v.Workers, v.Queried = o.snapshot.Workers, true
+	} else if plan.Action != resize {
 		return plan
 	}
-	scaled := r.scaledObject(ctx, o.pool, known)
+	scaled := r.scaledObject(ctx, o.pool, state)
 	v.ScaledObject, v.ScaledObjectUnknown = scaled.name, scaled.unknown
 	return planScale(v)
 }
 
-// move carries the step out, if there is one, by the scale subresource alone. taken says that what was observed is over: by the step, or
+// applyScale carries the step out, if there is one, by the scale subresource alone. taken says that what was observed is over: by the step, or
 // because the pool is another one than it was read to be, whoever wrote it; then again says how soon to look. A step that is refused becomes
 // the condition, and everything else goes on.
-func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered) (again time.Duration, taken bool) {
+func (r *Reconciler) applyScale(ctx context.Context, o *observation, state *poolState) (requeue time.Duration, stale bool) {
 	plan, pool := o.scale, o.pool
-	if plan.Move == stay {
+	if plan.Action == stay {
 		return 0, false
 	}
-	if known.scale.movedFrom == pool.ResourceVersion {
-		return afterConflict, true // the cache has not seen the last step yet
+	if state.scale.scaledVersion == pool.ResourceVersion {
+		return conflictRetry, true // the cache has not seen the last step yet
 	}
 	to := int32(plan.To)
 	scale := &autoscalingv1.Scale{
@@ -62,15 +62,15 @@ func (r *Reconciler) move(ctx context.Context, o *observation, known *remembered
 	}
 	switch err := r.Client.SubResource("scale").Update(ctx, pool, client.WithSubResourceBody(scale)); {
 	case apierrors.IsConflict(err), apierrors.IsNotFound(err):
-		log.FromContext(ctx).V(1).Info("Somebody else has written the pool; looking again", "move", plan.Move)
-		return afterConflict, true
+		log.FromContext(ctx).V(1).Info("Somebody else has written the pool; looking again", "move", plan.Action)
+		return conflictRetry, true
 	case err != nil:
-		log.FromContext(ctx).Info("Cannot set replicas", "move", plan.Move, "error", err.Error())
-		o.scale = hold(v1alpha1.ReasonScaleFailed, fmt.Sprintf("replicas cannot be set to %d: %s", to, cause(err))).again(pollEvery)
+		log.FromContext(ctx).Info("Cannot set replicas", "move", plan.Action, "error", err.Error())
+		o.scale = holdReplicas(v1alpha1.ReasonScaleFailed, fmt.Sprintf("replicas cannot be set to %d: %s", to, stableErrorText(err))).withRequeue(pollInterval)
 		return 0, false
 	}
-	known.scale.movedFrom = pool.ResourceVersion
-	r.Metrics.Step(pool.Namespace, pool.Name, string(plan.Move))
-	r.Recorder.Eventf(pool, nil, corev1.EventTypeNormal, moveReasons[plan.Move], "Scaling", "Set replicas to %d: %s", to, plan.Why)
+	state.scale.scaledVersion = pool.ResourceVersion
+	r.Metrics.Step(pool.Namespace, pool.Name, string(plan.Action))
+	r.Recorder.Eventf(pool, nil, corev1.EventTypeNormal, scaleEventReasons[plan.Action], "Scaling", "Set replicas to %d: %s", to, plan.Why)
 	return 0, true
 }

@@ -60,14 +60,14 @@ func TestMove(t *testing.T) {
 		stale bool
 	}{
 		"nothing to do":                          {},
-		"the cache has not seen the step before": {plan: scalePlan{Move: sleep}, taken: true, again: afterConflict, stale: true},
-		"it wakes":                               {plan: scalePlan{Move: wake, To: 1, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
-		"it resizes":                             {plan: scalePlan{Move: resize, To: 4}, to: 4, taken: true, event: "Scaled Set replicas to 4"},
-		"it sleeps":                              {plan: scalePlan{Move: sleep, Why: "it is idle"}, to: 0, taken: true, event: "PutToSleep"},
-		"somebody else was faster":               {plan: scalePlan{Move: sleep}, err: conflict, taken: true, again: afterConflict},
-		"the pool is gone":                       {plan: scalePlan{Move: wake, To: 1}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: afterConflict},
-		"the operator may not":                   {plan: scalePlan{Move: wake, To: 1}, err: forbidden, to: 1, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
-		"the API server is not there":            {plan: scalePlan{Move: sleep}, err: context.DeadlineExceeded, again: pollEvery, condition: v1alpha1.ReasonScaleFailed},
+		"the cache has not seen the step before": {plan: scalePlan{Action: sleep}, taken: true, again: conflictRetry, stale: true},
+		"it wakes":                               {plan: scalePlan{Action: wake, To: 1, Why: "jobs wait"}, to: 1, taken: true, event: "Woken"},
+		"it resizes":                             {plan: scalePlan{Action: resize, To: 4}, to: 4, taken: true, event: "Scaled Set replicas to 4"},
+		"it sleeps":                              {plan: scalePlan{Action: sleep, Why: "it is idle"}, to: 0, taken: true, event: "PutToSleep"},
+		"somebody else was faster":               {plan: scalePlan{Action: sleep}, err: conflict, taken: true, again: conflictRetry},
+		"the pool is gone":                       {plan: scalePlan{Action: wake, To: 1}, err: apierrors.NewNotFound(schema.GroupResource{}, "packers"), to: 1, taken: true, again: conflictRetry},
+		"the operator may not":                   {plan: scalePlan{Action: wake, To: 1}, err: forbidden, to: 1, again: pollInterval, condition: v1alpha1.ReasonScaleFailed},
+		"the API server is not there":            {plan: scalePlan{Action: sleep}, err: context.DeadlineExceeded, again: pollInterval, condition: v1alpha1.ReasonScaleFailed},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -75,18 +75,18 @@ func TestMove(t *testing.T) {
 			r := &Reconciler{Client: api, Recorder: recorder, Metrics: metrics.NewOperator(prometheus.NewRegistry(), nil)}
 			o := observed(snapshotOf(1, make1("a")))
 			o.pool.ResourceVersion, o.scale = "7", tc.plan
-			known := &remembered{}
+			known := &poolState{}
 			if tc.stale {
-				known.scale.movedFrom = "7"
+				known.scale.scaledVersion = "7"
 			}
-			again, taken := r.move(t.Context(), o, known)
-			if o.scale.Again > 0 {
-				again = o.scale.Again
+			again, taken := r.applyScale(t.Context(), o, known)
+			if o.scale.RequeueAfter > 0 {
+				again = o.scale.RequeueAfter
 			}
 			if again != tc.again || taken != tc.taken || o.scale.Condition.Reason != tc.condition {
 				t.Errorf("taken %v, again in %s, says %q; want %v, %s, %q", taken, again, o.scale.Condition.Reason, tc.taken, tc.again, tc.condition)
 			}
-			if none := tc.plan.Move == stay || tc.stale; none && len(api.scaler.wrote) > 0 {
+			if none := tc.plan.Action == stay || tc.stale; none && len(api.scaler.wrote) > 0 {
 				t.Errorf("it wrote %+v", api.scaler.wrote)
 			} else if !none && (len(api.scaler.wrote) != 1 || api.scaler.wrote[0].Spec.Replicas != tc.to || api.scaler.wrote[0].ResourceVersion != "7") {
 				t.Errorf("it wrote %+v, want %d under version 7", api.scaler.wrote, tc.to)

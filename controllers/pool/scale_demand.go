@@ -63,17 +63,17 @@ func (v scaleView) planResize() scalePlan {
 	d := v.Demand
 	switch to := max(d.Replicas, 1); {
 	case to == v.Replicas && d.Unknown != "":
-		return hold(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).again(scaleRetry)
+		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "replicas stays as it is: "+d.Unknown).withRequeue(scaleRetry)
 	case to == v.Replicas:
-		return scalePlan{Condition: d.active(v.Replicas), Again: d.PeakFor}
+		return scalePlan{Condition: d.active(v.Replicas), RequeueAfter: d.PeakFor}
 	case v.ScaledObject != "": // while it is paused, it has no HorizontalPodAutoscaler
-		return otherAutoscaler("ScaledObject " + v.ScaledObject).again(scaledHolds)
+		return otherAutoscaler("ScaledObject " + v.ScaledObject).withRequeue(scaledObjectTTL)
 	case v.ScaledObjectUnknown != "" && to < v.Replicas:
-		return hold(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).again(scaleRetry)
+		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "no worker is removed: "+v.ScaledObjectUnknown).withRequeue(scaleRetry)
 	default:
 		why := fmt.Sprintf("it was %d; the jobs need %s now and needed at most %d within the delay, and spec.autoscaling allows %d to %d",
 			v.Replicas, flowstate.Count(d.Current, "worker", "workers"), max(d.Peak, d.Current), d.Min, d.Max)
-		return scalePlan{Move: resize, To: to, Why: why}
+		return scalePlan{Action: resize, To: to, Why: why}
 	}
 }
 
@@ -115,7 +115,7 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 		t.planner, t.floor = &sizing.Planner{}, sizing.Planner{}
 		t.executions, t.status = executionTotals{}, targetStatus{}
 	}
-	t.flows, t.startTime = o.flows(), o.startTime
+	t.flows, t.startTime = o.existingFlows(), o.startTime
 	// The report of a drain comes a second late, when a replacement that no job needs would exist.
 	t.draining = map[string]bool{}
 	for _, w := range o.snapshot.Workers {
@@ -135,16 +135,16 @@ func (r *Reconciler) observeDemand(ctx context.Context, o *observation, t *deman
 // demandNeedsReconcile records the demand of a pool with spec.autoscaling after a report. It returns
 // false if the plan of the last reconcile still holds.
 func (r *Reconciler) demandNeedsReconcile(ctx context.Context, pool *v1alpha1.WorkerPool) bool {
-	return r.memory.find(pool.UID) == nil || pool.DesiredReplicas() == 0 || r.demandChanged(ctx, pool)
+	return r.states.find(pool.UID) == nil || pool.DesiredReplicas() == 0 || r.demandChanged(ctx, pool)
 }
 
 // demandChanged plans between two reconciles, and reports whether the answer calls for one.
 func (r *Reconciler) demandChanged(ctx context.Context, pool *v1alpha1.WorkerPool) bool {
-	known := r.memory.find(pool.UID)
-	if known == nil {
+	state := r.states.find(pool.UID)
+	if state == nil {
 		return false
 	}
-	t := &known.demand
+	t := &state.demand
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.planner == nil {

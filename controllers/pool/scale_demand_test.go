@@ -17,7 +17,7 @@ import (
 
 func TestReplicasFollowDemand(t *testing.T) {
 	type result struct {
-		Move   scaleMove
+		Move   scaleAction
 		To     int
 		Reason string
 		Again  time.Duration
@@ -56,7 +56,7 @@ func TestReplicasFollowDemand(t *testing.T) {
 		"only a draining worker is busy": {1, demandView{}, func(v *scaleView) {
 			v.Flows[0], v.Workers = flowLoad{Name: "orders", InFlight: 1}, workersOf(make1("a").idle(time.Hour), make1("b").marked(1).draining(1))
 		}, result{Move: sleep}},
-		"it could never wake": {1, demandView{}, func(v *scaleView) { v.Trap = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: trapHolds}},
+		"it could never wake": {1, demandView{}, func(v *scaleView) { v.WakeBlocker = "may submit" }, result{Reason: v1alpha1.ReasonCannotWake, Again: submitAllowedTTL}},
 
 		"a job for a preferred pool": {0, demandView{}, func(v *scaleView) { waiting(v); v.Outranked = true }, result{Reason: v1alpha1.ReasonAsleep}},
 		"jobs run in a lower pool":   {0, demandView{Replicas: 1}, func(v *scaleView) { v.TakesOver = true }, result{Move: wake, To: 1}},
@@ -67,7 +67,7 @@ func TestReplicasFollowDemand(t *testing.T) {
 
 		"a ScaledObject": {
 			2, demandView{Replicas: 5, Current: 5, Peak: 5}, func(v *scaleView) { v.ScaledObject = "x" },
-			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledHolds},
+			result{Reason: v1alpha1.ReasonAutoscalerAmbiguous, Again: scaledObjectTTL},
 		},
 		"more jobs, KEDA is not known":  {2, demandView{Replicas: 5, Current: 5, Peak: 5}, kedaUnknown, result{Move: resize, To: 5}},
 		"fewer jobs, KEDA is not known": {5, demandView{Replicas: 2, Current: 2, Peak: 2}, kedaUnknown, result{Reason: unknown, Again: scaleRetry}},
@@ -79,7 +79,7 @@ func TestReplicasFollowDemand(t *testing.T) {
 				tc.edit(&v)
 			}
 			plan := planScale(v)
-			if diff := cmp.Diff(tc.want, result{plan.Move, plan.To, plan.Condition.Reason, plan.Again}); diff != "" {
+			if diff := cmp.Diff(tc.want, result{plan.Action, plan.To, plan.Condition.Reason, plan.RequeueAfter}); diff != "" {
 				t.Errorf("plan (-want +got):\n%s", diff)
 			}
 		})
@@ -124,7 +124,7 @@ func TestPoolsShareTheDemandOfAFlow(t *testing.T) {
 	s := newSite(t, pool, builders.MakePool("others", "shop", "orders").UID("other-uid").Obj())
 	s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"},
 		&protocolv1.FlowStats{FlowUid: "flow-uid", State: runtimeconfig.StateRunning, BacklogJobs: 12})
-	o, err := s.r.observe(t.Context(), pool, s.r.memory.of(pool.UID))
+	o, err := s.r.observe(t.Context(), pool, s.r.states.getOrCreate(pool.UID))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestOnlyReportsThatChangeThePlanStartAReconcile(t *testing.T) {
 		s.r.Stats.Accept(client.ObjectKeyFromObject(flow), stats)
 		var got *demandView
 		if len(s.r.poolsScaledByFlow(t.Context(), flow)) > 0 {
-			known := s.r.memory.of(pool.UID)
+			known := s.r.states.getOrCreate(pool.UID)
 			o, err := s.r.observe(t.Context(), pool, known)
 			if err != nil {
 				t.Fatal(err)
@@ -193,7 +193,7 @@ func TestAJobThatALeavingWorkerFinishesIsNoDemand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, o := newSite(t), observed(snapshotOf(1, tc.worker))
 			s.r.Stats.Accept(types.NamespacedName{Namespace: "shop", Name: "orders"}, &protocolv1.FlowStats{
-				FlowUid: string(o.sources[0].flow.UID), State: runtimeconfig.StateRunning, InFlight: 1,
+				FlowUid: string(o.flows[0].flow.UID), State: runtimeconfig.StateRunning, InFlight: 1,
 				Workers: []*protocolv1.BoundWorker{{PodUid: "a", Pool: o.pool.Name, InFlight: 1, Started: 1}},
 			})
 			o.pool.Spec.Autoscaling.MaxReplicas = 6

@@ -62,7 +62,7 @@ func (s *startTimes) observe(workers []Worker, nodeStart time.Duration) {
 		if w.Revision != s.revision {
 			s.revision, s.samples = w.Revision, nil
 		}
-		s.samples = append(s.samples[max(0, len(s.samples)+1-startSamples):], s.of(w.pod, nodeStart))
+		s.samples = append(s.samples[max(0, len(s.samples)+1-startSamples):], s.measure(w.pod, nodeStart))
 	}
 	s.done = done
 }
@@ -75,8 +75,8 @@ func (s *startTimes) median() time.Duration {
 	return slices.Sorted(slices.Values(s.samples))[len(s.samples)/2]
 }
 
-// of returns how long a ready pod took to start.
-func (s *startTimes) of(pod *corev1.Pod, nodeStart time.Duration) time.Duration {
+// measure returns how long a ready pod took to start.
+func (s *startTimes) measure(pod *corev1.Pod, nodeStart time.Duration) time.Duration {
 	var from, until time.Duration
 	for _, c := range pod.Status.Conditions {
 		switch age := c.LastTransitionTime.Sub(pod.CreationTimestamp.Time); {

@@ -14,33 +14,33 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// scaleMemory is what this process remembers of a pool that the operator scales.
-type scaleMemory struct {
+// scaleState is what this process remembers of a pool that the operator scales.
+type scaleState struct {
 	// awakeSince is since when replicas is between 1 and the operator's maximum; zero while it is not.
 	awakeSince time.Time
-	// movedFrom is the version of the pool that the last step was taken on.
-	movedFrom string
+	// scaledVersion is the version of the pool that the last step was taken on.
+	scaledVersion string
 	// submit is what was said of the right to submit, by flow and ServiceAccount; scaled, of ScaledObjects.
-	submit map[string]reply
-	scaled reply
+	submit       map[string]cachedLookup
+	scaledObject cachedLookup
 	// paused is what was said of a pause of the ScaledObject.
-	paused reply
+	paused cachedLookup
 }
 
-// awake says for how long replicas has been between 1 and limit, and starts the count.
-func (b *scaleMemory) awake(replicas, limit int, now time.Time) time.Duration {
+// awakeFor says for how long replicas has been between 1 and limit, and starts the count.
+func (s *scaleState) awakeFor(replicas, limit int, now time.Time) time.Duration {
 	switch {
 	case replicas < 1 || replicas > limit:
-		b.awakeSince = time.Time{}
+		s.awakeSince = time.Time{}
 		return 0
-	case b.awakeSince.IsZero():
-		b.awakeSince = now
+	case s.awakeSince.IsZero():
+		s.awakeSince = now
 	}
-	return now.Sub(b.awakeSince)
+	return now.Sub(s.awakeSince)
 }
 
 // scaleView is what is known without asking anybody.
-func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
+func (r *Reconciler) scaleView(o *observation, state *poolState) scaleView {
 	now, spec := r.Clock.Now(), &o.pool.Spec
 	var limit, idleSeconds int32
 	switch {
@@ -49,26 +49,26 @@ func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 	case spec.ScaleToZero != nil:
 		limit, idleSeconds = 1, spec.ScaleToZero.IdleSeconds
 	default:
-		known.scale = scaleMemory{}
+		state.scale = scaleState{}
 		return scaleView{}
 	}
 	v := scaleView{
-		Set: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(idleSeconds) * time.Second,
-		Workers: o.snapshot.Workers, Strict: o.strict(),
+		Enabled: true, Replicas: int(o.pool.DesiredReplicas()), IdleFor: time.Duration(idleSeconds) * time.Second,
+		Workers: o.snapshot.Workers, UnbufferedFlows: o.unbufferedFlows(),
 	}
-	v.Awake = known.scale.awake(v.Replicas, int(limit), now)
+	v.AwakeFor = state.scale.awakeFor(v.Replicas, int(limit), now)
 	for _, h := range o.autoscalers {
 		v.Autoscalers = append(v.Autoscalers, h.Name)
 	}
-	for _, s := range o.sources {
+	for _, s := range o.flows {
 		// What a worker may not bind to is no reason to make one.
-		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.model().ServiceAccount()) {
+		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.effectivePool().ServiceAccount()) {
 			live, _ := r.Stats.Live(s.key(o.pool.Namespace))
 			v.Flows = append(v.Flows, s.load(live, now))
 		}
 	}
 	if len(o.peers) > 0 && v.Replicas <= 1 {
-		world := scalemetrics.World{Now: now, Report: r.Stats.Live, Flows: o.flows(), Pools: append(slices.Clip(o.peers), *o.pool)}
+		world := scalemetrics.World{Now: now, Report: r.Stats.Live, Flows: o.existingFlows(), Pools: append(slices.Clip(o.peers), *o.pool)}
 		part := world.PoolNumbers(o.pool)
 		prefetched := part.Runnable > 0 && !slices.ContainsFunc(v.Flows, func(f flowLoad) bool { return f.Waiting > 0 })
 		v.Outranked, v.TakesOver = part.Outranked && part.Desired == 0, part.Claimed > 0 || prefetched
@@ -77,9 +77,9 @@ func (r *Reconciler) scaleView(o *observation, known *remembered) scaleView {
 	return v
 }
 
-// flows returns those of the pool's flows that exist.
-func (o *observation) flows() (flows []v1alpha1.WorkPullingFlow) {
-	for _, s := range o.sources {
+// existingFlows returns those of the pool's flows that exist.
+func (o *observation) existingFlows() (flows []v1alpha1.WorkPullingFlow) {
+	for _, s := range o.flows {
 		if s.flow != nil {
 			flows = append(flows, *s.flow)
 		}
@@ -88,8 +88,8 @@ func (o *observation) flows() (flows []v1alpha1.WorkPullingFlow) {
 }
 
 // load is the flow by its newest report.
-func (s pullSource) load(live flowstats.Snapshot, now time.Time) flowLoad {
-	f := flowLoad{Name: s.name, Unknown: s.unknown(live, now)}
+func (s observedFlow) load(live flowstats.Snapshot, now time.Time) flowLoad {
+	f := flowLoad{Name: s.name, Unknown: s.whyUnknown(live, now)}
 	if f.Unknown != "" {
 		return f
 	}
@@ -97,13 +97,13 @@ func (s pullSource) load(live flowstats.Snapshot, now time.Time) flowLoad {
 	f.Waiting, f.InFlight = flowstate.Startable(live.Stats), live.Stats.InFlight
 	f.UnknownDepth = flowstats.UnknownDepth(live.Stats)
 	if !live.QuietSince.IsZero() {
-		f.Quiet = now.Sub(live.QuietSince)
+		f.IdleFor = now.Sub(live.QuietSince)
 	}
 	return f
 }
 
-// unknown is why nobody knows what the flow holds. It tells no time and no number, for it becomes a part of a condition.
-func (s pullSource) unknown(live flowstats.Snapshot, now time.Time) string {
+// whyUnknown is why nobody knows what the flow holds. It tells no time and no number, for it becomes a part of a condition.
+func (s observedFlow) whyUnknown(live flowstats.Snapshot, now time.Time) string {
 	if s.flow == nil {
 		return fmt.Sprintf("there is no flow %q", s.name)
 	}
@@ -125,9 +125,9 @@ func (s pullSource) unknown(live flowstats.Snapshot, now time.Time) string {
 	return fmt.Sprintf("the producer of flow %q is in state %q", s.name, live.Stats.State)
 }
 
-// strict names the flows that take a job only while a worker has room for it.
-func (o *observation) strict() (names []string) {
-	for _, s := range o.sources {
+// unbufferedFlows names the flows that take a job only while a worker has room for it.
+func (o *observation) unbufferedFlows() (names []string) {
+	for _, s := range o.flows {
 		if s.flow == nil {
 			continue
 		}

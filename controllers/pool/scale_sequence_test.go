@@ -23,9 +23,9 @@ type zeroWorld struct {
 	*world
 	clock    *clocktesting.FakeClock
 	registry *flowstats.Registry
-	book     scaleMemory
+	book     scaleState
 	key      types.NamespacedName
-	source   pullSource
+	source   observedFlow
 	set      bool
 	// truth is the flow as it is, told what was reported of it last, silent that nothing is reported.
 	truth, told *protocolv1.FlowStats
@@ -42,7 +42,7 @@ func newZeroWorld(t *testing.T, desired int) *zeroWorld {
 	w := &zeroWorld{
 		world: newWorld(t, desired), clock: clocktesting.NewFakeClock(time.Unix(0, 0)), set: true, idleSince: map[string]time.Time{},
 		key:    types.NamespacedName{Namespace: "shop", Name: "orders"},
-		source: pullSource{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()},
+		source: observedFlow{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()},
 		truth:  &protocolv1.FlowStats{FlowUid: "flow-uid", PodUid: "p", Session: "s", Epoch: 1, State: runtimeconfig.StateRunning},
 	}
 	w.stirred = w.clock.Now()
@@ -52,7 +52,7 @@ func newZeroWorld(t *testing.T, desired int) *zeroWorld {
 
 // lead is another leader, which knows nothing but what is reported to it.
 func (w *zeroWorld) lead() {
-	w.registry, w.book, w.told = flowstats.NewRegistry(w.clock, time.Second), scaleMemory{}, nil
+	w.registry, w.book, w.told = flowstats.NewRegistry(w.clock, time.Second), scaleState{}, nil
 	w.report()
 }
 
@@ -135,13 +135,13 @@ func (w *zeroWorld) pass(d time.Duration) {
 func (w *zeroWorld) view() scaleView {
 	live, _ := w.registry.Live(w.key)
 	return scaleView{
-		Set: w.set, Replicas: w.spec.Desired, IdleFor: idleFor, Autoscalers: w.autoscalers, Trap: w.trap,
-		Flows: []flowLoad{w.source.load(live, w.clock.Now())}, Awake: w.book.awake(w.spec.Desired, 1, w.clock.Now()), Workers: w.snapshot().Workers,
+		Enabled: w.set, Replicas: w.spec.Desired, IdleFor: idleFor, Autoscalers: w.autoscalers, WakeBlocker: w.trap,
+		Flows: []flowLoad{w.source.load(live, w.clock.Now())}, AwakeFor: w.book.awakeFor(w.spec.Desired, 1, w.clock.Now()), Workers: w.snapshot().Workers,
 	}
 }
 
 // decide plans between no worker and one, and carries it out.
-func (w *zeroWorld) decide() scaleMove {
+func (w *zeroWorld) decide() scaleAction {
 	for _, p := range w.pods {
 		if p.Work != nil {
 			if _, found := w.idleSince[p.Name]; !found {
@@ -152,18 +152,18 @@ func (w *zeroWorld) decide() scaleMove {
 	}
 	v := w.view()
 	plan := planScale(v)
-	if plan.Ask {
-		v.Asked = true
+	if plan.NeedsQuery {
+		v.Queried = true
 		plan = planScale(v)
 	}
-	if said := plan.Condition.Reason + ": " + plan.Condition.Message; plan.Move == stay && said != w.said {
+	if said := plan.Condition.Reason + ": " + plan.Condition.Message; plan.Action == stay && said != w.said {
 		w.said = said
 		if plan.Condition.Type != "" {
 			w.say("  says %s", said)
 		}
 	}
 	w.judge(plan)
-	switch plan.Move {
+	switch plan.Action {
 	case stay, resize:
 	case wake:
 		w.spec.Desired = 1
@@ -172,20 +172,20 @@ func (w *zeroWorld) decide() scaleMove {
 		w.spec.Desired = 0
 		w.say("  sleep: %s", plan.Why)
 	}
-	return plan.Move
+	return plan.Action
 }
 
 // judge holds a move against all that it must never be.
 func (w *zeroWorld) judge(plan scalePlan) {
 	w.t.Helper()
-	if plan.Move == stay {
+	if plan.Action == stay {
 		return
 	}
 	if !w.set || w.told == nil {
-		w.t.Errorf("%s without being asked, or told anything", plan.Move)
+		w.t.Errorf("%s without being asked, or told anything", plan.Action)
 		return
 	}
-	switch plan.Move {
+	switch plan.Action {
 	case stay:
 	case resize:
 		w.t.Errorf("resizes to %d without spec.autoscaling", plan.To)
@@ -228,7 +228,7 @@ func (w *zeroWorld) act(title string, do func()) {
 	w.say("%s", title)
 	do()
 	w.settle()
-	t := w.snapshot().tally()
+	t := w.snapshot().countWorkers()
 	w.say("  = replicas %d, %d live, %d leaving", w.spec.Desired, t.live, t.leaving)
 }
 
@@ -340,7 +340,7 @@ func TestZeroSequences(t *testing.T) {
 // TestZeroInRandomOrder lets everything happen in any order. No move is ever wrong, none is taken twice, and in the end the pool sleeps, and
 // wakes.
 func TestZeroInRandomOrder(t *testing.T) {
-	moves := map[scaleMove]int{}
+	moves := map[scaleAction]int{}
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 11))
 		w := newZeroWorld(t, random.IntN(3))

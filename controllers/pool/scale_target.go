@@ -39,12 +39,12 @@ func hasWaitTarget(o client.Object) []string {
 // followWaitTargets is a source that plans each pool with a wait target once a second, because time
 // alone changes the answer. A plan costs far less than a reconcile.
 func (r *Reconciler) followWaitTargets(ctx context.Context, queue workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
-	enqueue, tick := panics.Enqueue(r.poolsWithNewAnswer), event.GenericEvent{Object: &v1alpha1.WorkerPool{}}
+	enqueue, tick := panics.Enqueue(r.poolsWithChangedDemand), event.GenericEvent{Object: &v1alpha1.WorkerPool{}}
 	go wait.UntilWithContext(ctx, func(ctx context.Context) { enqueue.Generic(ctx, tick, queue) }, time.Second)
 	return nil
 }
 
-func (r *Reconciler) poolsWithNewAnswer(ctx context.Context, _ client.Object) []reconcile.Request {
+func (r *Reconciler) poolsWithChangedDemand(ctx context.Context, _ client.Object) []reconcile.Request {
 	changed := func(pool *v1alpha1.WorkerPool) bool { return r.demandChanged(ctx, pool) }
 	return r.requestsFor(ctx, changed, client.MatchingFields{indexWaitTarget: "true"})
 }

@@ -33,7 +33,7 @@ func newTargetSite(t *testing.T, edit func(*v1alpha1.WorkerPool)) *site {
 	if err := s.c.Status().Update(t.Context(), pool); err != nil {
 		t.Fatal(err)
 	}
-	s.r.memory = newMemory()
+	s.r.states = newStateStore()
 	s.r.Direct, s.r.Confined = &answering{}, true
 	s.r.Client = interceptor.NewClient(s.c, interceptor.Funcs{
 		SubResourceUpdate: func(_ context.Context, _ client.Client, _ string, _ client.Object, options ...client.SubResourceUpdateOption) error {
@@ -115,7 +115,7 @@ func TestPoolWithAWaitTarget(t *testing.T) {
 			for second := range tc.seconds {
 				s.clock.Step(time.Second)
 				s.r.Stats.Accept(client.ObjectKey{Namespace: "shop", Name: "orders"}, tc.report(second))
-				if len(s.r.poolsWithNewAnswer(t.Context(), nil)) > 0 {
+				if len(s.r.poolsWithChangedDemand(t.Context(), nil)) > 0 {
 					reconciles++
 					for range 3 { // a step to one, a step to zero, and the status
 						s.reconcile("packers")
@@ -147,7 +147,7 @@ func TestSteadyJobsDoNotKeepAnOutrankedPool(t *testing.T) {
 	for second := range int64(310) {
 		s.clock.Step(time.Second)
 		s.r.Stats.Accept(client.ObjectKey{Namespace: "shop", Name: "orders"}, shortJobs(second, second))
-		s.r.poolsWithNewAnswer(t.Context(), nil)
+		s.r.poolsWithChangedDemand(t.Context(), nil)
 	}
 	s.reconcile("packers")
 	if got := s.get("packers").DesiredReplicas(); got != 0 {

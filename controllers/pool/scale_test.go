@@ -11,7 +11,7 @@ import (
 const idleFor = 5 * time.Minute
 
 // quiet is a flow that has held nothing for long.
-func quiet(name string) flowLoad { return flowLoad{Name: name, Quiet: time.Hour} }
+func quiet(name string) flowLoad { return flowLoad{Name: name, IdleFor: time.Hour} }
 
 // idler is the view of a pool of one worker that has nothing to do.
 func idler(flows ...flowLoad) scaleView {
@@ -19,7 +19,7 @@ func idler(flows ...flowLoad) scaleView {
 		flows = []flowLoad{quiet("orders")}
 	}
 	return scaleView{
-		Set: true, Replicas: 1, IdleFor: idleFor, Awake: time.Hour, Flows: flows, Asked: true, Workers: []Worker{make1("a").idle(time.Hour).w},
+		Enabled: true, Replicas: 1, IdleFor: idleFor, AwakeFor: time.Hour, Flows: flows, Queried: true, Workers: []Worker{make1("a").idle(time.Hour).w},
 	}
 }
 
@@ -36,14 +36,14 @@ func TestPlanScaleToZero(t *testing.T) {
 	cases := map[string]struct {
 		view  scaleView
 		edit  func(*scaleView)
-		move  scaleMove
+		move  scaleAction
 		ask   bool
 		again time.Duration
 		// reason is that of the condition, "" where the plan says nothing; text is a part of the message, or of why.
 		reason, text string
 	}{
 		"not set, at zero, jobs wait": {view: scaleView{Flows: []flowLoad{waits("orders")}}},
-		"not set, idle":               {view: idler(), edit: func(v *scaleView) { v.Set = false }},
+		"not set, idle":               {view: idler(), edit: func(v *scaleView) { v.Enabled = false }},
 
 		"asleep":      {view: idler(), edit: func(v *scaleView) { v.Replicas = 0 }, reason: v1alpha1.ReasonAsleep, text: "the first job that waits wakes the pool"},
 		"a job waits": {view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas = 0 }, move: wake, text: `jobs of flow "orders" wait`},
@@ -51,7 +51,7 @@ func TestPlanScaleToZero(t *testing.T) {
 			view: idler(flowLoad{Name: "orders", Waiting: 1, UnknownDepth: "no depth"}), edit: func(v *scaleView) { v.Replicas = 0 }, move: wake,
 		},
 		"an unknown depth keeps the last worker": {
-			view: idler(flowLoad{Name: "orders", Quiet: time.Hour, UnknownDepth: "no depth"}), reason: v1alpha1.ReasonMetricsUnknown, text: "no depth",
+			view: idler(flowLoad{Name: "orders", IdleFor: time.Hour, UnknownDepth: "no depth"}), reason: v1alpha1.ReasonMetricsUnknown, text: "no depth",
 		},
 		"a job is elsewhere": {
 			view: idler(flowLoad{Name: "orders", InFlight: 3}), edit: func(v *scaleView) { v.Replicas = 0 }, reason: v1alpha1.ReasonAsleep,
@@ -68,40 +68,40 @@ func TestPlanScaleToZero(t *testing.T) {
 			view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas, v.Autoscalers = 0, []string{"x"} }, move: wake,
 		},
 		"a job waits, and the pool would be refused its sleep": {
-			view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas, v.Trap = 0, "the workers may submit" }, move: wake,
+			view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas, v.WakeBlocker = 0, "the workers may submit" }, move: wake,
 		},
 		"at zero, and no job is taken without a worker": {
-			view: idler(), edit: func(v *scaleView) { v.Replicas, v.Strict = 0, []string{"orders"} }, reason: v1alpha1.ReasonCannotWake, text: `flow "orders" takes jobs only while`,
+			view: idler(), edit: func(v *scaleView) { v.Replicas, v.UnbufferedFlows = 0, []string{"orders"} }, reason: v1alpha1.ReasonCannotWake, text: `flow "orders" takes jobs only while`,
 		},
 		"a job waits that was taken while there was a worker": {
-			view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas, v.Strict = 0, []string{"orders"} }, move: wake,
+			view: idler(waits("orders")), edit: func(v *scaleView) { v.Replicas, v.UnbufferedFlows = 0, []string{"orders"} }, move: wake,
 		},
 		"at zero, nothing is known": {
 			view: idler(silent), edit: func(v *scaleView) { v.Replicas = 0 }, reason: v1alpha1.ReasonMetricsUnknown, text: silent.Unknown,
 		},
 
 		"idle":                        {view: idler(), move: sleep, text: "idle for 5m0s"},
-		"idle, nobody was asked":      {view: idler(), edit: func(v *scaleView) { v.Asked = false }, ask: true, reason: v1alpha1.ReasonSleepsWhenIdle, text: "for 5m0s"},
+		"idle, nobody was asked":      {view: idler(), edit: func(v *scaleView) { v.Queried = false }, ask: true, reason: v1alpha1.ReasonSleepsWhenIdle, text: "for 5m0s"},
 		"idle, with an autoscaler":    {view: idler(), edit: func(v *scaleView) { v.Autoscalers = []string{"x"} }},
 		"idle, with a ScaledObject":   {view: idler(), edit: func(v *scaleView) { v.ScaledObject = "x" }, reason: v1alpha1.ReasonLeftToScaledObject, text: "ScaledObject x"},
 		"idle, two workers":           {view: idler(), edit: func(v *scaleView) { v.Replicas = 2 }, reason: v1alpha1.ReasonMoreThanOneWorker, text: "replicas is 2"},
 		"two workers, an autoscaler":  {view: idler(), edit: func(v *scaleView) { v.Replicas, v.Autoscalers = 2, []string{"x"} }},
-		"idle, could never wake":      {view: idler(), edit: func(v *scaleView) { v.Trap = "the workers may submit" }, reason: v1alpha1.ReasonCannotWake, text: "may submit", again: trapHolds},
-		"could never wake, unknown":   {view: idler(silent), edit: func(v *scaleView) { v.Trap = "the workers may submit" }, reason: v1alpha1.ReasonCannotWake, again: trapHolds},
+		"idle, could never wake":      {view: idler(), edit: func(v *scaleView) { v.WakeBlocker = "the workers may submit" }, reason: v1alpha1.ReasonCannotWake, text: "may submit", again: submitAllowedTTL},
+		"could never wake, unknown":   {view: idler(silent), edit: func(v *scaleView) { v.WakeBlocker = "the workers may submit" }, reason: v1alpha1.ReasonCannotWake, again: submitAllowedTTL},
 		"a job waits for the worker":  {view: idler(waits("orders")), reason: v1alpha1.ReasonSleepsWhenIdle},
 		"a job runs":                  {view: idler(flowLoad{Name: "orders", InFlight: 1}), reason: v1alpha1.ReasonSleepsWhenIdle},
 		"a job runs in the other one": {view: idler(quiet("orders"), flowLoad{Name: "returns", InFlight: 1}), reason: v1alpha1.ReasonSleepsWhenIdle},
 		"jobs of a suspended flow": {
 			view: idler(flowLoad{Name: "orders", Waiting: 1, Suspended: true}), reason: v1alpha1.ReasonSleepsWhenIdle, text: `flow "orders" wait, which is suspended`,
 		},
-		"a suspended flow without jobs": {view: idler(flowLoad{Name: "orders", Quiet: time.Hour, Suspended: true}), move: sleep},
+		"a suspended flow without jobs": {view: idler(flowLoad{Name: "orders", IdleFor: time.Hour, Suspended: true}), move: sleep},
 		"not idle for long enough": {
-			view: idler(flowLoad{Name: "orders", Quiet: time.Minute}), again: 4 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle,
+			view: idler(flowLoad{Name: "orders", IdleFor: time.Minute}), again: 4 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle,
 		},
-		"just scaled to one": {view: idler(), edit: func(v *scaleView) { v.Awake = 2 * time.Minute }, again: 3 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle},
+		"just scaled to one": {view: idler(), edit: func(v *scaleView) { v.AwakeFor = 2 * time.Minute }, again: 3 * time.Minute, reason: v1alpha1.ReasonSleepsWhenIdle},
 
 		"a flow is not known":    {view: idler(quiet("returns"), silent), reason: v1alpha1.ReasonMetricsUnknown, text: silent.Unknown},
-		"a right is not known":   {view: idler(), edit: func(v *scaleView) { v.TrapUnknown = "cannot be asked" }, reason: v1alpha1.ReasonMetricsUnknown, text: "cannot be asked", again: scaleRetry},
+		"a right is not known":   {view: idler(), edit: func(v *scaleView) { v.WakeBlockerUnknown = "cannot be asked" }, reason: v1alpha1.ReasonMetricsUnknown, text: "cannot be asked", again: scaleRetry},
 		"KEDA is not known":      {view: idler(), edit: func(v *scaleView) { v.ScaledObjectUnknown = "cannot be asked" }, reason: v1alpha1.ReasonMetricsUnknown, text: "cannot be asked", again: scaleRetry},
 		"the worker is silent":   {view: idler(), edit: func(v *scaleView) { v.Workers = workersOf(make1("a").unreachable()) }, reason: v1alpha1.ReasonMetricsUnknown, text: "worker a does not say", again: scaleRetry},
 		"the worker is starting": {view: idler(), edit: func(v *scaleView) { v.Workers = workersOf(make1("a").pending()) }, reason: v1alpha1.ReasonMetricsUnknown, text: "has not started", again: scaleRetry},
@@ -114,7 +114,7 @@ func TestPlanScaleToZero(t *testing.T) {
 			view: idler(), edit: func(v *scaleView) {
 				v.Workers = workersOf(make1("a").idle(time.Hour), make1("b").marked(1).draining(0))
 			},
-			reason: v1alpha1.ReasonSleepsWhenIdle, again: pollEvery,
+			reason: v1alpha1.ReasonSleepsWhenIdle, again: pollInterval,
 		},
 		"another one is gone": {view: idler(), edit: func(v *scaleView) {
 			v.Workers = workersOf(make1("a").idle(time.Hour), make1("b").terminating(), make1("c").terminal())
@@ -131,7 +131,7 @@ func TestPlanScaleToZero(t *testing.T) {
 				tc.edit(&tc.view)
 			}
 			got := planScale(tc.view)
-			if got.Move != tc.move || got.Ask != tc.ask || got.Again != tc.again || got.Condition.Reason != tc.reason {
+			if got.Action != tc.move || got.NeedsQuery != tc.ask || got.RequeueAfter != tc.again || got.Condition.Reason != tc.reason {
 				t.Errorf("got %+v, want move %q, ask %v, again in %s, reason %q", got, tc.move, tc.ask, tc.again, tc.reason)
 			}
 			if said := got.Condition.Message + got.Why; !strings.Contains(said, tc.text) {

@@ -168,7 +168,7 @@ func (w *world) act(title string, do func()) {
 	w.say("%s", title)
 	do()
 	w.settle()
-	t := w.snapshot().tally()
+	t := w.snapshot().countWorkers()
 	w.say("  = %d live, %d ready, %d updated, %d leaving", t.live, t.ready, t.updated, t.leaving)
 }
 
@@ -256,7 +256,7 @@ func TestRandomOrder(t *testing.T) {
 			}
 			w.settle()
 		}
-		end := w.snapshot().tally()
+		end := w.snapshot().countWorkers()
 		if end.live != w.spec.Desired || end.ready != w.spec.Desired || end.outdated != 0 || end.leaving != 0 || len(w.pods) != w.spec.Desired {
 			t.Fatalf("seed %d ends with %+v of %d:\n%s", seed, end, w.spec.Desired, w.log.String())
 		}

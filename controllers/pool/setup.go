@@ -32,10 +32,10 @@ import (
 // SetupWithManager registers the reconciler. reports carries the flows whose published statistics changed, demand those whose need for
 // workers changed.
 func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, options controller.Options, reports, demand <-chan event.GenericEvent) error {
-	r.memory, r.started = newMemory(), r.Clock.Now()
-	r.movable = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(movableRate, movableBurst, r.Clock)
-	turned := make(chan event.GenericEvent, turnsWaiting)
-	r.turns = newTurns(r.MaxRollouts, func(key types.NamespacedName) { sendTurn(turned, key) })
+	r.states, r.started = newStateStore(), r.Clock.Now()
+	r.idleMarkLimiter = flowcontrol.NewTokenBucketPassiveRateLimiterWithClock(idleMarkRate, idleMarkBurst, r.Clock)
+	admitted := make(chan event.GenericEvent, admittedBuffer)
+	r.rollouts = newRolloutQueue(r.MaxRollouts, func(key types.NamespacedName) { enqueuePool(admitted, key) })
 	if err := addIndexes(ctx, mgr.GetFieldIndexer()); err != nil {
 		return err
 	}
@@ -54,13 +54,13 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 		Watches(&v1alpha1.WorkerPool{}, panics.Enqueue(r.peerRequests), builder.WithPredicates(capacityChanged)).
 		Watches(&corev1.Secret{}, certs.Watch(runtimeconfig.WorkerName(""), r.poolsOfNamespace)).
 		Watches(&corev1.ConfigMap{}, handler.EnqueueRequestsFromMapFunc(r.poolsOfNamespace), bundle).
-		Watches(&autoscalingv2.HorizontalPodAutoscaler{}, handler.EnqueueRequestsFromMapFunc(poolOfAutoscaler), builder.WithPredicates(stanceChanged)).
+		Watches(&autoscalingv2.HorizontalPodAutoscaler{}, handler.EnqueueRequestsFromMapFunc(poolOfAutoscaler), builder.WithPredicates(hpaChanged)).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(poolOfUncontrolled)).
 		Watches(&corev1.ServiceAccount{}, children.WatchAccounts(r.Client, poolOfWorker)).
 		Watches(&corev1.ConfigMap{}, children.WatchAnchors(v1alpha1.RoleWorker)).
 		WatchesRawSource(source.Channel(reports, panics.Enqueue(r.poolsOfFlow))).
 		WatchesRawSource(source.Channel(demand, panics.Enqueue(r.poolsScaledByFlow))).
-		WatchesRawSource(source.Channel(turned, &handler.EnqueueRequestForObject{})).
+		WatchesRawSource(source.Channel(admitted, &handler.EnqueueRequestForObject{})).
 		WatchesRawSource(source.Func(r.followWaitTargets)).
 		WithOptions(options).
 		Complete(panics.Reconciler(r, r.Client, func(p *v1alpha1.WorkerPool) *[]metav1.Condition { return &p.Status.Conditions }))
@@ -70,14 +70,14 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 	return r.setupNotices(mgr, options)
 }
 
-// turnsWaiting is how many pools may wait for a reconciler after their turn has come. One more is looked at later, as every pool is.
-const turnsWaiting = 1024
+// admittedBuffer is how many pools may wait for a reconciler after their turn has come. One more is looked at later, as every pool is.
+const admittedBuffer = 1024
 
-func sendTurn(turned chan<- event.GenericEvent, key types.NamespacedName) {
+func enqueuePool(admitted chan<- event.GenericEvent, key types.NamespacedName) {
 	pool := &v1alpha1.WorkerPool{}
 	pool.Namespace, pool.Name = key.Namespace, key.Name
 	select {
-	case turned <- event.GenericEvent{Object: pool}:
+	case admitted <- event.GenericEvent{Object: pool}:
 	default:
 	}
 }
@@ -163,7 +163,7 @@ func (r *Reconciler) requests(ctx context.Context, options ...client.ListOption)
 
 func (r *Reconciler) requestsFor(ctx context.Context, concerns func(*v1alpha1.WorkerPool) bool, options ...client.ListOption) []reconcile.Request {
 	var pools v1alpha1.WorkerPoolList
-	if err := r.Client.List(ctx, &pools, append(options, asTheyAre, client.UnsafeDisableDeepCopy)...); err != nil {
+	if err := r.Client.List(ctx, &pools, append(options, noCacheWait, client.UnsafeDisableDeepCopy)...); err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "Cannot list the pools that an object concerns")
 		return nil
 	}

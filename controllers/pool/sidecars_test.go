@@ -107,7 +107,7 @@ func TestTheDrainOfAFailedProbeEndsWithTheRestart(t *testing.T) {
 			for range 2 {
 				s.reconcile("packers")
 				c.draining[uid] = true
-				s.r.memory.of("pool-uid").trusted = !tc.asked
+				s.r.states.getOrCreate("pool-uid").cacheTrusted = !tc.asked
 				if s.reconcile("packers"); !c.draining[uid] {
 					t.Fatal("an app that is about to end gets jobs")
 				}
@@ -130,7 +130,7 @@ func TestAFailingRolloutKeepsTheWorkersThatWork(t *testing.T) {
 		then       func(*site)
 		old, newer int32
 	}{
-		"with a new leader":      {func(s *site) { s.r.memory, s.r.Stats = newMemory(), flowstats.NewRegistry(s.clock, time.Second) }, 6, 4},
+		"with a new leader":      {func(s *site) { s.r.states, s.r.Stats = newStateStore(), flowstats.NewRegistry(s.clock, time.Second) }, 6, 4},
 		"with a silent producer": {func(s *site) { s.r.Stats.Disconnect(flow, "producer") }, 6, 4},
 		"in a scale-down":        {func(s *site) { s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Replicas = new(int32(3)) }) }, 3, 1},
 		"until a job succeeds":   {func(s *site) { report(s) }, 0, 8},

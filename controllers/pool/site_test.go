@@ -72,7 +72,7 @@ func newSite(t *testing.T, pools ...*v1alpha1.WorkerPool) *site {
 		Client: s.c, Live: s.c, Recorder: s.recorder, Control: s, Stats: flowstats.NewRegistry(s.clock, 10*time.Second), Clock: s.clock,
 		Issuer:  &certs.Issuer{Authority: authority, Clock: s.clock, Keeper: children.Keeper{Client: s.c, Live: s.c}, Pause: time.Minute},
 		Metrics: metrics.NewOperator(prometheus.NewRegistry(), authority),
-		BackOff: flowcontrol.NewFakeBackOff(time.Second, time.Minute, s.clock), memory: newMemory(), Image: "runtime:1",
+		BackOff: flowcontrol.NewFakeBackOff(time.Second, time.Minute, s.clock), states: newStateStore(), Image: "runtime:1",
 		NewName: func(pool string) string {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *site) reconcile(pool string) {
 	if _, err := s.r.Reconcile(s.t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Namespace: "shop", Name: pool}}); err != nil {
 		s.t.Fatal(err)
 	}
-	for _, known := range s.r.memory.pools {
+	for _, known := range s.r.states.pools {
 		_ = known.reach.probes.Wait()
 	}
 }

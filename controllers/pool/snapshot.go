@@ -92,7 +92,7 @@ type Worker struct {
 	Work *Work
 
 	pod      *corev1.Pod
-	asked    bool
+	queried  bool
 	blocked  bool  // its runtime cannot start
 	revoked  bool  // its ServiceAccount was recreated
 	restarts int32 // of the containers of the app
@@ -132,8 +132,8 @@ func (w Worker) live() bool { return !w.Terminating && !w.Terminal && !w.Drainin
 // leaving says whether the worker finishes its jobs before it goes.
 func (w Worker) leaving() bool { return !w.Terminating && !w.Terminal && w.Draining }
 
-// askable reports whether the operator has reason to call the worker's sidecar.
-func (w Worker) askable() bool { return w.Started && !w.Terminating && !w.Terminal }
+// queryable reports whether the operator has reason to call the worker's sidecar.
+func (w Worker) queryable() bool { return w.Started && !w.Terminating && !w.Terminal }
 
 // finishing reports whether the worker is known to be finishing its last jobs.
 func (w Worker) finishing() bool {
@@ -143,8 +143,8 @@ func (w Worker) finishing() bool {
 	return w.reported.Draining && w.reported.InFlight > 0
 }
 
-// surelyIdle says whether it is certain that the worker holds no job.
-func (w Worker) surelyIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }
+// knownIdle says whether it is certain that the worker holds no job.
+func (w Worker) knownIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }
 
 // outdated says whether a rollout has to replace the worker. The update policy does not protect
 // a runtime that cannot start, or a worker whose tokens are revoked.
@@ -152,8 +152,8 @@ func (s Snapshot) outdated(w Worker) bool {
 	return w.Revision != s.Revision || w.revoked || (s.RollRuntime || w.blocked) && w.RuntimeRevision != s.RuntimeRevision
 }
 
-// making is the revision that new workers get.
-func (s Snapshot) making() string { return cmp.Or(s.PausedAt, s.Revision) }
+// targetRevision is the revision that new workers get.
+func (s Snapshot) targetRevision() string { return cmp.Or(s.PausedAt, s.Revision) }
 
 // unwanted says whether the worker is not as one that would be made now: it goes before others, and is not taken back.
 func (s Snapshot) unwanted(w Worker) bool {
@@ -189,16 +189,16 @@ func (s Snapshot) awaitsRoom() bool {
 	return lacking
 }
 
-// held says whether a rollout does not go on for now. Scaling and the replacement of lost workers do.
-func (s Snapshot) held() bool { return s.Failing != "" || s.Queued != "" || s.Unrecorded }
+// rolloutBlocked says whether a rollout does not go on for now. Scaling and the replacement of lost workers do.
+func (s Snapshot) rolloutBlocked() bool { return s.Failing != "" || s.Queued != "" || s.Unrecorded }
 
-// wanting says whether workers have to be made, so that it matters when none can be.
-func (s Snapshot) wanting() bool {
+// needsWorkers says whether workers have to be made, so that it matters when none can be.
+func (s Snapshot) needsWorkers() bool {
 	return count(s.Workers, Worker.live) < s.desired() || s.rolling()
 }
 
-// most is how many workers there can be until the next plan, those that leave included.
-func (s Snapshot) most() int {
+// maxPods is how many workers there can be until the next plan, those that leave included.
+func (s Snapshot) maxPods() int {
 	return max(s.desired()+s.MaxSurge, len(s.Workers))
 }
 

@@ -23,15 +23,15 @@ func Selector(pool *v1alpha1.WorkerPool) string {
 	return v1alpha1.LabelPoolUID + "=" + string(pool.UID)
 }
 
-// tally counts the workers of a snapshot.
-type tally struct {
-	live, ready, updated, outdated, leaving, gone, late int
-	// lagging counts the live workers with another runtime than a new one gets, where that is no reason to replace them.
-	lagging int
+// workerCounts counts the workers of a snapshot.
+type workerCounts struct {
+	live, ready, updated, outdated, leaving, terminal, overdue int
+	// oldRuntime counts the live workers with another runtime than a new one gets, where that is no reason to replace them.
+	oldRuntime int
 }
 
-func (s Snapshot) tally() tally {
-	var t tally
+func (s Snapshot) countWorkers() workerCounts {
+	var t workerCounts
 	for _, w := range s.Workers {
 		switch {
 		case w.live():
@@ -45,15 +45,15 @@ func (s Snapshot) tally() tally {
 			if s.outdated(w) {
 				t.outdated++
 			} else if w.RuntimeRevision != s.RuntimeRevision {
-				t.lagging++
+				t.oldRuntime++
 			}
 		case w.leaving():
 			t.leaving++
 			if s.overdue(w) && w.finishing() {
-				t.late++
+				t.overdue++
 			}
 		case w.Terminal:
-			t.gone++
+			t.terminal++
 		case w.Terminating:
 			t.leaving++
 		}
@@ -61,13 +61,13 @@ func (s Snapshot) tally() tally {
 	return t
 }
 
-func (t tally) oldWorkers() string {
+func (t workerCounts) oldWorkers() string {
 	return flowstate.Count(t.outdated, "worker is", "workers are") + " of an old revision"
 }
 
 // makeStatus computes the whole status from what was observed. refusal is why the last creation failed.
 func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolStatus, []conditions.Transition) {
-	s, t := o.snapshot, o.snapshot.tally()
+	s, t := o.snapshot, o.snapshot.countWorkers()
 	status := *o.pool.Status.DeepCopy()
 	status.ObservedGeneration = o.pool.Generation
 	status.Selector = Selector(o.pool)
@@ -75,13 +75,13 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	status.Ready = ptr.To(int32(t.ready))
 	status.Updated = ptr.To(int32(t.updated))
 	status.Draining = ptr.To(int32(t.leaving))
-	status.Registered, status.Busy = o.bound()
+	status.Registered, status.Busy = o.countRegistered()
 	status.Shortage, status.ReplicaRange = o.shortage(refusal.Found()), o.replicaRange()
 	status.WorkerStartSeconds = int32(o.startTime / time.Second)
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
-	scaling, draining := o.scalingActive(), drained(s, t)
+	scaling, draining := o.scalingActive(), drainedCondition(s, t)
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, drainCoversJobs(o.pool))
 	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
 	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining)
@@ -108,12 +108,12 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 
 // progress returns Reconciling or Stalled, or the zero Condition for a pool that matches its spec.
 // Workers that only drain do not count, because a job may take hours.
-func (o *observation) progress(t tally, ready, progressing conditions.Condition) conditions.Condition {
+func (o *observation) progress(t workerCounts, ready, progressing conditions.Condition) conditions.Condition {
 	switch {
 	case ready.Status != metav1.ConditionTrue:
 		return conditions.Unfinished(ready.AsProblem())
-	case o.unable.Reason != "":
-		return conditions.Unfinished(o.unable)
+	case o.reconcileProblem.Reason != "":
+		return conditions.Unfinished(o.reconcileProblem)
 	case o.snapshot.rolling() || t.live != o.snapshot.desired() || o.snapshot.fallingBack || o.configPending != "":
 		return conditions.Unfinished(progressing.AsProblem())
 	}
@@ -121,7 +121,7 @@ func (o *observation) progress(t tally, ready, progressing conditions.Condition)
 }
 
 // ready is a chain: the first line that applies is the answer.
-func (o *observation) ready(t tally, accepted conditions.Condition, refusal flowstate.Problem) conditions.Condition {
+func (o *observation) ready(t workerCounts, accepted conditions.Condition, refusal flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
 	s := o.snapshot
 	short := fmt.Sprintf("%d of %d workers are ready", t.ready, s.desired())
@@ -130,7 +130,7 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 		// A replacement that is still loading is not the cause.
 		problem = cmp.Or(o.lostPod(v1alpha1.ReasonPodEvicted, v1alpha1.ReasonPodRejected), problem)
 	}
-	flapping := flowstate.New(v1alpha1.ReasonWorkersFlapping, o.flapping(), "read the workers' logs and fix the cause")
+	flapping := flowstate.New(v1alpha1.ReasonWorkersFlapping, o.flappingMessage(), "read the workers' logs and fix the cause")
 	switch {
 	case o.hold.active() && problem.Reason != "":
 		held := conditions.False(kind, v1alpha1.ReasonDeleting, "").Showing(problem)
@@ -142,8 +142,8 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 		return conditions.False(kind, v1alpha1.ReasonDeleting, fmt.Sprintf(
 			"waiting for %s for at most %s", flowstate.Count(t.live+t.leaving, "worker to finish its jobs,", "workers to finish their jobs, each"), s.DrainTimeout))
 	case o.unreadable():
-		return conditions.FalseBecause(kind, o.unable)
-	case !o.served():
+		return conditions.FalseBecause(kind, o.reconcileProblem)
+	case !o.acceptedByAnyFlow():
 		accepted.Type = kind
 		return accepted
 	case s.fallingBack && s.desired() == 0:
@@ -155,9 +155,9 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 	case s.Failing != "" && !s.rolling():
 		return conditions.FalseBecause(kind, o.revisionPaused())
 	case t.ready >= s.desired():
-		if obstacle := o.obstacle(refusal); (s.rolling() || s.fallingBack) && obstacle.Reason != "" {
+		if blocker := o.rolloutBlocker(refusal); (s.rolling() || s.fallingBack) && blocker.Reason != "" {
 			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").
-				Showing(obstacle.Causing("older workers serve, and the rollout does not go on").AsWarning())
+				Showing(blocker.Causing("older workers serve, and the rollout does not go on").AsWarning())
 		}
 		if o.accountMissing.Found() {
 			return conditions.True(kind, v1alpha1.ReasonWorkersReady, "").Showing(o.accountMissing)
@@ -176,27 +176,27 @@ func (o *observation) ready(t tally, accepted conditions.Condition, refusal flow
 
 // problem is the first thing that keeps workers from being ready. What is wrong with the newest revision goes before: a person can correct it.
 func (o *observation) problem(refusal flowstate.Problem) flowstate.Problem {
-	if found := o.obstacle(refusal); found.Reason != "" {
+	if found := o.rolloutBlocker(refusal); found.Reason != "" {
 		return found
 	}
 	return o.problemOf(filter(o.snapshot.Workers, o.snapshot.outdated))
 }
 
-// obstacle is what keeps workers of the newest revision from being made or from being ready. A rollout does not go on before it is removed.
-func (o *observation) obstacle(refusal flowstate.Problem) flowstate.Problem {
-	if o.unable.Reason != "" {
-		return o.unable
+// rolloutBlocker is what keeps workers of the newest revision from being made or from being ready. A rollout does not go on before it is removed.
+func (o *observation) rolloutBlocker(refusal flowstate.Problem) flowstate.Problem {
+	if o.reconcileProblem.Reason != "" {
+		return o.reconcileProblem
 	}
 	if o.snapshot.fallingBack {
 		return o.fallbackProblem()
 	}
-	if refusal.Reason != "" && o.snapshot.wanting() {
+	if refusal.Reason != "" && o.snapshot.needsWorkers() {
 		return o.explainRoom(refusal)
 	}
 	if found := o.problemOf(filter(o.snapshot.Workers, func(w Worker) bool { return !o.snapshot.outdated(w) })); found.Reason != "" {
 		return o.explainRoom(found)
 	}
-	if rejected := o.lostPod(v1alpha1.ReasonPodRejected); rejected.Found() && o.snapshot.wanting() {
+	if rejected := o.lostPod(v1alpha1.ReasonPodRejected); rejected.Found() && o.snapshot.needsWorkers() {
 		return rejected
 	}
 	if o.snapshot.Failing != "" {
@@ -219,9 +219,9 @@ func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 		}
 	}
 	for _, w := range workers {
-		if wait, silent := o.silence(w); silent && wait == 0 {
+		if wait, silent := o.appStartWait(w); silent && wait == 0 {
 			return podhealth.NotListening(fmt.Sprintf(
-				"the app of pod %s %s, or fails its startup or readiness probe, so it gets no job", w.Name, o.omission()))
+				"the app of pod %s %s, or fails its startup or readiness probe, so it gets no job", w.Name, o.notListeningSymptom()))
 		}
 	}
 	return flowstate.Problem{}
@@ -230,21 +230,21 @@ func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 // setUpTime is how long a pod's volumes and network may take before that is called a problem.
 const setUpTime = 90 * time.Second
 
-// startingApp is how long the app of a worker may take until it answers before that is called a problem.
+// appStartGrace is how long the app of a worker may take until it answers before that is called a problem.
 // An app that is known to load for longer gets twice its usual time.
-const startingApp = 10 * time.Second
+const appStartGrace = 10 * time.Second
 
-// silence says whether only the answer of the app is missing in a worker, and how long it may still be.
-func (o *observation) silence(w Worker) (wait time.Duration, silent bool) {
+// appStartWait says whether only the answer of the app is missing in a worker, and how long it may still be.
+func (o *observation) appStartWait(w Worker) (wait time.Duration, silent bool) {
 	if w.Ready || !w.live() || w.pod == nil {
 		return 0, false
 	}
 	since, silent := podhealth.AppSilent(w.pod)
-	return max(max(startingApp, 2*o.startTime)-o.now.Sub(since), 0), silent
+	return max(max(appStartGrace, 2*o.startTime)-o.now.Sub(since), 0), silent
 }
 
-// omission is what an app does that takes no jobs.
-func (o *observation) omission() string {
+// notListeningSymptom is what an app does that takes no jobs.
+func (o *observation) notListeningSymptom() string {
 	if http := o.pool.Spec.Handler.HTTP; http != nil {
 		return fmt.Sprintf("does not answer on port %d", http.Port)
 	}
@@ -254,30 +254,30 @@ func (o *observation) omission() string {
 	return "opens no stream on the socket that " + runtimeconfig.EnvSocket + " names"
 }
 
-func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions.Condition {
+func (o *observation) progressing(t workerCounts, refusal flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionProgressing
-	s, obstacle := o.snapshot, o.obstacle(refusal)
+	s, blocker := o.snapshot, o.rolloutBlocker(refusal)
 	switch {
 	case s.fallingBack:
-		return conditions.FalseBecause(kind, obstacle)
-	case s.makingRoom(obstacle) && !o.unable.Found():
+		return conditions.FalseBecause(kind, blocker)
+	case s.makingRoom(blocker) && !o.reconcileProblem.Found():
 		return conditions.True(kind, v1alpha1.ReasonRollingOut, "workers are replaced as room becomes free; "+t.oldWorkers())
-	case refusal.Reason != "" && s.wanting():
+	case refusal.Reason != "" && s.needsWorkers():
 		return conditions.FalseBecause(kind, o.explainRoom(refusal))
 	case s.Deleting:
 		return conditions.True(kind, v1alpha1.ReasonScalingDown, "the workers finish their jobs before the pool is gone")
-	case o.flowless() && t.live < s.desired():
+	case o.noFlowExists() && t.live < s.desired():
 		return conditions.False(kind, v1alpha1.ReasonFlowNotFound, "no workers are made before the flow exists")
 	case s.Paused && t.outdated > 0, s.PausedAt != "":
 		return conditions.False(kind, v1alpha1.ReasonPaused, "spec.paused holds the rollout; "+t.oldWorkers())
 	case s.rolling() && s.Queued != "":
 		return conditions.False(kind, v1alpha1.ReasonRolloutQueued, t.oldWorkers()+"; "+s.Queued)
-	case s.rolling() && obstacle.Reason != "":
-		return conditions.FalseBecause(kind, obstacle.Causing(fmt.Sprintf(
+	case s.rolling() && blocker.Reason != "":
+		return conditions.FalseBecause(kind, blocker.Causing(fmt.Sprintf(
 			"%d of %d workers are of the newest revision, and the rollout does not go on", t.live-t.outdated, s.desired())))
 	case s.rolling():
 		return conditions.True(kind, v1alpha1.ReasonRollingOut, fmt.Sprintf("%d of %d workers are of the newest revision", t.live-t.outdated, s.desired()))
-	case t.live < s.desired() && (t.gone > 0 || t.leaving > 0):
+	case t.live < s.desired() && (t.terminal > 0 || t.leaving > 0):
 		return conditions.True(kind, v1alpha1.ReasonReplacingWorkers, fmt.Sprintf("%d of %d workers exist", t.live, s.desired()))
 	case t.live < s.desired():
 		return conditions.True(kind, v1alpha1.ReasonScalingUp, fmt.Sprintf("%d of %d workers exist", t.live, s.desired()))
@@ -286,33 +286,33 @@ func (o *observation) progressing(t tally, refusal flowstate.Problem) conditions
 	case o.configPending != "":
 		return conditions.True(kind, v1alpha1.ReasonConfigurationPending, o.configPending)
 	}
-	if obstacle.Reason != "" {
-		return conditions.FalseBecause(kind, obstacle)
+	if blocker.Reason != "" {
+		return conditions.FalseBecause(kind, blocker)
 	}
-	return conditions.False(kind, v1alpha1.ReasonStable, o.note(t))
+	return conditions.False(kind, v1alpha1.ReasonStable, o.stableMessage(t))
 }
 
-// note is what a person may want to do about a pool at rest. Empty means nothing.
-func (o *observation) note(t tally) string {
-	notes := []string{runtimeLag(t), o.certificateTrouble, o.nodeTrouble, o.contradiction()}
+// stableMessage is what a person may want to do about a pool at rest. Empty means nothing.
+func (o *observation) stableMessage(t workerCounts) string {
+	notes := []string{oldRuntimeWarning(t), o.certificateWarning, o.nodeWarning, o.gracePeriodWarning()}
 	return strings.Join(slices.DeleteFunc(notes, func(text string) bool { return text == "" }), "; ")
 }
 
-// runtimeLag says how many workers run with another runtime than a new one gets, and what to do. Empty means none.
-func runtimeLag(t tally) string {
-	if t.lagging == 0 {
+// oldRuntimeWarning says how many workers run with another runtime than a new one gets, and what to do. Empty means none.
+func oldRuntimeWarning(t workerCounts) string {
+	if t.oldRuntime == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d workers run with an older version or older resources of the runtime until they are replaced; "+
-		"to replace them now, set spec.runtime.updatePolicy to Rolling", t.lagging, t.live)
+		"to replace them now, set spec.runtime.updatePolicy to Rolling", t.oldRuntime, t.live)
 }
 
-func drained(s Snapshot, t tally) conditions.Condition {
+func drainedCondition(s Snapshot, t workerCounts) conditions.Condition {
 	const kind = v1alpha1.ConditionDrained
 	switch {
-	case t.late > 0:
+	case t.overdue > 0:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonDrainTimedOut,
-			fmt.Sprintf("%s deleted after a drain of %s", flowstate.Count(t.late, "unfinished worker is", "unfinished workers are"), max(s.DrainTimeout, s.cutOffAfter())),
+			fmt.Sprintf("%s deleted after a drain of %s", flowstate.Count(t.overdue, "unfinished worker is", "unfinished workers are"), max(s.DrainTimeout, s.cutOffAfter())),
 			"raise spec.drain.timeoutSeconds above the longest job"))
 	case slices.ContainsFunc(s.Workers, Worker.awaitsJob):
 		return s.awaitingJobs()
@@ -347,16 +347,16 @@ func (o *observation) scalingActive() conditions.Condition {
 	if o.pool.HasAutoscaling() {
 		return otherAutoscaler("HorizontalPodAutoscaler " + autoscaler.Name).Condition
 	}
-	switch its := stanceOf(&autoscaler); {
-	case !its.inactive:
+	switch hpa := summarizeHPA(&autoscaler); {
+	case !hpa.inactive:
 	case own.Type != "":
 		own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
 		return own
-	case its.reason == scalingDisabled && (o.snapshot.desired() > 0 || madeByKEDA(&autoscaler)):
+	case hpa.reason == scalingDisabled && (o.snapshot.desired() > 0 || ownedByKEDA(&autoscaler)):
 		// It has not looked since the pool was woken, or the step from none is KEDA's.
 	default:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerFailing,
-			fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, its.reason, its.message),
+			fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, hpa.reason, hpa.message),
 			fmt.Sprintf("see `kubectl describe hpa %s -n %s`", autoscaler.Name, o.pool.Namespace)))
 	}
 	if own.Reason == v1alpha1.ReasonCannotWake {

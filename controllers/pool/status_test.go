@@ -25,9 +25,9 @@ func observed(s Snapshot) *observation {
 		s.Workers[i].pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: s.Workers[i].Name}}
 	}
 	return &observation{
-		now:     time.Now(),
-		pool:    builders.MakePool("packers", "shop", "orders").UID("pool-uid").Generation(4).Obj(),
-		sources: []pullSource{{name: "orders", flow: builders.MakeFlow("orders", "shop").Obj()}}, snapshot: s,
+		now:   time.Now(),
+		pool:  builders.MakePool("packers", "shop", "orders").UID("pool-uid").Generation(4).Obj(),
+		flows: []observedFlow{{name: "orders", flow: builders.MakeFlow("orders", "shop").Obj()}}, snapshot: s,
 	}
 }
 
@@ -39,15 +39,15 @@ func TestConditions(t *testing.T) {
 	}
 	paused := func(revision string) func(*observation) {
 		return func(o *observation) {
-			o.sources[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{PausedRevisions: []*protocolv1.PausedRevision{
+			o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{PausedRevisions: []*protocolv1.PausedRevision{
 				{Pool: "others", Revision: newest, Reason: "404"}, {Pool: "packers", Revision: revision, Reason: "500"},
 			}}}
-			o.snapshot.Failing = o.failing()
+			o.snapshot.Failing = o.failingRevisionMessage()
 		}
 	}
 	flapping := func(uid string) func(*observation) {
 		return func(o *observation) {
-			o.sources[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{QuarantinedWorkers: []*protocolv1.QuarantinedWorker{
+			o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{QuarantinedWorkers: []*protocolv1.QuarantinedWorker{
 				{PodUid: uid, PodName: "pod-" + uid, Pool: "packers", Flapping: true}, {PodUid: "a", PodName: "pod-a", Pool: "packers"},
 			}}}
 		}
@@ -74,16 +74,16 @@ func TestConditions(t *testing.T) {
 			"Ready": "True/WorkersReady", "FlowAccepted": "True/FlowFound", "Progressing": "False/Stable", "ScalingActive": "False/NoAutoscaler", "Drained": "True/NothingDraining",
 		}},
 		"nothing can be done": {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) {
-			o.unable = flowstate.Problem{Reason: v1alpha1.ReasonNetworkPolicyRefused, Cause: "exceeded quota"}
+			o.reconcileProblem = flowstate.Problem{Reason: v1alpha1.ReasonNetworkPolicyRefused, Cause: "exceeded quota"}
 		}, want: map[string]string{"Ready": "True/WorkersReady", "Progressing": "False/NetworkPolicyRefused"}},
 		"at zero": {snapshot: snapshotOf(0), want: map[string]string{"Ready": "True/ScaledToZero"}},
 		"asleep": {snapshot: snapshotOf(0), change: func(o *observation) { o.pool.Spec.ScaleToZero = &v1alpha1.ScaleToZeroSpec{} },
 			want: map[string]string{"Ready": "True/ScaledToZero"}, text: "until a job waits"},
 		"at zero for good": {snapshot: snapshotOf(0), change: func(o *observation) {
-			o.pool.Spec.ScaleToZero, o.scale = &v1alpha1.ScaleToZeroSpec{}, hold(v1alpha1.ReasonCannotWake, "none could wake the pool")
+			o.pool.Spec.ScaleToZero, o.scale = &v1alpha1.ScaleToZeroSpec{}, holdReplicas(v1alpha1.ReasonCannotWake, "none could wake the pool")
 		}, want: map[string]string{"Ready": "True/ScaledToZero", "ScalingActive": "False/CannotWake"}, not: "until a job waits"},
 		"taken to zero for good by an autoscaler": {snapshot: snapshotOf(0), change: func(o *observation) {
-			o.pool.Spec.ScaleToZero, o.scale = &v1alpha1.ScaleToZeroSpec{}, hold(v1alpha1.ReasonCannotWake, "none could wake the pool")
+			o.pool.Spec.ScaleToZero, o.scale = &v1alpha1.ScaleToZeroSpec{}, holdReplicas(v1alpha1.ReasonCannotWake, "none could wake the pool")
 			o.autoscalers = append(o.autoscalers, autoscaler("follow", corev1.ConditionTrue))
 		}, want: map[string]string{"ScalingActive": "False/CannotWake"}},
 		"growing":    {snapshot: snapshotOf(3, make1("a"), make1("b").pending()), want: map[string]string{"Ready": "False/WorkersUnready", "Progressing": "True/ScalingUp"}, text: "1 of 3"},
@@ -92,10 +92,10 @@ func TestConditions(t *testing.T) {
 		"too late":   {snapshot: snapshotOf(1, make1("a"), make1("b").marked(time.Hour).draining(1)), want: map[string]string{"Drained": "False/DrainTimedOut"}},
 		"rolling":    {snapshot: snapshotOf(2, make1("a").old(), make1("b")), want: map[string]string{"Progressing": "True/RollingOut"}},
 		"held":       {snapshot: snapshotOf(2, make1("a").old(), make1("b")), change: func(o *observation) { o.snapshot.Paused = true }, want: map[string]string{"Progressing": "False/Paused"}},
-		"no flow":    {snapshot: snapshotOf(1), change: func(o *observation) { o.sources[0].flow = nil }, want: map[string]string{"Ready": "False/FlowNotFound", "FlowAccepted": "False/FlowNotFound", "Progressing": "False/FlowNotFound"}},
-		"suspended":  {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.sources[0].flow.Spec.Suspend = v1alpha1.SwitchEnabled }, want: map[string]string{"FlowAccepted": "True/FlowSuspended"}},
-		"capped":     {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.sources[0].flow.Spec.MaxFlowControlWindow = 10 }, want: map[string]string{"FlowAccepted": "True/WindowCapped"}},
-		"wrong user": {snapshot: snapshotOf(1), change: func(o *observation) { o.sources[0].flow.Spec.AllowedServiceAccounts = []string{"packer"} }, want: map[string]string{"FlowAccepted": "False/ServiceAccountNotAllowed", "Ready": "False/ServiceAccountNotAllowed"}, text: `"default"`},
+		"no flow":    {snapshot: snapshotOf(1), change: func(o *observation) { o.flows[0].flow = nil }, want: map[string]string{"Ready": "False/FlowNotFound", "FlowAccepted": "False/FlowNotFound", "Progressing": "False/FlowNotFound"}},
+		"suspended":  {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.flows[0].flow.Spec.Suspend = v1alpha1.SwitchEnabled }, want: map[string]string{"FlowAccepted": "True/FlowSuspended"}},
+		"capped":     {snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.flows[0].flow.Spec.MaxFlowControlWindow = 10 }, want: map[string]string{"FlowAccepted": "True/WindowCapped"}},
+		"wrong user": {snapshot: snapshotOf(1), change: func(o *observation) { o.flows[0].flow.Spec.AllowedServiceAccounts = []string{"packer"} }, want: map[string]string{"FlowAccepted": "False/ServiceAccountNotAllowed", "Ready": "False/ServiceAccountNotAllowed"}, text: `"default"`},
 		"no image":   {snapshot: snapshotOf(1, make1("a").pending()), change: func(o *observation) { waiting(o, "ImagePullBackOff") }, want: map[string]string{"Ready": "False/ImagePullFailed"}, text: "app:none"},
 		"crashing":   {snapshot: snapshotOf(1, make1("a").unready()), change: func(o *observation) { waiting(o, "CrashLoopBackOff") }, want: map[string]string{"Ready": "False/PodsFailing"}, text: "kubectl logs"},
 		"app silent": {
@@ -149,7 +149,7 @@ func TestConditions(t *testing.T) {
 			want: map[string]string{"Ready": "False/ReconcileFailed", "Progressing": "False/ReconcileFailed"}, text: "etcd",
 		},
 		"flow deleting": {
-			snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.sources[0].flow.DeletionTimestamp = ptr.To(metav1.Now()) },
+			snapshot: snapshotOf(1, make1("a")), change: func(o *observation) { o.flows[0].flow.DeletionTimestamp = ptr.To(metav1.Now()) },
 			want: map[string]string{"FlowAccepted": "False/FlowDeleting", "Ready": "False/FlowDeleting"}, text: "finish its jobs",
 		},
 		"deleting": {
@@ -318,8 +318,8 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 		ran, look, usual time.Duration
 		want             string
 	}{
-		{ran: time.Second, look: startingApp - time.Second, want: "True/RollingOut"},
-		{ran: startingApp, look: restEvery, want: "False/HandlerNotListening"},
+		{ran: time.Second, look: appStartGrace - time.Second, want: "True/RollingOut"},
+		{ran: appStartGrace, look: resyncPeriod, want: "False/HandlerNotListening"},
 		{ran: time.Minute, usual: time.Minute, look: time.Minute, want: "True/RollingOut"},
 	} {
 		o.startTime = tc.usual
@@ -329,7 +329,7 @@ func TestAnAppMayTakeAMomentToAnswer(t *testing.T) {
 		if got := string(c.Status) + "/" + c.Reason; got != tc.want {
 			t.Errorf("after %s: %s, want %s", tc.ran, got, tc.want)
 		}
-		if got := r.nextLook(o, &outcome{}, 0); got != tc.look {
+		if got := r.requeueAfter(o, &applyResult{}, 0); got != tc.look {
 			t.Errorf("after %s: the next look is in %s, want %s", tc.ran, got, tc.look)
 		}
 	}
@@ -347,7 +347,7 @@ func TestCounts(t *testing.T) {
 	if status.CurrentRevision != "" || status.UpdateRevision != newest {
 		t.Errorf("revisions %q and %q in the middle of a rollout", status.CurrentRevision, status.UpdateRevision)
 	}
-	o.sources[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{
+	o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{
 		{PodUid: "a", InFlight: 2}, {PodUid: "b"}, {PodUid: "of-another-pool", InFlight: 1},
 	}}}
 	status, _ = makeStatus(o, flowstate.Problem{})
@@ -391,7 +391,7 @@ func TestRuntimeLag(t *testing.T) {
 }
 
 func TestPace(t *testing.T) {
-	surge, unavailable, err := pace(v1alpha1.UpdateSpec{}, 10)
+	surge, unavailable, err := resolveRolloutLimits(v1alpha1.UpdateSpec{}, 10)
 	if err != nil || surge != 3 || unavailable != 2 {
 		t.Errorf("25%% of 10: surge %d, unavailable %d, error %v; want 3 (up) and 2 (down)", surge, unavailable, err)
 	}

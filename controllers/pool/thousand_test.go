@@ -64,7 +64,7 @@ func newFleet(t *testing.T) *fleet {
 		Issuer:  &certs.Issuer{Authority: authority, Clock: f.clock, Keeper: children.Keeper{Client: c, Live: c}},
 		Metrics: metrics.NewOperator(prometheus.NewRegistry(), authority),
 		BackOff: flowcontrol.NewBackOff(time.Second, time.Minute), Image: thousandImage,
-		NewName: func(string) string { t.Error("a worker is made"); return "another" }, memory: newMemory(),
+		NewName: func(string) string { t.Error("a worker is made"); return "another" }, states: newStateStore(),
 	}
 	f.registry.OnPublish(func(types.NamespacedName) { f.reconcile() })
 	return f

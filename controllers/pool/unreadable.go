@@ -12,12 +12,12 @@ func (o *observation) unreadable() bool { return decoding.SpecError(o.pool) != n
 // keepWorkers makes the planner neither create nor dismiss workers for a spec that is unreadable.
 // Drains that have begun continue, and a deletion still drains every worker.
 func (o *observation) keepWorkers() {
-	o.unable = children.Unreadable(o.pool)
+	o.reconcileProblem = children.Unreadable(o.pool)
 	s := &o.snapshot
 	s.Unrecorded, s.RollRuntime = true, false
 	s.Revision = o.pool.Status.UpdateRevision
 	s.Desired = max(s.Desired, count(s.Workers, Worker.live))
 	if o.pool.HasAutoscaling() || o.pool.Spec.ScaleToZero != nil {
-		o.scale.Condition = conditions.FalseBecause(v1alpha1.ConditionScalingActive, o.unable)
+		o.scale.Condition = conditions.FalseBecause(v1alpha1.ConditionScalingActive, o.reconcileProblem)
 	}
 }

@@ -9,17 +9,17 @@ import (
 // in flight, newest. A worker that did not answer counts as the busiest. Terminating and failed ones are gone already and not in here.
 // During a pause, the revision that it holds back takes the place of the old one; one whose every job fails goes before both.
 func (s Snapshot) victims(workers []Worker) []Worker {
-	useless := s.useless(workers)
+	failing := s.failingWorkers(workers)
 	sorted := slices.Clone(workers)
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
-			first(!a.Ready && a.surelyIdle(), !b.Ready && b.surelyIdle()),
-			first(a.unplaced, b.unplaced),
-			first(!a.Started, !b.Started),
-			first(useless[a.UID], useless[b.UID]),
-			first(s.unwanted(a), s.unwanted(b)),
-			first(a.AskedFor, b.AskedFor),
-			first(a.surelyIdle(), b.surelyIdle()),
+			trueFirst(!a.Ready && a.knownIdle(), !b.Ready && b.knownIdle()),
+			trueFirst(a.unplaced, b.unplaced),
+			trueFirst(!a.Started, !b.Started),
+			trueFirst(failing[a.UID], failing[b.UID]),
+			trueFirst(s.unwanted(a), s.unwanted(b)),
+			trueFirst(a.AskedFor, b.AskedFor),
+			trueFirst(a.knownIdle(), b.knownIdle()),
 			-cmp.Compare(a.idle(), b.idle()),
 			cmp.Compare(a.load(), b.load()),
 			cmp.Compare(a.Age, b.Age),
@@ -29,22 +29,22 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 	return sorted
 }
 
-// useless are the UIDs of the workers that a rollout has made and whose every job fails, but for one: a producer tries, and reports, only a
+// failingWorkers are the UIDs of the workers that a rollout has made and whose every job fails, but for one: a producer tries, and reports, only a
 // revision that is bound.
-func (s Snapshot) useless(workers []Worker) map[string]bool {
+func (s Snapshot) failingWorkers(workers []Worker) map[string]bool {
 	if s.Failing == "" || !s.rolling() {
 		return nil
 	}
-	useless, spared := map[string]bool{}, false
+	failing, spared := map[string]bool{}, false
 	for _, w := range workers {
 		if w.Revision == s.Revision {
-			useless[w.UID], spared = spared || !w.Ready, spared || w.Ready
+			failing[w.UID], spared = spared || !w.Ready, spared || w.Ready
 		}
 	}
-	return useless
+	return failing
 }
 
-func first(a, b bool) int {
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

@@ -22,7 +22,7 @@ func named(pool string) types.NamespacedName {
 
 // queue is the turns of some pools, each with one worker.
 type queue struct {
-	*turns
+	*rolloutQueue
 	now    time.Time
 	woken  []string
 	states map[string]Snapshot
@@ -30,7 +30,7 @@ type queue struct {
 
 func newQueue(limit int) *queue {
 	q := &queue{now: time.Unix(1e9, 0), states: map[string]Snapshot{}}
-	q.turns = newTurns(limit, func(key types.NamespacedName) { q.woken = append(q.woken, key.Name) })
+	q.rolloutQueue = newRolloutQueue(limit, func(key types.NamespacedName) { q.woken = append(q.woken, key.Name) })
 	q.seeded = true
 	return q
 }
@@ -44,7 +44,7 @@ var (
 // look is a reconcile of a pool: whether it may roll, or need not.
 func (q *queue) look(pool string, s Snapshot) bool {
 	q.states[pool] = s
-	return q.ask(named(pool), s, q.now) == ""
+	return q.admit(named(pool), s, q.now) == ""
 }
 
 func (q *queue) want(t *testing.T, pool string, s Snapshot, may bool) {
@@ -59,7 +59,7 @@ func TestTurnsAreTakenInOrder(t *testing.T) {
 	q.want(t, "a", old, true)
 	q.want(t, "b", old, false)
 	q.want(t, "c", old, false)
-	if text := q.ask(named("c"), old, q.now); !strings.HasPrefix(text, "2 rollouts of pools go before it") {
+	if text := q.admit(named("c"), old, q.now); !strings.HasPrefix(text, "2 rollouts of pools go before it") {
 		t.Errorf("c waits because of %q", text)
 	}
 	q.want(t, "d", updated, true) // it wants nothing
@@ -101,7 +101,7 @@ func TestAStuckRolloutBlocksNobodyForEver(t *testing.T) {
 	q.want(t, "a", old, true) // nobody waits
 	q.want(t, "b", old, true)
 	q.want(t, "a", old, false)
-	if text := q.ask(named("a"), old, q.now); !strings.Contains(text, "did not go on for 10m0s") {
+	if text := q.admit(named("a"), old, q.now); !strings.Contains(text, "did not go on for 10m0s") {
 		t.Errorf("a waits because of %q", text)
 	}
 	q.want(t, "b", old, true)
@@ -145,8 +145,8 @@ func TestWithoutALimitNobodyWaits(t *testing.T) {
 	for _, pool := range []string{"a", "b", "c"} {
 		q.want(t, pool, old, true)
 	}
-	var none *turns
-	if none.seeds() || none.ask(named("a"), old, q.now) != "" {
+	var none *rolloutQueue
+	if none.needsSeed() || none.admit(named("a"), old, q.now) != "" {
 		t.Error("a reconciler without turns makes a pool wait")
 	}
 	none.leave(named("a"))
@@ -165,7 +165,7 @@ func TestANewLeaderKeepsThoseUnderWayFirst(t *testing.T) {
 	paused.Spec.Paused = v1alpha1.SwitchEnabled
 	q := newQueue(2)
 	q.seeded = false
-	if !q.seeds() {
+	if !q.needsSeed() {
 		t.Error("a new leader does not look who was under way")
 	}
 	q.seed([]v1alpha1.WorkerPool{
@@ -173,7 +173,7 @@ func TestANewLeaderKeepsThoseUnderWayFirst(t *testing.T) {
 		pool("at-rest", "new", v1alpha1.ReasonStable, 1), pool("obstructed", "old", v1alpha1.ReasonImagePullFailed, 1),
 		pool("runtime", "new", v1alpha1.ReasonRollingOut, 1),
 	}, q.now)
-	if q.seeds() {
+	if q.needsSeed() {
 		t.Error("it looks again")
 	}
 	q.want(t, "another", old, false)
@@ -277,17 +277,17 @@ func TestPoolsRollOneAfterTheOther(t *testing.T) {
 	first, second := packers(), builders.MakePool("returns", "shop", "orders").Replicas(1).UID("returns-uid").Generation(1).Obj()
 	s := newSite(t, first, second)
 	var woken []string
-	s.r.turns = newTurns(1, func(key types.NamespacedName) { woken = append(woken, key.Name) })
+	s.r.rollouts = newRolloutQueue(1, func(key types.NamespacedName) { woken = append(woken, key.Name) })
 	s.settle("packers")
 	s.settle("returns")
 	s.image("packers", "app:2")
 	s.image("returns", "app:2")
 	s.reconcile("packers")
 	s.settle("returns")
-	if got := reasonOf(s.get("returns")); got != v1alpha1.ReasonRolloutQueued {
+	if got := progressingReason(s.get("returns")); got != v1alpha1.ReasonRolloutQueued {
 		t.Errorf("the second says %s", got)
 	}
-	if got := reasonOf(s.get("packers")); got != v1alpha1.ReasonRollingOut {
+	if got := progressingReason(s.get("packers")); got != v1alpha1.ReasonRollingOut {
 		t.Errorf("the first says %s", got)
 	}
 	s.settle("packers")
@@ -296,7 +296,7 @@ func TestPoolsRollOneAfterTheOther(t *testing.T) {
 	}
 	s.settle("returns")
 	for _, pool := range []string{"packers", "returns"} {
-		if got := reasonOf(s.get(pool)); got != v1alpha1.ReasonStable {
+		if got := progressingReason(s.get(pool)); got != v1alpha1.ReasonStable {
 			t.Errorf("%s ends with %s", pool, got)
 		}
 	}

@@ -1,9 +1,9 @@
 package pool
 
-// planLapsed replaces a worker that neither renews its Lease nor has a binding: nothing is left of it but an object that says it runs. It is
+// planExpiredLeases replaces a worker that neither renews its Lease nor has a binding: nothing is left of it but an object that says it runs. It is
 // one at a time, and none while the Leases tell of the control plane rather than of the workers. The new worker is made when the old one is
 // seen to go.
-func planLapsed(s Snapshot, p *Plan, live []Worker) {
+func planExpiredLeases(s Snapshot, p *Plan, live []Worker) {
 	if !s.LeasesTell || !s.MayCreate || s.Unrecorded || s.Deleting {
 		return
 	}
@@ -15,8 +15,8 @@ func planLapsed(s Snapshot, p *Plan, live []Worker) {
 	}
 }
 
-// leases counts the live workers whose Leases say something.
-func (s Snapshot) leases() (fresh, expired int) {
+// countLeases counts the live workers whose Leases say something.
+func (s Snapshot) countLeases() (fresh, expired int) {
 	for _, w := range s.Workers {
 		switch {
 		case !w.live():

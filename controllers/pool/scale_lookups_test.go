@@ -74,16 +74,16 @@ func TestTrap(t *testing.T) {
 		"the workers may not submit": {api: &answering{}},
 		"they may submit to the second of two flows": {
 			api: &answering{allowed: []string{"returns"}}, trap: `ServiceAccount "default" of the workers may submit to flow "returns"`,
-			edit: func(o *observation) { o.sources = append(o.sources, pullSource{name: "returns"}) },
+			edit: func(o *observation) { o.flows = append(o.flows, observedFlow{name: "returns"}) },
 		},
 		"a confined operator may not ask": {api: &answering{allowed: []string{"orders"}}, confined: true},
 		"no right to ask":                 {api: &answering{err: forbidden}, unknown: "the operator lacks the right"},
 		"no answer":                       {api: &answering{err: context.DeadlineExceeded}, unknown: "the API server does not answer"},
 		"a flow without a backlog": {api: &answering{}, trap: `flow "orders" takes jobs only while a worker has room`, edit: func(o *observation) {
-			o.sources[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](0)}
+			o.flows[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](0)}
 		}},
 		"a flow with a bound of bytes alone": {api: &answering{}, edit: func(o *observation) {
-			o.sources[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](1)}
+			o.flows[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](1)}
 		}},
 	}
 	for name, tc := range cases {
@@ -93,7 +93,7 @@ func TestTrap(t *testing.T) {
 			if tc.edit != nil {
 				tc.edit(o)
 			}
-			trap, unknown := r.trap(t.Context(), o, &remembered{})
+			trap, unknown := r.wakeBlocker(t.Context(), o, &poolState{})
 			if !strings.Contains(trap, tc.trap) || (trap == "") != (tc.trap == "") || !strings.Contains(unknown, tc.unknown) || (unknown == "") != (tc.unknown == "") {
 				t.Errorf("trap %q, unknown %q; want %q and %q", trap, unknown, tc.trap, tc.unknown)
 			}
@@ -106,19 +106,19 @@ func TestQuestionsAreBounded(t *testing.T) {
 	clock := clocktesting.NewFakeClock(time.Now())
 	for name, tc := range map[string]struct {
 		api   *answering
-		ask   func(*Reconciler, *observation, *remembered)
+		ask   func(*Reconciler, *observation, *poolState)
 		after time.Duration
 	}{
-		"may they submit":           {&answering{}, askTrap, submitHolds},
-		"they may submit":           {&answering{allowed: []string{"orders"}}, askTrap, trapHolds},
+		"may they submit":           {&answering{}, askTrap, submitDeniedTTL},
+		"they may submit":           {&answering{allowed: []string{"orders"}}, askTrap, submitAllowedTTL},
 		"may they submit, unknown":  {&answering{err: forbidden}, askTrap, scaleRetry},
-		"is there a ScaledObject":   {&answering{objects: scaledObjectsOf(v1alpha1.KindWorkerPool, "packers")}, askScaled, scaledHolds},
-		"is there one, unknown":     {&answering{err: forbidden}, askScaled, scaledHolds},
+		"is there a ScaledObject":   {&answering{objects: scaledObjectsOf(v1alpha1.KindWorkerPool, "packers")}, askScaled, scaledObjectTTL},
+		"is there one, unknown":     {&answering{err: forbidden}, askScaled, scaledObjectTTL},
 		"there is none: each time":  {&answering{}, askScaled, 0},
 		"no KEDA there: each time ": {&answering{err: missing}, askScaled, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, o, known := &Reconciler{Direct: tc.api, Clock: clock}, observed(snapshotOf(1, make1("a"))), &remembered{}
+			r, o, known := &Reconciler{Direct: tc.api, Clock: clock}, observed(snapshotOf(1, make1("a"))), &poolState{}
 			tc.ask(r, o, known)
 			if tc.after > 0 {
 				clock.Step(tc.after - time.Millisecond)
@@ -134,11 +134,11 @@ func TestQuestionsAreBounded(t *testing.T) {
 	}
 }
 
-func askTrap(r *Reconciler, o *observation, known *remembered) {
-	r.trap(context.Background(), o, known)
+func askTrap(r *Reconciler, o *observation, known *poolState) {
+	r.wakeBlocker(context.Background(), o, known)
 }
 
-func askScaled(r *Reconciler, o *observation, known *remembered) {
+func askScaled(r *Reconciler, o *observation, known *poolState) {
 	r.scaledObject(context.Background(), o.pool, known)
 }
 
@@ -165,7 +165,7 @@ func TestScaledObject(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &Reconciler{Direct: tc.api, Clock: clocktesting.NewFakeClock(time.Now())}
-			got := r.scaledObject(t.Context(), builders.MakePool("packers", "shop", "orders").Obj(), &remembered{})
+			got := r.scaledObject(t.Context(), builders.MakePool("packers", "shop", "orders").Obj(), &poolState{})
 			if got.name != tc.want || !strings.Contains(got.unknown, tc.unknown) || (got.unknown == "") != (tc.unknown == "") {
 				t.Errorf("got %+v, want %q, unknown %q", got, tc.want, tc.unknown)
 			}
@@ -182,7 +182,7 @@ func TestFlowLoad(t *testing.T) {
 		unknown string
 		want    flowLoad
 	}{
-		"quiet":                       {after: func(_ *flowstats.Registry, c *clocktesting.FakeClock) { c.Step(10 * time.Second) }, want: flowLoad{Quiet: 10 * time.Second}},
+		"quiet":                       {after: func(_ *flowstats.Registry, c *clocktesting.FakeClock) { c.Step(10 * time.Second) }, want: flowLoad{IdleFor: 10 * time.Second}},
 		"busy":                        {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.InFlight = 3, 2 }, want: flowLoad{Waiting: 3, InFlight: 2}},
 		"draining":                    {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateDraining }, want: flowLoad{Waiting: 3}},
 		"suspended":                   {edit: func(s *protocolv1.FlowStats) { s.BacklogJobs, s.State = 3, runtimeconfig.StateSuspended }, want: flowLoad{Waiting: 3, Suspended: true}},
@@ -209,7 +209,7 @@ func TestFlowLoad(t *testing.T) {
 				tc.after(registry, clock)
 			}
 			live, _ := registry.Live(key)
-			got := pullSource{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()}.load(live, clock.Now())
+			got := observedFlow{name: "orders", flow: builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()}.load(live, clock.Now())
 			if !strings.Contains(got.Unknown, tc.unknown) || (got.Unknown == "") != (tc.unknown == "") {
 				t.Errorf("unknown: %q, want %q", got.Unknown, tc.unknown)
 			}
@@ -226,7 +226,7 @@ func TestPausedScaledObjectHoldsThePoolAtZero(t *testing.T) {
 	for name, tc := range map[string]struct {
 		annotations map[string]string
 		err         error
-		want        scaleMove
+		want        scaleAction
 	}{
 		"not paused":       {want: wake},
 		"paused-replicas":  {annotations: map[string]string{prefix + "paused-replicas": "0"}, want: stay},
@@ -244,12 +244,12 @@ func TestPausedScaledObjectHoldsThePoolAtZero(t *testing.T) {
 			r := &Reconciler{Direct: api, Clock: clock, Stats: flowstats.NewRegistry(clock, time.Second)}
 			o := observed(snapshotOf(0))
 			o.pool.Spec.Replicas, o.pool.Spec.ScaleToZero = ptr.To[int32](0), &v1alpha1.ScaleToZeroSpec{}
-			o.sources[0].flow.UID = "flow-uid"
-			r.Stats.Accept(o.sources[0].key("shop"), &protocolv1.FlowStats{
+			o.flows[0].flow.UID = "flow-uid"
+			r.Stats.Accept(o.flows[0].key("shop"), &protocolv1.FlowStats{
 				FlowUid: "flow-uid", PodUid: "p", Session: "s", Epoch: 1, State: runtimeconfig.StateRunning, BacklogJobs: 1,
 			})
-			plan := r.decideScale(t.Context(), o, newMemory().of("pool-uid"))
-			if plan.Move != tc.want || (plan.Condition.Reason == v1alpha1.ReasonScaledObjectPaused) != (tc.want == stay) {
+			plan := r.decideScale(t.Context(), o, newStateStore().getOrCreate("pool-uid"))
+			if plan.Action != tc.want || (plan.Condition.Reason == v1alpha1.ReasonScaledObjectPaused) != (tc.want == stay) {
 				t.Errorf("got %+v, want the move %q", plan, tc.want)
 			}
 		})

@@ -8,8 +8,8 @@ import (
 )
 
 // planLeaving moves on those that were chosen to leave before.
-func planLeaving(s Snapshot, p *Plan, back []Worker) {
-	for _, w := range without(filter(s.Workers, Worker.leaving), back) {
+func planLeaving(s Snapshot, p *Plan, undrained []Worker) {
+	for _, w := range without(filter(s.Workers, Worker.leaving), undrained) {
 		switch {
 		case !w.Started:
 			p.add(Delete, w, "it never held a job")
@@ -68,19 +68,19 @@ func (w Worker) awaitsJob() bool { return w.drain.awaited != nil }
 func planDisplaced(p *Plan, live []Worker) []Worker {
 	displaced := filter(live, func(w Worker) bool { return w.displaced })
 	for _, w := range displaced {
-		p.dismiss(w, disruption.DrainReason)
+		p.removeWorker(w, disruption.DrainReason)
 	}
 	return without(live, displaced)
 }
 
-// mayReturn reports whether a draining worker can be taken back.
-func (s Snapshot) mayReturn(w Worker) bool {
+// mayUndrain reports whether a draining worker can be taken back.
+func (s Snapshot) mayUndrain(w Worker) bool {
 	return w.leaving() && w.Work != nil && !s.unwanted(w) && !w.AskedFor && !w.displaced
 }
 
 // needlessReplacements counts the unready workers that replace one whose node stays after all.
 func (s Snapshot) needlessReplacements() int {
-	return min(count(s.Workers, func(w Worker) bool { return w.drainsForNode && s.mayReturn(w) }),
+	return min(count(s.Workers, func(w Worker) bool { return w.drainsForNode && s.mayUndrain(w) }),
 		count(s.Workers, func(w Worker) bool { return w.live() && !w.Ready }))
 }
 

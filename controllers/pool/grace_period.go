@@ -31,10 +31,10 @@ func drainCoversJobs(pool *v1alpha1.WorkerPool) conditions.Condition {
 		"the drain timeout of %d s is shorter than the handler timeout of %d s, so a scale-down or rollout can cut off a job; %s", drain, handler, remedy))
 }
 
-// contradiction says which workers Kubernetes would kill before they have finished their jobs, when it is not the operator who stops them: at
+// gracePeriodWarning says which workers Kubernetes would kill before they have finished their jobs, when it is not the operator who stops them: at
 // an eviction, or a deletion by a person. The API server refuses a template that says so itself; what is left are workers from before
 // drain.timeoutSeconds was raised, pods that an admission changed, and hooks that sleep after the drain. Empty means none.
-func (o *observation) contradiction() string {
+func (o *observation) gracePeriodWarning() string {
 	drain := int64(o.pool.DrainTimeoutSeconds())
 	short, shortest := 0, int64(0)
 	for _, w := range o.snapshot.Workers {
@@ -53,18 +53,18 @@ func (o *observation) contradiction() string {
 			"its jobs; `workpulling rollout restart %s` replaces the workers, unless something else than the pool sets that period",
 			flowstate.Count(short, "worker has", "workers have"), shortest, drain, o.pool.Name)
 	}
-	return o.sleeps(drain)
+	return o.preStopSleepWarning(drain)
 }
 
-// sleeps says that a hook of the template takes what an app needs to end after its last job.
-func (o *observation) sleeps(drain int64) string {
+// preStopSleepWarning says that a hook of the template takes what an app needs to end after its last job.
+func (o *observation) preStopSleepWarning(drain int64) string {
 	spec := &o.pool.Spec.Template.Spec
 	grace := drain + v1alpha1.DrainGraceMarginSeconds
 	if set := spec.TerminationGracePeriodSeconds; set != nil {
 		grace = *set
 	}
 	for i := range spec.Containers {
-		if sleep := sleepOf(&spec.Containers[i]); sleep > 0 && drain+sleep >= grace {
+		if sleep := preStopSleepSeconds(&spec.Containers[i]); sleep > 0 && drain+sleep >= grace {
 			return fmt.Sprintf("the preStop hook of container %s sleeps for %d s after the drain of up to %d s, and the pod is killed after %d s; set "+
 				"spec.template.spec.terminationGracePeriodSeconds above their sum", spec.Containers[i].Name, sleep, drain, grace)
 		}
@@ -72,7 +72,7 @@ func (o *observation) sleeps(drain int64) string {
 	return ""
 }
 
-func sleepOf(c *corev1.Container) int64 {
+func preStopSleepSeconds(c *corev1.Container) int64 {
 	if c.Lifecycle == nil || c.Lifecycle.PreStop == nil || c.Lifecycle.PreStop.Sleep == nil {
 		return 0
 	}

@@ -17,19 +17,19 @@ import (
 // that makes the policy necessary. The verb hold-own, on the pool's name, lets the policy tell the
 // pool's workers from other pods of the account.
 func Rights(pool *v1alpha1.WorkerPool, accounts ...string) []client.Object {
-	role := &rbacv1.Role{ObjectMeta: rightsMeta(pool), Rules: []rbacv1.PolicyRule{
+	role := &rbacv1.Role{ObjectMeta: rbacMeta(pool), Rules: []rbacv1.PolicyRule{
 		{APIGroups: []string{"coordination.k8s.io"}, Resources: []string{"leases"}, Verbs: []string{"get", "create", "patch"}},
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"workerpools/leases"}, Verbs: []string{"hold"}},
 		{APIGroups: []string{v1alpha1.GroupVersion.Group}, Resources: []string{"workerpools/leases"}, ResourceNames: []string{pool.Name}, Verbs: []string{"hold-own"}},
 	}}
-	binding := &rbacv1.RoleBinding{ObjectMeta: rightsMeta(pool), RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: role.Name}}
+	binding := &rbacv1.RoleBinding{ObjectMeta: rbacMeta(pool), RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: role.Name}}
 	for _, account := range accounts {
 		binding.Subjects = append(binding.Subjects, rbacv1.Subject{Kind: rbacv1.ServiceAccountKind, Namespace: pool.Namespace, Name: account})
 	}
 	return []client.Object{role, binding}
 }
 
-func rightsMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
+func rbacMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Namespace: pool.Namespace, Name: runtimeconfig.WorkerName(pool.Name), Labels: podbuilder.WorkerLabels(pool),
 		OwnerReferences: []metav1.OwnerReference{controllerRef(pool)},
@@ -38,7 +38,7 @@ func rightsMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
 
 // accounts are those of the workers that are there, and of new ones.
 func (o *observation) accounts() []string {
-	accounts := []string{o.model().ServiceAccount()}
+	accounts := []string{o.effectivePool().ServiceAccount()}
 	for _, w := range o.snapshot.Workers {
 		if w.pod != nil && w.pod.Spec.ServiceAccountName != "" {
 			accounts = append(accounts, w.pod.Spec.ServiceAccountName)

@@ -49,13 +49,13 @@ func interim(before, after *v1alpha1.WorkerPoolStatus, changed []conditions.Tran
 
 // statusDue returns how long a status may still wait, or 0 if it must be written now. The delay
 // counts from the first of the statuses that were held back.
-func (r *remembered) statusDue(now time.Time, delay time.Duration, interim bool) time.Duration {
-	if r.heldSince.IsZero() {
-		r.heldSince = now
+func (s *poolState) statusDue(now time.Time, delay time.Duration, interim bool) time.Duration {
+	if s.statusDelayedSince.IsZero() {
+		s.statusDelayedSince = now
 	}
-	if left := delay - now.Sub(r.heldSince); interim && left > 0 {
+	if left := delay - now.Sub(s.statusDelayedSince); interim && left > 0 {
 		return left
 	}
-	r.heldSince = time.Time{}
+	s.statusDelayedSince = time.Time{}
 	return 0
 }

@@ -19,53 +19,53 @@ import (
 )
 
 const (
-	// submitHolds is how long it counts that an account may not submit, and trapHolds that it may, so that a repair shows soon.
-	submitHolds = 5 * time.Minute
-	trapHolds   = time.Minute
-	// scaledHolds is how long it counts that a ScaledObject targets the pool, or that nobody knows. That none does counts for one decision.
-	scaledHolds = time.Minute
-	// questionTimeout bounds one question to the API server.
-	questionTimeout = 10 * time.Second
+	// submitDeniedTTL is how long it counts that an account may not submit, and submitAllowedTTL that it may, so that a repair shows soon.
+	submitDeniedTTL  = 5 * time.Minute
+	submitAllowedTTL = time.Minute
+	// scaledObjectTTL is how long it counts that a ScaledObject targets the pool, or that nobody knows. That none does counts for one decision.
+	scaledObjectTTL = time.Minute
+	// lookupTimeout bounds one question to the API server.
+	lookupTimeout = 10 * time.Second
 )
 
 // scaledObjects is KEDA's kind.
 var scaledObjects = schema.GroupVersionKind{Group: "keda.sh", Version: "v1alpha1", Kind: "ScaledObjectList"}
 
-// reply is an answer of the API server that is remembered.
-type reply struct {
+// cachedLookup is an answer of the API server that is remembered.
+type cachedLookup struct {
 	// name is what was found, unknown why nothing is known. Empty for neither.
 	name, unknown string
 	at            time.Time
 }
 
-func (r reply) holds(now time.Time, long time.Duration) bool {
-	return !r.at.IsZero() && now.Sub(r.at) < long
+func (r cachedLookup) fresh(now time.Time, ttl time.Duration) bool {
+	return !r.at.IsZero() && now.Sub(r.at) < ttl
 }
 
-// submitHolds is how long the answer about the right to submit counts.
-func (r reply) submitHolds() time.Duration {
+// submitTTL is how long the answer about the right to submit counts.
+func (r cachedLookup) submitTTL() time.Duration {
 	switch {
 	case r.unknown != "":
 		return scaleRetry
 	case r.name != "":
-		return trapHolds
+		return submitAllowedTTL
 	}
-	return submitHolds
+	return submitDeniedTTL
 }
 
-// trap is why a pool without workers might never be woken: its own workers may submit, so the app that does may be among them, or a flow
+// wakeBlocker is why a pool without workers might never be woken: its own workers may submit, so the app that does may be among them, or a flow
 // takes no job without a worker. unknown is why that is not known.
-func (r *Reconciler) trap(ctx context.Context, o *observation, known *remembered) (trap, unknown string) {
-	if strict := o.strict(); len(strict) > 0 {
+func (r *Reconciler) wakeBlocker(ctx context.Context, o *observation, state *poolState) (blocker, unknown string) {
+	if unbuffered := o.unbufferedFlows(); len(unbuffered) > 0 {
 		return fmt.Sprintf("the last worker stays: flow %q takes jobs only while a worker has room for them, so none could wake the pool; "+
-			"raise the flow's spec.backlog", strict[0]), ""
+			"raise the flow's spec.backlog", unbuffered[0]), ""
 	}
 	if r.Confined {
 		return "", "" // a confined operator may not ask
 	}
-	account := o.model().ServiceAccount()
-	for _, s := range o.sources {
-		answer := r.maySubmit(ctx, o.pool.Namespace, s.name, account, known)
+	account := o.effectivePool().ServiceAccount()
+	for _, s := range o.flows {
+		answer := r.maySubmit(ctx, o.pool.Namespace, s.name, account, state)
 		if answer.unknown != "" {
 			return "", answer.unknown
 		}
@@ -79,12 +79,12 @@ func (r *Reconciler) trap(ctx context.Context, o *observation, known *remembered
 }
 
 // maySubmit asks whether an account may submit to a flow; the reply has the flow's name where it may.
-func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account string, known *remembered) reply {
+func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account string, state *poolState) cachedLookup {
 	key, now := flow+"/"+account, r.Clock.Now()
-	if last := known.scale.submit[key]; last.holds(now, last.submitHolds()) {
+	if last := state.scale.submit[key]; last.fresh(now, last.submitTTL()) {
 		return last
 	}
-	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
 		User:   "system:serviceaccount:" + namespace + ":" + account,
@@ -93,51 +93,51 @@ func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account str
 			Namespace: namespace, Verb: transport.VerbCreate, Group: v1alpha1.GroupVersion.Group, Resource: "workpullingflows", Subresource: "jobs", Name: flow,
 		},
 	}}
-	answer := reply{at: now}
+	answer := cachedLookup{at: now}
 	switch err := r.Direct.Create(ctx, review); {
 	case err != nil:
-		answer.unknown = fmt.Sprintf("whether the workers may submit to flow %q cannot be asked: %s", flow, cause(err))
+		answer.unknown = fmt.Sprintf("whether the workers may submit to flow %q cannot be asked: %s", flow, stableErrorText(err))
 	case review.Status.Allowed:
 		answer.name = flow
 	}
-	if known.scale.submit == nil {
-		known.scale.submit = map[string]reply{}
+	if state.scale.submit == nil {
+		state.scale.submit = map[string]cachedLookup{}
 	}
-	known.scale.submit[key] = answer
+	state.scale.submit[key] = answer
 	return answer
 }
 
 // scaledObject asks whether a ScaledObject targets the pool; the reply has its name where one does. Where KEDA is not installed there is none.
-func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) reply {
+func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState) cachedLookup {
 	now := r.Clock.Now()
-	if last := known.scale.scaled; last.name+last.unknown != "" && last.holds(now, scaledHolds) {
+	if last := state.scale.scaledObject; last.name+last.unknown != "" && last.fresh(now, scaledObjectTTL) {
 		return last
 	}
-	answer := reply{at: now}
+	answer := cachedLookup{at: now}
 	switch found, err := r.findScaledObject(ctx, pool); {
 	case err != nil:
-		answer.unknown = "whether a ScaledObject of KEDA targets the pool cannot be asked: " + cause(err)
+		answer.unknown = "whether a ScaledObject of KEDA targets the pool cannot be asked: " + stableErrorText(err)
 	case found != nil:
 		answer.name = found.GetName()
 	}
-	known.scale.scaled = answer
+	state.scale.scaledObject = answer
 	return answer
 }
 
 // pausedBy returns what keeps KEDA from waking the pool, or "". If the API server does not say,
 // nothing does: waiting jobs matter more than a pause that may not exist.
-func (r *Reconciler) pausedBy(ctx context.Context, pool *v1alpha1.WorkerPool, known *remembered) string {
+func (r *Reconciler) pausedBy(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState) string {
 	now := r.Clock.Now()
-	if last := known.scale.paused; last.name != "" && last.holds(now, scaleRetry) {
+	if last := state.scale.paused; last.name != "" && last.fresh(now, scaleRetry) {
 		return last.name
 	}
-	known.scale.paused = reply{at: now}
+	state.scale.paused = cachedLookup{at: now}
 	if found, _ := r.findScaledObject(ctx, pool); found != nil {
 		if annotation := pauseAnnotation(found.GetAnnotations()); annotation != "" {
-			known.scale.paused.name = fmt.Sprintf("ScaledObject %s has the annotation %s", found.GetName(), annotation)
+			state.scale.paused.name = fmt.Sprintf("ScaledObject %s has the annotation %s", found.GetName(), annotation)
 		}
 	}
-	return known.scale.paused.name
+	return state.scale.paused.name
 }
 
 // pauseAnnotation returns the annotation by which KEDA holds a workload at zero, or "".
@@ -159,7 +159,7 @@ func pauseAnnotation(annotations map[string]string) string {
 // findScaledObject returns the ScaledObject that targets the pool. It returns nil if there is none
 // or KEDA is not installed.
 func (r *Reconciler) findScaledObject(ctx context.Context, pool *v1alpha1.WorkerPool) (*unstructured.Unstructured, error) {
-	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	var list unstructured.UnstructuredList
 	list.SetGroupVersionKind(scaledObjects)
@@ -167,21 +167,21 @@ func (r *Reconciler) findScaledObject(ctx context.Context, pool *v1alpha1.Worker
 		return nil, err
 	}
 	for _, item := range list.Items {
-		if targets(targetOf(item, "apiVersion"), targetOf(item, "kind"), targetOf(item, "name"), pool) {
+		if targets(scaleTargetField(item, "apiVersion"), scaleTargetField(item, "kind"), scaleTargetField(item, "name"), pool) {
 			return &item, nil
 		}
 	}
 	return nil, nil
 }
 
-// targetOf is a field of what a ScaledObject scales. Empty where it is absent.
-func targetOf(scaledObject unstructured.Unstructured, field string) string {
+// scaleTargetField is a field of what a ScaledObject scales. Empty where it is absent.
+func scaleTargetField(scaledObject unstructured.Unstructured, field string) string {
 	text, _, _ := unstructured.NestedString(scaledObject.Object, "spec", "scaleTargetRef", field)
 	return text
 }
 
-// cause is an error in words that stay the same while it lasts.
-func cause(err error) string {
+// stableErrorText is an error in words that stay the same while it lasts.
+func stableErrorText(err error) string {
 	if apierrors.IsForbidden(err) {
 		return "the operator lacks the right"
 	}
