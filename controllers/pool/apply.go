@@ -29,18 +29,18 @@ import (
 // minStableAge is the age below which a pod that ended makes the next creation back off.
 const minStableAge = 2 * time.Minute
 
-// pendingEvent is an Event that is sent when the reconcile has succeeded.
+// pendingEvent is an Event that is recorded after the status has been written.
 type pendingEvent struct {
 	kind, reason, action, note string
 }
 
-// applyResult is what an apply did.
+// applyResult collects the Events and requeue requests of one reconcile.
 type applyResult struct {
 	mu     sync.Mutex
 	events []pendingEvent
-	// requeue says that something has to be looked at soon, without an event of the API to wait for.
+	// requeue asks for another reconcile soon, because no watch event will trigger one.
 	requeue bool
-	// markBudgetSpent says that node autoscalers may have to be told of more workers, when the budget for that is full again.
+	// markBudgetSpent means that more workers may need safe-to-evict once the budget has refilled.
 	markBudgetSpent bool
 	// statusDue is how long a status that was held back may still wait; 0 if none was.
 	statusDue time.Duration
@@ -65,7 +65,7 @@ func (o *applyResult) requestRequeue() {
 	o.requeue = true
 }
 
-// apply carries the plan out. Steps are independent of each other; the failure of one does not stop the others.
+// apply executes the plan. Its steps are independent: one that fails does not stop the others.
 func (r *Reconciler) apply(ctx context.Context, pool *v1alpha1.WorkerPool, owners []metav1.OwnerReference, plan Plan, state *poolState) (*applyResult, error) {
 	out := &applyResult{}
 	errs := make([]error, len(plan.Steps)+1)
@@ -162,7 +162,8 @@ func (r *Reconciler) applyStep(ctx context.Context, pool *v1alpha1.WorkerPool, s
 	return nil
 }
 
-// undrain has a worker take jobs again, unless it drains for a deletion of its pod that the cache does not show yet.
+// undrain lets a worker take jobs again, unless the API server shows that its pod is being deleted.
+// The cache may not show that yet.
 func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, state *poolState, out *applyResult) error {
 	w := step.Worker
 	var pod corev1.Pod
@@ -180,8 +181,8 @@ func (r *Reconciler) undrain(ctx context.Context, pool *v1alpha1.WorkerPool, ste
 	return r.patchMetadata(ctx, w, map[string]any{v1alpha1.LabelPoolUID: string(pool.UID)}, map[string]any{v1alpha1.AnnotationDraining: nil}, state)
 }
 
-// deleteWorker deletes a worker. An idle one is not marked first, because the
-// deletion shows as well that it leaves, and a pod that ends quickly then needs no patch at all.
+// deleteWorker deletes a worker's pod. An idle worker is not marked as draining first: the deletion
+// timestamp shows the same, and a pod that exits quickly then needs no patch.
 func (r *Reconciler) deleteWorker(ctx context.Context, pool *v1alpha1.WorkerPool, step Step, state *poolState, out *applyResult) error {
 	w := step.Worker
 	var options []client.DeleteOption
@@ -198,7 +199,7 @@ func (r *Reconciler) deleteWorker(ctx context.Context, pool *v1alpha1.WorkerPool
 	return nil
 }
 
-// markDraining takes a worker out of the selector and notes that it leaves.
+// markDraining removes the pod from the pool's selector and annotates it as draining.
 func (r *Reconciler) markDraining(ctx context.Context, w Worker, why string, state *poolState) error {
 	return r.patchMetadata(ctx, w, map[string]any{v1alpha1.LabelPoolUID: nil}, map[string]any{v1alpha1.AnnotationDraining: why}, state)
 }
@@ -279,7 +280,8 @@ type createError struct {
 func (e *createError) Error() string { return e.cause.Error() }
 func (e *createError) Unwrap() error { return e.cause }
 
-// handleCreateError backs off. A refusal is a condition and not an error: trying again faster does not help.
+// handleCreateError backs off and records the failure for the status. It returns no error, because a
+// faster retry would not help.
 func (r *Reconciler) handleCreateError(ctx context.Context, pool *v1alpha1.WorkerPool, err error, state *poolState, out *applyResult) error {
 	out.requestRequeue()
 	if apierrors.IsAlreadyExists(err) {

@@ -15,10 +15,11 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// scalingDisabled is the reason of a HorizontalPodAutoscaler that has found no replica.
+// scalingDisabled is the reason that an HPA reports while its target has no replicas.
 const scalingDisabled = "ScalingDisabled"
 
-// hpaSummary is all that a pool reads of an autoscaler. Its numbers change at each look, and are not part of it.
+// hpaSummary holds the fields of a HorizontalPodAutoscaler that a pool depends on. It omits the
+// metrics, which change at every sync.
 type hpaSummary struct {
 	target                   autoscalingv2.CrossVersionObjectReference
 	minReplicas, maxReplicas int32
@@ -41,8 +42,8 @@ func summarizeHPA(o client.Object) (v hpaSummary) {
 	return v
 }
 
-// hpaChanged keeps ScalingActive current. A status that is overdue would be written when the first job comes, and so in the moment in which
-// KEDA writes the scale, which does not try again after a conflict.
+// hpaChanged keeps ScalingActive current. A stale status would be updated when the first job arrives,
+// just as KEDA writes the scale subresource, and KEDA does not retry after a conflict.
 var hpaChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool { return summarizeHPA(e.ObjectOld) != summarizeHPA(e.ObjectNew) }}
 
 func poolOfAutoscaler(_ context.Context, o client.Object) []reconcile.Request {

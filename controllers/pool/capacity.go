@@ -26,7 +26,7 @@ import (
 const (
 	// schedulingGrace is how long a new pod may be without a node before the status says so.
 	schedulingGrace = 3 * time.Second
-	// maxStartTime ends the trust in a pod that neither fails nor becomes ready.
+	// maxStartTime is how long a pod that neither fails nor becomes ready counts as usable.
 	maxStartTime = 15 * time.Minute
 )
 
@@ -138,7 +138,7 @@ func (r *Reconciler) peerRequests(ctx context.Context, o client.Object) (request
 	return requests
 }
 
-// capacityChanged passes the changes of a pool that may change its peers' parts.
+// capacityChanged passes the pool updates that may change its peers' shares of the jobs.
 var capacityChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
 	a, b := &e.ObjectOld.(*v1alpha1.WorkerPool).Status, &e.ObjectNew.(*v1alpha1.WorkerPool).Status
 	scaling := func(s *v1alpha1.WorkerPoolStatus) string {

@@ -20,7 +20,8 @@ import (
 
 const configKey = "config.json"
 
-// configOf is the ConfigMap that the workers of pool read, and re-read. There are so many of them at most.
+// configOf builds the ConfigMap that the pool's workers load and reload. workers is their maximum
+// number, which determines the Lease intervals.
 func configOf(pool *v1alpha1.WorkerPool, document runtimeconfig.Worker, workers int) (*corev1.ConfigMap, error) {
 	interval := runtimeconfig.LeaseInterval(workers)
 	document.LeaseRenewSec = int64(interval / time.Second)

@@ -8,20 +8,22 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// cordonTracker knows which live workers may be cordoned, by UID. No object shows a cordon, and one that nobody lifts leaves a replica that takes
-// no jobs: after an answer that was lost, or after a failed probe, for kubelet runs the preStop hook before it restarts a container.
+// cordonTracker tracks, by UID, the live workers that may be cordoned. No API object records a cordon,
+// and a forgotten one leaves a replica that takes no jobs. That can follow a lost response, or a
+// failed probe: the kubelet runs the preStop hook before it restarts a container.
 type cordonTracker map[string]cordonEntry
 
 type cordonEntry struct {
-	// needsCheck says that the worker is to be asked, not before from.
+	// needsCheck means that the worker must be queried, at checkAfter or later.
 	needsCheck bool
 	checkAfter time.Time
-	// restarts are those of its app when it was last heard not to drain; drained is when it was first heard to, zero for not.
+	// restarts is the app's restart count when the worker last answered that it was not draining.
+	// drainingSince is when it first answered that it was, or zero.
 	restarts      int32
 	drainingSince time.Time
 }
 
-// due are the workers to ask now: those that have waited longest, and no more than are asked at a time.
+// due returns up to maxConcurrentCalls workers to query now, the longest overdue first.
 func (t cordonTracker) due(workers []Worker, now time.Time) []Worker {
 	due := filter(workers, func(w Worker) bool {
 		e := t[w.UID]
@@ -31,7 +33,7 @@ func (t cordonTracker) due(workers []Worker, now time.Time) []Worker {
 	return due[:min(len(due), maxConcurrentCalls)]
 }
 
-// updated is the book after some of the workers were asked.
+// updated returns a new tracker that includes the answers of this reconcile.
 func (t cordonTracker) updated(workers []Worker, now time.Time) cordonTracker {
 	next := cordonTracker{}
 	for _, w := range filter(workers, Worker.live) {
@@ -58,7 +60,7 @@ func (t cordonTracker) restarting(w Worker, now time.Time) bool {
 	return e.restarts == w.restarts && now.Before(e.drainingSince.Add(grace))
 }
 
-// recordPlan notes whose cordon a plan is going to change.
+// recordPlan schedules a check of each worker that the plan cordons or uncordons.
 func (t cordonTracker) recordPlan(plan Plan, now time.Time) {
 	for _, step := range plan.Steps {
 		if step.Verb == Release || step.Verb == Undrain {

@@ -3,9 +3,9 @@
 // A reconcile is observe → plan (pure) → apply → status (pure) → patch once → events after success.
 //
 // Invariants:
-//   - Live workers never exceed replicas, plus the surge of a rollout. Reads wait for our own writes (the client's read-your-writes
-//     consistency), and what they show is compared with what was written; after a start, after any write with an unknown outcome, and where
-//     the cache is behind all the same, pods are read from the API server itself. So a stale cache never creates one worker too many.
+//   - Live workers never exceed replicas plus a rollout's surge, even with a stale cache. Reads wait
+//     for this controller's writes and are checked against them. Pods are listed from the API server
+//     at startup, after a write with an unknown outcome, and if the cache is still behind.
 //   - A worker that may hold a job gets the whole drain timeout: before its deletion, or in its
 //     preStop hook if it cannot be told to drain. No answer is "busy".
 //   - A reconcile does not wait again for a worker that has missed a call.
@@ -14,7 +14,8 @@
 //   - spec is never written; spec.replicas belongs to whoever writes the scale subresource. The operator is one of those where
 //     spec.scaleToZero (between 0 and 1) or spec.autoscaling is set. It never writes over somebody
 //     else's write, and only wakes a pool that another autoscaler targets.
-//   - The last worker goes only where everything is known, and says that there is nothing to do. What is not known holds what there is.
+//   - A pool scales to zero only if it is known to have no work. Missing information leaves replicas
+//     unchanged.
 //   - Ownership is decided by the controller reference, never by a label. No pod is ever deleted without its UID, or by force.
 //   - Deadlines are measured on this process's monotonic clock. A change of leader may lengthen a drain, never shorten it.
 package pool

@@ -19,11 +19,11 @@ type drainState struct {
 	// extendedAt is how long the worker had drained when it last had such a job. The drain timeout
 	// counts from then, so that the job's result can be settled.
 	extendedAt time.Duration
-	// announced is the limit that the worker was last told, or nil if it was told nothing.
+	// announced is the drain limit last sent to the worker, or nil if none was sent.
 	announced *time.Duration
-	// displaced says that it was told of the removal of its node instead.
+	// displaced means that the last notice announced the removal of its node instead.
 	displaced bool
-	// noticeDue says that what it was told is out of date.
+	// noticeDue means that the last notice is out of date.
 	noticeDue bool
 }
 

@@ -18,14 +18,14 @@ import (
 // The marks that protect busy workers do not count.
 const idleMarkRate, idleMarkBurst = 10, 200
 
-// evictionTracker is what this process knows of the jobs of a pool's workers, and how many it may still mark.
+// evictionTracker holds the recent activity of a pool's workers, and a budget of pod patches.
 type evictionTracker struct {
 	activities map[string]activity
 	budget     int
 	refilledAt time.Time
 }
 
-// refill refills the budget, a worker a second.
+// refill adds one patch to the budget for each second that has passed, and returns the budget.
 func (t *evictionTracker) refill(now time.Time) int {
 	switch passed := int(now.Sub(t.refilledAt) / time.Second); {
 	case t.refilledAt.IsZero():
@@ -36,7 +36,7 @@ func (t *evictionTracker) refill(now time.Time) int {
 	return t.budget
 }
 
-// evictableOf is what a pod says, and whether we keep it.
+// evictableOf reads a pod's safe-to-evict annotation, and whether the operator manages it.
 func evictableOf(pod *corev1.Pod) Evictable {
 	value, annotated := pod.Annotations[v1alpha1.AnnotationSafeToEvict]
 	_, ours := pod.Annotations[v1alpha1.AnnotationEvictable]
@@ -66,7 +66,8 @@ func evictionAnnotations(pool *v1alpha1.WorkerPool, to Evictable) map[string]any
 	return patch
 }
 
-// syncSafeToEvict tells node autoscalers which workers are idle. Where a producer is silent, nothing is known and nothing changes.
+// syncSafeToEvict annotates workers so that node autoscalers evict only idle ones. It changes nothing
+// unless every producer reports.
 func (r *Reconciler) syncSafeToEvict(ctx context.Context, o *observation, state *poolState, out *applyResult) error {
 	if !r.SafeToEvict || o.snapshot.Deleting {
 		return nil
@@ -106,7 +107,8 @@ func (r *Reconciler) syncSafeToEvict(ctx context.Context, o *observation, state 
 	return errors.Join(errs...)
 }
 
-// busyWorkers says of each bound worker whether it has a job of any flow; complete says that every producer reports.
+// busyWorkers returns, by UID, whether each bound worker has a job of any flow. complete means that
+// every producer reports.
 func (o *observation) busyWorkers() (busy map[string]bool, complete bool) {
 	bound, complete := o.bindings()
 	if !complete {

@@ -22,14 +22,14 @@ type workerFailure struct {
 	revision string
 	// The failure was first seen at since, and the pod last suffered from it at until.
 	since, until time.Time
-	// replaced says that the pool has had all its workers since.
+	// replaced means that the pool has been healthy since the failure.
 	replaced bool
 	// ended says that a kubelet ended the pod, which nobody had deleted.
 	ended bool
 }
 
-// workerFailures are the recent failures of a pool by pod UID. That of a job has a key of its own,
-// so that it does not replace that of its pod.
+// workerFailures are a pool's recent failures by pod UID. A job's failure has a separate key, so that
+// it does not overwrite the pod's.
 type workerFailures map[string]workerFailure
 
 // observeFailures notes why workers have failed, for the status and for the producers.
@@ -96,7 +96,7 @@ func (fs workerFailures) record(key string, w Worker, failure podhealth.Failure,
 	f := fs[key]
 	if f.Cause != failure.Cause || !f.ExitedAt.Equal(failure.ExitedAt) {
 		f = workerFailure{Failure: failure, revision: w.Revision, since: now, until: now}
-		// The node's clock only dates what happened before this process looked.
+		// The node's clock is used only for exits that happened well before they were observed.
 		if !f.ExitedAt.IsZero() && now.Sub(f.ExitedAt) > podhealth.StatusLag {
 			f.since, f.until = f.ExitedAt, f.ExitedAt
 		}
@@ -145,7 +145,8 @@ func (o *observation) recentFailure() flowstate.Problem {
 		o.failures.latest(func(workerFailure) bool { return true }))
 }
 
-// lostPod returns why a pod of the revision that new workers get is missing, if for one of the reasons.
+// lostPod returns the latest failure, with one of the reasons, of a pod of the target revision that
+// has not been replaced.
 func (o *observation) lostPod(reasons ...string) flowstate.Problem {
 	return o.failures.latest(func(f workerFailure) bool {
 		return !f.replaced && f.revision == o.snapshot.targetRevision() && slices.Contains(reasons, f.Reason)

@@ -17,17 +17,18 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 )
 
-// observedFlow is one of the flows that a pool names, as it is now.
+// observedFlow is a flow of spec.flows, with its producer's last report.
 type observedFlow struct {
 	name string
-	// flow is nil where there is none of that name.
+	// flow is nil if it does not exist.
 	flow  *v1alpha1.WorkPullingFlow
 	stats flowstats.Snapshot
-	// reconnecting says that the producer has no stream, and not for longer than it takes to connect again, as to an operator that has just started.
+	// reconnecting means that the producer has been disconnected for less than reconnectGrace, as after
+	// a restart of the operator.
 	reconnecting bool
 }
 
-// reconnectGrace is how long a producer may be without a stream before what it said is not repeated any more.
+// reconnectGrace is how long the status keeps the counts of a disconnected producer.
 const reconnectGrace = 30 * time.Second
 
 func (r *Reconciler) observeFlows(ctx context.Context, pool *v1alpha1.WorkerPool) ([]observedFlow, error) {
@@ -66,13 +67,13 @@ func (o *observation) mayCreate() bool {
 	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.flow != nil && s.flow.AllowsWorkersOf(account) })
 }
 
-// reasonsBySeverity orders what may be said of a flow, the worst first.
+// reasonsBySeverity lists the reasons of FlowAccepted, the most severe first.
 var reasonsBySeverity = []string{
 	v1alpha1.ReasonFlowNotFound, v1alpha1.ReasonServiceAccountNotAllowed, v1alpha1.ReasonFlowDeleting,
 	v1alpha1.ReasonFlowSuspended, v1alpha1.ReasonWindowCapped, v1alpha1.ReasonFlowFound,
 }
 
-// flowAccepted judges all flows together: its reason is that of the worst, its message tells of each that is not simply found.
+// flowAccepted combines the conditions of all flows: the most severe reason, and every message.
 func (o *observation) flowAccepted() conditions.Condition {
 	var worst conditions.Condition
 	var messages, serving []string
@@ -95,7 +96,7 @@ func (o *observation) flowAccepted() conditions.Condition {
 	return worst
 }
 
-// flowCondition judges one flow.
+// flowCondition returns the condition FlowAccepted for one flow.
 func (o *observation) flowCondition(s observedFlow) conditions.Condition {
 	const kind = v1alpha1.ConditionFlowAccepted
 	account := o.effectivePool().ServiceAccount()
@@ -119,22 +120,20 @@ func (o *observation) flowCondition(s observedFlow) conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFlowFound, "")
 }
 
-// acceptedByAnyFlow says whether any flow accepts the pool.
 func (o *observation) acceptedByAnyFlow() bool {
 	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return o.flowCondition(s).Status == metav1.ConditionTrue })
 }
 
-// noFlowExists says whether none of the flows exists.
 func (o *observation) noFlowExists() bool {
 	return !slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.flow != nil })
 }
 
-// producerReconnecting says whether any producer is about to connect again.
 func (o *observation) producerReconnecting() bool {
 	return slices.ContainsFunc(o.flows, func(s observedFlow) bool { return s.reconnecting })
 }
 
-// countRegistered counts the live workers that any producer knows. While one connects again the last counts stay; without a report nothing is known.
+// countRegistered returns status.registered and status.busy. It keeps the previous counts while a
+// producer reconnects, and returns nil if none reports.
 func (o *observation) countRegistered() (registered, busy *int32) {
 	if o.producerReconnecting() {
 		return o.pool.Status.Registered, o.pool.Status.Busy

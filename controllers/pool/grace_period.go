@@ -31,9 +31,10 @@ func drainCoversJobs(pool *v1alpha1.WorkerPool) conditions.Condition {
 		"the drain timeout of %d s is shorter than the handler timeout of %d s, so a scale-down or rollout can cut off a job; %s", drain, handler, remedy))
 }
 
-// gracePeriodWarning says which workers Kubernetes would kill before they have finished their jobs, when it is not the operator who stops them: at
-// an eviction, or a deletion by a person. The API server refuses a template that says so itself; what is left are workers from before
-// drain.timeoutSeconds was raised, pods that an admission changed, and hooks that sleep after the drain. Empty means none.
+// gracePeriodWarning describes the workers that an eviction or manual deletion would kill before they
+// have drained, or returns "". Validation rejects a template whose grace period is too short. That
+// leaves pods created before drain.timeoutSeconds was raised, pods mutated at admission, and preStop
+// hooks that sleep after the drain.
 func (o *observation) gracePeriodWarning() string {
 	drain := int64(o.pool.DrainTimeoutSeconds())
 	short, shortest := 0, int64(0)
@@ -56,7 +57,7 @@ func (o *observation) gracePeriodWarning() string {
 	return o.preStopSleepWarning(drain)
 }
 
-// preStopSleepWarning says that a hook of the template takes what an app needs to end after its last job.
+// preStopSleepWarning describes a preStop sleep that leaves the app no time to exit, or returns "".
 func (o *observation) preStopSleepWarning(drain int64) string {
 	spec := &o.pool.Spec.Template.Spec
 	grace := drain + v1alpha1.DrainGraceMarginSeconds

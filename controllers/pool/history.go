@@ -18,7 +18,7 @@ import (
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
-// revisionOf is the ControllerRevision of what pool asks for now, called hash, without its number.
+// revisionOf builds the ControllerRevision of the pool's spec, without a revision number.
 func revisionOf(pool *v1alpha1.WorkerPool, hash string) (*appsv1.ControllerRevision, error) {
 	data, err := json.Marshal(podbuilder.RevisionOf(pool))
 	if err == nil {
@@ -59,8 +59,9 @@ func sortKeys(data []byte) ([]byte, error) {
 	return json.Marshal(tree)
 }
 
-// ensureRevision records what the pool asks for, before there is a worker of it. The number of a revision that comes back becomes the
-// highest, as in a Deployment. What is written follows from what the API server says, and not from a cache, which may be late: numbers rise.
+// ensureRevision records the spec as a ControllerRevision before any worker of it exists. As in a
+// Deployment, a revision that is used again gets the highest number. Writes are based on a live read,
+// because a stale cache could make the numbers decrease.
 func (r *Reconciler) ensureRevision(ctx context.Context, o *observation) error {
 	want, err := revisionOf(o.pool, o.snapshot.Revision)
 	if err != nil {
@@ -87,7 +88,8 @@ func (r *Reconciler) ensureRevision(ctx context.Context, o *observation) error {
 	return r.writeRevision(ctx, o, want)
 }
 
-// writeRevision writes the revision. One that lists did not show, because it has lost its labels, is compared too.
+// writeRevision creates or updates the revision. It checks for a collision again, because lists miss a
+// revision that has lost its labels.
 func (r *Reconciler) writeRevision(ctx context.Context, o *observation, want *appsv1.ControllerRevision) error {
 	var existing appsv1.ControllerRevision
 	err := r.Live.Get(ctx, client.ObjectKeyFromObject(want), &existing)
@@ -143,7 +145,7 @@ func (r *Reconciler) findRevision(ctx context.Context, pool *v1alpha1.WorkerPool
 	return nil, nil
 }
 
-// matchesRecorded is false where a revision of this name holds something else.
+// matchesRecorded returns false if history has a revision with the same name and other data.
 func matchesRecorded(history []appsv1.ControllerRevision, want *appsv1.ControllerRevision) (bool, error) {
 	for i := range history {
 		if history[i].Name == want.Name {
@@ -153,7 +155,7 @@ func matchesRecorded(history []appsv1.ControllerRevision, want *appsv1.Controlle
 	return true, nil
 }
 
-// revisionNumber is that of the newest revision: its own where no other has as high a one, else the next.
+// revisionNumber returns the named revision's number if it is the highest, or else the next number.
 func revisionNumber(history []appsv1.ControllerRevision, name string) int64 {
 	var own, highest int64
 	for i := range history {
@@ -188,7 +190,7 @@ func upToDate(history []appsv1.ControllerRevision, want *appsv1.ControllerRevisi
 	return true
 }
 
-// recordCollision notes that the hash is taken, so that a worker of the revision could not be told from one of the other.
+// recordCollision blocks pod creation, because pods of two revisions would have the same hash.
 func (o *observation) recordCollision(want *appsv1.ControllerRevision) {
 	o.snapshot.Unrecorded = true
 	o.reconcileProblem = flowstate.New(v1alpha1.ReasonRevisionCollision,
@@ -224,7 +226,7 @@ func (s Snapshot) usedRevisions() map[string]bool {
 	return used
 }
 
-// revisionsToPrune are the revisions that nothing uses any more, beyond the newest limit ones, oldest first.
+// revisionsToPrune returns the unused revisions beyond the history limit, oldest first.
 func (s Snapshot) revisionsToPrune(history []appsv1.ControllerRevision, limit int) []appsv1.ControllerRevision {
 	used := s.usedRevisions()
 	free := slices.DeleteFunc(slices.Clone(history), func(c appsv1.ControllerRevision) bool {

@@ -13,35 +13,35 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// LeaseState is what the Lease of a worker says of it, as this process has watched it.
+// LeaseState is the state of a worker's Lease, as this process has observed it.
 type LeaseState string
 
 const (
-	// LeaseUnknown says nothing: there is none, or it does not say how long it is good for.
+	// LeaseUnknown means that the Lease is missing or has no duration.
 	LeaseUnknown LeaseState = ""
-	// LeaseFresh was renewed, or seen for the first time, within the time that it is good for. The
-	// Lease of a worker that is not Unbound is always fresh, because such a worker seldom renews it.
+	// LeaseFresh means that it was renewed, or first observed, within its duration. The Lease of a
+	// worker that is not Unbound is always fresh, because such a worker seldom renews it.
 	LeaseFresh LeaseState = "Fresh"
-	// LeaseExpired was not.
+	// LeaseExpired means that it was not renewed within its duration.
 	LeaseExpired LeaseState = "Expired"
 )
 
-// leaseTracker remembers since when this process has seen each Lease of a pool unchanged. It compares versions, and never the times in a
-// Lease, which are those of another machine.
+// leaseTracker records when each Lease of a pool last changed. It compares resource versions, because
+// the times in a Lease come from another machine's clock.
 type leaseTracker struct {
 	seen map[types.UID]observedLease // by the UID of the pod
-	// healthySince is since when more Leases are fresh than expired; zero while they are not.
+	// healthySince is when expired Leases stopped outnumbering fresh ones; zero while they do.
 	healthySince time.Time
 }
 
 type observedLease struct {
 	version string
 	since   time.Time
-	// bound means that the worker was not Unbound at the last look.
+	// bound means that the worker was not Unbound at the last reconcile.
 	bound bool
 }
 
-// observe notes the version of a Lease, and says what to think of it.
+// observe records the resource version of a Lease and returns its state.
 func (t *leaseTracker) observe(now time.Time, pod types.UID, version string, duration time.Duration, bound bool) LeaseState {
 	if version == "" || duration <= 0 {
 		t.seen[pod] = observedLease{bound: bound} // the binding may end before the Lease is first seen
@@ -62,8 +62,9 @@ func (t *leaseTracker) observe(now time.Time, pod types.UID, version string, dur
 	return LeaseFresh
 }
 
-// expiryReliable says whether expired Leases tell of their workers. Many at once tell of the control plane instead, and for as long after that as a
-// Lease is good for, nothing is told, so that every worker can renew its own.
+// expiryReliable reports whether an expired Lease indicates a dead worker. If most are expired, the
+// control plane is the likely cause. The result then stays false for one more Lease duration, so that
+// every worker can renew.
 func (t *leaseTracker) expiryReliable(now time.Time, fresh, expired int, duration time.Duration) bool {
 	if expired > fresh {
 		t.healthySince = time.Time{}
@@ -75,7 +76,7 @@ func (t *leaseTracker) expiryReliable(now time.Time, fresh, expired int, duratio
 	return now.Sub(t.healthySince) > duration
 }
 
-// retain drops what is known of other pods.
+// retain drops the entries of all other pods.
 func (t *leaseTracker) retain(pods map[types.UID]string) {
 	for uid := range t.seen {
 		if _, found := pods[uid]; !found {
@@ -84,7 +85,7 @@ func (t *leaseTracker) retain(pods map[types.UID]string) {
 	}
 }
 
-// observeLeases fills in what the Leases and the producers say of the workers.
+// observeLeases sets Worker.Lease, Worker.Unbound and Snapshot.LeasesTell.
 func (r *Reconciler) observeLeases(ctx context.Context, o *observation, state *poolState) error {
 	now, longest := r.Clock.Now(), time.Duration(0)
 	bound, complete := o.bindings()
@@ -130,7 +131,7 @@ func (o *observation) bindings() (bound map[string]bool, complete bool) {
 	return bound, complete
 }
 
-// stillExpired asks the API server itself whether a Lease is what the cache says. No answer is no.
+// stillExpired confirms with a live read that the Lease was not renewed. It is false on an error.
 func (r *Reconciler) stillExpired(ctx context.Context, namespace string, w Worker, state *poolState) bool {
 	var lease coordinationv1.Lease
 	if err := r.Live.Get(ctx, leaseKey(namespace, w.UID), &lease); err != nil {

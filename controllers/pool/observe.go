@@ -33,17 +33,17 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// maxConcurrentCalls is how many workers are asked at a time.
+// maxConcurrentCalls bounds the concurrent calls of one reconcile to workers or the API server.
 const maxConcurrentCalls = 16
 
-// observation is the world around one pool.
+// observation is everything that one reconcile has read about a pool.
 type observation struct {
 	now       time.Time
 	pool      *v1alpha1.WorkerPool
 	flows     []observedFlow // by name
 	peers     []v1alpha1.WorkerPool
 	namespace *metav1.PartialObjectMetadata
-	// namespaceTerminating says that the pool is deleted, and its namespace too.
+	// namespaceTerminating is set only for a deleted pool.
 	namespaceTerminating bool
 	autoscalers          []autoscalingv2.HorizontalPodAutoscaler
 	snapshot             Snapshot
@@ -62,9 +62,9 @@ type observation struct {
 	configPending string
 	// scale is what was decided about replicas, by spec.autoscaling or spec.scaleToZero.
 	scale scalePlan
-	// reconcileProblem is why nothing can be done for the pool now, its running workers aside.
+	// reconcileProblem is why the pool cannot be reconciled. Its running workers are unaffected.
 	reconcileProblem flowstate.Problem
-	// certificateWarning is what a person has to look at before the certificate ends.
+	// certificateWarning describes a problem to fix before the certificate expires.
 	certificateWarning string
 	// nodeWarning is set if Karpenter removes nodes that the operator cannot watch.
 	nodeWarning string
@@ -76,7 +76,7 @@ type observation struct {
 	failures workerFailures
 	// reachable is the condition WorkersReachable; it has no type if it stays as it is.
 	reachable conditions.Condition
-	// probeRequeue is when to look at the results of probes; 0 if there are none.
+	// probeRequeue is when to check the results of probes; 0 if there are none.
 	probeRequeue time.Duration
 }
 
@@ -189,13 +189,13 @@ func (r *Reconciler) podsOf(ctx context.Context, pool *v1alpha1.WorkerPool, isWo
 	return pods, nil
 }
 
-// noCacheWait lists what the cache holds. A list would otherwise wait until the cache has seen every write of the kind that this process has made
-// or begun, those for all other pools included.
+// noCacheWait reads the cache immediately. A list would otherwise wait until the cache has seen all of
+// this process's writes of that kind, including those for other pools.
 const noCacheWait = client.DisableReadYourWritesConsistency
 
-// listWorkers lists the pods of a pool as the cache holds them, with all that was written for this pool before; or, where the cache is not to be
-// trusted, as the API server does, by their labels. Those of the cache that are not among the latter are known besides: each may have lost its
-// labels, and is looked for.
+// listWorkers lists the pool's pods from the cache, once it shows this pool's earlier writes. If the
+// cache is not trusted, it lists them by label from the API server. It then adds the cached pods to
+// knownPods, so that podsOf finds those that have lost their labels.
 func (r *Reconciler) listWorkers(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState, list *corev1.PodList) error {
 	if state.cacheTrusted {
 		if err := r.awaitWrites(ctx, pool.Namespace, state); err != nil {
@@ -235,9 +235,10 @@ func (r *Reconciler) listCached(ctx context.Context, pool *v1alpha1.WorkerPool, 
 	return nil
 }
 
-// awaitWrites waits until the cache has seen what was written last for the pool. A read of a single pod waits for the writes of that pod alone.
-// It does not wait long enough where several namespaces are watched: a write counts as seen there as soon as a later one of any of them is. So
-// what it shows is compared, and a cache that is behind is not trusted; what it does not show at all is known, and looked for.
+// awaitWrites waits until the cache has seen the pool's last pod writes. A Get waits only for the
+// writes of that pod. With several watched namespaces it can return too early, because a later write
+// in any of them satisfies it. So the result is checked: a stale pod clears cacheTrusted, and a
+// missing one is added to knownPods for podsOf to look up.
 func (r *Reconciler) awaitWrites(ctx context.Context, namespace string, state *poolState) error {
 	for name, wrote := range state.expectations.pods {
 		var pod corev1.Pod
@@ -310,7 +311,7 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *p
 		w.DrainingFor = state.drainingFor(pod.UID, now)
 		w.drain = ptr.Deref(state.drains[w.UID], drainState{})
 	} else {
-		delete(state.drainingSince, pod.UID) // one that was taken back has all the time again
+		delete(state.drainingSince, pod.UID) // an undrained worker gets a full timeout next time
 	}
 	for i := range pod.Status.ContainerStatuses {
 		w.restarts += pod.Status.ContainerStatuses[i].RestartCount
@@ -318,7 +319,8 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *p
 	return w
 }
 
-// permanentLabels are the labels that a worker keeps as long as it is there. One of an earlier version may lack some.
+// permanentLabels returns the labels that a worker keeps even while it drains. Pods created by earlier
+// releases may lack some.
 func permanentLabels(pool *v1alpha1.WorkerPool, pod *corev1.Pod) labels.Set {
 	want := labels.Set{v1alpha1.LabelPool: pool.Name, v1alpha1.LabelRole: v1alpha1.RoleWorker}
 	return labels.Merge(want, podbuilder.FlowLabels(pod))
@@ -341,7 +343,8 @@ func resolveRolloutLimits(update v1alpha1.UpdateSpec, desired int) (surge, unava
 	return surge, unavailable, nil
 }
 
-// observeWork asks the workers that the plan depends on and those that may be cordoned; all where nothing is trusted.
+// observeWork queries the workers that the plan depends on and those that may be cordoned. If the
+// cache is not trusted, it queries all of them.
 func (r *Reconciler) observeWork(ctx context.Context, o *observation, state *poolState) {
 	selected := o.snapshot.Workers
 	if state.cacheTrusted {
@@ -361,7 +364,7 @@ func (r *Reconciler) observeWork(ctx context.Context, o *observation, state *poo
 	}
 }
 
-// queryWorkers fills in the answers of some workers. It leaves the suspected ones to the probes.
+// queryWorkers sets Work for the selected workers. It leaves suspected ones to the probes.
 func (r *Reconciler) queryWorkers(ctx context.Context, o *observation, state *poolState, selected []Worker) {
 	wanted := map[string]bool{}
 	for _, w := range selected {
@@ -408,7 +411,8 @@ func podTarget(pool string, pod *corev1.Pod) workercontrol.Target {
 
 func workOf(status *protocolv1.WorkerStatus) *Work {
 	return &Work{
-		// unsettled covers the running and the buffered ones; the larger is taken, so that a sidecar that counts otherwise is not called idle.
+		// Unsettled should include running and buffered jobs. The maximum guards against taking a sidecar
+		// that counts differently for idle.
 		InFlight: int(max(status.Unsettled, status.Running+status.Buffered)),
 		Running:  int(status.Running),
 		Idle:     time.Duration(status.IdleSeconds) * time.Second,

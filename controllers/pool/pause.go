@@ -45,5 +45,5 @@ func (r *Reconciler) pinRevision(ctx context.Context, o *observation, hash strin
 	return nil
 }
 
-// effectivePool is the pool that new workers are made from.
+// effectivePool returns the pool with the template that new workers get.
 func (o *observation) effectivePool() *v1alpha1.WorkerPool { return cmp.Or(o.pausedAt, o.pool) }

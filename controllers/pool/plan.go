@@ -11,11 +11,11 @@ import (
 type Verb string
 
 const (
-	// Remove takes a pod away that has ended, after its cause is recorded.
+	// Remove deletes a pod in a terminal phase, and records the cause.
 	Remove Verb = "Remove"
-	// Release takes a worker that holds nothing: it is cordoned if it is still idle, and then deleted. If it is not, nothing happens.
+	// Release cordons and deletes an idle worker. It does nothing if the worker has become busy.
 	Release Verb = "Release"
-	// Drain starts the drain of a worker that holds jobs, or repeats the request to one that has not heard it.
+	// Drain asks a worker to finish its jobs, or repeats a request that it has missed.
 	Drain Verb = "Drain"
 	// Delete deletes a worker that is drained, or that never had a job.
 	Delete Verb = "Delete"
@@ -23,15 +23,15 @@ const (
 	terminate Verb = "Terminate"
 	// Expire deletes a worker that did not drain in time.
 	Expire Verb = "Expire"
-	// Replace deletes a worker of which nothing is left but its object.
+	// Replace deletes a worker whose Lease has expired and that is bound to no producer.
 	Replace Verb = "Replace"
 	// Restart deletes a worker whose handler hangs.
 	Restart Verb = "Restart"
-	// Undrain takes a draining worker back.
+	// Undrain returns a draining or cordoned worker to service.
 	Undrain Verb = "Undrain"
 	// Uncount takes a terminating pod out of the selector.
 	Uncount Verb = "Uncount"
-	// Relabel gives a worker the labels back that it has lost.
+	// Relabel restores a worker's labels.
 	Relabel Verb = "Relabel"
 )
 
@@ -39,7 +39,7 @@ const (
 type Step struct {
 	Verb   Verb
 	Worker Worker
-	// Why is for people.
+	// Why is shown in Events and logs.
 	Why string
 	// cutOffAfter is the limit that Drain announces; 0 for none.
 	cutOffAfter time.Duration
@@ -126,7 +126,7 @@ func planSize(s Snapshot, p *Plan, live, undrained []Worker) {
 	}
 }
 
-// planUndrain takes draining workers back where more are wanted than there are: they are warm, and they hold jobs.
+// planUndrain returns draining workers to service if the pool needs more: they are already warm.
 func planUndrain(s Snapshot, p *Plan, live int) []Worker {
 	missing := s.desired() - live + s.needlessReplacements()
 	if s.rolling() && !s.rolloutBlocked() {
@@ -145,7 +145,7 @@ func planUndrain(s Snapshot, p *Plan, live int) []Worker {
 	return undrained
 }
 
-// planUncordon frees the cordoned workers that the plan lets stay; cordonTracker says how they come about.
+// planUncordon uncordons the workers that the plan keeps. cordonTracker explains stray cordons.
 func planUncordon(p *Plan, live []Worker) {
 	for _, w := range live {
 		goes := func(s Step) bool { return s.Worker.UID == w.UID && s.Verb != Relabel }
@@ -190,7 +190,7 @@ func planRollout(s Snapshot, p *Plan, live []Worker, undrained int) {
 	old := s.victims(filter(live, s.outdated))
 	minAvailable := max(s.desired()-s.MaxUnavailable, 0)
 	currentUnready := len(current) - count(current, ready)
-	// As in a Deployment: a new worker that is not ready must not be compensated by old ones that go.
+	// As in a Deployment, new workers that are not ready do not allow old ones to be removed.
 	budget := len(live) + undrained - minAvailable - currentUnready
 	spare := count(live, ready) + undrained - minAvailable
 	for _, w := range old {
@@ -222,7 +222,7 @@ func ready(w Worker) bool    { return w.Ready }
 func placed(w Worker) bool   { return !w.unplaced }
 func unplaced(w Worker) bool { return w.unplaced }
 
-// removeWorker makes a worker leave in the way its state allows.
+// removeWorker adds the step that removes a worker without interrupting a job.
 func (p *Plan) removeWorker(w Worker, why string) {
 	switch {
 	case !w.Started:

@@ -7,7 +7,7 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/disruption"
 )
 
-// planLeaving moves on those that were chosen to leave before.
+// planLeaving plans the next step of each worker that is already draining.
 func planLeaving(s Snapshot, p *Plan, undrained []Worker) {
 	for _, w := range without(filter(s.Workers, Worker.leaving), undrained) {
 		switch {

@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	// evictableAfter is how long a worker has to be seen without a job before a node autoscaler may move it, protectedAfter how long with jobs before it
-	// may not any more. A job now and then changes nothing.
+	// A worker becomes safe to evict after evictableAfter without a job, and is protected again after
+	// protectedAfter with jobs. An occasional job thus causes no patch.
 	evictableAfter, protectedAfter = 5 * time.Minute, time.Minute
 	// evictableBurst is how many workers of a pool are marked at most at once, and in a minute.
 	evictableBurst = 60
 )
 
-// Evictable is what a worker's pod says to node autoscalers.
+// Evictable is the state of a pod's safe-to-evict annotation.
 type Evictable string
 
 const (
-	// EvictableUnsaid is a pod without the annotation, EvictableForeign one whose template has it, which is left alone.
+	// EvictableUnsaid means that the annotation is absent. EvictableForeign means that it comes from the
+	// template, so the operator leaves it alone.
 	EvictableUnsaid  Evictable = ""
 	EvictableForeign Evictable = "Foreign"
 	// EvictableYes and EvictableNo are the values of the annotation.
@@ -26,9 +27,10 @@ const (
 	EvictableNo  Evictable = "false"
 )
 
-// activity is what the reports have said of one worker, on this process's clock.
+// activity records when a worker was reported busy, on this process's clock.
 type activity struct {
-	// lastBusy is the last look at which it had a job, or the first at all; busySince the first of those without evictableAfter between them.
+	// lastBusy is when it last had a job, or else when it was first observed. busySince starts the busy
+	// period, which ends after evictableAfter without a job.
 	lastBusy, busySince time.Time
 }
 
@@ -49,7 +51,7 @@ func (a activity) observe(busy bool, now time.Time) activity {
 	return a
 }
 
-// evictable is what the pod should say; EvictableUnsaid where nothing has to change.
+// evictable returns the annotation's new value, or EvictableUnsaid to leave it unchanged.
 func (a activity) evictable(current Evictable, busy bool, now time.Time) Evictable {
 	switch {
 	case current == EvictableForeign:
@@ -61,14 +63,14 @@ func (a activity) evictable(current Evictable, busy bool, now time.Time) Evictab
 	return EvictableUnsaid
 }
 
-// evictionMark is a worker that a node autoscaler has to be told of.
+// evictionMark is a pending change of a worker's safe-to-evict annotation.
 type evictionMark struct {
 	Worker Worker
 	To     Evictable
 	since  time.Time
 }
 
-// planEvictable says which workers to mark, at most budget: those first that must not be moved any more, and of each kind the longest.
+// planEvictable returns up to budget changes: first those that protect a worker, then by lastBusy.
 func planEvictable(s Snapshot, busy map[string]bool, activities map[string]activity, now time.Time, budget int) []evictionMark {
 	var all []evictionMark
 	for _, w := range s.Workers {

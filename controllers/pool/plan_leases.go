@@ -1,8 +1,8 @@
 package pool
 
-// planExpiredLeases replaces a worker that neither renews its Lease nor has a binding: nothing is left of it but an object that says it runs. It is
-// one at a time, and none while the Leases tell of the control plane rather than of the workers. The new worker is made when the old one is
-// seen to go.
+// planExpiredLeases deletes a worker whose pod appears to run, but which neither renews its Lease nor
+// is bound to a producer. It deletes one at a time, and none if the control plane may be the cause.
+// The reconcile that observes the deletion creates the replacement.
 func planExpiredLeases(s Snapshot, p *Plan, live []Worker) {
 	if !s.LeasesTell || !s.MayCreate || s.Unrecorded || s.Deleting {
 		return
@@ -15,7 +15,7 @@ func planExpiredLeases(s Snapshot, p *Plan, live []Worker) {
 	}
 }
 
-// countLeases counts the live workers whose Leases say something.
+// countLeases counts the live workers by the state of their Lease.
 func (s Snapshot) countLeases() (fresh, expired int) {
 	for _, w := range s.Workers {
 		switch {

@@ -10,7 +10,7 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// failingRevisionMessage says that every job of a flow fails with the revision that new workers get, as the flow's producer reports. Empty where none does.
+// failingRevisionMessage describes why a producer has paused the target revision, or returns "".
 func (o *observation) failingRevisionMessage() string {
 	for _, s := range o.flows {
 		if !s.stats.Connected {
@@ -28,12 +28,13 @@ func (o *observation) failingRevisionMessage() string {
 	return ""
 }
 
-// statusShowsRevisionPaused says whether the status has this rollout held for its failures. Silence, as a new leader begins with, is no news of a recovery.
+// statusShowsRevisionPaused reports whether this rollout is already blocked by failing jobs. A missing
+// report, as after a change of leader, does not mean that the revision has recovered.
 func (o *observation) statusShowsRevisionPaused() bool {
 	return o.snapshot.rolling() && o.pool.Status.UpdateRevision == o.snapshot.Revision && progressingReason(o.pool) == v1alpha1.ReasonRevisionPaused
 }
 
-// flappingMessage names the workers that are kept away from jobs because their processes die again and again.
+// flappingMessage names the workers that are quarantined for repeated crashes, or returns "".
 func (o *observation) flappingMessage() string {
 	var names []string
 	for _, s := range o.flows {

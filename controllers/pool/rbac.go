@@ -12,10 +12,10 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
-// Rights are what the ServiceAccounts of a pool's workers may do: keep a Lease. RBAC cannot say "that of your own pod", so what they may do
-// with a Lease is left to an admission policy, which knows the accounts by the verb hold on workerpools/leases: it comes with the very role
-// that makes the policy necessary. The verb hold-own, on the pool's name, lets the policy tell the
-// pool's workers from other pods of the account.
+// Rights returns the Role and RoleBinding that let a pool's workers maintain their Leases. RBAC cannot
+// restrict a pod to its own Lease, so an admission policy does. It recognizes the accounts by the verb
+// hold on workerpools/leases, which the same Role grants. The verb hold-own, on the pool's name,
+// distinguishes the pool's workers from other pods of the account.
 func Rights(pool *v1alpha1.WorkerPool, accounts ...string) []client.Object {
 	role := &rbacv1.Role{ObjectMeta: rbacMeta(pool), Rules: []rbacv1.PolicyRule{
 		{APIGroups: []string{"coordination.k8s.io"}, Resources: []string{"leases"}, Verbs: []string{"get", "create", "patch"}},
@@ -36,7 +36,7 @@ func rbacMeta(pool *v1alpha1.WorkerPool) metav1.ObjectMeta {
 	}
 }
 
-// accounts are those of the workers that are there, and of new ones.
+// accounts returns the ServiceAccounts of existing and new workers.
 func (o *observation) accounts() []string {
 	accounts := []string{o.effectivePool().ServiceAccount()}
 	for _, w := range o.snapshot.Workers {

@@ -58,15 +58,15 @@ const (
 	IndexController = children.IndexController
 	IndexFlow       = children.IndexFlow
 
-	// pollInterval is how often draining workers are asked.
+	// pollInterval is how often draining workers are queried.
 	pollInterval = 2 * time.Second
 	// quotaRetry is how often an object that a ResourceQuota refused is written again.
 	quotaRetry = 15 * time.Second
-	// resyncPeriod is how often a pool at rest is looked at.
+	// resyncPeriod is how often an unchanged pool is reconciled.
 	resyncPeriod = 2 * time.Minute
 )
 
-// Control asks and commands the workers.
+// Control calls the control port of workers.
 type Control interface {
 	Status(context.Context, workercontrol.Target) (*protocolv1.WorkerStatus, error)
 	CordonIfIdle(context.Context, workercontrol.Target) (bool, error)
@@ -89,11 +89,11 @@ type Reconciler struct {
 	Clock    clock.PassiveClock
 	// BackOff delays creations that were refused, by the UID of the pool.
 	BackOff *flowcontrol.Backoff
-	// Image is the runtime's.
+	// Image is the image of the sidecar.
 	Image string
 	// Pods are the settings for every pod.
 	Pods podbuilder.Options
-	// Confined says that the operator has rights in namespaces alone, and so may not look at the namespaces themselves.
+	// Confined means that the operator has only namespaced permissions and cannot read Namespaces.
 	Confined bool
 	// Network says who may open connections to the workers.
 	Network networkpolicy.Settings
@@ -110,7 +110,7 @@ type Reconciler struct {
 
 	states   *stateStore
 	rollouts *rolloutQueue
-	// started is when this process began to look.
+	// started is when the controller was set up.
 	started time.Time
 	// idleMarkLimiter limits how fast the idle workers of all pools are marked; nil means no limit.
 	idleMarkLimiter flowcontrol.PassiveRateLimiter
@@ -162,7 +162,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 		o.scale = r.decideScale(ctx, o, state)
 	}
 	if requeue, stale := r.applyScale(ctx, o, state); stale {
-		return ctrl.Result{RequeueAfter: requeue}, nil // the edit brings the next look
+		return ctrl.Result{RequeueAfter: requeue}, nil // the update triggers the next reconcile
 	}
 	o.dedicated = r.accountDedicated(ctx, o)
 	if err := r.admitRollout(ctx, o); err != nil {
@@ -175,7 +175,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.
 	case err != nil:
 		return r.reportFailure(ctx, o, state, err)
 	}
-	// Whom to ask depends on the rest of the snapshot, so it comes last.
+	// Which workers to query depends on the rest of the snapshot, so this comes last.
 	r.observeWork(ctx, o, state)
 	plan := MakePlan(o.snapshot)
 	if certificate.Missing != "" {
@@ -222,7 +222,7 @@ func (r *Reconciler) prune(ctx context.Context, o *observation) error {
 	return errors.Join(r.pruneConfigs(ctx, o), r.pruneRevisions(ctx, o))
 }
 
-// admitRollout finds out whether the pool may roll now.
+// admitRollout sets Snapshot.Queued if the pool must wait for other pools' rollouts.
 func (r *Reconciler) admitRollout(ctx context.Context, o *observation) error {
 	if o.unreadable() {
 		r.rollouts.leave(keyOf(o.pool))
@@ -239,7 +239,8 @@ func (r *Reconciler) admitRollout(ctx context.Context, o *observation) error {
 	return nil
 }
 
-// ensureDependencies makes what a worker mounts, before there is a worker.
+// ensureDependencies creates the objects that must exist before a worker does: the certificate, RBAC,
+// ConfigMaps, NetworkPolicy and ControllerRevision.
 func (r *Reconciler) ensureDependencies(ctx context.Context, o *observation) (certs.Issued, error) {
 	pool := o.pool
 	if pool.DeletionTimestamp != nil && len(o.hold.flows) == 0 {
@@ -288,7 +289,7 @@ func (r *Reconciler) ensureNetworkPolicy(ctx context.Context, o *observation) er
 	return nil
 }
 
-// dependencyError is what keeps workers from being made, with the reason that the conditions show.
+// dependencyError is a failure of ensureDependencies with its own condition reason.
 type dependencyError struct {
 	reason string
 	cause  error
@@ -297,7 +298,7 @@ type dependencyError struct {
 func (e *dependencyError) Error() string { return e.cause.Error() }
 func (e *dependencyError) Unwrap() error { return e.cause }
 
-// reportFailure says in the status why the pool cannot be reconciled, and has it tried again.
+// reportFailure writes a reconcile error to the status and requests a retry.
 func (r *Reconciler) reportFailure(ctx context.Context, o *observation, state *poolState, err error) (ctrl.Result, error) {
 	reason := v1alpha1.ReasonReconcileFailed
 	if named := (*dependencyError)(nil); errors.As(err, &named) {
@@ -320,7 +321,7 @@ func (r *Reconciler) reportFailure(ctx context.Context, o *observation, state *p
 	return result, nil
 }
 
-// addFailureEvent tells once in an Event why nothing can be done.
+// addFailureEvent adds an Event for reconcileProblem, unless the status already shows it.
 func (o *observation) addFailureEvent(out *applyResult) {
 	if o.reconcileProblem.Reason != "" && progressingReason(o.pool) != o.reconcileProblem.Reason {
 		out.addEvent(corev1.EventTypeWarning, o.reconcileProblem.Reason, "Reconciling", "%s", o.reconcileProblem.Message())
@@ -355,8 +356,9 @@ func (r *Reconciler) writeStatus(ctx context.Context, o *observation, state *poo
 	return nil
 }
 
-// finalize lets a deleted pool go: because its workers are gone, or because the namespace goes, whose pods stop on their own. The Event of
-// the latter is about the namespace, since inside it none can be made any more; a Confined operator makes none.
+// finalize removes the finalizer once the workers are gone, or the namespace is terminating and
+// deletes them itself. A terminating namespace accepts no Events, so that Event is recorded on the
+// Namespace, unless the operator is Confined.
 func (r *Reconciler) finalize(ctx context.Context, o *observation) (ctrl.Result, error) {
 	pool := o.pool
 	if !o.namespaceTerminating {
@@ -372,7 +374,7 @@ func (r *Reconciler) finalize(ctx context.Context, o *observation) (ctrl.Result,
 		return ctrl.Result{}, err
 	}
 	if released && o.namespaceTerminating && o.namespace != nil {
-		// The pool is named as the related object too: Events about one namespace that differ in their text alone are taken for repeats.
+		// Without the pool as related object, the recorder would merge the Events of all pools.
 		r.Recorder.Eventf(o.namespace, pool, corev1.EventTypeNormal, "Released", "Deleting", "Released WorkerPool %s without waiting for its workers", pool.Name)
 	}
 	r.states.forget(pool.UID)
@@ -382,13 +384,14 @@ func (r *Reconciler) finalize(ctx context.Context, o *observation) (ctrl.Result,
 	return ctrl.Result{}, nil
 }
 
-// healthy says whether the pool has what it wants, so that a new failure starts with a short back-off again.
+// healthy reports whether all desired workers are ready and none needs replacing. The creation
+// back-off is then reset.
 func (o *observation) healthy() bool {
 	t := o.snapshot.countWorkers()
 	return t.terminal == 0 && t.ready >= o.snapshot.desired() && !o.snapshot.needsWorkers()
 }
 
-// requeueAfter is when the pool has to be looked at without an event of the API.
+// requeueAfter returns when to reconcile again if no watch event arrives.
 func (r *Reconciler) requeueAfter(o *observation, out *applyResult, renewIn time.Duration) time.Duration {
 	next := o.nextHandOver(resyncPeriod)
 	if renewIn > 0 {

@@ -26,7 +26,7 @@ func (o *observation) observeRoom(state *poolState) {
 		s.Workers[i].startFailed = o.startFailureOf(w).Found()
 	}
 	s.quotaFull = state.refusal.Reason == v1alpha1.ReasonQuotaExceeded
-	// With a surge, pace does not raise 0 to 1. It has accepted the field before.
+	// A surge of 1 keeps maxUnavailable from being raised to 1. snapshot has checked the error.
 	_, unavailable, _ := resolveRolloutLimits(v1alpha1.UpdateSpec{MaxSurge: ptr.To(intstr.FromInt32(1)), MaxUnavailable: o.pool.Spec.Update.MaxUnavailable}, s.Desired)
 	s.mayMakeRoom = unavailable > 0
 	// An edit in mid-rollout keeps the peak, or each unschedulable revision would cost a worker.

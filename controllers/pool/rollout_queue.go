@@ -13,29 +13,30 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// progressDeadline is how long a rollout may stand still and keep its turn from others, as long as a Deployment is said to progress.
+// progressDeadline is how long a rollout without progress may block others. It equals a Deployment's
+// default progressDeadlineSeconds.
 const progressDeadline = 10 * time.Minute
 
 // parkAfter is how long a rollout that only waits for extended jobs still counts against the limit.
 const parkAfter = 10 * time.Second
 
-// rolloutQueue decide which pools may roll at a time, the first to ask first. They live in the memory of the leader; a new one learns from the
-// status of the pools who was under way.
+// rolloutQueue limits concurrent rollouts and admits pools in FIFO order. A new leader rebuilds it
+// from the pools' statuses.
 type rolloutQueue struct {
 	// limit is how many may roll at a time; 0 means all.
 	limit int
-	// enqueue wakes the pools whose turn has come.
+	// enqueue triggers a reconcile of a pool that may have been admitted.
 	enqueue func(types.NamespacedName)
 
 	mu      sync.Mutex
 	seeded  bool
 	rolling map[types.NamespacedName]*admittedRollout
 	waiting []types.NamespacedName
-	// timedOut says of a waiting pool that it had a turn and did not use it.
+	// timedOut marks the waiting pools that were admitted before and exceeded progressDeadline.
 	timedOut map[types.NamespacedName]bool
 }
 
-// admittedRollout is that of one pool.
+// admittedRollout records when a rollout last made progress.
 type admittedRollout struct {
 	last  rolloutProgress
 	since time.Time
@@ -43,14 +44,14 @@ type admittedRollout struct {
 	parked bool
 }
 
-// rolloutProgress is how far a rollout is.
+// rolloutProgress holds the counts that change as a rollout advances.
 type rolloutProgress struct{ outdated, ready, live int }
 
 func newRolloutQueue(limit int, enqueue func(types.NamespacedName)) *rolloutQueue {
 	return &rolloutQueue{limit: limit, enqueue: enqueue, rolling: map[types.NamespacedName]*admittedRollout{}, timedOut: map[types.NamespacedName]bool{}}
 }
 
-// needsSeed says whether a new leader has still to learn who was under way.
+// needsSeed reports whether seed must be called before admit.
 func (q *rolloutQueue) needsSeed() bool {
 	if q == nil || q.limit == 0 {
 		return false
@@ -60,7 +61,7 @@ func (q *rolloutQueue) needsSeed() bool {
 	return !q.seeded
 }
 
-// seed gives their turn back to the pools that were under way under another leader, and their places to those that waited.
+// seed restores the admitted and waiting pools of the previous leader.
 func (q *rolloutQueue) seed(pools []v1alpha1.WorkerPool, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -86,7 +87,7 @@ func (q *rolloutQueue) seed(pools []v1alpha1.WorkerPool, now time.Time) {
 	}
 }
 
-// rolloutInProgress says whether the last leader let the pool roll, and did not see the end of it.
+// rolloutInProgress reports whether the status shows an admitted, unfinished rollout.
 func rolloutInProgress(pool *v1alpha1.WorkerPool) bool {
 	reason, status := progressingReason(pool), &pool.Status
 	midway := status.CurrentRevision != "" && status.CurrentRevision != status.UpdateRevision
@@ -108,8 +109,8 @@ func keyOf(pool *v1alpha1.WorkerPool) types.NamespacedName {
 	return types.NamespacedName{Namespace: pool.Namespace, Name: pool.Name}
 }
 
-// admit says what a pool waits for before it may roll; empty means that it may, or that it does not want to. A turn ends when the rollout is
-// complete, paused or deleted, or when it has stood still for progressDeadline while others wait: then the pool is the last of them.
+// admit returns a status message if the pool's rollout must wait, or else "". A rollout keeps its slot
+// until it is complete, paused or deleted, or until expire takes the slot away.
 func (q *rolloutQueue) admit(key types.NamespacedName, s Snapshot, now time.Time) string {
 	if q == nil || q.limit == 0 {
 		return ""
@@ -140,12 +141,12 @@ func (q *rolloutQueue) admit(key types.NamespacedName, s Snapshot, now time.Time
 		return ""
 	}
 	if !s.rolling() {
-		return "" // what it waits for is no rollout
+		return "" // it has no workers left to replace
 	}
 	return q.positionMessage(key)
 }
 
-// observe notes how far a rollout is. Workers that finish their jobs are no standstill.
+// observe records progress. A draining worker counts as progress, unless it awaits an extended job.
 func (r *admittedRollout) observe(s Snapshot, now time.Time) {
 	awaiting := count(s.Workers, Worker.awaitsJob)
 	if at := s.rolloutProgress(); at != r.last || count(s.Workers, Worker.leaving) > awaiting || r.parked && awaiting == 0 {
@@ -164,7 +165,8 @@ func (q *rolloutQueue) active() (n int) {
 	return n
 }
 
-// expire sends those to the end that stand still while others wait, also where they cannot even be looked at.
+// expire moves rollouts past progressDeadline to the back of the queue if others wait. It checks all
+// of them, because a pool whose reconciles fail may never call admit.
 func (q *rolloutQueue) expire(now time.Time) {
 	if len(q.waiting) == 0 {
 		return
@@ -184,7 +186,7 @@ func (q *rolloutQueue) expire(now time.Time) {
 	}
 }
 
-// leave gives the turn or the place of a pool away that is gone.
+// leave frees the slot or queue position of a deleted or unreadable pool.
 func (q *rolloutQueue) leave(key types.NamespacedName) {
 	if q == nil {
 		return
@@ -194,7 +196,7 @@ func (q *rolloutQueue) leave(key types.NamespacedName) {
 	q.remove(key)
 }
 
-// remove takes a pool out, and wakes the one whose turn may have come.
+// remove drops a pool and enqueues those that can take its slot.
 func (q *rolloutQueue) remove(key types.NamespacedName) {
 	_, had := q.rolling[key]
 	delete(q.rolling, key)
@@ -207,7 +209,7 @@ func (q *rolloutQueue) remove(key types.NamespacedName) {
 	}
 }
 
-// advance lets the first of those that wait roll, and wakes each but the one that asks.
+// advance admits waiting pools while slots are free, and enqueues all but the caller.
 func (q *rolloutQueue) advance(now time.Time, caller types.NamespacedName) {
 	for q.active() < q.limit && len(q.waiting) > 0 {
 		next := q.waiting[0]
@@ -220,7 +222,7 @@ func (q *rolloutQueue) advance(now time.Time, caller types.NamespacedName) {
 	}
 }
 
-// positionMessage says how many go before a pool that waits.
+// positionMessage describes a waiting pool's position in the queue.
 func (q *rolloutQueue) positionMessage(key types.NamespacedName) string {
 	before := q.active() + slices.Index(q.waiting, key)
 	text := fmt.Sprintf("%d rollouts of pools go before it, and --max-concurrent-rollouts of the operator is %d", before, q.limit)
@@ -230,7 +232,6 @@ func (q *rolloutQueue) positionMessage(key types.NamespacedName) string {
 	return text
 }
 
-// rolloutProgress counts what changes while a rollout goes on.
 func (s Snapshot) rolloutProgress() rolloutProgress {
 	t := s.countWorkers()
 	return rolloutProgress{outdated: t.outdated, ready: count(s.Workers, func(w Worker) bool { return w.live() && w.Ready && !s.outdated(w) }), live: t.live}

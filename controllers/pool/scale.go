@@ -27,12 +27,12 @@ const (
 	resize scaleAction = "Resize"
 )
 
-// scaleRetry is how soon those are asked again who did not say that the last worker may go.
+// scaleRetry is how soon to repeat a check that has prevented scaling.
 const scaleRetry = 10 * time.Second
 
 // scaleView is all that the operator's choice of replicas depends on.
 type scaleView struct {
-	// Enabled says that spec.scaleToZero or spec.autoscaling is there.
+	// Enabled means that spec.scaleToZero or spec.autoscaling is set.
 	Enabled  bool
 	Replicas int
 	IdleFor  time.Duration
@@ -46,14 +46,15 @@ type scaleView struct {
 	Outranked, TakesOver, PeerReady bool
 	// UnbufferedFlows names the flows that take a job only while a worker has room for it.
 	UnbufferedFlows []string
-	// WakeBlocker is why a pool without workers might never be woken, and WakeBlockerUnknown why that is not known. Empty for neither.
+	// WakeBlocker is why the pool might never wake from zero. WakeBlockerUnknown is why that could not
+	// be checked.
 	WakeBlocker, WakeBlockerUnknown string
 	// AwakeFor is for how long this process has seen replicas above 0, and within the operator's range.
 	AwakeFor time.Duration
-	// Queried says that the workers and the API server were asked for what follows.
+	// Queried means that Workers includes their answers, and ScaledObject has been looked up.
 	Queried bool
 	Workers []Worker
-	// ScaledObject is one that targets the pool, and ScaledObjectUnknown why it is not known whether there is one. Empty for neither.
+	// ScaledObject names one that targets the pool. ScaledObjectUnknown is why the lookup failed.
 	ScaledObject, ScaledObjectUnknown string
 	// PausedBy is the pause of KEDA that holds the pool at zero, if any.
 	PausedBy string
@@ -62,7 +63,7 @@ type scaleView struct {
 // flowLoad is the work that one flow has for the pool.
 type flowLoad struct {
 	Name string
-	// Unknown is why its numbers are not known; the numbers say nothing then.
+	// Unknown is why the counts are unavailable. If it is set, the fields below are zero.
 	Unknown string
 	// UnknownDepth is why more jobs may wait at the broker of one of its sources.
 	UnknownDepth string
@@ -75,22 +76,22 @@ type flowLoad struct {
 	IdleFor time.Duration
 }
 
-// scalePlan is what to do, and what to say of it.
+// scalePlan is a scaling decision and its condition.
 type scalePlan struct {
 	Action scaleAction
-	// To is the value of replicas after the move.
+	// To is the new value of replicas.
 	To int
-	// NeedsQuery says that the rest depends on who has not been asked yet.
+	// NeedsQuery asks the caller to query the workers and KEDA, and to plan again.
 	NeedsQuery bool
-	// Condition is ScalingActive; it has no type where it is not for this plan to say.
+	// Condition is ScalingActive, or zero if the operator does not control replicas.
 	Condition conditions.Condition
-	// Why is for people.
+	// Why is shown in the Event.
 	Why string
-	// RequeueAfter is when to look again without anything that tells of a change. 0 is never.
+	// RequeueAfter is when time alone may change the decision; 0 means never.
 	RequeueAfter time.Duration
 }
 
-// planScale decides on replicas. It is pure. Whatever is not known holds what there is.
+// planScale decides on replicas. It is pure. Missing information leaves replicas unchanged.
 func planScale(v scaleView) scalePlan {
 	if v.Demand == nil {
 		return v.planAction()
@@ -126,7 +127,7 @@ func (v scaleView) planAction() scalePlan {
 	case v.WakeBlocker != "":
 		return holdReplicas(v1alpha1.ReasonCannotWake, v.WakeBlocker).withRequeue(submitAllowedTTL)
 	case v.unknownFlows() != "":
-		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.unknownFlows()) // the report that ends it is told
+		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.unknownFlows()) // the next report triggers a reconcile
 	case v.WakeBlockerUnknown != "":
 		return holdReplicas(v1alpha1.ReasonMetricsUnknown, "the last worker stays: "+v.WakeBlockerUnknown).withRequeue(scaleRetry)
 	}
@@ -141,7 +142,7 @@ func (v scaleView) asleep() bool {
 	return v.Replicas == 0 && !wanted
 }
 
-// mayScaleToZero reports whether the step from 1 to 0 is the next one, and the operator's.
+// mayScaleToZero reports whether the operator may scale the pool from 1 to 0 next.
 func (v scaleView) mayScaleToZero() bool {
 	return v.Enabled && v.Replicas == 1 && len(v.Autoscalers) == 0 && (v.Demand == nil || v.Demand.Replicas == 0)
 }
@@ -155,7 +156,7 @@ func (p scalePlan) withRequeue(after time.Duration) scalePlan {
 	return p
 }
 
-// planWake wakes the pool for a job that waits. One that is in flight is with somebody else.
+// planWake scales from 0 to 1 if a job waits. Jobs in flight already have a worker.
 func (v scaleView) planWake() scalePlan {
 	if v.Outranked && len(v.UnbufferedFlows) == 0 {
 		return scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAsleep,
@@ -187,7 +188,7 @@ func (v scaleView) planWake() scalePlan {
 	return scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonAsleep, strings.Join(text, "; "))}
 }
 
-// planSleep lets the last worker go when nothing is there for it, and everybody who has to know says so.
+// planSleep scales from 1 to 0 once both the producers and the workers report no work.
 func (v scaleView) planSleep() scalePlan {
 	keep := scalePlan{Condition: conditions.True(v1alpha1.ConditionScalingActive, v1alpha1.ReasonSleepsWhenIdle, v.sleepsWhenIdle())}
 	idle, flows := v.AwakeFor, v.Flows
@@ -197,7 +198,7 @@ func (v scaleView) planSleep() scalePlan {
 	}
 	for _, f := range flows {
 		if f.Waiting > 0 || f.InFlight > 0 {
-			return keep // the end of that is told
+			return keep // a report triggers a reconcile when the flow is idle
 		}
 		idle = min(idle, f.IdleFor)
 	}
@@ -219,7 +220,7 @@ func (v scaleView) planSleep() scalePlan {
 	return v.sleepIfWorkersIdle(keep)
 }
 
-// sleepIfWorkersIdle takes the word of the workers for it that they have been idle.
+// sleepIfWorkersIdle scales to 0 if the workers confirm that they have been idle for IdleFor.
 func (v scaleView) sleepIfWorkersIdle(keep scalePlan) scalePlan {
 	idle, answers := v.IdleFor, 0
 	for _, w := range v.Workers {
@@ -229,7 +230,7 @@ func (v scaleView) sleepIfWorkersIdle(keep scalePlan) scalePlan {
 		case w.Draining && v.Demand != nil:
 			continue // the demand includes the jobs that it hands back
 		case w.Draining:
-			return keep.withRequeue(pollInterval) // one leaves after the other
+			return keep.withRequeue(pollInterval) // wait for this drain first
 		case !w.Started:
 			continue
 		case w.Work == nil && w.calls.unreachable():
@@ -262,7 +263,7 @@ func (v scaleView) sleepsWhenIdle() string {
 	return strings.Join(texts, "; ")
 }
 
-// unknownFlows names the flows whose numbers are not known. Empty is none.
+// unknownFlows explains which flows have no usable counts, or returns "".
 func (v scaleView) unknownFlows() string {
 	var texts []string
 	for _, f := range v.Flows {

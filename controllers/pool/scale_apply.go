@@ -15,13 +15,12 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 )
 
-// conflictRetry is how soon a pool is looked at again that was written since it was read.
+// conflictRetry is how soon to reconcile a pool that has changed since it was read.
 const conflictRetry = 100 * time.Millisecond
 
-// scaleEventReasons are the reasons of the Events that record the moves.
 var scaleEventReasons = map[scaleAction]string{wake: "Woken", sleep: "PutToSleep", resize: "Scaled"}
 
-// decideScale decides on replicas, and asks around where the decision depends on it.
+// decideScale plans replicas. It queries workers and the API server only if the plan needs them.
 func (r *Reconciler) decideScale(ctx context.Context, o *observation, state *poolState) scalePlan {
 	v := r.scaleView(o, state)
 	v.Demand = r.observeDemand(ctx, o, &state.demand)
@@ -44,16 +43,16 @@ func (r *Reconciler) decideScale(ctx context.Context, o *observation, state *poo
 	return planScale(v)
 }
 
-// applyScale carries the step out, if there is one, by the scale subresource alone. taken says that what was observed is over: by the step, or
-// because the pool is another one than it was read to be, whoever wrote it; then again says how soon to look. A step that is refused becomes
-// the condition, and everything else goes on.
+// applyScale writes the planned replicas through the scale subresource. stale means that the pool has
+// changed, by this write or another, so the reconcile must end and return requeue. Any other failure
+// goes into ScalingActive, and the reconcile continues.
 func (r *Reconciler) applyScale(ctx context.Context, o *observation, state *poolState) (requeue time.Duration, stale bool) {
 	plan, pool := o.scale, o.pool
 	if plan.Action == stay {
 		return 0, false
 	}
 	if state.scale.scaledVersion == pool.ResourceVersion {
-		return conflictRetry, true // the cache has not seen the last step yet
+		return conflictRetry, true // the cache has not seen the last write yet
 	}
 	to := int32(plan.To)
 	scale := &autoscalingv1.Scale{

@@ -19,21 +19,22 @@ import (
 )
 
 const (
-	// submitDeniedTTL is how long it counts that an account may not submit, and submitAllowedTTL that it may, so that a repair shows soon.
+	// These bound the caching of a SubjectAccessReview. Permission to submit blocks scaling to zero, so
+	// it expires sooner and a fix is noticed quickly.
 	submitDeniedTTL  = 5 * time.Minute
 	submitAllowedTTL = time.Minute
-	// scaledObjectTTL is how long it counts that a ScaledObject targets the pool, or that nobody knows. That none does counts for one decision.
+	// scaledObjectTTL is how long a found ScaledObject or an error is cached. Absence is not cached.
 	scaledObjectTTL = time.Minute
-	// lookupTimeout bounds one question to the API server.
+	// lookupTimeout bounds one request to the API server.
 	lookupTimeout = 10 * time.Second
 )
 
 // scaledObjects is KEDA's kind.
 var scaledObjects = schema.GroupVersionKind{Group: "keda.sh", Version: "v1alpha1", Kind: "ScaledObjectList"}
 
-// cachedLookup is an answer of the API server that is remembered.
+// cachedLookup is the cached result of a request to the API server.
 type cachedLookup struct {
-	// name is what was found, unknown why nothing is known. Empty for neither.
+	// name is the object found, if any. unknown describes a failed request.
 	name, unknown string
 	at            time.Time
 }
@@ -42,7 +43,6 @@ func (r cachedLookup) fresh(now time.Time, ttl time.Duration) bool {
 	return !r.at.IsZero() && now.Sub(r.at) < ttl
 }
 
-// submitTTL is how long the answer about the right to submit counts.
 func (r cachedLookup) submitTTL() time.Duration {
 	switch {
 	case r.unknown != "":
@@ -53,15 +53,16 @@ func (r cachedLookup) submitTTL() time.Duration {
 	return submitDeniedTTL
 }
 
-// wakeBlocker is why a pool without workers might never be woken: its own workers may submit, so the app that does may be among them, or a flow
-// takes no job without a worker. unknown is why that is not known.
+// wakeBlocker returns why the pool might never wake from zero: a flow takes no job without a worker,
+// or the workers may submit, so the submitting app may run in this pool. unknown is set if the check
+// failed.
 func (r *Reconciler) wakeBlocker(ctx context.Context, o *observation, state *poolState) (blocker, unknown string) {
 	if unbuffered := o.unbufferedFlows(); len(unbuffered) > 0 {
 		return fmt.Sprintf("the last worker stays: flow %q takes jobs only while a worker has room for them, so none could wake the pool; "+
 			"raise the flow's spec.backlog", unbuffered[0]), ""
 	}
 	if r.Confined {
-		return "", "" // a confined operator may not ask
+		return "", "" // it cannot create SubjectAccessReviews
 	}
 	account := o.effectivePool().ServiceAccount()
 	for _, s := range o.flows {
@@ -78,7 +79,7 @@ func (r *Reconciler) wakeBlocker(ctx context.Context, o *observation, state *poo
 	return "", ""
 }
 
-// maySubmit asks whether an account may submit to a flow; the reply has the flow's name where it may.
+// maySubmit checks whether an account may submit to a flow. If so, the result names the flow.
 func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account string, state *poolState) cachedLookup {
 	key, now := flow+"/"+account, r.Clock.Now()
 	if last := state.scale.submit[key]; last.fresh(now, last.submitTTL()) {
@@ -107,7 +108,7 @@ func (r *Reconciler) maySubmit(ctx context.Context, namespace, flow, account str
 	return answer
 }
 
-// scaledObject asks whether a ScaledObject targets the pool; the reply has its name where one does. Where KEDA is not installed there is none.
+// scaledObject looks up the name of the ScaledObject that targets the pool, if there is one.
 func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState) cachedLookup {
 	now := r.Clock.Now()
 	if last := state.scale.scaledObject; last.name+last.unknown != "" && last.fresh(now, scaledObjectTTL) {
@@ -124,8 +125,8 @@ func (r *Reconciler) scaledObject(ctx context.Context, pool *v1alpha1.WorkerPool
 	return answer
 }
 
-// pausedBy returns what keeps KEDA from waking the pool, or "". If the API server does not say,
-// nothing does: waiting jobs matter more than a pause that may not exist.
+// pausedBy returns what keeps KEDA from waking the pool, or "". It ignores a failed lookup: waiting
+// jobs matter more than a pause that may not exist.
 func (r *Reconciler) pausedBy(ctx context.Context, pool *v1alpha1.WorkerPool, state *poolState) string {
 	now := r.Clock.Now()
 	if last := state.scale.paused; last.name != "" && last.fresh(now, scaleRetry) {
@@ -174,13 +175,13 @@ func (r *Reconciler) findScaledObject(ctx context.Context, pool *v1alpha1.Worker
 	return nil, nil
 }
 
-// scaleTargetField is a field of what a ScaledObject scales. Empty where it is absent.
+// scaleTargetField returns a field of spec.scaleTargetRef, or "".
 func scaleTargetField(scaledObject unstructured.Unstructured, field string) string {
 	text, _, _ := unstructured.NestedString(scaledObject.Object, "spec", "scaleTargetRef", field)
 	return text
 }
 
-// stableErrorText is an error in words that stay the same while it lasts.
+// stableErrorText describes err without varying details, each of which would cause a status write.
 func stableErrorText(err error) string {
 	if apierrors.IsForbidden(err) {
 		return "the operator lacks the right"

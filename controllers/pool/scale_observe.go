@@ -18,12 +18,12 @@ import (
 type scaleState struct {
 	// awakeSince is since when replicas is between 1 and the operator's maximum; zero while it is not.
 	awakeSince time.Time
-	// scaledVersion is the version of the pool that the last step was taken on.
+	// scaledVersion is the pool's resource version before the last write of replicas.
 	scaledVersion string
-	// submit is what was said of the right to submit, by flow and ServiceAccount; scaled, of ScaledObjects.
+	// submit caches maySubmit by flow and ServiceAccount.
 	submit       map[string]cachedLookup
 	scaledObject cachedLookup
-	// paused is what was said of a pause of the ScaledObject.
+	// paused caches pausedBy.
 	paused cachedLookup
 }
 
@@ -39,7 +39,7 @@ func (s *scaleState) awakeFor(replicas, limit int, now time.Time) time.Duration 
 	return now.Sub(s.awakeSince)
 }
 
-// scaleView is what is known without asking anybody.
+// scaleView collects the inputs of planScale that need no request.
 func (r *Reconciler) scaleView(o *observation, state *poolState) scaleView {
 	now, spec := r.Clock.Now(), &o.pool.Spec
 	var limit, idleSeconds int32
@@ -61,7 +61,7 @@ func (r *Reconciler) scaleView(o *observation, state *poolState) scaleView {
 		v.Autoscalers = append(v.Autoscalers, h.Name)
 	}
 	for _, s := range o.flows {
-		// What a worker may not bind to is no reason to make one.
+		// A flow that refuses the pool's workers must not wake it.
 		if v.Replicas > 0 || s.flow == nil || s.flow.AllowsWorkersOf(o.effectivePool().ServiceAccount()) {
 			live, _ := r.Stats.Live(s.key(o.pool.Namespace))
 			v.Flows = append(v.Flows, s.load(live, now))
@@ -87,7 +87,7 @@ func (o *observation) existingFlows() (flows []v1alpha1.WorkPullingFlow) {
 	return flows
 }
 
-// load is the flow by its newest report.
+// load derives the flow's load from its newest report.
 func (s observedFlow) load(live flowstats.Snapshot, now time.Time) flowLoad {
 	f := flowLoad{Name: s.name, Unknown: s.whyUnknown(live, now)}
 	if f.Unknown != "" {
@@ -102,7 +102,8 @@ func (s observedFlow) load(live flowstats.Snapshot, now time.Time) flowLoad {
 	return f
 }
 
-// whyUnknown is why nobody knows what the flow holds. It tells no time and no number, for it becomes a part of a condition.
+// whyUnknown returns why the flow's report is unusable, or "". The text goes into a condition, so it
+// has no changing times or counts.
 func (s observedFlow) whyUnknown(live flowstats.Snapshot, now time.Time) string {
 	if s.flow == nil {
 		return fmt.Sprintf("there is no flow %q", s.name)

@@ -70,7 +70,7 @@ func (r *Reconciler) SetupWithManager(ctx context.Context, mgr ctrl.Manager, opt
 	return r.setupNotices(mgr, options)
 }
 
-// admittedBuffer is how many pools may wait for a reconciler after their turn has come. One more is looked at later, as every pool is.
+// admittedBuffer bounds the admitted pools that wait to be enqueued. Others wait for their resync.
 const admittedBuffer = 1024
 
 func enqueuePool(admitted chan<- event.GenericEvent, key types.NamespacedName) {

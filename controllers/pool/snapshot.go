@@ -20,19 +20,19 @@ type Snapshot struct {
 	// RollRuntime says that a worker with another runtime is out of date.
 	RollRuntime bool
 	Paused      bool
-	// PausedAt is the older revision that new workers get while a pause or a fallback holds the newest back; empty where they get the newest.
+	// PausedAt is the older revision that new workers get during a pause or fallback, if any.
 	PausedAt string
-	// Failing says how every job fails with the revision that new workers get; empty where it does not. A rollout is held then.
+	// Failing is set if every job fails with the target revision. It blocks the rollout.
 	Failing string
-	// Queued says what a rollout waits for before it has its turn; empty where it need not wait.
+	// Queued is set, to a status message, while the rollout waits for those of other pools.
 	Queued string
-	// Unrecorded says that the newest revision is in no history, so that no worker of it may be made.
+	// Unrecorded means that the newest revision has no ControllerRevision, so no pod may be created.
 	Unrecorded bool
 	// Deleting says that every worker has to leave.
 	Deleting bool
 	// Flowless means that none of the flows exists, so no worker can report a result.
 	Flowless bool
-	// LeasesTell says that an expired Lease tells of its worker, and not of the control plane.
+	// LeasesTell means that an expired Lease indicates a dead worker, not a control plane outage.
 	LeasesTell bool
 	// MayCreate is false while the flow is missing or its ServiceAccount is refused, and while creation backs off.
 	MayCreate    bool
@@ -76,17 +76,17 @@ type Worker struct {
 	// Draining says that the pod was chosen to leave, for DrainingFor.
 	Draining    bool
 	DrainingFor time.Duration
-	// AskedFor says that someone marked the pod as the next to go.
+	// AskedFor means that the pod has the victim annotation, which requests its removal first.
 	AskedFor bool
 	// Restarting says that the preStop hook has drained a worker that stays, and its app has not been started again yet.
 	Restarting bool
 	// Hung means that the worker asks to be replaced, because a handler does not answer.
 	Hung bool
-	// Lease is what the worker's Lease says.
+	// Lease is the state of the worker's Lease.
 	Lease LeaseState
 	// Unbound says that every producer reports and none has a binding of the worker.
 	Unbound bool
-	// Evictable is what the pod says to node autoscalers.
+	// Evictable is the state of the pod's safe-to-evict annotation.
 	Evictable Evictable
 	// Work is the sidecar's own answer; nil where it was not asked or did not answer.
 	Work *Work
@@ -126,10 +126,10 @@ type Work struct {
 	extended *protocolv1.ExtendedJob
 }
 
-// live says whether the worker counts.
+// live reports whether the worker counts as a replica.
 func (w Worker) live() bool { return !w.Terminating && !w.Terminal && !w.Draining }
 
-// leaving says whether the worker finishes its jobs before it goes.
+// leaving reports whether the worker is draining and its pod has not been deleted yet.
 func (w Worker) leaving() bool { return !w.Terminating && !w.Terminal && w.Draining }
 
 // queryable reports whether the operator has reason to call the worker's sidecar.
@@ -155,7 +155,8 @@ func (s Snapshot) outdated(w Worker) bool {
 // targetRevision is the revision that new workers get.
 func (s Snapshot) targetRevision() string { return cmp.Or(s.PausedAt, s.Revision) }
 
-// unwanted says whether the worker is not as one that would be made now: it goes before others, and is not taken back.
+// unwanted reports whether the worker differs from one created now. Such a worker is removed first and
+// is never undrained.
 func (s Snapshot) unwanted(w Worker) bool {
 	if s.PausedAt != "" {
 		return w.Revision != s.PausedAt
@@ -163,7 +164,7 @@ func (s Snapshot) unwanted(w Worker) bool {
 	return s.outdated(w)
 }
 
-// rolling says whether a rollout goes on.
+// rolling reports whether a rollout has workers left to replace.
 func (s Snapshot) rolling() bool {
 	if s.Paused || s.Deleting || s.fallingBack {
 		return false
@@ -189,15 +190,15 @@ func (s Snapshot) awaitsRoom() bool {
 	return lacking
 }
 
-// rolloutBlocked says whether a rollout does not go on for now. Scaling and the replacement of lost workers do.
+// rolloutBlocked reports whether a rollout must wait. Scaling and replacing lost workers continue.
 func (s Snapshot) rolloutBlocked() bool { return s.Failing != "" || s.Queued != "" || s.Unrecorded }
 
-// needsWorkers says whether workers have to be made, so that it matters when none can be.
+// needsWorkers reports whether pods remain to be created, so that a failure to do so matters.
 func (s Snapshot) needsWorkers() bool {
 	return count(s.Workers, Worker.live) < s.desired() || s.rolling()
 }
 
-// maxPods is how many workers there can be until the next plan, those that leave included.
+// maxPods bounds the number of pods until the next plan, including draining ones.
 func (s Snapshot) maxPods() int {
 	return max(s.desired()+s.MaxSurge, len(s.Workers))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
-// stateStore is what this process knows of its pools and no object holds. All of it may be lost: a new leader asks again.
+// stateStore holds the in-memory state of all pools. It is safe to lose: a new leader rebuilds it.
 type stateStore struct {
 	mu    sync.Mutex
 	pools map[types.UID]*poolState
@@ -17,12 +17,13 @@ type stateStore struct {
 	accounts map[types.NamespacedName]accountCheck
 }
 
-// poolState belongs to one pool. One reconcile at a time uses it.
+// poolState is the state kept between reconciles of one pool. Only one uses it at a time.
 type poolState struct {
-	// cacheTrusted says that the cache has been compared with the API server, and every worker asked, since the process started and since
-	// the last write with an unknown outcome.
+	// cacheTrusted is false at startup and after a write with an unknown outcome. The next reconcile
+	// then lists pods from the API server and queries every worker.
 	cacheTrusted bool
-	// knownPods are the UIDs and names of the pods seen last; one that is missing may have lost the label that the cache selects by.
+	// knownPods are the names of the pods last listed. One that disappears may only have lost the label
+	// that the cache selects by.
 	knownPods map[types.UID]string
 	// drainingSince is when this process first saw each pod drain.
 	drainingSince map[types.UID]time.Time
@@ -33,18 +34,15 @@ type poolState struct {
 	// cordons are the workers that may be cordoned.
 	cordons cordonTracker
 	// reach has its own lock, because probes update it between reconciles.
-	reach *reachability
-	// leases is what was seen of the workers' Leases.
+	reach  *reachability
 	leases leaseTracker
 	// expectations are the pods that were written since the last list of the pool's pods.
 	expectations podExpectations
 	// refusal is why the last creation failed, with the spec of refusedGeneration.
 	refusal           flowstate.Problem
 	refusedGeneration int64
-	// evictable is what was seen of the workers' jobs, for node autoscalers.
-	evictable evictionTracker
-	// starts measures how long new workers take.
-	starts startTimes
+	evictable         evictionTracker
+	starts            startTimes
 	// reloads are the workers that may lack an edit.
 	reloads reloads
 	// unscheduledSince is since when the newest revision is wanted and no pod has a node.
@@ -53,7 +51,7 @@ type poolState struct {
 	podCount int
 	// statusDelayedSince is when the status that waits to be written was first held back.
 	statusDelayedSince time.Time
-	// scale is what was seen for spec.autoscaling or spec.scaleToZero.
+	// scale serves spec.autoscaling and spec.scaleToZero.
 	scale scaleState
 	// demand has its own lock, because reports update it between reconciles.
 	demand demandTracker
@@ -108,7 +106,7 @@ func (s *poolState) deletedFor(now time.Time) time.Duration {
 	return now.Sub(s.deletedSince)
 }
 
-// retain drops what is known of other pods.
+// retain drops the state of all other pods.
 func (s *poolState) retain(pods map[types.UID]string) {
 	s.knownPods = pods
 	s.leases.retain(pods)
@@ -119,20 +117,21 @@ func (s *poolState) retain(pods map[types.UID]string) {
 	}
 }
 
-// podExpectations are the pods that were written since the last list of them, by name. Several steps of one reconcile note theirs at a time.
+// podExpectations records, by pod name, the writes that the cache must show before the next list. The
+// steps of a reconcile update it concurrently.
 type podExpectations struct {
 	mu   sync.Mutex
 	pods map[string]expectedPod
 }
 
-// expectedPod is what a write left behind: the UID of the pod, and its version where the API server told one.
+// expectedPod is the result of a write. version is empty if the API server returned none.
 type expectedPod struct {
 	uid     types.UID
 	version string
 	deleted bool
 }
 
-// begin notes that a pod is about to be written, end what came of it.
+// begin records that a write is about to be sent; end records its result.
 func (e *podExpectations) begin(pod string) { e.end(pod, expectedPod{}) }
 
 func (e *podExpectations) end(pod string, result expectedPod) {

@@ -26,7 +26,7 @@ func Selector(pool *v1alpha1.WorkerPool) string {
 // workerCounts counts the workers of a snapshot.
 type workerCounts struct {
 	live, ready, updated, outdated, leaving, terminal, overdue int
-	// oldRuntime counts the live workers with another runtime than a new one gets, where that is no reason to replace them.
+	// oldRuntime counts the live workers with an older sidecar that no rollout will replace.
 	oldRuntime int
 }
 
@@ -120,7 +120,7 @@ func (o *observation) progress(t workerCounts, ready, progressing conditions.Con
 	return conditions.Condition{}
 }
 
-// ready is a chain: the first line that applies is the answer.
+// ready returns the condition Ready. The cases are in order of precedence.
 func (o *observation) ready(t workerCounts, accepted conditions.Condition, refusal flowstate.Problem) conditions.Condition {
 	const kind = v1alpha1.ConditionReady
 	s := o.snapshot
@@ -174,7 +174,8 @@ func (o *observation) ready(t workerCounts, accepted conditions.Condition, refus
 	return conditions.False(kind, v1alpha1.ReasonWorkersUnready, short)
 }
 
-// problem is the first thing that keeps workers from being ready. What is wrong with the newest revision goes before: a person can correct it.
+// problem returns why workers are not ready. It prefers a problem of the newest revision, which the
+// user can fix.
 func (o *observation) problem(refusal flowstate.Problem) flowstate.Problem {
 	if found := o.rolloutBlocker(refusal); found.Reason != "" {
 		return found
@@ -182,7 +183,7 @@ func (o *observation) problem(refusal flowstate.Problem) flowstate.Problem {
 	return o.problemOf(filter(o.snapshot.Workers, o.snapshot.outdated))
 }
 
-// rolloutBlocker is what keeps workers of the newest revision from being made or from being ready. A rollout does not go on before it is removed.
+// rolloutBlocker returns why workers of the newest revision cannot be created or become ready.
 func (o *observation) rolloutBlocker(refusal flowstate.Problem) flowstate.Problem {
 	if o.reconcileProblem.Reason != "" {
 		return o.reconcileProblem
@@ -210,7 +211,7 @@ func (o *observation) revisionPaused() flowstate.Problem {
 		fmt.Sprintf("fix the handler, or go back with `workpulling rollout undo %s -n %s`", o.pool.Name, o.pool.Namespace))
 }
 
-// problemOf is the first problem of the live ones among some workers.
+// problemOf returns the first problem found among the live workers.
 func (o *observation) problemOf(workers []Worker) flowstate.Problem {
 	workers = filter(workers, func(w Worker) bool { return w.live() && w.pod != nil })
 	for _, w := range workers {
@@ -234,7 +235,8 @@ const setUpTime = 90 * time.Second
 // An app that is known to load for longer gets twice its usual time.
 const appStartGrace = 10 * time.Second
 
-// appStartWait says whether only the answer of the app is missing in a worker, and how long it may still be.
+// appStartWait reports whether a worker only waits for its app to answer, and how much longer that may
+// take before it is a problem.
 func (o *observation) appStartWait(w Worker) (wait time.Duration, silent bool) {
 	if w.Ready || !w.live() || w.pod == nil {
 		return 0, false
@@ -243,7 +245,7 @@ func (o *observation) appStartWait(w Worker) (wait time.Duration, silent bool) {
 	return max(max(appStartGrace, 2*o.startTime)-o.now.Sub(since), 0), silent
 }
 
-// notListeningSymptom is what an app does that takes no jobs.
+// notListeningSymptom describes an unready app in the terms of the pool's handler.
 func (o *observation) notListeningSymptom() string {
 	if http := o.pool.Spec.Handler.HTTP; http != nil {
 		return fmt.Sprintf("does not answer on port %d", http.Port)
@@ -292,13 +294,13 @@ func (o *observation) progressing(t workerCounts, refusal flowstate.Problem) con
 	return conditions.False(kind, v1alpha1.ReasonStable, o.stableMessage(t))
 }
 
-// stableMessage is what a person may want to do about a pool at rest. Empty means nothing.
+// stableMessage joins the warnings that Progressing shows for a stable pool.
 func (o *observation) stableMessage(t workerCounts) string {
 	notes := []string{oldRuntimeWarning(t), o.certificateWarning, o.nodeWarning, o.gracePeriodWarning()}
 	return strings.Join(slices.DeleteFunc(notes, func(text string) bool { return text == "" }), "; ")
 }
 
-// oldRuntimeWarning says how many workers run with another runtime than a new one gets, and what to do. Empty means none.
+// oldRuntimeWarning describes the workers with an older sidecar, or returns "".
 func oldRuntimeWarning(t workerCounts) string {
 	if t.oldRuntime == 0 {
 		return ""
@@ -322,8 +324,8 @@ func drainedCondition(s Snapshot, t workerCounts) conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonNothingDraining, "")
 }
 
-// scalingActive mirrors the one HorizontalPodAutoscaler that targets the pool. Without one, and where that has nothing to do while there are
-// no workers, it is what the operator decided.
+// scalingActive mirrors the HorizontalPodAutoscaler that targets the pool. If there is none, or it is
+// inactive at zero replicas, the condition comes from the operator's own plan.
 func (o *observation) scalingActive() conditions.Condition {
 	const kind = v1alpha1.ConditionScalingActive
 	own := o.scale.Condition
@@ -353,7 +355,7 @@ func (o *observation) scalingActive() conditions.Condition {
 		own.Message += "; HorizontalPodAutoscaler " + autoscaler.Name + " goes on from one worker"
 		return own
 	case hpa.reason == scalingDisabled && (o.snapshot.desired() > 0 || ownedByKEDA(&autoscaler)):
-		// It has not looked since the pool was woken, or the step from none is KEDA's.
+		// The HPA has not synced since the pool woke, or KEDA scales it from zero.
 	default:
 		return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonAutoscalerFailing,
 			fmt.Sprintf("HorizontalPodAutoscaler %s: %s: %s", autoscaler.Name, hpa.reason, hpa.message),

@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// victims orders workers by who leaves first: not ready with nothing in flight, old revision, asked for, idle longest, fewest
-// in flight, newest. A worker that did not answer counts as the busiest. Terminating and failed ones are gone already and not in here.
-// During a pause, the revision that it holds back takes the place of the old one; one whose every job fails goes before both.
+// victims sorts live workers into removal order. A worker that did not answer counts as the busiest.
+// During a pause, workers of the withheld revision go first instead of the old ones.
 func (s Snapshot) victims(workers []Worker) []Worker {
 	failing := s.failingWorkers(workers)
 	sorted := slices.Clone(workers)
@@ -29,8 +28,8 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 	return sorted
 }
 
-// failingWorkers are the UIDs of the workers that a rollout has made and whose every job fails, but for one: a producer tries, and reports, only a
-// revision that is bound.
+// failingWorkers returns the UIDs of a rollout's new workers if all their jobs fail. It spares one
+// ready worker, because a producer retries and reports only revisions that are bound.
 func (s Snapshot) failingWorkers(workers []Worker) map[string]bool {
 	if s.Failing == "" || !s.rolling() {
 		return nil
