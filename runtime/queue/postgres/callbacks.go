@@ -29,16 +29,16 @@ func (w *writer) callbacks(added []queue.Callback, delivered []int64) {
 		for i, c := range added {
 			outcomes[i] = sealCallback(c)
 		}
-		w.expect(len(added), w.sql.addCallbacks, w.flow, outcomes, len(added))
+		w.expectRows(len(added), w.sql.addCallbacks, w.flow, outcomes, len(added))
 	}
 	if len(delivered) > 0 {
-		w.expect(1, w.sql.removeCallbacks, w.flow, delivered)
+		w.expectRows(1, w.sql.removeCallbacks, w.flow, delivered)
 	}
 }
 
 // ListCallbacks implements queue.CallbackKeeper.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return nil, 0, err
 	}
 	var pending int64
@@ -66,7 +66,7 @@ func noCallback(c queue.Callback) bool { return c.Number == 0 }
 
 // RemoveCallbacks implements queue.CallbackKeeper.
 func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers []int64) error {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return err
 	}
 	numbers = slices.Clone(numbers)
@@ -74,5 +74,5 @@ func (q *Queue) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers 
 		t.delivered = append(t.delivered, numbers...)
 		return nil
 	}
-	return q.write(&operation{Ctx: ctx, Epoch: epoch, Body: operationBody{do: do, foreseen: true}})
+	return q.write(&operation{Ctx: ctx, Epoch: epoch, Body: operationBody{do: do, cacheable: true}})
 }

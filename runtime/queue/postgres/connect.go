@@ -26,7 +26,7 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 	if config.ConnConfig.RuntimeParams["application_name"] == "" {
 		config.ConnConfig.RuntimeParams["application_name"] = "workpulling"
 	}
-	config.ConnConfig.OnNotice = note
+	config.ConnConfig.OnNotice = recordWarning
 	// Behind a pooler each transaction may get another session, which lacks named prepared statements.
 	// The first connection finds that out, and is replaced by one that does without them.
 	var pooled atomic.Bool
@@ -40,50 +40,50 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		ctx, cancel := context.WithTimeout(ctx, config.ConnConfig.ConnectTimeout)
 		defer cancel()
-		takeVectors(conn.TypeMap())
+		registerVectorCodec(conn.TypeMap())
 		conn.PgConn().CustomData()[allowFsyncOff] = fsyncOptional
 		direct, err := probe(ctx, conn)
 		switch {
 		case err != nil:
 			return err
 		case direct:
-			return watchClient(ctx, conn)
+			return enableKeepalives(ctx, conn)
 		case conn.Config().DefaultQueryExecMode == pgx.QueryExecModeCacheStatement:
 			pooled.Store(true)
 			return conn.Close(ctx)
 		}
 		return nil
 	}
-	hide := concealer{password: config.ConnConfig.Password}
+	secrets := redactor{password: config.ConnConfig.Password}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
-		return nil, hide.conceal(fmt.Errorf("making the connection pool: %w", err))
+		return nil, secrets.redact(fmt.Errorf("making the connection pool: %w", err))
 	}
-	return &Queue{pool: pool, hide: hide, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), false), name: options.Flow}, nil
+	return &Queue{pool: pool, redactor: secrets, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), false), name: options.Flow}, nil
 }
 
-// helpful settings are not there on every platform; they make the server notice sooner that its client is gone.
-var helpful = []string{
+// keepaliveSettings settings are not there on every platform; they make the server notice sooner that its client is gone.
+var keepaliveSettings = []string{
 	`SET client_connection_check_interval = '5s'`,
 	`SET tcp_keepalives_idle = 5`, `SET tcp_keepalives_interval = 5`, `SET tcp_keepalives_count = 3`,
 	`SET tcp_user_timeout = '15s'`,
 }
 
-// noted is where a connection keeps the last warning of the server.
-const noted = "workpulling warning"
+// lastWarningKey is where a connection keeps the last warning of the server.
+const lastWarningKey = "workpulling warning"
 
-// note keeps warnings. One that comes with a commit says that it did not wait for its standby to the end, because a person or the
+// recordWarning keeps warnings. One that comes with a commit says that it did not wait for its standby to the end, because a person or the
 // server broke that off: the commit then counts as one whose answer was lost.
-func note(conn *pgconn.PgConn, notice *pgconn.Notice) {
+func recordWarning(conn *pgconn.PgConn, notice *pgconn.Notice) {
 	if notice.SeverityUnlocalized == "WARNING" {
-		conn.CustomData()[noted] = notice.Message
+		conn.CustomData()[lastWarningKey] = notice.Message
 	}
 }
 
-// heed returns the warning that a connection keeps, and forgets it.
-func heed(conn *pgconn.PgConn) string {
-	warning, _ := conn.CustomData()[noted].(string)
-	delete(conn.CustomData(), noted)
+// takeWarning returns the warning that a connection keeps, and forgets it.
+func takeWarning(conn *pgconn.PgConn) string {
+	warning, _ := conn.CustomData()[lastWarningKey].(string)
+	delete(conn.CustomData(), lastWarningKey)
 	return warning
 }
 
@@ -99,10 +99,10 @@ func probe(ctx context.Context, conn *pgx.Conn) (direct bool, err error) {
 	return pid == int64(conn.PgConn().PID()), err
 }
 
-// watchClient makes the helpful settings. They concern the server's own socket, so they are of no
+// enableKeepalives makes the helpful settings. They concern the server's own socket, so they are of no
 // use behind a pooler.
-func watchClient(ctx context.Context, conn *pgx.Conn) error {
-	for _, text := range helpful {
+func enableKeepalives(ctx context.Context, conn *pgx.Conn) error {
+	for _, text := range keepaliveSettings {
 		if _, err := conn.PgConn().Exec(ctx, text).ReadAll(); err != nil && conn.IsClosed() {
 			return fmt.Errorf("setting up the session: %w", err)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// explain gives an error its place in the contract: the end of the caller's context, a conflict, or retriable.
-func (q *Queue) explain(ctx context.Context, err error) error {
+// classifyError gives an error its place in the contract: the end of the caller's context, a conflict, or retriable.
+func (q *Queue) classifyError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -21,18 +21,18 @@ func (q *Queue) explain(ctx context.Context, err error) error {
 	case queue.Terminal(err):
 		return err
 	}
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && contradicts(refused.Code) {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && isConflictCode(pgErr.Code) {
 		err = fmt.Errorf("%w: %w", queue.ErrConflict, err)
 	}
-	if code := codeOf(err); code == diskFull || code == readOnly {
+	if code := sqlState(err); code == diskFull || code == readOnly {
 		err = fmt.Errorf("%w: %w", queue.ErrFull, err)
 	}
-	return q.hide.conceal(err)
+	return q.redactor.redact(err)
 }
 
-// contradicts tells whether a server's error code says that the data or the tables are not what they must be. All others
+// isConflictCode tells whether a server's error code says that the data or the tables are not what they must be. All others
 // (connection, resources, operator intervention, rights, serialisation, deadlock) may be gone at the next try.
-func contradicts(code string) bool {
+func isConflictCode(code string) bool {
 	switch code {
 	case "42P01", "42703", "42804", "42883", "3F000": // a table, column, type, function or schema is gone or another
 		return true
@@ -44,21 +44,21 @@ func contradicts(code string) bool {
 
 // What the server says of a transaction that does not happen. It says so before a commit.
 const (
-	moved         = "22012" // of the division by zero in statements.turn: it rests on what is not so
-	duplicate     = "23505" // an id that was taken for new
-	dataCorrupted = "XX001"
-	lockTimeout   = "55P03"
-	deadlock      = "40P01"
-	denied        = "42501"
-	diskFull      = "53100"
-	readOnly      = "25006" // by a setting, such as providers choose when the disk is full
+	divisionByZero        = "22012" // of the division by zero in statements.turn: it rests on what is not so
+	uniqueViolation       = "23505" // an id that was taken for new
+	dataCorrupted         = "XX001"
+	lockTimeout           = "55P03"
+	deadlock              = "40P01"
+	insufficientPrivilege = "42501"
+	diskFull              = "53100"
+	readOnly              = "25006" // by a setting, such as providers choose when the disk is full
 )
 
-// codeOf is the code of a server's error. What ends its process is none: a server that finds no room for its write-ahead log panics with the
+// sqlState is the code of a server's error. What ends its process is none: a server that finds no room for its write-ahead log panics with the
 // code of a full disk, and may have the commit in it by then.
-func codeOf(err error) string {
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.SeverityUnlocalized == "ERROR" {
-		return refused.Code
+func sqlState(err error) string {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.SeverityUnlocalized == "ERROR" {
+		return pgErr.Code
 	}
 	return ""
 }
@@ -87,11 +87,11 @@ func connectCause(err error) error {
 	return errors.Join(causes...)
 }
 
-// concealer keeps the connection string out of errors.
-type concealer struct{ password string }
+// redactor keeps the connection string out of errors.
+type redactor struct{ password string }
 
-// conceal cuts what the driver says about the connection's settings off an error, and the whole text if it shows the password.
-func (c concealer) conceal(err error) error {
+// redact cuts what the driver says about the connection's settings off an error, and the whole text if it shows the password.
+func (r redactor) redact(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (c concealer) conceal(err error) error {
 	if _, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		return ErrConnectionString
 	}
-	if c.password != "" && strings.Contains(err.Error(), c.password) {
+	if r.password != "" && strings.Contains(err.Error(), r.password) {
 		return errors.New("postgres queue: an error whose text is not shown, because it holds the password")
 	}
 	return err

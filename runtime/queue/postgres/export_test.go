@@ -11,10 +11,10 @@ import (
 )
 
 // Contradicts tells whether a server's error code is a conflict.
-var Contradicts = contradicts
+var Contradicts = isConflictCode
 
 // Place gives an error its place in the contract.
-func Place(ctx context.Context, q *Queue, err error) error { return q.explain(ctx, err) }
+func Place(ctx context.Context, q *Queue, err error) error { return q.classifyError(ctx, err) }
 
 // JobPath are the statements that every job passes through, by name, with arguments of the right types.
 func JobPath(q *Queue) map[string]Statement {
@@ -23,16 +23,16 @@ func JobPath(q *Queue) map[string]Statement {
 	return map[string]Statement{
 		"lock":             {sql.lock, []any{q.flow, q.uid}},
 		"owner":            {sql.owner, []any{q.flow, q.uid}},
-		"promise":          {sql.promise, nil},
+		"promise":          {sql.now, nil},
 		"by id":            {sql.byID, []any{q.flow, ids}},
 		"by sequence":      {sql.bySeq, []any{q.flow, seqs}},
 		"lookup":           {sql.lookup, []any{q.flow, ids[0]}},
 		"delete jobs":      {sql.deleteJobs, []any{q.flow, set}},
 		"delete ids":       {sql.deleteIDs, []any{q.flow, set}},
-		"expired":          {sql.expired, []any{q.flow, int64(0), 100}},
-		"settled":          {sql.settled, []any{q.flow, int64(0), 100}},
-		"forget":           {sql.forget, []any{q.flow, int64(1), int64(1)}},
-		"forget some":      {sql.forgetSome, []any{q.flow, int64(1), int64(1), set, int64(3)}},
+		"expired":          {sql.expiredIDs, []any{q.flow, int64(0), 100}},
+		"settled":          {sql.expiredSettlements, []any{q.flow, int64(0), 100}},
+		"forget":           {sql.deleteSettlement, []any{q.flow, int64(1), int64(1)}},
+		"forget some":      {sql.shrinkSettlement, []any{q.flow, int64(1), int64(1), set, int64(3)}},
 		"read jobs":        {sql.readJobs, []any{q.flow, seqs}},
 		"dead letters":     {sql.deadLetters, []any{q.flow, int64(0), 100}},
 		"update jobs":      {sql.updateJobs, []any{q.flow, seqs, []int16{1, 1, 1}, []bool{true, true, true}, seqs, seqs, seqs, seqs, [][]byte{{1}, {2}, {3}}, ids}},
@@ -50,17 +50,17 @@ func JobPath(q *Queue) map[string]Statement {
 		"trim results":     {sql.trimResults, []any{q.flow, int64(3), int64(1)}},
 		"callbacks":        {sql.callbacks, []any{q.flow, int64(0), 100}},
 		"remove callbacks": {sql.removeCallbacks, []any{q.flow, seqs}},
-		"rows":             {sql.rows, []any{q.flow}},
+		"rows":             {sql.allJobs, []any{q.flow}},
 		"workers":          {sql.workers, []any{q.flow}},
 		"audit":            {sql.audit, []any{q.flow, int64(0), 100}},
-		"turn":             {sql.turn, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format, int64(1)}},
+		"turn":             {sql.updateFlow, []any{q.flow, int64(1), int64(1), int64(1), int64(1), set, int64(0), int64(0), []byte{}, Format, int64(1)}},
 	}
 }
 
 // NextTurn is the update of the flow's row, with arguments under which it succeeds.
 func NextTurn(q *Queue) Statement {
-	f := q.memory.flow
-	return Statement{q.statements().turn, []any{
+	f := q.cache.flow
+	return Statement{q.statements().updateFlow, []any{
 		q.flow, f.cursor, f.stored, f.dead, f.audited, f.accepted, f.turn, int64(f.epoch), []byte(f.writer), Format, f.turn + 1,
 	}}
 }
@@ -79,7 +79,7 @@ func Explain(ctx context.Context, q *Queue, s Statement, analyze bool) (plan []s
 	}
 	defer func() { _ = tx.Rollback(ctx) }()
 	b := &pgx.Batch{}
-	q.configureSearch(b)
+	q.queueSearchSettings(b)
 	if err := tx.SendBatch(ctx, b).Close(); err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func Edit(ctx context.Context, q *Queue, seq int64, assignment string) error {
 	if _, err := q.pool.Exec(ctx, `UPDATE workpulling.jobs SET `+assignment+` WHERE flow = $1 AND seq = $2`, q.flow, seq); err != nil {
 		return err
 	}
-	rows, err := q.pool.Query(ctx, `SELECT `+choose(entryOfJob, true)+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
+	rows, err := q.pool.Query(ctx, `SELECT `+selectVariant(entryOfJob, true)+` FROM workpulling.jobs WHERE flow = $1`, q.flow)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func Format1(ctx context.Context, connString, flowUID string, cursor int64, entr
 		return err
 	}
 	defer q.pool.Close()
-	err = pgx.BeginFunc(ctx, q.pool, func(tx pgx.Tx) error { return step(ctx, tx, DefaultSchema, 0) })
+	err = pgx.BeginFunc(ctx, q.pool, func(tx pgx.Tx) error { return migrateStep(ctx, tx, DefaultSchema, 0) })
 	if err != nil {
 		return err
 	}
@@ -187,10 +187,10 @@ func Format1(ctx context.Context, connString, flowUID string, cursor int64, entr
 }
 
 // Remembered is how many transactions of the queue rested on what the one before had left.
-func Remembered(q *Queue) int { return q.remembered }
+func Remembered(q *Queue) int { return q.cacheHits }
 
 // MostAccepted bounds the spans in the flow's row.
-const MostAccepted = mostAccepted
+const MostAccepted = maxAcceptedSpans
 
 // FirstReleaseSchema makes the tables of format 2 without the additions of later releases.
 func FirstReleaseSchema(ctx context.Context, options Options) error {

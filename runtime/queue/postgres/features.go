@@ -75,46 +75,46 @@ const (
 
 // statements returns the statements for the schema as it was last seen.
 func (q *Queue) statements() *statements {
-	if sql := q.featured.Load(); sql != nil {
+	if sql := q.featureSQL.Load(); sql != nil {
 		return sql
 	}
 	return &q.sql
 }
 
-// findFeatures starts to use the additions if the schema has them.
-func (q *Queue) findFeatures(ctx context.Context, db querier) (bool, error) {
-	if q.featured.Load() != nil {
+// detectFeatures starts to use the additions if the schema has them.
+func (q *Queue) detectFeatures(ctx context.Context, db querier) (bool, error) {
+	if q.featureSQL.Load() != nil {
 		return true, nil
 	}
-	there, err := hasTable(ctx, db, q.sql.schema, resultsTable)
-	if there {
-		q.featured.Store(new(statementsOf(q.sql.schema, true)))
+	exists, err := hasTable(ctx, db, q.sql.schema, resultsTable)
+	if exists {
+		q.featureSQL.Store(new(statementsOf(q.sql.schema, true)))
 	}
-	return there, err
+	return exists, err
 }
 
-// useFeatures adds what the schema lacks. If rights, room or locks are missing it only records why,
+// ensureFeatures adds what the schema lacks. If rights, room or locks are missing it only records why,
 // because a flow that ran on the first release must keep running.
-func (q *Queue) useFeatures(ctx context.Context) error {
+func (q *Queue) ensureFeatures(ctx context.Context) error {
 	for try := 1; ; try++ {
-		if there, err := q.findFeatures(ctx, q.pool); there || err != nil {
+		if exists, err := q.detectFeatures(ctx, q.pool); exists || err != nil {
 			return err
 		}
-		err := transactionally(ctx, q.pool, func(tx pgx.Tx) error { return q.sql.addFeatures(ctx, tx) })
-		switch code := codeOf(err); {
+		err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error { return q.sql.addFeatures(ctx, tx) })
+		switch code := sqlState(err); {
 		case err == nil:
 		case (code == lockTimeout || code == deadlock) && try < addFeaturesTries:
 			if !backoff.Sleep(ctx, addFeaturesPause) {
 				return ctx.Err()
 			}
 		case code == lockTimeout || code == deadlock:
-			q.noteMissing("restart the producer when no dump, export or other long transaction uses them", err)
+			q.recordMissingFeatures("restart the producer when no dump, export or other long transaction uses them", err)
 			return nil
-		case code == denied:
-			q.noteMissing("start a producer once with a role that owns them and may create tables there", err)
+		case code == insufficientPrivilege:
+			q.recordMissingFeatures("start a producer once with a role that owns them and may create tables there", err)
 			return nil
 		case code == diskFull || code == readOnly:
-			q.noteMissing("restart the producer when the database takes writes again", err)
+			q.recordMissingFeatures("restart the producer when the database takes writes again", err)
 			return nil
 		default:
 			return err
@@ -126,7 +126,7 @@ func (s *statements) addFeatures(ctx context.Context, tx pgx.Tx) error {
 	if err := lockSchema(ctx, tx, s.schema); err != nil {
 		return err
 	}
-	if there, err := hasTable(ctx, tx, s.schema, resultsTable); there || err != nil {
+	if exists, err := hasTable(ctx, tx, s.schema, resultsTable); exists || err != nil {
 		return err
 	}
 	if _, err := tx.Conn().PgConn().Exec(ctx, s.inSchema(addFeatures)).ReadAll(); err != nil {
@@ -144,29 +144,29 @@ func (s *statements) addFeatures(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-func (q *Queue) noteMissing(remedy string, cause error) {
-	q.missing.Store(new(fmt.Sprintf("; %s (%v)", remedy, q.hide.conceal(cause))))
+func (q *Queue) recordMissingFeatures(remedy string, cause error) {
+	q.missingReason.Store(new(fmt.Sprintf("; %s (%v)", remedy, q.redactor.redact(cause))))
 }
 
 // MissingFeatures returns why Load announces no capabilities, or nil if it announces all. The error
 // wraps errors.ErrUnsupported. Each Load tries again.
 func (q *Queue) MissingFeatures() error {
-	if q.featured.Load() != nil {
+	if q.featureSQL.Load() != nil {
 		return nil
 	}
 	reason := ""
-	if missing := q.missing.Load(); missing != nil {
+	if missing := q.missingReason.Load(); missing != nil {
 		reason = *missing
 	}
 	return fmt.Errorf("%w: the tables in schema %s lack the columns for scheduling, cancelling and results%s",
 		errors.ErrUnsupported, q.sql.schema, reason)
 }
 
-// needFeatures is MissingFeatures after another look, for a queue that may not have loaded since
+// requireFeatures is MissingFeatures after another look, for a queue that may not have loaded since
 // another process added them.
-func (q *Queue) needFeatures(ctx context.Context) error {
-	if _, err := q.findFeatures(ctx, q.pool); err != nil {
-		return q.explain(ctx, err)
+func (q *Queue) requireFeatures(ctx context.Context) error {
+	if _, err := q.detectFeatures(ctx, q.pool); err != nil {
+		return q.classifyError(ctx, err)
 	}
 	return q.MissingFeatures()
 }

@@ -25,7 +25,7 @@ func Claim(ctx context.Context, options Options) error {
 		return err
 	}
 	defer q.pool.Close()
-	return q.explain(ctx, transactionally(ctx, q.pool, func(tx pgx.Tx) error {
+	return q.classifyError(ctx, inTransaction(ctx, q.pool, func(tx pgx.Tx) error {
 		if _, err := formatOf(ctx, tx, q.sql.schema); err != nil {
 			return err
 		}
@@ -57,8 +57,8 @@ func (q *Queue) claim(ctx context.Context, tx pgx.Tx, found foundQueue, adopt bo
 	if err := lockSchema(ctx, tx, q.sql.schema); err != nil {
 		return err
 	}
-	there, err := hasTable(ctx, tx, q.sql.schema, namesTable)
-	if err == nil && !there {
+	exists, err := hasTable(ctx, tx, q.sql.schema, namesTable)
+	if err == nil && !exists {
 		_, err = tx.Exec(ctx, q.sql.createNames)
 	}
 	if err == nil && (!adopt || found.epoch == 0) {
@@ -76,7 +76,7 @@ func (q *Queue) claim(ctx context.Context, tx pgx.Tx, found foundQueue, adopt bo
 
 // recordedName returns the queue's flow, or the zero value if there is no record.
 func (q *Queue) recordedName(ctx context.Context, tx pgx.Tx) (name queue.FlowName, err error) {
-	if there, err := hasTable(ctx, tx, q.sql.schema, namesTable); err != nil || !there {
+	if exists, err := hasTable(ctx, tx, q.sql.schema, namesTable); err != nil || !exists {
 		return name, err
 	}
 	if err = tx.QueryRow(ctx, q.sql.findName, q.flow).Scan(&name.Namespace, &name.Name); errors.Is(err, pgx.ErrNoRows) {

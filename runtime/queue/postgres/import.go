@@ -27,12 +27,12 @@ var _ queue.Importer = (*Queue)(nil)
 
 // Import implements queue.Importer with one transaction, which locks the flow's row only at its end.
 func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func() error) error {
-	if err := q.useFeatures(ctx); err != nil {
-		return q.explain(ctx, err)
+	if err := q.ensureFeatures(ctx); err != nil {
+		return q.classifyError(ctx, err)
 	}
 	conn, err := q.pool.Acquire(ctx)
 	if err != nil {
-		return q.explain(ctx, err)
+		return q.classifyError(ctx, err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
 	t := &transaction{q: q, sql: q.statements(), conn: conn, flow: flowRow{format: Format}}
@@ -43,8 +43,8 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 	if err == nil {
 		err = t.commitImport(ctx, s, totals)
 	}
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.Code == duplicate {
-		switch refused.ConstraintName {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == uniqueViolation {
+		switch pgErr.ConstraintName {
 		case "ids_id":
 			return fmt.Errorf("%w: two jobs have the same id", protocol.ErrInvalid)
 		case "results_id":
@@ -52,13 +52,13 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 		}
 		return queue.ErrNotEmpty
 	}
-	return q.explain(ctx, err)
+	return q.classifyError(ctx, err)
 }
 
 func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger.ImportTotals, error) {
 	b := &pgx.Batch{}
 	b.Queue(t.sql.begin)
-	configure(b)
+	queueSettings(b)
 	b.Queue(backupIdleTimeout)
 	b.Queue(t.sql.inSchema(selectCursor), t.q.flow).QueryRow(func(row pgx.Row) error {
 		var cursor int64
@@ -98,7 +98,7 @@ func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) er
 	for _, r := range batch {
 		id := r.Entry
 		if !r.Settled() {
-			id = tombstone(r.Entry)
+			id = defaultTombstone(r.Entry)
 			b := bodyOf(r.Job)
 			jobs = append(jobs, values(r.Entry, int32(r.PayloadBytes), reasonOf(r.Entry), b.headers, b.payload, b.checksum(r.JobRef),
 				sealCheckpoint(r.StoreSeq, r.Job.Checkpoint)))
@@ -113,7 +113,7 @@ func (t *transaction) copyBatch(ctx context.Context, batch []ledger.Imported) er
 
 // copyRows leaves out the last values of each row if the schema lacks their columns.
 func (t *transaction) copyRows(ctx context.Context, table, columns string, rows [][]any) error {
-	names := strings.Fields(choose(columns, t.sql.features))
+	names := strings.Fields(selectVariant(columns, t.sql.features))
 	source := pgx.CopyFromSlice(len(rows), func(i int) ([]any, error) { return rows[i][:len(names)], nil })
 	_, err := t.conn.CopyFrom(ctx, pgx.Identifier{t.sql.schema, table}, names, source)
 	return err
@@ -155,7 +155,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 		audited = int64(s.Audit[n-1].Number)
 	}
 	b := &pgx.Batch{}
-	configure(b) // the usual timeout applies again while the flow's row is locked
+	queueSettings(b) // the usual timeout applies again while the flow's row is locked
 	b.Queue(t.sql.inSchema(finishImport), t.q.flow, s.Cursor, totals.Stored, totals.Dead, audited).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() == 0 {
 			return queue.ErrNotEmpty
@@ -168,7 +168,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
 	w.raiseFormat(Format, t.flow.format)
 	if t.flow.format == FormatJobFeatures {
-		w.expect(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
+		w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	}
 	w.audit(s.Audit, audited)
 	w.commit(t)

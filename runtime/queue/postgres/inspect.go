@@ -32,7 +32,7 @@ func infoOf(e ledger.Entry) queue.JobInfo {
 
 // Inspect implements queue.Inspector.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return queue.JobDetails{}, false, err
 	}
 	found, err := collect(ctx, q, func(row pgx.CollectableRow) (d queue.JobDetails, _ error) {
@@ -49,7 +49,7 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 
 // DescribeJobs implements queue.Inspector.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return nil, err
 	}
 	found, err := collect(ctx, q, scanOnlyAccepted, q.statements().describe, q.flow, seqs)
@@ -71,7 +71,7 @@ func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo
 // examine, which says where to continue.
 func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.JobInfo, next int64, _ error) {
 	status := ledger.StatusOf(scan.Status)
-	if err := q.needFeatures(ctx); err != nil || status == 0 && scan.Status != "" {
+	if err := q.requireFeatures(ctx); err != nil || status == 0 && scan.Status != "" {
 		return nil, 0, err
 	}
 	sql, key := q.statements().scanIDs, []byte{}

@@ -12,9 +12,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// patient replaces the usual bound on an idle transaction while a visitor is at work: the server has sent its last row long
+// loadIdleTimeout replaces the usual bound on an idle transaction while a visitor is at work: the server has sent its last row long
 // before the visitor has seen it.
-const patient = `SET LOCAL idle_in_transaction_session_timeout = '60s'`
+const loadIdleTimeout = `SET LOCAL idle_in_transaction_session_timeout = '60s'`
 
 // Load implements queue.WorkQueue. The flow's row is locked from before the first row to the commit of the new epoch, so no
 // writer gets between them, here or elsewhere; rows stream past and are checked on the way.
@@ -25,34 +25,34 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	defer q.committer.Release()
 	state, m, err := q.load(ctx, owner, visit)
 	if err != nil {
-		return queue.State{}, 0, q.explain(ctx, err)
+		return queue.State{}, 0, q.classifyError(ctx, err)
 	}
 	q.mu.Lock()
-	q.mark = m
+	q.ownership = m
 	q.mu.Unlock()
 	return state, m.epoch, nil
 }
 
-func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, mark, error) {
+func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, ownership, error) {
 	if q.committer.Closed() {
-		return queue.State{}, mark{}, errClosed
+		return queue.State{}, ownership{}, errClosed
 	}
-	if err := q.useFeatures(ctx); err != nil {
-		return queue.State{}, mark{}, err
+	if err := q.ensureFeatures(ctx); err != nil {
+		return queue.State{}, ownership{}, err
 	}
 	conn, err := q.pool.Acquire(ctx)
 	if err != nil {
-		return queue.State{}, mark{}, fmt.Errorf("connecting: %w", err)
+		return queue.State{}, ownership{}, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
 	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
 	b := &pgx.Batch{}
 	b.Queue(q.sql.begin)
-	configure(b)
-	b.Queue(patient)
+	queueSettings(b)
+	b.Queue(loadIdleTimeout)
 	t.lock(b)
 	if err := conn.SendBatch(ctx, b).Close(); err != nil {
-		return queue.State{}, mark{}, fmt.Errorf("locking: %w", err)
+		return queue.State{}, ownership{}, fmt.Errorf("locking: %w", err)
 	}
 	deadKeys, err := t.visitAll(ctx, visit)
 	if err == nil {
@@ -60,9 +60,9 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 	}
 	if err != nil {
 		_, _ = conn.Exec(ctx, "ROLLBACK") // if this fails the connection is closed
-		return queue.State{}, mark{}, err
+		return queue.State{}, ownership{}, err
 	}
-	return t.own(ctx, owner, deadKeys)
+	return t.takeOwnership(ctx, owner, deadKeys)
 }
 
 // visitAll shows all stored rows to the visitor, and counts them and the dead letters against the flow's row.
@@ -71,7 +71,7 @@ func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error)
 	if err := t.checkFeatures(); err != nil {
 		return nil, err
 	}
-	rows, err := t.conn.Query(ctx, t.sql.rows, t.q.flow)
+	rows, err := t.conn.Query(ctx, t.sql.allJobs, t.q.flow)
 	if err != nil {
 		return nil, fmt.Errorf("reading: %w", err)
 	}
@@ -87,9 +87,9 @@ func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error)
 		case e.Settled():
 			return nil, fmt.Errorf("%w: sequence %d, %s, is out of place", queue.ErrConflict, e.StoreSeq, e.Status)
 		}
-		e = t.flow.overlay(e)
+		e = t.flow.withAccepted(e)
 		counts[e.Status]++
-		t.remember(e)
+		t.cacheLoaded(e)
 		if key, ok := e.DeadKey(); ok {
 			deadKeys = append(deadKeys, key)
 		}
@@ -110,20 +110,20 @@ func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error)
 	return deadKeys, nil
 }
 
-// remember keeps the entries that come first: those are named soonest.
-func (t *transaction) remember(e ledger.Entry) {
-	if len(t.view.order) < mostRemembered/2 {
-		t.view.order = append(t.view.order, &held{after: e})
+// cacheLoaded keeps the entries that come first: those are named soonest.
+func (t *transaction) cacheLoaded(e ledger.Entry) {
+	if len(t.view.order) < maxCachedEntries/2 {
+		t.view.order = append(t.view.order, &trackedEntry{after: e})
 	}
 }
 
-// own issues the next epoch and commits.
-func (t *transaction) own(ctx context.Context, owner string, deadKeys []queue.DeadKey) (queue.State, mark, error) {
+// takeOwnership issues the next epoch and commits.
+func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys []queue.DeadKey) (queue.State, ownership, error) {
 	var random [16]byte
 	if _, err := io.ReadFull(t.q.random, random[:]); err != nil {
-		return queue.State{}, mark{}, fmt.Errorf("making a mark: %w", err)
+		return queue.State{}, ownership{}, fmt.Errorf("making a mark: %w", err)
 	}
-	m := mark{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
+	m := ownership{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
 	state.Capabilities, state.DeadKeys = t.sql.capabilities(), deadKeys
 	b := &pgx.Batch{}
@@ -132,14 +132,14 @@ func (t *transaction) own(ctx context.Context, owner string, deadKeys []queue.De
 		return err
 	})
 	w := writer{b: b, sql: t.sql, flow: t.q.flow}
-	w.expect(1, t.sql.own, t.q.flow, int64(m.epoch), []byte(m.writer), []byte(owner))
+	w.expectRows(1, t.sql.takeOwnership, t.q.flow, int64(m.epoch), []byte(m.writer), []byte(owner))
 	w.commit(t)
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
-		return queue.State{}, mark{}, fmt.Errorf("taking over: %w", err)
+		return queue.State{}, ownership{}, fmt.Errorf("taking over: %w", err)
 	}
 	t.flow.turn++
-	t.flow.epoch, t.flow.writer, t.gone = m.epoch, m.writer, t.flow.accepted
-	t.q.learn(t)
+	t.flow.epoch, t.flow.writer, t.acceptedOrSettled = m.epoch, m.writer, t.flow.accepted
+	t.q.updateCache(t)
 	return state, m, nil
 }
 

@@ -30,8 +30,8 @@ const (
 	isFlow = `ctid = coalesce(` + searchFlow + `, (SELECT ctid FROM $S.flows WHERE flow = $1))`
 )
 
-// configureSearch is configure for a transaction that uses searchFlow.
-func (q *Queue) configureSearch(b *pgx.Batch) {
+// queueSearchSettings is configure for a transaction that uses searchFlow.
+func (q *Queue) queueSearchSettings(b *pgx.Batch) {
 	page := q.flowPage.Load()
 	from, to := pgtype.TID{BlockNumber: page, Valid: true}, pgtype.TID{BlockNumber: page + searchPages, Valid: true}
 	b.Queue(setSearchRange, from, to).Query(func(rows pgx.Rows) error { return checkServer(rows, new(string)) })

@@ -15,11 +15,11 @@ const revisionShift = 16
 
 // nextTurn returns the turn that the transaction leaves in the flow's row.
 func (t *transaction) nextTurn() int64 {
-	others := len(t.lines) + len(t.history) + len(t.checkpoints) + len(t.results) + len(t.callbacks) + len(t.delivered)
-	if others > 0 || slices.ContainsFunc(t.view.order, func(h *held) bool { return h.dirty }) {
-		return (t.met.turn>>revisionShift + 1) << revisionShift
+	others := len(t.audit) + len(t.history) + len(t.checkpoints) + len(t.results) + len(t.callbacks) + len(t.delivered)
+	if others > 0 || slices.ContainsFunc(t.view.order, func(h *trackedEntry) bool { return h.dirty }) {
+		return (t.before.turn>>revisionShift + 1) << revisionShift
 	}
-	return t.met.turn + 1
+	return t.before.turn + 1
 }
 
 func (f flowRow) position() queue.Position {
@@ -27,9 +27,9 @@ func (f flowRow) position() queue.Position {
 	return queue.Position{Cursor: f.cursor, Revision: f.turn >> revisionShift, Origin: binary.BigEndian.Uint32(origin[:])}
 }
 
-// noteCommit records the position after a commit that the server has acknowledged. A commit with an
+// recordCommit records the position after a commit that the server has acknowledged. A commit with an
 // unknown outcome does not count, because no caller relies on it.
-func (q *Queue) noteCommit(flow flowRow) {
+func (q *Queue) recordCommit(flow flowRow) {
 	position := flow.position()
 	q.committed.Store(&position)
 	q.regressionReported.Store(false)

@@ -16,8 +16,8 @@ type ranges []span
 // span is the sequences from low to high, both of them included.
 type span struct{ low, high int64 }
 
-// of is the set of some sequences in any order.
-func of(seqs []int64) ranges {
+// rangesOf is the set of some sequences in any order.
+func rangesOf(seqs []int64) ranges {
 	slices.Sort(seqs)
 	var r ranges
 	for _, seq := range seqs {

@@ -46,7 +46,7 @@ func TestRanges(t *testing.T) {
 			t.Fatalf("%v: the first %d are %v", r, n, first)
 		}
 		random.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
-		if again := of(want); !slices.Equal(again, r) {
+		if again := rangesOf(want); !slices.Equal(again, r) {
 			t.Fatalf("%v and %v are of the same sequences", again, r)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // ReadJobs implements queue.WorkQueue. It reads the asked jobs and nothing else.
 func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
 	found, err := collect(ctx, q, scanJob, q.statements().readJobs, q.flow, seqs)
-	if codeOf(err) == dataCorrupted {
+	if sqlState(err) == dataCorrupted {
 		err = cmp.Or(q.findDamaged(ctx, seqs), err)
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 func (q *Queue) findDamaged(ctx context.Context, seqs []int64) error {
 	for _, seq := range seqs {
 		_, cause := collect(ctx, q, scanJob, q.statements().readJobs, q.flow, []int64{seq})
-		if codeOf(cause) != dataCorrupted {
+		if sqlState(cause) != dataCorrupted {
 			continue
 		}
 		entries, err := collect(ctx, q, scanEntry, q.statements().bySeq, q.flow, []int64{seq})
@@ -87,7 +87,7 @@ func (q *Queue) Owner(ctx context.Context) (queue.Owner, error) {
 		return queue.Owner{}, err
 	}
 	q.mu.Lock()
-	standby := q.mark.owner != owners[0].Address
+	standby := q.ownership.owner != owners[0].Address
 	q.mu.Unlock()
 	// The owner counts only acknowledged commits: a visible one may never have been replicated.
 	if standby && q.guard != nil {
@@ -155,13 +155,13 @@ func collect[T any](ctx context.Context, q *Queue, scan pgx.RowToFunc[T], sql st
 	}
 	var found []T
 	b := &pgx.Batch{} // one implicit transaction
-	q.configureSearch(b)
+	q.queueSearchSettings(b)
 	b.Queue(sql, args...).Query(func(rows pgx.Rows) (err error) {
 		found, err = pgx.CollectRows(rows, scan)
 		return err
 	})
 	if err := q.pool.SendBatch(ctx, b).Close(); err != nil {
-		return nil, q.explain(ctx, fmt.Errorf("reading: %w", err))
+		return nil, q.classifyError(ctx, fmt.Errorf("reading: %w", err))
 	}
 	return found, nil
 }

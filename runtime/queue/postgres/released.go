@@ -20,8 +20,8 @@ const (
 // also in a build that has newer ones.
 func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
 	const chunk = 10_000
-	jobs := strings.ReplaceAll(`SELECT `+choose(entryOfJob, false)+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)
-	insert := strings.ReplaceAll(choose(insertIDs, false), "$S", quoted)
+	jobs := strings.ReplaceAll(`SELECT `+selectVariant(entryOfJob, false)+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)
+	insert := strings.ReplaceAll(selectVariant(insertIDs, false), "$S", quoted)
 	flow, seq := int32(math.MinInt32), int64(0)
 	for {
 		rows, err := tx.Query(ctx, jobs, flow, seq, chunk)
@@ -29,11 +29,11 @@ func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
 			return err
 		}
 		var flows []int32
-		entries, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*held, error) {
-			var of int32
-			e, err := scanEntryAnd(row, &of)
-			flows = append(flows, of)
-			return &held{after: e}, err
+		entries, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*trackedEntry, error) {
+			var rowFlow int32
+			e, err := scanEntryAnd(row, &rowFlow)
+			flows = append(flows, rowFlow)
+			return &trackedEntry{after: e}, err
 		})
 		if err != nil || len(entries) == 0 {
 			return err
@@ -43,7 +43,7 @@ func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
 			for end < len(entries) && flows[end] == flows[start] {
 				end++
 			}
-			if _, err := tx.Exec(ctx, insert, idsOf(flows[start], entries[start:end])...); err != nil {
+			if _, err := tx.Exec(ctx, insert, insertIDsArgs(flows[start], entries[start:end])...); err != nil {
 				return err
 			}
 			start = end

@@ -34,7 +34,7 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 		found, err = q.remove(ctx, version, options)
 	}
 	if err != nil {
-		return found, fmt.Errorf("removing the queue from PostgreSQL: %w", q.explain(ctx, err))
+		return found, fmt.Errorf("removing the queue from PostgreSQL: %w", q.classifyError(ctx, err))
 	}
 	return found, nil
 }
@@ -45,13 +45,13 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 	if version == 1 {
 		fence, drops = q.sql.inSchema(fenceFormat1), []string{q.sql.dropJobs, q.sql.inSchema(dropSettledFormat1)}
 	}
-	if there, err := q.findFeatures(ctx, q.pool); err != nil {
+	if exists, err := q.detectFeatures(ctx, q.pool); err != nil {
 		return false, err
-	} else if there {
+	} else if exists {
 		drops = append(drops, q.sql.dropResults, q.sql.dropCallbacks)
 	}
 	var recorded queue.FlowName
-	if err := transactionally(ctx, q.pool, func(tx pgx.Tx) error {
+	if err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error {
 		row, err := q.findQueue(ctx, tx, options.FlowUID)
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 		}
 	}
 	b := &pgx.Batch{} // one implicit transaction
-	configure(b)
+	queueSettings(b)
 	if !recorded.IsZero() {
 		b.Queue(q.sql.dropName, q.flow)
 	}
@@ -88,7 +88,7 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 func removeAll(ctx context.Context, pool *pgxpool.Pool, sql string, flow int32) error {
 	for {
 		var tag pgconn.CommandTag
-		err := transactionally(ctx, pool, func(tx pgx.Tx) (err error) {
+		err := inTransaction(ctx, pool, func(tx pgx.Tx) (err error) {
 			tag, err = tx.Exec(ctx, sql, flow, removeChunk)
 			return err
 		})

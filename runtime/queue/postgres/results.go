@@ -24,7 +24,7 @@ func (w *writer) results(results []queue.StoredResult, turn int64) {
 	for i := range results {
 		ids[i], total = []byte(results[i].MessageID), total+ledger.ResultBytes(&results[i])
 	}
-	w.expect(1, w.sql.replaceResults, w.flow, ids, len(results), total)
+	w.expectRows(1, w.sql.replaceResults, w.flow, ids, len(results), total)
 	w.insertResults(results, resultKey{turn: turn})
 }
 
@@ -40,7 +40,7 @@ func (w *writer) insertResults(results []queue.StoredResult, after resultKey) (t
 		sums[i] = int64(codec.Checksum(heads[i], bodies[i]))
 		total += sizes[i]
 	}
-	w.expect(n, w.sql.insertResults, w.flow, after.turn, after.place, times, sizes, sums, ids, heads, bodies)
+	w.expectRows(n, w.sql.insertResults, w.flow, after.turn, after.place, times, sizes, sums, ids, heads, bodies)
 	return total
 }
 
@@ -64,7 +64,7 @@ func scanResult(row pgx.CollectableRow, rest ...any) (queue.StoredResult, error)
 
 // ReadResult implements queue.ResultKeeper.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return queue.StoredResult{}, false, err
 	}
 	scan := func(row pgx.CollectableRow) (queue.StoredResult, error) { return scanResult(row) }
@@ -78,8 +78,8 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredR
 	return found[0], true, nil
 }
 
-// trimming is what one look at the oldest results decided.
-type trimming struct {
+// trimPlan is what one look at the oldest results decided.
+type trimPlan struct {
 	flow    flowRow // only its epoch and writer
 	removed int
 	last    resultKey // of the newest result to remove
@@ -87,7 +87,7 @@ type trimming struct {
 }
 
 // planTrim reads the totals and the oldest results in one statement.
-func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBounds, limit int) (plan trimming, _ error) {
+func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBounds, limit int) (plan trimPlan, _ error) {
 	var (
 		epoch, now, storedAt, bytes int64
 		writer                      []byte
@@ -96,7 +96,7 @@ func (q *Queue) planTrim(ctx context.Context, db batcher, bounds queue.ResultBou
 		seen                        int
 	)
 	b := &pgx.Batch{}
-	q.configureSearch(b)
+	q.queueSearchSettings(b)
 	b.Queue(q.statements().oldestResults, q.flow, max(limit, 0)).Query(func(rows pgx.Rows) error {
 		targets := []any{&epoch, &writer, &now, &totals.Results, &totals.Bytes, &key.turn, &key.place, &storedAt, &bytes}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
@@ -126,20 +126,20 @@ type batcher interface {
 // TrimResults implements queue.ResultKeeper. It takes the flow's lock only if there is something to
 // remove.
 func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue.ResultBounds, limit int) (int, queue.ResultTotals, error) {
-	if err := q.needFeatures(ctx); err != nil {
+	if err := q.requireFeatures(ctx); err != nil {
 		return 0, queue.ResultTotals{}, err
 	}
 	first, err := q.planTrim(ctx, q.pool, bounds, min(limit, 1))
 	if err == nil {
-		err = q.owns(epoch, first.flow)
+		err = q.checkEpoch(epoch, first.flow)
 	}
 	if err != nil {
-		return 0, queue.ResultTotals{}, q.explain(ctx, err)
+		return 0, queue.ResultTotals{}, q.classifyError(ctx, err)
 	}
 	if first.removed == 0 {
 		return 0, first.left, nil
 	}
-	var plan trimming
+	var plan trimPlan
 	do := func(t *transaction, _ time.Time) (err error) {
 		plan, err = q.planTrim(ctx, t.conn, bounds, limit)
 		t.trim = plan
@@ -151,9 +151,9 @@ func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue
 	return plan.removed, plan.left, nil
 }
 
-func (w *writer) trim(plan trimming) {
+func (w *writer) trim(plan trimPlan) {
 	if plan.removed > 0 {
-		w.expect(plan.removed, w.sql.trimResults, w.flow, plan.last.turn, plan.last.place)
-		w.expect(1, w.sql.countResults, w.flow, plan.left.Results, plan.left.Bytes)
+		w.expectRows(plan.removed, w.sql.trimResults, w.flow, plan.last.turn, plan.last.place)
+		w.expectRows(1, w.sql.countResults, w.flow, plan.left.Results, plan.left.Bytes)
 	}
 }

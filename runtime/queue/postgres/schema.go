@@ -13,15 +13,15 @@ import (
 
 // migration leads from one format to the next: a text, where $S stands for the quoted schema, and what no text can do.
 type migration struct {
-	text string
-	then func(ctx context.Context, tx pgx.Tx, quoted string) error
+	sql      string
+	backfill func(ctx context.Context, tx pgx.Tx, quoted string) error
 }
 
 // migrations: the first makes format 1 out of nothing. One that was released is never changed.
 //
 // Texts that came from outside are bytea, so that no database encoding or collation has a say in them; times are nanoseconds since
 // 1970, because timestamptz ends at microseconds.
-var migrations = []migration{{text: `
+var migrations = []migration{{sql: `
 CREATE TABLE $S.format (
 	one     boolean PRIMARY KEY DEFAULT true CHECK (one),
 	version integer NOT NULL
@@ -101,7 +101,7 @@ CREATE TABLE $S.audit (
 	line       bytea   NOT NULL,
 	PRIMARY KEY (flow, number)
 );
-`}, {text: `
+`}, {sql: `
 ALTER TABLE $S.flows
 	ADD COLUMN turn     bigint         NOT NULL DEFAULT 0,   -- of the last transaction
 	ADD COLUMN accepted int8multirange NOT NULL DEFAULT '{}'; -- sequences of jobs that are accepted, whatever their rows say, or gone
@@ -125,7 +125,7 @@ CREATE TABLE $S.settlements (
 	seqs  int8multirange NOT NULL,
 	PRIMARY KEY (flow, since, turn)
 );
-`, then: addTombstones}}
+`, backfill: addTombstones}}
 
 // migrate brings the schema to this build's format, or finds that it is newer and leaves it alone. Processes that start at once
 // take turns.
@@ -134,7 +134,7 @@ func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 	if err != nil || version == Format {
 		return err // most starts end here, without asking for rights to create anything
 	}
-	return transactionally(ctx, pool, func(tx pgx.Tx) error {
+	return inTransaction(ctx, pool, func(tx pgx.Tx) error {
 		if err := lockSchema(ctx, tx, schema); err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 			return err
 		}
 		for ; version < Format; version++ {
-			if err := step(ctx, tx, schema, version); err != nil {
+			if err := migrateStep(ctx, tx, schema, version); err != nil {
 				return fmt.Errorf("migrating from format %d: %w", version, err)
 			}
 		}
@@ -151,24 +151,24 @@ func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 	})
 }
 
-// step leads from one version to the next.
-func step(ctx context.Context, tx pgx.Tx, schema string, version int) error {
+// migrateStep leads from one version to the next.
+func migrateStep(ctx context.Context, tx pgx.Tx, schema string, version int) error {
 	quoted := pgx.Identifier{schema}.Sanitize()
-	var there bool
-	if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema).Scan(&there); err != nil {
+	var exists bool
+	if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema).Scan(&exists); err != nil {
 		return err
 	}
-	if !there { // IF NOT EXISTS would ask for the right to create schemas even where there is nothing to create
+	if !exists { // IF NOT EXISTS would ask for the right to create schemas even where there is nothing to create
 		if _, err := tx.Exec(ctx, "CREATE SCHEMA "+quoted); err != nil {
 			return err
 		}
 	}
-	text := strings.ReplaceAll(migrations[version].text, "$S", quoted)
+	text := strings.ReplaceAll(migrations[version].sql, "$S", quoted)
 	if _, err := tx.Conn().PgConn().Exec(ctx, text).ReadAll(); err != nil {
 		return err
 	}
-	if then := migrations[version].then; then != nil {
-		if err := then(ctx, tx, quoted); err != nil {
+	if backfill := migrations[version].backfill; backfill != nil {
+		if err := backfill(ctx, tx, quoted); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ type querier interface {
 // formatOf is the version of the tables, and 0 where there are none.
 func formatOf(ctx context.Context, db querier, schema string) (version int, err error) {
 	table := pgx.Identifier{schema, "format"}.Sanitize()
-	if there, err := hasTable(ctx, db, schema, "format"); err != nil || !there {
+	if exists, err := hasTable(ctx, db, schema, "format"); err != nil || !exists {
 		return 0, err
 	}
 	if err := db.QueryRow(ctx, "SELECT version FROM "+table).Scan(&version); err != nil {
@@ -194,10 +194,10 @@ func formatOf(ctx context.Context, db querier, schema string) (version int, err 
 
 // hasTable reads the catalog. to_regclass would answer from a cache that does not know yet what
 // another process created while this one waited in lockSchema.
-func hasTable(ctx context.Context, db querier, schema, table string) (there bool, err error) {
+func hasTable(ctx context.Context, db querier, schema, table string) (exists bool, err error) {
 	err = db.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace
-		WHERE n.nspname = $1 AND c.relname = $2)`, schema, table).Scan(&there)
-	return there, err
+		WHERE n.nspname = $1 AND c.relname = $2)`, schema, table).Scan(&exists)
+	return exists, err
 }
 
 // lockSchema serialises the transactions that change a schema.

@@ -30,9 +30,9 @@ const localSettings = `SELECT ` + serverState + `, concat(
 	set_config('enable_seqscan', 'off', true), set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
 	set_config('enable_sort', 'off', true), set_config('enable_tidscan', 'on', true), set_config('jit', 'off', true))`
 
-// configure queues localSettings. It checks the server again, because a pooler can switch servers
+// queueSettings queues localSettings. It checks the server again, because a pooler can switch servers
 // under an open connection.
-func configure(b *pgx.Batch) {
+func queueSettings(b *pgx.Batch) {
 	b.Queue(localSettings).Query(func(rows pgx.Rows) error { return checkServer(rows, new(string)) })
 }
 
@@ -57,8 +57,8 @@ func allowsFsyncOff(conn *pgx.Conn) bool {
 	return allowed
 }
 
-// transactionally runs do in a transaction with localSettings, and commits unless do fails.
-func transactionally(ctx context.Context, pool *pgxpool.Pool, do func(pgx.Tx) error) error {
+// inTransaction runs do in a transaction with localSettings, and commits unless do fails.
+func inTransaction(ctx context.Context, pool *pgxpool.Pool, do func(pgx.Tx) error) error {
 	return pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, localSettings)
 		if err != nil {

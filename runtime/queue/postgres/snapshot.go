@@ -42,7 +42,7 @@ const (
 var _ queue.Exporter = (*Queue)(nil)
 
 func (s *statements) inSchema(text string) string {
-	return strings.ReplaceAll(choose(text, s.features), "$S", pgx.Identifier{s.schema}.Sanitize())
+	return strings.ReplaceAll(selectVariant(text, s.features), "$S", pgx.Identifier{s.schema}.Sanitize())
 }
 
 // Export is Queue.Export without New: it creates, migrates and records nothing.
@@ -52,7 +52,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 		return err
 	}
 	defer q.pool.Close()
-	if err := transactionally(ctx, q.pool, func(tx pgx.Tx) error {
+	if err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error {
 		if version, err := formatOf(ctx, tx, q.sql.schema); err != nil {
 			return err
 		} else if version < Format {
@@ -70,7 +70,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 		}
 		return err
 	}); err != nil {
-		return q.explain(ctx, err)
+		return q.classifyError(ctx, err)
 	}
 	return q.Export(ctx, read)
 }
@@ -78,7 +78,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 // Export implements queue.Exporter with a read-only transaction that locks no row.
 func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) error {
 	options := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
-	return q.explain(ctx, pgx.BeginTxFunc(ctx, q.pool, options, func(tx pgx.Tx) error {
+	return q.classifyError(ctx, pgx.BeginTxFunc(ctx, q.pool, options, func(tx pgx.Tx) error {
 		s, err := openSnapshot(ctx, q, tx)
 		if err != nil {
 			return err
@@ -96,7 +96,7 @@ func stream[T any](ctx context.Context, q *Queue, read func(context.Context, fun
 	return func(yield func(T, error) bool) {
 		if err := read(ctx, yield); err != nil {
 			var none T
-			yield(none, q.explain(ctx, err))
+			yield(none, q.classifyError(ctx, err))
 		}
 	}
 }
@@ -125,7 +125,7 @@ type historyRow struct {
 type settledSpan struct{ First, Last, Since int64 }
 
 func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
-	if _, err := q.findFeatures(ctx, tx); err != nil {
+	if _, err := q.detectFeatures(ctx, tx); err != nil {
 		return nil, err
 	}
 	s := &snapshot{
@@ -136,7 +136,7 @@ func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
 		histories: rowCursor[historyRow]{name: "export_histories", scan: pgx.RowToStructByPos[historyRow], batch: exportLargeRows},
 	}
 	b := &pgx.Batch{}
-	configure(b)
+	queueSettings(b)
 	b.Queue(backupIdleTimeout)
 	b.Queue(q.sql.inSchema(selectFlow), q.flow).Query(func(rows pgx.Rows) (err error) {
 		s.flow, err = pgx.CollectExactlyOneRow(rows, scanFlow)
@@ -148,7 +148,7 @@ func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
 	})
 	b.Queue(s.sql.inSchema(selectLastCallback), q.flow).QueryRow(func(row pgx.Row) error { return row.Scan(&s.lastCallback) })
 	for name, query := range map[string]string{
-		s.ids.name: s.sql.inSchema(selectIDs), s.jobs.name: s.sql.rows, s.windows.name: s.sql.inSchema(selectWindows),
+		s.ids.name: s.sql.inSchema(selectIDs), s.jobs.name: s.sql.allJobs, s.windows.name: s.sql.inSchema(selectWindows),
 		s.histories.name: s.sql.inSchema(selectHistories),
 	} {
 		b.Queue("DECLARE "+name+" NO SCROLL CURSOR FOR "+query, q.flow)
@@ -261,7 +261,7 @@ func (s *snapshot) entryAfter(ctx context.Context, after int64) (ledger.Entry, e
 	}
 	job, err := s.jobs.seek(ctx, s.tx, later)
 	if err != nil || job.StoreSeq > 0 && (id.StoreSeq == 0 || job.StoreSeq <= id.StoreSeq) {
-		return s.flow.overlay(job), err
+		return s.flow.withAccepted(job), err
 	}
 	if !id.Aging() || !id.Since.IsZero() {
 		return id, nil
@@ -290,7 +290,7 @@ func (s *snapshot) readJobs(ctx context.Context, seqs []int64, found map[int64]p
 		}
 		return err
 	})
-	if _, damaged := errors.AsType[*queue.DamagedError](err); !damaged && codeOf(err) != dataCorrupted {
+	if _, damaged := errors.AsType[*queue.DamagedError](err); !damaged && sqlState(err) != dataCorrupted {
 		return err
 	}
 	if half := len(seqs) / 2; half > 0 { // the server's own report of damage names no row

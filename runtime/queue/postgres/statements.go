@@ -14,23 +14,23 @@ type statements struct {
 	features bool
 	featureStatements
 
-	addFlow, findFlow, owner           string
-	begin, lock, promise, byID, bySeq  string
-	createNames, addName, findName     string
-	dropName, stranded                 string
-	turn, own, raiseFormat             string
-	insertJobs, updateJobs, deleteJobs string
-	insertIDs, updateIDs, deleteIDs    string
-	settle, expired, settled           string
-	forget, forgetSome                 string
-	keepWorkers, addWorkers, workers   string
-	addAudit, trimAudit, audit         string
-	rows                               string
-	readJobs, lookup                   string
-	deadLetters, orphans               string
-	fenceAll, dropJobs, dropIDs        string
-	dropSettlements                    string
-	dropWorkers, dropAudit, dropFlow   string
+	addFlow, findFlow, owner                         string
+	begin, lock, now, byID, bySeq                    string
+	createNames, addName, findName                   string
+	dropName, stranded                               string
+	updateFlow, takeOwnership, raiseFormat           string
+	insertJobs, updateJobs, deleteJobs               string
+	insertIDs, updateIDs, deleteIDs                  string
+	insertSettlement, expiredIDs, expiredSettlements string
+	deleteSettlement, shrinkSettlement               string
+	deleteOtherWorkers, addWorkers, workers          string
+	addAudit, trimAudit, audit                       string
+	allJobs                                          string
+	readJobs, lookup                                 string
+	deadLetters, orphans                             string
+	fenceAll, dropJobs, dropIDs                      string
+	dropSettlements                                  string
+	dropWorkers, dropAudit, dropFlow                 string
 }
 
 // entryOfJob and entryOfID are the columns of an entry, in the order in which readEntry takes them.
@@ -48,8 +48,8 @@ const (
 	byIDOf  = `flow = $1 AND message_id BETWEEN u.id AND u.id ORDER BY message_id OFFSET 0`
 	inRange = `flow = $1 AND seq BETWEEN lower(u.r) AND upper(u.r) - 1 ORDER BY seq OFFSET 0`
 
-	// ofID is the tombstone of an id and, where it is not over, the job.
-	ofID = `(SELECT seq AS n FROM $S.ids WHERE $BY_ID) AS k CROSS JOIN LATERAL (
+	// entriesOfID is the tombstone of an id and, where it is not over, the job.
+	entriesOfID = `(SELECT seq AS n FROM $S.ids WHERE $BY_ID) AS k CROSS JOIN LATERAL (
 		(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq BETWEEN k.n AND k.n ORDER BY seq OFFSET 0)
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_ID)) AS e`
 )
@@ -72,7 +72,7 @@ const serverTime = `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000):
 // have the same arguments and the same columns.
 var alternatives = regexp.MustCompile(`\{\{([^|]*)\|([^}]*)\}\}`)
 
-func choose(text string, features bool) string {
+func selectVariant(text string, features bool) string {
 	if features {
 		return alternatives.ReplaceAllString(text, "$1")
 	}
@@ -80,10 +80,10 @@ func choose(text string, features bool) string {
 }
 
 func statementsOf(schema string, features bool) statements {
-	names := strings.NewReplacer("$ENTRY", choose(entryOfID, features), "$JOB", choose(entryOfJob, features),
+	names := strings.NewReplacer("$ENTRY", selectVariant(entryOfID, features), "$JOB", selectVariant(entryOfJob, features),
 		"$BY_SEQ", bySeqOf, "$BY_ID", byIDOf, "$IN_RANGE", inRange, "$S", pgx.Identifier{schema}.Sanitize())
 	in := func(text string) string {
-		return names.Replace(choose(strings.ReplaceAll(text, "$OF_ID", ofID), features))
+		return names.Replace(selectVariant(strings.ReplaceAll(text, "$OF_ID", entriesOfID), features))
 	}
 	return statements{
 		schema: schema, features: features, featureStatements: featureStatementsOf(in),
@@ -104,18 +104,18 @@ func statementsOf(schema string, features bool) statements {
 		// The server evaluates keyed only if searched is empty, as it can be after a wait for the lock.
 		lock: in(`WITH searched AS (` + selectLocked + `ctid = ` + searchFlow + ` FOR UPDATE), keyed AS (` + selectLocked + `flow = $1 FOR UPDATE)
 			SELECT *, (SELECT version FROM $S.format) FROM (TABLE searched UNION ALL TABLE keyed LIMIT 1) AS f`),
-		promise: serverTime,
-		byID:    in(`SELECT e.* FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL $OF_ID`),
+		now:  serverTime,
+		byID: in(`SELECT e.* FROM unnest($2::bytea[]) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		bySeq: in(`SELECT e.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			(SELECT $JOB FROM $S.jobs WHERE $BY_SEQ) UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_SEQ)) AS e`),
 
 		// What a transaction rests on is said once more here, and that it is so is the server's word: otherwise this divides by zero, and
 		// nothing of the transaction happens. It locks the flow's row where that is not locked yet.
-		turn: in(`WITH taken AS (
+		updateFlow: in(`WITH taken AS (
 			UPDATE $S.flows SET turn = $11, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6
 			WHERE ` + isFlow + ` AND turn = $7 AND epoch = $8 AND writer = $9 AND (SELECT version FROM $S.format) = $10 RETURNING ctid)
 			SELECT 1 / count(*), max(ctid) FROM taken`),
-		own: in(`UPDATE $S.flows SET turn = turn + 1, epoch = $2, writer = $3, owner = $4 WHERE flow = $1`),
+		takeOwnership: in(`UPDATE $S.flows SET turn = turn + 1, epoch = $2, writer = $3, owner = $4 WHERE flow = $1`),
 		// The format of one flow is a byte behind its secret: the only place in the flow's row that
 		// makes a build which knows only format 2 refuse this flow and no other.
 		raiseFormat: in(`UPDATE $S.flows SET secret = substring(secret FOR 32) || $2::bytea WHERE flow = $1`),
@@ -147,18 +147,18 @@ func statementsOf(schema string, features bool) statements {
 			SELECT at.ctid FROM unnest($2::int8multirange) AS u (r)
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $IN_RANGE) AS at))`),
 
-		settle: in(`INSERT INTO $S.settlements (flow, since, turn, jobs, seqs) VALUES ($1, $2, $3, $4, $5)`),
+		insertSettlement: in(`INSERT INTO $S.settlements (flow, since, turn, jobs, seqs) VALUES ($1, $2, $3, $4, $5)`),
 		// Both are the oldest whose window is over, enough for a limit: tombstones that bear its start, and those that do not.
-		expired: in(`SELECT since, seq FROM $S.ids WHERE flow = $1 AND since IS NOT NULL AND since <= $2 ORDER BY flow, since, seq LIMIT $3`),
-		settled: in(`SELECT since, turn, seqs FROM (
+		expiredIDs: in(`SELECT since, seq FROM $S.ids WHERE flow = $1 AND since IS NOT NULL AND since <= $2 ORDER BY flow, since, seq LIMIT $3`),
+		expiredSettlements: in(`SELECT since, turn, seqs FROM (
 				SELECT since, turn, seqs, sum(jobs) OVER (ORDER BY since, turn ROWS UNBOUNDED PRECEDING) - jobs AS older
 				FROM $S.settlements WHERE flow = $1 AND since <= $2 ORDER BY since, turn LIMIT $3) AS s
 			WHERE older < $3`),
-		forget: in(`DELETE FROM $S.settlements WHERE flow = $1 AND since = $2 AND turn = $3`),
-		forgetSome: in(`UPDATE $S.settlements SET seqs = seqs - $4::int8multirange, jobs = jobs - $5
+		deleteSettlement: in(`DELETE FROM $S.settlements WHERE flow = $1 AND since = $2 AND turn = $3`),
+		shrinkSettlement: in(`UPDATE $S.settlements SET seqs = seqs - $4::int8multirange, jobs = jobs - $5
 			WHERE flow = $1 AND since = $2 AND turn = $3`),
 
-		keepWorkers: in(`DELETE FROM $S.workers AS w WHERE flow = $1 AND NOT EXISTS (
+		deleteOtherWorkers: in(`DELETE FROM $S.workers AS w WHERE flow = $1 AND NOT EXISTS (
 			SELECT FROM unnest($2::bytea[], $3::bytea[]) AS u (pod_uid, boot_nonce)
 			WHERE u.pod_uid = w.pod_uid AND u.boot_nonce = w.boot_nonce)`),
 		addWorkers: in(`INSERT INTO $S.workers (flow, pod_uid, boot_nonce)
@@ -171,7 +171,7 @@ func statementsOf(schema string, features bool) statements {
 		audit: in(`SELECT number, at, action, seq, message_id, line FROM $S.audit
 			WHERE flow = $1 AND number > $2 ORDER BY flow, number LIMIT $3`),
 
-		rows: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 ORDER BY flow, seq`),
+		allJobs: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 ORDER BY flow, seq`),
 
 		readJobs: in(`SELECT j.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} FROM $S.jobs WHERE $BY_SEQ) AS j`),

@@ -17,7 +17,7 @@ type featureStatements struct {
 
 // current is the entry of the sequence u.n: its job, or else its tombstone. isAccepted follows it.
 const (
-	current = `((SELECT $JOB FROM $S.jobs WHERE $BY_SEQ)
+	currentEntry = `((SELECT $JOB FROM $S.jobs WHERE $BY_SEQ)
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`
 	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE ` + isFlow + `)`
 )
@@ -28,7 +28,7 @@ const scanRows = `SELECT e.*, ` + isAccepted + `, u.last FROM (
 		SELECT seq AS n, row_number() OVER (ORDER BY flow, seq ROWS UNBOUNDED PRECEDING) = $6 AS last,
 			$3::smallint IN (0, status) AND substring(coalesce(details, '') FOR octet_length($4::bytea)) = $4 AS wanted
 		FROM $ROWS flow = $1 AND seq > $2 ORDER BY flow, seq LIMIT $6) AS u
-	CROSS JOIN LATERAL ` + current + `
+	CROSS JOIN LATERAL ` + currentEntry + `
 	WHERE (u.last OR u.wanted) AND (u.last OR $3 IN (0, e.status)) ORDER BY u.n LIMIT $5`
 
 func featureStatementsOf(in func(string) string) featureStatements {
@@ -48,8 +48,8 @@ func featureStatementsOf(in func(string) string) featureStatements {
 		inspect: in(`SELECT e.*, ` + isAccepted + `, u.history, coalesce((SELECT octet_length(checkpoint) - 4 FROM $S.jobs WHERE $BY_SEQ), 0)
 			FROM (SELECT i.* FROM (SELECT $2::bytea) AS u (id)
 				CROSS JOIN LATERAL (SELECT seq AS n, history FROM $S.ids WHERE $BY_ID) AS i) AS u
-			CROSS JOIN LATERAL ` + current),
-		describe: in(`SELECT e.*, ` + isAccepted + ` FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL ` + current),
+			CROSS JOIN LATERAL ` + currentEntry),
+		describe: in(`SELECT e.*, ` + isAccepted + ` FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL ` + currentEntry),
 		scanIDs:  scan(`$S.ids WHERE`),
 		scanJobs: scan(`$S.jobs WHERE`),
 		scanDead: scan(`$S.jobs WHERE status = 2 AND`),

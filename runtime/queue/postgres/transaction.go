@@ -16,8 +16,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// mark is what the last Load of this process left in the flow's row.
-type mark struct {
+// ownership is what the last Load of this process left in the flow's row.
+type ownership struct {
 	epoch  queue.Epoch
 	writer string
 	owner  string
@@ -36,34 +36,34 @@ type flowRow struct {
 	format       uint64
 }
 
-// mostAccepted bounds the spans of flowRow.accepted, so that the row stays small. An accept that finds no room goes to the row of its job.
-const mostAccepted = 64
+// maxAcceptedSpans bounds the spans of flowRow.accepted, so that the row stays small. An accept that finds no room goes to the row of its job.
+const maxAcceptedSpans = 64
 
 // transaction is one visit to the database with the flow's row locked.
 type transaction struct {
-	q    *Queue
-	sql  *statements
-	conn *pgxpool.Conn
-	now  time.Time // the server's, with the lock held
-	met  flowRow   // as it was
-	flow flowRow   // as it will be
-	gone ranges    // as memory has it
-	view *view
+	q                 *Queue
+	sql               *statements
+	conn              *pgxpool.Conn
+	now               time.Time // the server's, with the lock held
+	before            flowRow   // as it was
+	flow              flowRow   // as it will be
+	acceptedOrSettled ranges    // as memory has it
+	view              *view
 
-	workers   []protocol.Incarnation // nil if they stay
-	lines     []queue.AuditLine
-	forget    *forgetting
-	forgotten int
+	workers    []protocol.Incarnation // nil if they stay
+	audit      []queue.AuditLine
+	compaction *compaction
+	compacted  int
 
 	history     []queue.JobAttempt
 	checkpoints map[int64][]byte
 	results     []queue.StoredResult
 	callbacks   []queue.Callback
 	delivered   []int64 // numbers of callbacks
-	trim        trimming
+	trim        trimPlan
 	staged      stagedOutcomes
 
-	said, heard time.Time // the server's time, and when we heard of it by our clock
+	serverTime, receivedAt time.Time // the server's time, and when we heard of it by our clock
 }
 
 // transact runs a group: in one round trip on what is remembered, or else in one to lock and read and one to write and commit. The first
@@ -74,19 +74,19 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		return nil, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // a connection with an open transaction is closed by this, which ends the transaction
-	if errs, err := q.remembering(ctx, conn, group); !errors.Is(err, errCacheMiss) {
+	if errs, err := q.commitFromCache(ctx, conn, group); !errors.Is(err, errCacheMiss) {
 		return errs, err
 	}
-	q.wary = max(q.wary-1, 0)
+	q.forcedLookups = max(q.forcedLookups-1, 0)
 	t := &transaction{q: q, sql: q.statements(), conn: conn, view: newView()}
 	if err := t.begin(ctx, group); err != nil {
 		return nil, err
 	}
 	errs := groupcommit.Each(group, func(op *operation) error {
-		if err := q.owns(op.Epoch, t.flow); err != nil {
+		if err := q.checkEpoch(op.Epoch, t.flow); err != nil {
 			return err
 		}
-		if err := q.checkPosition(t.met); err != nil {
+		if err := q.checkPosition(t.before); err != nil {
 			return err
 		}
 		return op.Body.do(t, t.now)
@@ -95,8 +95,8 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		_, err := conn.Exec(ctx, "ROLLBACK")
 		return errs, err
 	}
-	if t.forget != nil {
-		if err := t.findForgettable(ctx); err != nil {
+	if t.compaction != nil {
+		if err := t.selectExpiredTombstones(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -105,11 +105,11 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 	return errs, t.commit(ctx, false)
 }
 
-// owns checks an epoch. One that this process loaded itself must also carry its own mark: a database that came back from a
+// checkEpoch checks an epoch. One that this process loaded itself must also carry its own mark: a database that came back from a
 // backup counts from an older number, and may have given ours to somebody else.
-func (q *Queue) owns(epoch queue.Epoch, flow flowRow) error {
+func (q *Queue) checkEpoch(epoch queue.Epoch, flow flowRow) error {
 	q.mu.Lock()
-	own := q.mark
+	own := q.ownership
 	q.mu.Unlock()
 	if epoch == 0 || epoch != flow.epoch {
 		return fmt.Errorf("%w: epoch %d, the newest is %d", queue.ErrFenced, epoch, flow.epoch)
@@ -127,14 +127,14 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 	var refs []queue.JobRef
 	for _, op := range group {
 		for _, id := range op.Body.ids {
-			if !t.view.asked[id] {
-				t.view.asked[id] = true
+			if !t.view.fetchedIDs[id] {
+				t.view.fetchedIDs[id] = true
 				ids = append(ids, []byte(id))
 			}
 		}
 		for _, ref := range op.Body.refs {
-			if !t.view.seqs[ref.StoreSeq] {
-				t.view.seqs[ref.StoreSeq] = true
+			if !t.view.fetchedSeqs[ref.StoreSeq] {
+				t.view.fetchedSeqs[ref.StoreSeq] = true
 				seqs = append(seqs, ref.StoreSeq)
 			}
 		}
@@ -142,7 +142,7 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 	}
 	b := &pgx.Batch{}
 	b.Queue(t.sql.begin)
-	t.q.configureSearch(b)
+	t.q.queueSearchSettings(b)
 	t.lock(b)
 	if len(ids) > 0 {
 		t.fetch(b, t.sql.byID, ids)
@@ -181,10 +181,10 @@ func (t *transaction) lock(b *pgx.Batch) {
 		if err == pgx.ErrNoRows { //nolint:errorlint // pgx returns it bare
 			return errFlowGone
 		}
-		t.flow, t.met = flow, flow
+		t.flow, t.before = flow, flow
 		return err
 	})
-	b.Queue(t.sql.promise).QueryRow(func(row pgx.Row) error {
+	b.Queue(t.sql.now).QueryRow(func(row pgx.Row) error {
 		var now int64
 		err := row.Scan(&now)
 		t.now = t.q.timeOr(now)
@@ -235,14 +235,14 @@ func (t *transaction) fetch(b *pgx.Batch, sql string, keys any) {
 			if e.StoreSeq > t.flow.cursor {
 				return aboveCursor(e, t.flow.cursor)
 			}
-			t.view.read(t.flow.overlay(e))
+			t.view.addFetched(t.flow.withAccepted(e))
 		}
 		return nil
 	})
 }
 
-// overlay says of a job's row what the flow's row knows better.
-func (f flowRow) overlay(e ledger.Entry) ledger.Entry {
+// withAccepted says of a job's row what the flow's row knows better.
+func (f flowRow) withAccepted(e ledger.Entry) ledger.Entry {
 	e.Accepted = e.Accepted || !e.Settled() && f.accepted.has(e.StoreSeq)
 	return e
 }
@@ -262,13 +262,13 @@ func (t *transaction) put(change ledger.Change, b body) {
 	t.view.put(change, b)
 }
 
-// keep takes over the parts of a plan that are not entries.
-func (t *transaction) keep(plan *ledger.Plan) {
+// addPlan takes over the parts of a plan that are not entries.
+func (t *transaction) addPlan(plan *ledger.Plan) {
 	if plan.Extended {
 		t.flow.format = FormatJobFeatures
 	}
 	for _, line := range plan.Audit {
-		t.note(line)
+		t.addAudit(line)
 	}
 	for _, c := range plan.Checkpoints {
 		if t.checkpoints == nil {
@@ -281,38 +281,38 @@ func (t *transaction) keep(plan *ledger.Plan) {
 	t.callbacks = append(t.callbacks, plan.Callbacks...)
 }
 
-// note adds an audit line.
-func (t *transaction) note(line queue.AuditLine) {
+// addAudit adds an audit line.
+func (t *transaction) addAudit(line queue.AuditLine) {
 	t.flow.audited++
 	line.Number = uint64(t.flow.audited)
-	t.lines = append(t.lines, line)
+	t.audit = append(t.audit, line)
 }
 
-// accept puts what was accepted or settled into the flow's row. What finds no room there is left to the rows of the jobs.
-func (t *transaction) accept() {
-	before := t.met.accepted
-	if t.q.memory.matches(t.met) {
-		before = t.q.memory.gone
+// updateAccepted puts what was accepted or settled into the flow's row. What finds no room there is left to the rows of the jobs.
+func (t *transaction) updateAccepted() {
+	before := t.before.accepted
+	if t.q.cache.matches(t.before) {
+		before = t.q.cache.acceptedOrSettled
 	}
-	t.gone = slices.Clone(before)
+	t.acceptedOrSettled = slices.Clone(before)
 	for _, h := range t.view.order {
 		if h.after.Settled() || h.dirty && h.after.Accepted {
-			t.gone.add(h.after.StoreSeq)
+			t.acceptedOrSettled.add(h.after.StoreSeq)
 		}
 	}
-	t.flow.accepted = t.gone
-	if len(t.gone) <= mostAccepted {
+	t.flow.accepted = t.acceptedOrSettled
+	if len(t.acceptedOrSettled) <= maxAcceptedSpans {
 		return
 	}
-	t.flow.accepted = slices.Clone(t.met.accepted)
+	t.flow.accepted = slices.Clone(t.before.accepted)
 	for _, h := range t.view.order {
 		if !h.dirty || !h.after.Accepted || h.after.Settled() {
 			continue
 		}
 		if with := slices.Clone(t.flow.accepted); !with.has(h.after.StoreSeq) {
 			with.add(h.after.StoreSeq)
-			if len(with) > mostAccepted {
-				h.altered = true
+			if len(with) > maxAcceptedSpans {
+				h.needsUpdate = true
 				continue
 			}
 			t.flow.accepted = with
@@ -328,26 +328,26 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	b := &pgx.Batch{}
 	if begin {
 		b.Queue(t.sql.begin)
-		t.q.configureSearch(b)
+		t.q.queueSearchSettings(b)
 	}
-	t.accept()
+	t.updateAccepted()
 	t.flow.turn = t.nextTurn()
 	w := writer{b: b, sql: t.sql, flow: t.q.flow}
-	w.turn(t)
-	w.raiseFormat(t.met.format, t.flow.format)
+	w.updateFlow(t)
+	w.raiseFormat(t.before.format, t.flow.format)
 	w.entries(t)
 	w.history(t.history)
 	w.checkpoints(t.checkpoints)
-	w.results(t.results, t.met.turn+1)
+	w.results(t.results, t.before.turn+1)
 	w.trim(t.trim)
 	w.callbacks(t.callbacks, t.delivered)
 	w.workers(t.workers)
-	w.audit(t.lines, t.flow.audited)
-	w.forget(t)
+	w.audit(t.audit, t.flow.audited)
+	w.compact(t)
 	w.commit(t)
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return fmt.Errorf("writing: %w", err)
 	}
-	t.q.learn(t)
+	t.q.updateCache(t)
 	return nil
 }

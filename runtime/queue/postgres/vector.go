@@ -28,13 +28,13 @@ func (v vector) encode(element uint32, buf []byte) []byte {
 	return buf
 }
 
-// numbers is the vector of a bigint of each entry.
-func numbers(entries []*held, value func(h *held) int64) vector {
+// bigintVector is the vector of a bigint of each entry.
+func bigintVector(entries []*trackedEntry, value func(h *trackedEntry) int64) vector {
 	return vector{len(entries), 8, func(buf []byte, i int) []byte { return binary.BigEndian.AppendUint64(buf, uint64(value(entries[i]))) }}
 }
 
-// texts is the vector of a bytea of each entry, which has about so many bytes.
-func texts(entries []*held, size int, add func(buf []byte, h *held) []byte) vector {
+// byteaVector is the vector of a bytea of each entry, which has about so many bytes.
+func byteaVector(entries []*trackedEntry, size int, add func(buf []byte, h *trackedEntry) []byte) vector {
 	return vector{len(entries), size, func(buf []byte, i int) []byte { return add(buf, entries[i]) }}
 }
 
@@ -57,8 +57,8 @@ func (p vectorPlan) Encode(value any, buf []byte) ([]byte, error) {
 	return value.(vector).encode(uint32(p), buf), nil //nolint:forcetypeassert // what PlanEncode has seen
 }
 
-// takeVectors lets a connection take vectors.
-func takeVectors(m *pgtype.Map) {
+// registerVectorCodec lets a connection take vectors.
+func registerVectorCodec(m *pgtype.Map) {
 	for _, oid := range []uint32{pgtype.Int8ArrayOID, pgtype.ByteaArrayOID} {
 		if t, ok := m.TypeForOID(oid); ok {
 			if codec, ok := t.Codec.(*pgtype.ArrayCodec); ok {

@@ -14,14 +14,14 @@ import (
 // A batch takes about the memory of its jobs, whatever the size of the first one.
 func TestMemoryOfABatchOfUnlikeJobs(t *testing.T) {
 	const large, jobs = 1 << 20, 1000
-	entries := make([]*held, jobs)
+	entries := make([]*trackedEntry, jobs)
 	for i := range entries {
 		b := body{payload: []byte("x")}
 		if i == 0 {
 			b.payload = make([]byte, large)
 		}
 		ref := queue.JobRef{MessageID: fmt.Sprintf("job-%d", i), StoreSeq: int64(i + 1)}
-		entries[i] = &held{after: ledger.Entry{JobRef: ref, Status: ledger.Stored, PayloadBytes: len(b.payload)}, body: b, fresh: true}
+		entries[i] = &trackedEntry{after: ledger.Entry{JobRef: ref, Status: ledger.Stored, PayloadBytes: len(b.payload)}, body: b, inserted: true}
 	}
 	w := writer{b: &pgx.Batch{}, sql: &statements{}}
 	w.insertJobs(entries)

@@ -23,7 +23,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		case errors.As(err, new(*queue.RegressedError)):
 			q.regressionReported.Store(true)
 			return result, err
-		case codeOf(err) != diskFull || len(batch.Stores)+len(batch.Checkpoints) > 0:
+		case sqlState(err) != diskFull || len(batch.Stores)+len(batch.Checkpoints) > 0:
 			return result, err
 		case len(batch.History) > 0:
 			batch.History = nil
@@ -52,7 +52,7 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 	if err != nil {
 		return queue.Result{}, err
 	}
-	op := &operation{Ctx: ctx, Epoch: epoch, Bytes: checked.Bytes(), Body: operationBody{refs: refsOf(batch), foreseen: true}}
+	op := &operation{Ctx: ctx, Epoch: epoch, Bytes: checked.Bytes(), Body: operationBody{refs: refsOf(batch), cacheable: true}}
 	bodies := make([]body, len(batch.Stores))
 	for i, request := range batch.Stores {
 		bodies[i] = bodyOf(request.Job)
@@ -72,7 +72,7 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			}
 			t.put(change, b)
 		}
-		t.keep(&plan)
+		t.addPlan(&plan)
 		if workers := checked.Workers(); workers != nil {
 			t.workers = workers
 		}
@@ -113,7 +113,7 @@ func refsOf(b queue.Batch) []queue.JobRef {
 
 // Redrive implements queue.WorkQueue.
 func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
-	change, err := q.alter(ctx, epoch, ref, queue.AuditRedrive, audit, func(v ledger.View, _ time.Time) (ledger.Change, error) {
+	change, err := q.applyAudited(ctx, epoch, ref, queue.AuditRedrive, audit, func(v ledger.View, _ time.Time) (ledger.Change, error) {
 		return ledger.Redrive(v, ref)
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef
 
 // Drop implements queue.WorkQueue.
 func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	_, err := q.alter(ctx, epoch, ref, queue.AuditDrop, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
+	_, err := q.applyAudited(ctx, epoch, ref, queue.AuditDrop, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
 		return ledger.Drop(v, ref, now)
 	})
 	return err
@@ -132,14 +132,14 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 
 // AcceptOrphan implements queue.OrphanKeeper.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	_, err := q.alter(ctx, epoch, ref, queue.AuditAcceptOrphan, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
+	_, err := q.applyAudited(ctx, epoch, ref, queue.AuditAcceptOrphan, audit, func(v ledger.View, now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(v, ref, now)
 	})
 	return err
 }
 
-// alter is an administrator's operation on one job, with its audit line.
-func (q *Queue) alter(
+// applyAudited is an administrator's operation on one job, with its audit line.
+func (q *Queue) applyAudited(
 	ctx context.Context, epoch queue.Epoch, ref queue.JobRef, action, text string, plan func(ledger.View, time.Time) (ledger.Change, error),
 ) (ledger.Change, error) {
 	var change ledger.Change
@@ -148,7 +148,7 @@ func (q *Queue) alter(
 			return err
 		}
 		t.put(change, body{})
-		t.note(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
+		t.addAudit(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
 		return nil
 	}
 	if err := q.write(&operation{Ctx: ctx, Epoch: epoch, Body: operationBody{ids: []string{ref.MessageID}, do: do}}); err != nil {
@@ -163,12 +163,12 @@ func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int,
 	do := func(t *transaction, now time.Time) error {
 		done = t
 		if limit > 0 {
-			t.forget = &forgetting{until: now.Add(-time.Duration(q.window.Load())).UnixNano(), limit: limit}
+			t.compaction = &compaction{until: now.Add(-time.Duration(q.window.Load())).UnixNano(), limit: limit}
 		}
 		return nil
 	}
 	if err := q.write(&operation{Ctx: ctx, Epoch: epoch, Alone: true, Body: operationBody{do: do}}); err != nil {
 		return 0, err
 	}
-	return done.forgotten, nil
+	return done.compacted, nil
 }

@@ -81,38 +81,38 @@ type Options struct {
 
 // Queue is the durable back-end on a shared database. See queue.WorkQueue for its methods.
 type Queue struct {
-	pool   *pgxpool.Pool
-	sql    statements // those that ignore the additions of addFeatures; see Queue.statements
-	flow   int32      // the key of the flow's rows
-	uid    string
-	clock  func() time.Time
-	random io.Reader
-	hide   concealer
-	window atomic.Int64
-	format atomic.Uint64
+	pool     *pgxpool.Pool
+	sql      statements // those that ignore the additions of addFeatures; see Queue.statements
+	flow     int32      // the key of the flow's rows
+	uid      string
+	clock    func() time.Time
+	random   io.Reader
+	redactor redactor
+	window   atomic.Int64
+	format   atomic.Uint64
 
 	guard              queue.PositionGuard
-	committed          atomic.Pointer[queue.Position] // see noteCommit
+	committed          atomic.Pointer[queue.Position] // see recordCommit
 	regressionReported atomic.Bool                    // see admit
 
 	snapshots   snapshotWatch
 	flowPage    pageHint                  // see searchFlow
 	serverStart atomic.Pointer[time.Time] // see ServerStart
 
-	featured atomic.Pointer[statements] // nil until the schema is known to have the additions
-	missing  atomic.Pointer[string]     // why they could not be added
+	featureSQL    atomic.Pointer[statements] // nil until the schema is known to have the additions
+	missingReason atomic.Pointer[string]     // why they could not be added
 
 	name    queue.FlowName
 	nameErr error // why name could not be recorded
 
-	committer *groupcommit.Committer[operationBody] // held during a Load
-	memory    *memory                               // of the holder of the committer; nil before the first transaction
-	wary      int                                   // how many transactions look for the ids that they store
+	committer     *groupcommit.Committer[operationBody] // held during a Load
+	cache         *rowCache                             // of the holder of the committer; nil before the first transaction
+	forcedLookups int                                   // how many transactions look for the ids that they store
 
-	remembered int // how many transactions rested on memory
+	cacheHits int // how many transactions rested on memory
 
-	mu   sync.Mutex // guards mark
-	mark mark       // of the last Load of this process
+	mu        sync.Mutex // guards mark
+	ownership ownership  // of the last Load of this process
 }
 
 var (
@@ -141,14 +141,14 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 		return nil, err
 	}
 	q.clock, q.random, q.uid, q.guard = options.Clock, options.Random, options.FlowUID, options.Guard
-	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.run, Apart: refused})
+	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.runGroup, Apart: isServerError})
 	if q.random == nil {
 		q.random = rand.Reader
 	}
 	q.SetDeduplicationWindow(options.DeduplicationWindow)
 	if err := q.prepare(ctx, options); err != nil {
 		q.pool.Close()
-		return nil, fmt.Errorf("opening the queue in PostgreSQL: %w", q.explain(ctx, err))
+		return nil, fmt.Errorf("opening the queue in PostgreSQL: %w", q.classifyError(ctx, err))
 	}
 	return q, nil
 }
@@ -167,14 +167,14 @@ func (q *Queue) prepare(ctx context.Context, options Options) error {
 	if err := migrate(ctx, q.pool, q.sql.schema); err != nil {
 		return err
 	}
-	if err := q.useFeatures(ctx); err != nil {
+	if err := q.ensureFeatures(ctx); err != nil {
 		return err
 	}
 	secret, err := queue.NewSecret(q.random)
 	if err != nil {
 		return err
 	}
-	return transactionally(ctx, q.pool, func(tx pgx.Tx) error {
+	return inTransaction(ctx, q.pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, q.sql.addFlow, options.FlowUID, secret[:]); err != nil {
 			return fmt.Errorf("adding the flow: %w", err)
 		}
@@ -183,9 +183,9 @@ func (q *Queue) prepare(ctx context.Context, options Options) error {
 			return err
 		}
 		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { return q.claim(ctx, savepoint, found, options.Adopt) })
-		if code := codeOf(err); !options.Adopt && (code == denied || code == diskFull) {
+		if code := sqlState(err); !options.Adopt && (code == insufficientPrivilege || code == diskFull) {
 			// The UID proves ownership, so a flow that ran without the record keeps running.
-			q.nameErr = fmt.Errorf("recording the flow's name in table %s.%s: %w", q.sql.schema, namesTable, q.hide.conceal(err))
+			q.nameErr = fmt.Errorf("recording the flow's name in table %s.%s: %w", q.sql.schema, namesTable, q.redactor.redact(err))
 			return nil
 		}
 		return err
@@ -208,10 +208,10 @@ func (q *Queue) CurrentFormat() uint64 { return q.format.Load() }
 func (q *Queue) Continue(former queue.WorkQueue) {
 	if former, ok := former.(*Queue); ok {
 		former.mu.Lock()
-		loaded := former.mark
+		loaded := former.ownership
 		former.mu.Unlock()
 		q.mu.Lock()
-		q.mark = loaded
+		q.ownership = loaded
 		q.mu.Unlock()
 		q.committed.Store(former.committed.Load())
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// forgetting is the removal of tombstones whose window started at or before a moment.
-type forgetting struct {
+// compaction is the removal of tombstones whose window started at or before a moment.
+type compaction struct {
 	until int64
 	limit int
 
@@ -26,12 +26,12 @@ type settlement struct {
 	seqs        ranges
 }
 
-// findForgettable chooses the oldest tombstones: those that bear the start of their window, and those of whole transactions.
-func (t *transaction) findForgettable(ctx context.Context) error {
-	f := t.forget
+// selectExpiredTombstones chooses the oldest tombstones: those that bear the start of their window, and those of whole transactions.
+func (t *transaction) selectExpiredTombstones(ctx context.Context) error {
+	f := t.compaction
 	var found []settlement
 	b := &pgx.Batch{}
-	b.Queue(t.sql.expired, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.expiredIDs, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
 		single, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s settlement, err error) {
 			var seq int64
 			err = row.Scan(&s.since, &seq)
@@ -41,7 +41,7 @@ func (t *transaction) findForgettable(ctx context.Context) error {
 		found = append(found, single...)
 		return err
 	})
-	b.Queue(t.sql.settled, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
+	b.Queue(t.sql.expiredSettlements, t.q.flow, f.until, f.limit).Query(func(rows pgx.Rows) error {
 		several, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s settlement, err error) {
 			err = row.Scan(&s.since, &s.turn, &s.seqs)
 			return s, err
@@ -60,7 +60,7 @@ func (t *transaction) findForgettable(ctx context.Context) error {
 }
 
 // take chooses the tombstones of a settlement, as many as the limit allows.
-func (f *forgetting) take(s settlement) {
+func (f *compaction) take(s settlement) {
 	room := int64(f.limit - len(f.seqs))
 	if room <= 0 {
 		return
@@ -80,20 +80,20 @@ func (f *forgetting) take(s settlement) {
 	}
 }
 
-// forget queues what was chosen.
-func (w *writer) forget(t *transaction) {
-	f := t.forget
+// compact queues what was chosen.
+func (w *writer) compact(t *transaction) {
+	f := t.compaction
 	if f == nil || len(f.seqs) == 0 {
 		return
 	}
-	w.b.Queue(w.sql.deleteIDs, w.flow, of(f.seqs)).Exec(func(tag pgconn.CommandTag) error {
-		t.forgotten = int(tag.RowsAffected())
-		return touched(tag, len(f.seqs))
+	w.b.Queue(w.sql.deleteIDs, w.flow, rangesOf(f.seqs)).Exec(func(tag pgconn.CommandTag) error {
+		t.compacted = int(tag.RowsAffected())
+		return checkRowsAffected(tag, len(f.seqs))
 	})
 	for _, s := range f.whole {
-		w.expect(1, w.sql.forget, w.flow, s.since, s.turn)
+		w.expectRows(1, w.sql.deleteSettlement, w.flow, s.since, s.turn)
 	}
 	if s := f.part; s != nil {
-		w.expect(1, w.sql.forgetSome, w.flow, s.since, s.turn, s.seqs, s.seqs.count())
+		w.expectRows(1, w.sql.shrinkSettlement, w.flow, s.since, s.turn, s.seqs, s.seqs.count())
 	}
 }
