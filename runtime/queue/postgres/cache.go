@@ -12,53 +12,55 @@ import (
 )
 
 const (
-	// maxCachedEntries bounds the entries that are remembered, to some 20 MiB.
+	// maxCachedEntries bounds the cache to about 20 MiB.
 	maxCachedEntries = 1 << 16
-	// maxServerTimeAge is how long the server's time is told from a measurement of our own.
+	// maxServerTimeAge is how long the server's time may be extrapolated with the local clock.
 	maxServerTimeAge = time.Minute
-	// lookupsAfterConflict is how many transactions look for the ids that they store, after one found an id that it took for new.
+	// lookupsAfterConflict is how many transactions look up the ids that they store, after one has
+	// wrongly assumed that an id was new.
 	lookupsAfterConflict = 32
 )
 
-// rowCache is what the last transaction of this process left. The next one may take it for the truth without reading it again: the turn of
-// the flow's row, which each transaction of whomsoever raises, proves it or ends that transaction. The holder of the committer uses it.
+// rowCache holds the rows as this process last committed them, so that the next transaction need not
+// read them. Every writer increases flows.turn, and statements.updateFlow aborts a transaction whose
+// cached turn is stale. Only the holder of the committer uses the cache.
 type rowCache struct {
 	sql               *statements // with which the entries were read
 	flow              flowRow
-	acceptedOrSettled ranges                   // sequences that are accepted or settled, also those that the flow's row has no room for
+	acceptedOrSettled ranges                   // includes those that do not fit in flows.accepted
 	entries           map[string]*trackedEntry // some of the jobs, and of the tombstones that wait for their accept
 	serverTime        time.Time                // the server's time
-	receivedAt        time.Time                // when it said so, by our clock
+	receivedAt        time.Time                // when serverTime arrived, on the local clock
 }
 
-// now is the server's time, and whether it can be told.
+// now estimates the server's time. It returns false if the last reading is too old.
 func (c *rowCache) now(clock func() time.Time) (time.Time, bool) {
 	if clock != nil {
 		return clock(), true
 	}
-	passed := time.Since(c.receivedAt) //nolint:forbidigo // a measurement, by the clock that nobody sets
+	passed := time.Since(c.receivedAt) //nolint:forbidigo // measures elapsed time on the monotonic clock
 	return c.serverTime.Add(passed), passed < maxServerTimeAge
 }
 
-// matches tells whether what is remembered is what the flow's row stands for.
+// matches reports whether the cache is of this version of the flow's row.
 func (c *rowCache) matches(flow flowRow) bool {
 	return c != nil && c.flow.turn == flow.turn && c.flow.epoch == flow.epoch && c.flow.writer == flow.writer
 }
 
-// put remembers an entry as it is now, if anybody may name it again.
+// put caches an entry, or evicts it if it is a tombstone that only waits to expire.
 func (c *rowCache) put(h *trackedEntry) {
 	switch {
 	case h.after.Aging():
 		delete(c.entries, h.after.MessageID)
 		return
 	case len(c.entries) >= maxCachedEntries && c.entries[h.after.MessageID] == nil:
-		clear(c.entries) // what is needed comes back
+		clear(c.entries) // entries are fetched again on demand
 	}
 	h.body = body{}
 	c.entries[h.after.MessageID] = h
 }
 
-// updateCache takes over what a committed transaction leaves.
+// updateCache records the state after a committed transaction.
 func (q *Queue) updateCache(t *transaction) {
 	c := q.cache
 	if !c.matches(t.before) || c.sql != t.sql {
@@ -76,8 +78,9 @@ func (q *Queue) updateCache(t *transaction) {
 
 var errCacheMiss = errors.New("postgres queue: the cached rows are incomplete or stale")
 
-// commitFromCache runs a group on what the last transaction left, in one round trip. It says no, and has changed nothing, where that is not enough,
-// turns out to be no longer true, or leads to an error: what is wrong is then for a look at the tables to say.
+// commitFromCache commits the group in one round trip, using the cached rows. It returns errCacheMiss,
+// with nothing written, if the cache is incomplete or stale or an operation fails. The caller then
+// locks and reads the rows.
 func (q *Queue) commitFromCache(ctx context.Context, conn *pgxpool.Conn, group []*operation) (errs []error, err error) {
 	c := q.cache
 	if c == nil || c.sql != q.statements() || slices.ContainsFunc(group, func(op *operation) bool { return !op.Body.cacheable || q.forcedLookups > 0 && len(op.Body.ids) > 0 }) {
@@ -109,7 +112,7 @@ func (q *Queue) commitFromCache(ctx context.Context, conn *pgxpool.Conn, group [
 	}
 	switch sqlState(err) {
 	case divisionByZero:
-	case uniqueViolation, diskFull: // an id that was taken for new may be a known one, which needs no room
+	case uniqueViolation, diskFull: // the id may already be stored, and then needs no space
 		q.forcedLookups = lookupsAfterConflict
 	default:
 		return nil, err

@@ -12,19 +12,19 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/groupcommit"
 )
 
-// transactionTimeout bounds a transaction of the committer where its callers set no bound.
+// transactionTimeout bounds a group's transaction if its callers set no deadline.
 const transactionTimeout = time.Minute
 
 // operationBody is what one operation does in a transaction, and what has to be fetched for it.
 type operationBody struct {
 	ids  []string       // to fetch by id
-	refs []queue.JobRef // to fetch by sequence, and by id where that leads elsewhere
+	refs []queue.JobRef // to fetch by sequence, or else by id
 	do   func(t *transaction, now time.Time) error
-	// cacheable says that it may rest on what is remembered. It must bear to be done again.
+	// cacheable means that do may run on cached rows. It runs again after a cache miss.
 	cacheable bool
 }
 
-// operation is one write. The flow's row would let one transaction in at a time anyway.
+// operation is one write. Writes commit in groups, as the flow's row lock serializes them anyway.
 type operation = groupcommit.Operation[operationBody]
 
 func (q *Queue) write(op *operation) error { return q.classifyError(op.Ctx, q.committer.Do(op)) }
@@ -35,8 +35,8 @@ func (q *Queue) runGroup(group []*operation) ([]error, error) {
 	return q.transact(ctx, group)
 }
 
-// isServerError says that the server itself refused a transaction. Each operation then gets one of its own, so that one that the server cannot
-// take does not take the others down with it.
+// isServerError reports whether the server rejected a transaction. Each operation is then retried in
+// its own, so that a bad one does not fail the others.
 func isServerError(failure error) bool {
 	_, ok := errors.AsType[*pgconn.PgError](failure)
 	return ok

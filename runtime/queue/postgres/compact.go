@@ -10,23 +10,24 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// compaction is the removal of tombstones whose window started at or before a moment.
+// compaction deletes up to limit tombstones whose deduplication window started by until.
 type compaction struct {
 	until int64
 	limit int
 
 	seqs  []int64
-	whole []settlement // settlements that are used up
-	part  *settlement  // the one of which a part is left
+	whole []settlement // settlements to delete
+	part  *settlement  // sequences to remove from a settlement that remains
 }
 
-// settlement is what one transaction settled, as the table has it.
+// settlement is a row of the table settlements: the jobs that one transaction settled.
 type settlement struct {
 	since, turn int64
 	seqs        ranges
 }
 
-// selectExpiredTombstones chooses the oldest tombstones: those that bear the start of their window, and those of whole transactions.
+// selectExpiredTombstones selects the oldest tombstones. The start of a tombstone's window is in
+// ids.since, or else in its settlement.
 func (t *transaction) selectExpiredTombstones(ctx context.Context) error {
 	f := t.compaction
 	var found []settlement
@@ -72,7 +73,7 @@ func (f *compaction) take(s settlement) {
 		}
 	}
 	switch {
-	case s.turn == 0: // the tombstone bears it
+	case s.turn == 0: // from ids.since; it has no settlement
 	case taken.count() == s.seqs.count():
 		f.whole = append(f.whole, s)
 	default:
@@ -80,7 +81,7 @@ func (f *compaction) take(s settlement) {
 	}
 }
 
-// compact queues what was chosen.
+// compact queues the deletion of the selected tombstones.
 func (w *writer) compact(t *transaction) {
 	f := t.compaction
 	if f == nil || len(f.seqs) == 0 {

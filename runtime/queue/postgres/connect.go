@@ -13,7 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/base/pgconfig"
 )
 
-// connect makes the pool; it does not wait for a connection.
+// connect returns a Queue with a connection pool but no committer. It waits for no connection.
 func connect(ctx context.Context, options Options) (*Queue, error) {
 	config, fsyncOptional, err := pgconfig.Parse(options.ConnString, ErrConnectionString)
 	if err != nil {
@@ -62,25 +62,25 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 	return &Queue{pool: pool, redactor: secrets, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), false), name: options.Flow}, nil
 }
 
-// keepaliveSettings settings are not there on every platform; they make the server notice sooner that its client is gone.
+// keepaliveSettings make the server detect a dead client sooner. Some platforms lack them.
 var keepaliveSettings = []string{
 	`SET client_connection_check_interval = '5s'`,
 	`SET tcp_keepalives_idle = 5`, `SET tcp_keepalives_interval = 5`, `SET tcp_keepalives_count = 3`,
 	`SET tcp_user_timeout = '15s'`,
 }
 
-// lastWarningKey is where a connection keeps the last warning of the server.
+// lastWarningKey is the key of the server's last warning in a connection's custom data.
 const lastWarningKey = "workpulling warning"
 
-// recordWarning keeps warnings. One that comes with a commit says that it did not wait for its standby to the end, because a person or the
-// server broke that off: the commit then counts as one whose answer was lost.
+// recordWarning stores a warning with its connection. A warning at COMMIT means that the wait for a
+// synchronous standby was cancelled, so the commit's outcome counts as unknown.
 func recordWarning(conn *pgconn.PgConn, notice *pgconn.Notice) {
 	if notice.SeverityUnlocalized == "WARNING" {
 		conn.CustomData()[lastWarningKey] = notice.Message
 	}
 }
 
-// takeWarning returns the warning that a connection keeps, and forgets it.
+// takeWarning returns and clears the connection's last warning.
 func takeWarning(conn *pgconn.PgConn) string {
 	warning, _ := conn.CustomData()[lastWarningKey].(string)
 	delete(conn.CustomData(), lastWarningKey)
@@ -99,8 +99,8 @@ func probe(ctx context.Context, conn *pgx.Conn) (direct bool, err error) {
 	return pid == int64(conn.PgConn().PID()), err
 }
 
-// enableKeepalives makes the helpful settings. They concern the server's own socket, so they are of no
-// use behind a pooler.
+// enableKeepalives applies keepaliveSettings. They affect the server's own socket, so they are useless
+// behind a pooler.
 func enableKeepalives(ctx context.Context, conn *pgx.Conn) error {
 	for _, text := range keepaliveSettings {
 		if _, err := conn.PgConn().Exec(ctx, text).ReadAll(); err != nil && conn.IsClosed() {

@@ -11,7 +11,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// classifyError gives an error its place in the contract: the end of the caller's context, a conflict, or retriable.
+// classifyError maps err to the queue's contract: the context's error, queue.ErrConflict,
+// queue.ErrFull or a retriable error. It redacts the connection string.
 func (q *Queue) classifyError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
@@ -30,11 +31,11 @@ func (q *Queue) classifyError(ctx context.Context, err error) error {
 	return q.redactor.redact(err)
 }
 
-// isConflictCode tells whether a server's error code says that the data or the tables are not what they must be. All others
-// (connection, resources, operator intervention, rights, serialisation, deadlock) may be gone at the next try.
+// isConflictCode reports whether a SQLSTATE means that the data or schema is wrong. All other classes
+// (connection, resources, operator intervention, privileges, serialization) are retriable.
 func isConflictCode(code string) bool {
 	switch code {
-	case "42P01", "42703", "42804", "42883", "3F000": // a table, column, type, function or schema is gone or another
+	case "42P01", "42703", "42804", "42883", "3F000": // a table, column, type, function or schema is missing or changed
 		return true
 	case dataCorrupted, "XX002": // data or an index is damaged
 		return true
@@ -42,10 +43,10 @@ func isConflictCode(code string) bool {
 	return strings.HasPrefix(code, "22") || strings.HasPrefix(code, "23") // a value or a constraint
 }
 
-// What the server says of a transaction that does not happen. It says so before a commit.
+// SQLSTATE codes. The server reports them before the commit, so nothing has been written.
 const (
-	divisionByZero        = "22012" // of the division by zero in statements.turn: it rests on what is not so
-	uniqueViolation       = "23505" // an id that was taken for new
+	divisionByZero        = "22012" // statements.updateFlow found a changed row
+	uniqueViolation       = "23505" // an id was wrongly assumed to be new
 	dataCorrupted         = "XX001"
 	lockTimeout           = "55P03"
 	deadlock              = "40P01"
@@ -54,8 +55,8 @@ const (
 	readOnly              = "25006" // by a setting, such as providers choose when the disk is full
 )
 
-// sqlState is the code of a server's error. What ends its process is none: a server that finds no room for its write-ahead log panics with the
-// code of a full disk, and may have the commit in it by then.
+// sqlState returns the SQLSTATE of an error of severity ERROR, or "". It ignores FATAL and PANIC: a
+// server without room for its WAL panics with disk_full, possibly after logging the commit.
 func sqlState(err error) string {
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.SeverityUnlocalized == "ERROR" {
 		return pgErr.Code
@@ -65,7 +66,7 @@ func sqlState(err error) string {
 
 var errFlowGone = fmt.Errorf("%w: the flow's row is gone", queue.ErrConflict)
 
-// errStandby says the same of a server that has to be promoted first. It would also answer reads, with what it has heard so far.
+// errStandby rejects a server that has not been promoted. Even its reads could be stale.
 var errStandby = fmt.Errorf("%w: the server is a standby", queue.ErrFull)
 
 // connectCause reduces the driver's list of attempts to the distinct causes. With sslmode=prefer each
@@ -90,7 +91,8 @@ func connectCause(err error) error {
 // redactor keeps the connection string out of errors.
 type redactor struct{ password string }
 
-// redact cuts what the driver says about the connection's settings off an error, and the whole text if it shows the password.
+// redact strips the connection settings from a driver error, and replaces the whole text if it
+// contains the password.
 func (r redactor) redact(err error) error {
 	if err == nil {
 		return nil

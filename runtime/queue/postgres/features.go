@@ -69,7 +69,7 @@ const selectAccess = `
 
 const (
 	addFeaturesTries = 4
-	// addFeaturesPause lets the writers catch up that waited behind a try.
+	// addFeaturesPause lets the writers that queued behind a failed attempt catch up.
 	addFeaturesPause = 300 * time.Millisecond
 )
 
@@ -162,8 +162,8 @@ func (q *Queue) MissingFeatures() error {
 		errors.ErrUnsupported, q.sql.schema, reason)
 }
 
-// requireFeatures is MissingFeatures after another look, for a queue that may not have loaded since
-// another process added them.
+// requireFeatures checks the schema again and returns MissingFeatures. Another process may have added
+// them since this queue last loaded.
 func (q *Queue) requireFeatures(ctx context.Context) error {
 	if _, err := q.detectFeatures(ctx, q.pool); err != nil {
 		return q.classifyError(ctx, err)

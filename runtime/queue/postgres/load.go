@@ -12,12 +12,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// loadIdleTimeout replaces the usual bound on an idle transaction while a visitor is at work: the server has sent its last row long
-// before the visitor has seen it.
+// loadIdleTimeout raises the idle timeout during Load: the server sends its last row long before the
+// visitor has processed it.
 const loadIdleTimeout = `SET LOCAL idle_in_transaction_session_timeout = '60s'`
 
-// Load implements queue.WorkQueue. The flow's row is locked from before the first row to the commit of the new epoch, so no
-// writer gets between them, here or elsewhere; rows stream past and are checked on the way.
+// Load implements queue.WorkQueue. It holds the flow's row lock from before the first row until the
+// new epoch commits, so no process can write in between. Rows are verified as they stream.
 func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
 	if err := q.committer.Hold(ctx); err != nil {
 		return queue.State{}, 0, err
@@ -65,8 +65,8 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 	return t.takeOwnership(ctx, owner, deadKeys)
 }
 
-// visitAll shows all stored rows to the visitor, and counts them and the dead letters against the flow's row.
-// It returns the keys of the dead letters.
+// visitAll passes each stored job to visit, and checks the numbers of jobs and dead letters against
+// the flow's row. It returns the keys of the dead letters.
 func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error) (deadKeys []queue.DeadKey, _ error) {
 	if err := t.checkFeatures(); err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (t *transaction) visitAll(ctx context.Context, visit func(queue.Row) error)
 	return deadKeys, nil
 }
 
-// cacheLoaded keeps the entries that come first: those are named soonest.
+// cacheLoaded keeps the oldest entries for the cache, because they will be needed first.
 func (t *transaction) cacheLoaded(e ledger.Entry) {
 	if len(t.view.order) < maxCachedEntries/2 {
 		t.view.order = append(t.view.order, &trackedEntry{after: e})

@@ -30,7 +30,7 @@ const (
 	isFlow = `ctid = coalesce(` + searchFlow + `, (SELECT ctid FROM $S.flows WHERE flow = $1))`
 )
 
-// queueSearchSettings is configure for a transaction that uses searchFlow.
+// queueSearchSettings is queueSettings for a transaction that uses searchFlow.
 func (q *Queue) queueSearchSettings(b *pgx.Batch) {
 	page := q.flowPage.Load()
 	from, to := pgtype.TID{BlockNumber: page, Valid: true}, pgtype.TID{BlockNumber: page + searchPages, Valid: true}

@@ -107,11 +107,11 @@ type Queue struct {
 
 	committer     *groupcommit.Committer[operationBody] // held during a Load
 	cache         *rowCache                             // of the holder of the committer; nil before the first transaction
-	forcedLookups int                                   // how many transactions look for the ids that they store
+	forcedLookups int                                   // counts down from lookupsAfterConflict
 
-	cacheHits int // how many transactions rested on memory
+	cacheHits int // transactions committed from the cache
 
-	mu        sync.Mutex // guards mark
+	mu        sync.Mutex // guards ownership
 	ownership ownership  // of the last Load of this process
 }
 
@@ -153,7 +153,7 @@ func New(ctx context.Context, options Options) (_ *Queue, err error) {
 	return q, nil
 }
 
-// prepare makes the tables and the flow's row.
+// prepare creates or migrates the tables, and inserts the flow's row if it is missing.
 func (q *Queue) prepare(ctx context.Context, options Options) error {
 	if options.BeforeCreate != nil {
 		exists, err := q.exists(ctx)
@@ -204,7 +204,8 @@ func (q *Queue) exists(ctx context.Context) (bool, error) {
 // CurrentFormat implements queue.Versioned.
 func (q *Queue) CurrentFormat() uint64 { return q.format.Load() }
 
-// Continue implements queue.Successor: the mark of former's Load tells its data from a copy, and from any other at the same epoch.
+// Continue implements queue.Successor. It inherits the writer mark of former's last Load, which
+// distinguishes its database from a copy or another one at the same epoch.
 func (q *Queue) Continue(former queue.WorkQueue) {
 	if former, ok := former.(*Queue); ok {
 		former.mu.Lock()

@@ -16,7 +16,7 @@ type ranges []span
 // span is the sequences from low to high, both of them included.
 type span struct{ low, high int64 }
 
-// rangesOf is the set of some sequences in any order.
+// rangesOf returns the set of seqs, which it sorts in place.
 func rangesOf(seqs []int64) ranges {
 	slices.Sort(seqs)
 	var r ranges
@@ -35,7 +35,7 @@ func (r ranges) has(seq int64) bool {
 // after is the index of the first span that starts above a sequence.
 func (r ranges) after(seq int64) int {
 	if n := len(r); n == 0 || r[n-1].low <= seq {
-		return n // where nearly all look
+		return n // the common case
 	}
 	return sort.Search(len(r), func(i int) bool { return r[i].low > seq })
 }

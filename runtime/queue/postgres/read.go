@@ -59,7 +59,7 @@ func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, b
 	if err != nil || len(found) == 0 {
 		return queue.JobState{}, false, err
 	}
-	// A job comes with the tombstone that it will leave.
+	// An unsettled job has two rows: one in jobs, which sorts first, and its tombstone in ids.
 	slices.SortFunc(found, func(a, b ledger.Entry) int { return cmp.Compare(a.Status, b.Status) })
 	if len(found) > 2 || found[0].JobRef != found[len(found)-1].JobRef || found[0].MessageID != messageID {
 		return queue.JobState{}, false, fmt.Errorf("%w: message %q has several rows", queue.ErrConflict, messageID)

@@ -16,8 +16,8 @@ const (
 	dropSettledFormat1 = `DELETE FROM $S.settled WHERE ctid = ANY(ARRAY(SELECT ctid FROM $S.settled WHERE flow = $1 ORDER BY flow, seq LIMIT $2))`
 )
 
-// addTombstones gives each job of format 1 the row of its id. Only we can: the row bears a checksum. Its statements stay those of format 2,
-// also in a build that has newer ones.
+// addTombstones inserts a row in ids for each job of format 1. It is written in Go because the rows
+// have checksums. Its statements must remain those of format 2 in later builds.
 func addTombstones(ctx context.Context, tx pgx.Tx, quoted string) error {
 	const chunk = 10_000
 	jobs := strings.ReplaceAll(`SELECT `+selectVariant(entryOfJob, false)+`, flow FROM $S.jobs WHERE (flow, seq) > ($1, $2) ORDER BY flow, seq LIMIT $3`, "$S", quoted)

@@ -16,10 +16,10 @@ import (
 // removeChunk is how many rows one transaction of Remove deletes.
 const removeChunk = 10_000
 
-// Remove deletes all that a database holds of one flow, jobs and tombstones included. It is for flows that were deleted: whoever still
-// writes is fenced first, and finds its flow gone. It may be repeated, also after it was broken off. False means that the database holds
-// nothing of that flow. A queue that records a flow is removed only if Options.Flow names it.
-// Errors are as those of New.
+// Remove deletes all rows of a deleted flow, including jobs and tombstones. It first fences any
+// remaining writer. It is safe to repeat, also after an interruption, and returns false if the flow
+// has no rows. A queue that records a flow is removed only if Options.Flow names it. Errors are as
+// those of New.
 func Remove(ctx context.Context, options Options) (found bool, err error) {
 	if err := protocol.CheckID("flow UID", options.FlowUID); err != nil {
 		return false, err
@@ -39,7 +39,7 @@ func Remove(ctx context.Context, options Options) (found bool, err error) {
 	return found, nil
 }
 
-// remove leaves the format of the tables as it is: writers of other flows may be of a build that reads no newer one.
+// remove does not migrate the tables: other flows' writers may not support a newer format.
 func (q *Queue) remove(ctx context.Context, version int, options Options) (found bool, err error) {
 	fence, drops := q.sql.fenceAll, []string{q.sql.dropJobs, q.sql.dropIDs, q.sql.dropSettlements}
 	if version == 1 {

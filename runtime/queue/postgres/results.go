@@ -15,7 +15,7 @@ import (
 // resultKey orders the results of a flow.
 type resultKey struct{ turn, place int64 }
 
-// results stores the results of a turn in the stead of those of the same ids, and counts them.
+// results stores results, replacing those with the same ids, and updates the flow's totals.
 func (w *writer) results(results []queue.StoredResult, turn int64) {
 	if len(results) == 0 {
 		return
@@ -28,7 +28,7 @@ func (w *writer) results(results []queue.StoredResult, turn int64) {
 	w.insertResults(results, resultKey{turn: turn})
 }
 
-// insertResults adds results after a key, and returns what they count.
+// insertResults inserts results after a key, and returns their size for the flow's limit.
 func (w *writer) insertResults(results []queue.StoredResult, after resultKey) (total int64) {
 	n := len(results)
 	times, sizes, sums := make([]int64, n), make([]int64, n), make([]int64, n)
@@ -78,7 +78,7 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredR
 	return found[0], true, nil
 }
 
-// trimPlan is what one look at the oldest results decided.
+// trimPlan describes the oldest results to delete, and the totals that remain.
 type trimPlan struct {
 	flow    flowRow // only its epoch and writer
 	removed int

@@ -15,7 +15,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// scanEntry reads the columns of entryOfJob and checks all that one row can tell by itself.
+// scanEntry scans the columns of entryOfJob and verifies the row's checksum and values.
 func scanEntry(row pgx.CollectableRow) (ledger.Entry, error) { return scanEntryAnd(row) }
 
 // scanEntryAnd reads the columns that follow those of an entry into rest.
@@ -28,7 +28,7 @@ func scanEntryAnd(row pgx.CollectableRow, rest ...any) (ledger.Entry, error) {
 	return e, err
 }
 
-// readEntry reads an entry and its checksum, right or wrong.
+// readEntry scans an entry and its stored checksum, without comparing them.
 func readEntry(row pgx.CollectableRow, rest ...any) (e ledger.Entry, sum int64, err error) {
 	var (
 		status                      int16
@@ -83,7 +83,7 @@ func appendEntry(b []byte, e ledger.Entry) []byte {
 
 func fromNanos(n int64) time.Time { return time.Unix(0, n).UTC() }
 
-// sinceOf is nil while there is nothing to date.
+// sinceOf returns the value of the column since: NULL for the zero time.
 func sinceOf(e ledger.Entry) *int64 {
 	if e.Since.IsZero() {
 		return nil
@@ -92,10 +92,10 @@ func sinceOf(e ledger.Entry) *int64 {
 	return &n
 }
 
-// body is a job as its two columns hold it.
+// body holds the columns headers and payload of a job.
 type body struct{ headers, payload []byte }
 
-// bodyOf copies a job. Headers are pairs of texts, each with its length in front, sorted.
+// bodyOf copies a job. Headers are encoded as sorted pairs of length-prefixed strings.
 func bodyOf(job protocol.Job) body {
 	b := make([]byte, 0, codec.HeadersSize(job.Headers)+len(job.Payload)) // the column of headers is never null
 	b = codec.AppendHeaders(b, job.Headers)

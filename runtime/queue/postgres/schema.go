@@ -11,16 +11,17 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// migration leads from one format to the next: a text, where $S stands for the quoted schema, and what no text can do.
+// migration upgrades the schema by one format. In sql, $S stands for the quoted schema. backfill, if
+// set, runs afterwards and does what SQL cannot.
 type migration struct {
 	sql      string
 	backfill func(ctx context.Context, tx pgx.Tx, quoted string) error
 }
 
-// migrations: the first makes format 1 out of nothing. One that was released is never changed.
+// migrations has the step from format n at index n. A released migration never changes.
 //
-// Texts that came from outside are bytea, so that no database encoding or collation has a say in them; times are nanoseconds since
-// 1970, because timestamptz ends at microseconds.
+// User-supplied strings are bytea, so that encodings and collations do not affect them. Times are Unix
+// nanoseconds, because timestamptz has only microseconds.
 var migrations = []migration{{sql: `
 CREATE TABLE $S.format (
 	one     boolean PRIMARY KEY DEFAULT true CHECK (one),
@@ -127,8 +128,8 @@ CREATE TABLE $S.settlements (
 );
 `, backfill: addTombstones}}
 
-// migrate brings the schema to this build's format, or finds that it is newer and leaves it alone. Processes that start at once
-// take turns.
+// migrate upgrades the schema to Format, and rejects a newer one without changing it. An advisory lock
+// serializes concurrent processes.
 func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 	version, err := formatOf(ctx, pool, schema)
 	if err != nil || version == Format {
@@ -151,7 +152,7 @@ func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
 	})
 }
 
-// migrateStep leads from one version to the next.
+// migrateStep upgrades the schema from version to the next.
 func migrateStep(ctx context.Context, tx pgx.Tx, schema string, version int) error {
 	quoted := pgx.Identifier{schema}.Sanitize()
 	var exists bool

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// statements are the texts for one schema.
+// statements holds the SQL for one schema.
 type statements struct {
 	schema string
 	// features says that the schema has the additions of addFeatures.
@@ -39,16 +39,17 @@ const (
 	entryOfID  = `seq, status, accepted, attempts, uncounted, 0, stored_at, since, sum, message_id, digest, ''::bytea, {{details|NULL::bytea}}`
 )
 
-// bySeqOf, byIDOf and inRange find the rows of one key, or of one range of keys, by their index, whatever the planner believes. It goes by
-// statistics: where those do not know the flow yet, it takes the flow for nearly empty, reads all of it by any index that begins with
-// it, and compares each row with each key. A range in order, if only of one value, it can have from the one index alone (sorting is off),
-// and then with both columns; OFFSET 0 keeps it from seeing through the subquery. What is changed is reached by its place for the same reason.
+// bySeqOf, byIDOf and inRange force an index scan on both key columns. If the statistics do not
+// include a flow yet, the planner assumes that it is nearly empty, scans all its rows with any index
+// on flow, and compares each row with each key. With enable_sort off, only the right index can return
+// an ordered range, even of one value. OFFSET 0 prevents subquery pull-up. Updates and deletes find
+// their rows by ctid for the same reason.
 const (
 	bySeqOf = `flow = $1 AND seq BETWEEN u.n AND u.n ORDER BY seq OFFSET 0`
 	byIDOf  = `flow = $1 AND message_id BETWEEN u.id AND u.id ORDER BY message_id OFFSET 0`
 	inRange = `flow = $1 AND seq BETWEEN lower(u.r) AND upper(u.r) - 1 ORDER BY seq OFFSET 0`
 
-	// entriesOfID is the tombstone of an id and, where it is not over, the job.
+	// entriesOfID selects the tombstone of an id, and its job if that is unsettled.
 	entriesOfID = `(SELECT seq AS n FROM $S.ids WHERE $BY_ID) AS k CROSS JOIN LATERAL (
 		(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq BETWEEN k.n AND k.n ORDER BY seq OFFSET 0)
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_ID)) AS e`
@@ -60,12 +61,12 @@ const hasUID = `uid || '' = $2`
 
 const selectLocked = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret FROM $S.flows WHERE ` + hasUID + ` AND `
 
-// insertIDs writes the tombstones that jobs will leave.
+// insertIDs inserts the default tombstones of new jobs.
 const insertIDs = `INSERT INTO $S.ids (flow, seq, status, accepted, attempts, uncounted, stored_at, sum, message_id, digest{{, details|}})
 	SELECT $1::integer, u.seq, 3, true, 0, 0, u.at, u.sum, u.id, u.digest{{, nullif(u.details, '')|}}
 	FROM unnest($2::bigint[], $3::bigint[], $4::bigint[], $5::bytea[], $6::bytea[], $7::bytea[]) AS u (seq, at, sum, id, digest, details)`
 
-// serverTime is the time that all members share: a window must not depend on how well their clocks agree.
+// serverTime is the clock of all producers, so that clock skew cannot affect a deduplication window.
 const serverTime = `SELECT (extract(epoch FROM clock_timestamp()) * 1000000000)::bigint`
 
 // alternatives are written {{with|without}} the additions of addFeatures. Both forms of a statement
@@ -109,8 +110,8 @@ func statementsOf(schema string, features bool) statements {
 		bySeq: in(`SELECT e.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			(SELECT $JOB FROM $S.jobs WHERE $BY_SEQ) UNION ALL (SELECT $ENTRY FROM $S.ids WHERE $BY_SEQ)) AS e`),
 
-		// What a transaction rests on is said once more here, and that it is so is the server's word: otherwise this divides by zero, and
-		// nothing of the transaction happens. It locks the flow's row where that is not locked yet.
+		// This locks and updates the flow's row if turn, epoch, writer and format are as expected.
+		// Otherwise it divides by zero, which aborts the transaction.
 		updateFlow: in(`WITH taken AS (
 			UPDATE $S.flows SET turn = $11, last_seq = $2, stored = $3, dead = $4, audited = $5, accepted = $6
 			WHERE ` + isFlow + ` AND turn = $7 AND epoch = $8 AND writer = $9 AND (SELECT version FROM $S.format) = $10 RETURNING ctid)
@@ -148,7 +149,7 @@ func statementsOf(schema string, features bool) statements {
 			CROSS JOIN LATERAL (SELECT ctid FROM $S.ids WHERE $IN_RANGE) AS at))`),
 
 		insertSettlement: in(`INSERT INTO $S.settlements (flow, since, turn, jobs, seqs) VALUES ($1, $2, $3, $4, $5)`),
-		// Both are the oldest whose window is over, enough for a limit: tombstones that bear its start, and those that do not.
+		// These select the oldest expired tombstones: those with their own since, and the others.
 		expiredIDs: in(`SELECT since, seq FROM $S.ids WHERE flow = $1 AND since IS NOT NULL AND since <= $2 ORDER BY flow, since, seq LIMIT $3`),
 		expiredSettlements: in(`SELECT since, turn, seqs FROM (
 				SELECT since, turn, seqs, sum(jobs) OVER (ORDER BY since, turn ROWS UNBOUNDED PRECEDING) - jobs AS older

@@ -15,7 +15,8 @@ type featureStatements struct {
 	dropResults, dropCallbacks    string
 }
 
-// current is the entry of the sequence u.n: its job, or else its tombstone. isAccepted follows it.
+// current selects the job with the sequence u.n, or else its tombstone. isAccepted tests whether
+// flows.accepted contains that entry.
 const (
 	currentEntry = `((SELECT $JOB FROM $S.jobs WHERE $BY_SEQ)
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`

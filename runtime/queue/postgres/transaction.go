@@ -16,7 +16,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// ownership is what the last Load of this process left in the flow's row.
+// ownership is what this process's last Load wrote to the flow's row. writer is its random mark.
 type ownership struct {
 	epoch  queue.Epoch
 	writer string
@@ -26,7 +26,7 @@ type ownership struct {
 // flowRow is the row that every transaction locks.
 type flowRow struct {
 	epoch        queue.Epoch
-	turn         int64 // of the last transaction
+	turn         int64 // the row's version; see revisionShift
 	cursor       int64
 	stored, dead int64
 	audited      int64
@@ -36,18 +36,18 @@ type flowRow struct {
 	format       uint64
 }
 
-// maxAcceptedSpans bounds the spans of flowRow.accepted, so that the row stays small. An accept that finds no room goes to the row of its job.
+// maxAcceptedSpans keeps flows.accepted small. An accept that does not fit updates the job's row.
 const maxAcceptedSpans = 64
 
-// transaction is one visit to the database with the flow's row locked.
+// transaction collects the changes of one database transaction on a flow.
 type transaction struct {
 	q                 *Queue
 	sql               *statements
 	conn              *pgxpool.Conn
 	now               time.Time // the server's, with the lock held
-	before            flowRow   // as it was
-	flow              flowRow   // as it will be
-	acceptedOrSettled ranges    // as memory has it
+	before            flowRow   // at the start
+	flow              flowRow   // after the commit
+	acceptedOrSettled ranges    // see rowCache
 	view              *view
 
 	workers    []protocol.Incarnation // nil if they stay
@@ -63,11 +63,11 @@ type transaction struct {
 	trim        trimPlan
 	staged      stagedOutcomes
 
-	serverTime, receivedAt time.Time // the server's time, and when we heard of it by our clock
+	serverTime, receivedAt time.Time // see rowCache
 }
 
-// transact runs a group: in one round trip on what is remembered, or else in one to lock and read and one to write and commit. The first
-// result holds an error for each operation; the second voids them all.
+// transact commits a group, from the cache if possible. Otherwise one round trip locks and reads, and
+// another writes and commits. It returns an error for each operation, or one for all.
 func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, error) {
 	conn, err := q.pool.Acquire(ctx)
 	if err != nil {
@@ -100,13 +100,13 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 			return nil, err
 		}
 	}
-	// Also where nothing changed. What an answer rests on may be there and not replicated, because its commit was given up while it
-	// waited for a standby; this one waits behind it.
+	// Commit even if nothing changed. The rows read may be visible but unreplicated, if an earlier
+	// commit stopped waiting for a synchronous standby. This commit waits for them too.
 	return errs, t.commit(ctx, false)
 }
 
-// checkEpoch checks an epoch. One that this process loaded itself must also carry its own mark: a database that came back from a
-// backup counts from an older number, and may have given ours to somebody else.
+// checkEpoch returns queue.ErrFenced unless epoch is current. An epoch that this process loaded must
+// also have its writer mark, because a restored database can issue the same epoch again.
 func (q *Queue) checkEpoch(epoch queue.Epoch, flow flowRow) error {
 	q.mu.Lock()
 	own := q.ownership
@@ -153,7 +153,7 @@ func (t *transaction) begin(ctx context.Context, group []*operation) error {
 	if err := t.conn.SendBatch(ctx, b).Close(); err != nil {
 		return fmt.Errorf("reading: %w", err)
 	}
-	// A job that the group itself stores has no sequence yet that anybody could name, except in the same batch.
+	// Look up by id the references that no sequence matched, such as jobs stored by the same batch.
 	missing := t.view.missing(refs)
 	if len(missing) == 0 {
 		return nil
@@ -174,7 +174,7 @@ func bytesOf(texts []string) [][]byte {
 	return b
 }
 
-// lock queues the statement that serialises all writers and loaders of a flow, and what each of them needs.
+// lock queues the row lock that serializes a flow's writers and loaders, and a read of the time.
 func (t *transaction) lock(b *pgx.Batch) {
 	b.Queue(t.sql.lock, t.q.flow, t.q.uid).Query(func(rows pgx.Rows) error {
 		flow, err := pgx.CollectExactlyOneRow(rows, scanFlow)
@@ -241,7 +241,7 @@ func (t *transaction) fetch(b *pgx.Batch, sql string, keys any) {
 	})
 }
 
-// withAccepted says of a job's row what the flow's row knows better.
+// withAccepted sets e.Accepted if flows.accepted has the job, whose own row may not show it.
 func (f flowRow) withAccepted(e ledger.Entry) ledger.Entry {
 	e.Accepted = e.Accepted || !e.Settled() && f.accepted.has(e.StoreSeq)
 	return e
@@ -251,7 +251,7 @@ func aboveCursor(e ledger.Entry, cursor int64) error {
 	return fmt.Errorf("%w: sequence %d is above the cursor %d", queue.ErrConflict, e.StoreSeq, cursor)
 }
 
-// put lays a planned change over the view and counts it.
+// put applies a change to the view, and to the flow's counters and format.
 func (t *transaction) put(change ledger.Change, b body) {
 	stored, dead := change.Growth()
 	t.flow.stored += stored
@@ -262,7 +262,7 @@ func (t *transaction) put(change ledger.Change, b body) {
 	t.view.put(change, b)
 }
 
-// addPlan takes over the parts of a plan that are not entries.
+// addPlan adds everything in a plan except its changes of entries.
 func (t *transaction) addPlan(plan *ledger.Plan) {
 	if plan.Extended {
 		t.flow.format = FormatJobFeatures
@@ -281,14 +281,14 @@ func (t *transaction) addPlan(plan *ledger.Plan) {
 	t.callbacks = append(t.callbacks, plan.Callbacks...)
 }
 
-// addAudit adds an audit line.
 func (t *transaction) addAudit(line queue.AuditLine) {
 	t.flow.audited++
 	line.Number = uint64(t.flow.audited)
 	t.audit = append(t.audit, line)
 }
 
-// updateAccepted puts what was accepted or settled into the flow's row. What finds no room there is left to the rows of the jobs.
+// updateAccepted adds the accepted and settled sequences to flows.accepted. Accepts that do not fit
+// are written to the jobs' rows instead.
 func (t *transaction) updateAccepted() {
 	before := t.before.accepted
 	if t.q.cache.matches(t.before) {
@@ -320,7 +320,7 @@ func (t *transaction) updateAccepted() {
 	}
 }
 
-// commit writes all that changed and commits, in one round trip, which may also begin.
+// commit writes all changes and commits in one round trip. If begin is set, it also sends BEGIN.
 func (t *transaction) commit(ctx context.Context, begin bool) error {
 	if err := t.checkFeatures(); err != nil {
 		return err

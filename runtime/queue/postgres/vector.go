@@ -7,11 +7,11 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// vector is one value of each of many entries, as an argument that is an array of the database. The driver's own way makes a slice of them
-// first, and then a value to encode of each.
+// vector is an array parameter that is encoded directly from entries. The driver would need a slice,
+// and allocate for each element.
 type vector struct {
 	length int
-	size   int // about that of one value, in bytes
+	size   int // estimated bytes per element
 	add    func(buf []byte, i int) []byte
 }
 
@@ -28,17 +28,17 @@ func (v vector) encode(element uint32, buf []byte) []byte {
 	return buf
 }
 
-// bigintVector is the vector of a bigint of each entry.
+// bigintVector returns a bigint[] with one element for each entry.
 func bigintVector(entries []*trackedEntry, value func(h *trackedEntry) int64) vector {
 	return vector{len(entries), 8, func(buf []byte, i int) []byte { return binary.BigEndian.AppendUint64(buf, uint64(value(entries[i]))) }}
 }
 
-// byteaVector is the vector of a bytea of each entry, which has about so many bytes.
+// byteaVector returns a bytea[] with one element, of about size bytes, for each entry.
 func byteaVector(entries []*trackedEntry, size int, add func(buf []byte, h *trackedEntry) []byte) vector {
 	return vector{len(entries), size, func(buf []byte, i int) []byte { return add(buf, entries[i]) }}
 }
 
-// vectorCodec is the driver's codec of an array, which takes a vector as well.
+// vectorCodec extends the driver's array codec to vectors.
 type vectorCodec struct{ *pgtype.ArrayCodec }
 
 // PlanEncode implements pgtype.Codec.
@@ -49,7 +49,7 @@ func (c vectorCodec) PlanEncode(m *pgtype.Map, oid uint32, format int16, value a
 	return c.ArrayCodec.PlanEncode(m, oid, format, value)
 }
 
-// vectorPlan encodes vectors whose elements are of a type.
+// vectorPlan encodes vectors. Its value is the OID of the element type.
 type vectorPlan uint32
 
 // Encode implements pgtype.EncodePlan.
@@ -57,7 +57,6 @@ func (p vectorPlan) Encode(value any, buf []byte) ([]byte, error) {
 	return value.(vector).encode(uint32(p), buf), nil //nolint:forcetypeassert // what PlanEncode has seen
 }
 
-// registerVectorCodec lets a connection take vectors.
 func registerVectorCodec(m *pgtype.Map) {
 	for _, oid := range []uint32{pgtype.Int8ArrayOID, pgtype.ByteaArrayOID} {
 		if t, ok := m.TypeForOID(oid); ok {

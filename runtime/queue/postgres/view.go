@@ -7,8 +7,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// view is what a transaction has read or takes for granted, with what its operations changed so far laid over it. It implements
-// ledger.View for the ids and sequences that were fetched; asking for another one is an error.
+// view holds a transaction's fetched or cached entries, including its uncommitted changes. It
+// implements ledger.View; a key that was not fetched gives errNotFetched.
 type view struct {
 	byID        map[string]*trackedEntry
 	bySeq       map[int64]*trackedEntry // nil where nothing was fetched
@@ -16,17 +16,17 @@ type view struct {
 	fetchedSeqs map[int64]bool          // sequences that were fetched
 	order       []*trackedEntry
 
-	cached map[string]*trackedEntry // not nil: what is not in it is taken for absent
+	cached map[string]*trackedEntry // if set, ids missing from it are assumed to be new
 }
 
-// trackedEntry is one entry as it is now, and what became of it since it was read.
+// trackedEntry is the current value of an entry, and how the transaction has changed it.
 type trackedEntry struct {
 	after       ledger.Entry
 	body        body // of a new entry
-	inserted    bool // there was none before
+	inserted    bool // by this transaction
 	wasSettled  bool // it was a tombstone before
 	dirty       bool
-	needsUpdate bool // in more than that it is accepted now
+	needsUpdate bool // flows.accepted alone cannot record the change
 }
 
 var errNotFetched = errors.New("postgres queue: an entry was asked for that was not fetched")
@@ -35,12 +35,12 @@ func newView() *view {
 	return &view{byID: map[string]*trackedEntry{}, bySeq: map[int64]*trackedEntry{}, fetchedIDs: map[string]bool{}, fetchedSeqs: map[int64]bool{}}
 }
 
-// cachedView is one of what the last transaction left, for about size entries.
+// cachedView returns a view over cached entries, with capacity for size of them.
 func cachedView(cached map[string]*trackedEntry, size int) *view {
 	return &view{byID: make(map[string]*trackedEntry, size), order: make([]*trackedEntry, 0, size), cached: cached}
 }
 
-// addFetched notes a fetched entry. A job wins over the tombstone that it will leave.
+// addFetched adds a fetched entry. A job's row takes precedence over its tombstone.
 func (v *view) addFetched(e ledger.Entry) {
 	if known := v.bySeq[e.StoreSeq]; known == nil {
 		v.add(&trackedEntry{after: e, wasSettled: e.Settled()})
@@ -57,7 +57,7 @@ func (v *view) add(h *trackedEntry) {
 	v.order = append(v.order, h)
 }
 
-// put lays a change over what was read.
+// put applies a change.
 func (v *view) put(change ledger.Change, b body) {
 	h, before := v.byID[change.After.MessageID], change.Before
 	if h == nil {
@@ -69,14 +69,15 @@ func (v *view) put(change ledger.Change, b body) {
 	h.after, h.dirty, h.needsUpdate = change.After, true, h.needsUpdate || before != change.After
 }
 
-// asInserted is an entry as its insertion writes it.
+// asInserted returns e as statements.insertJobs writes it.
 func asInserted(e ledger.Entry) ledger.Entry {
 	return ledger.Entry{
 		JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Stored, PayloadBytes: e.PayloadBytes, StoredAt: e.StoredAt, Details: e.Details,
 	}
 }
 
-// defaultTombstone is what an entry leaves if nothing special happens to it; its row is written together with that of the job.
+// defaultTombstone returns the row that is inserted into ids together with a job. It needs no update
+// if the job is accepted, and confirmed at its first attempt.
 func defaultTombstone(e ledger.Entry) ledger.Entry {
 	return ledger.Entry{
 		JobRef: e.JobRef, Digest: e.Digest, Status: ledger.Confirmed, Accepted: true, StoredAt: e.StoredAt,
@@ -84,12 +85,12 @@ func defaultTombstone(e ledger.Entry) ledger.Entry {
 	}
 }
 
-// hasDefaultTombstone tells whether a settled entry has left just that.
+// hasDefaultTombstone reports whether a settled entry matches its defaultTombstone.
 func hasDefaultTombstone(e ledger.Entry) bool {
 	return e.Status == ledger.Confirmed && e.Accepted && e.Attempts == 0 && e.Uncounted == 0
 }
 
-// missing are the ids of refs that their sequence did not lead to: only those need a look by id.
+// missing returns the ids of the refs that were not found by sequence, and marks them as fetched.
 func (v *view) missing(refs []queue.JobRef) (ids []string) {
 	for _, ref := range refs {
 		if v.byID[ref.MessageID] == nil && !v.fetchedIDs[ref.MessageID] {

@@ -46,7 +46,7 @@ func withoutBodies(results []queue.JobResult) (_ []queue.JobResult, omitted int)
 	return results, omitted
 }
 
-// apply copies the jobs in the caller's time, so that the transaction owns its bytes.
+// apply copies the jobs before it queues the write, so that the transaction owns their bytes.
 func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {

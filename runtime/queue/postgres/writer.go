@@ -20,8 +20,8 @@ type writer struct {
 	flow int32
 }
 
-// expectRows queues a statement that must touch a number of rows. All of them were read under the lock, so another number means that
-// somebody changes rows without it.
+// expectRows queues a statement that must affect exactly rows rows. They were read under the flow's
+// lock, so another count means that something writes without it.
 func (w *writer) expectRows(rows int, sql string, args ...any) {
 	w.b.Queue(sql, args...).Exec(func(tag pgconn.CommandTag) error { return checkRowsAffected(tag, rows) })
 }
@@ -33,7 +33,7 @@ func checkRowsAffected(tag pgconn.CommandTag, rows int) error {
 	return nil
 }
 
-// updateFlow queues the update of the flow's row, which ends the transaction if it rests on what is not so.
+// updateFlow queues the update of the flow's row, which aborts the transaction if t.before is stale.
 func (w *writer) updateFlow(t *transaction) {
 	w.b.Queue(w.sql.updateFlow, w.flow, t.flow.cursor, t.flow.stored, t.flow.dead, t.flow.audited, t.flow.accepted,
 		t.before.turn, int64(t.before.epoch), []byte(t.before.writer), Format, t.flow.turn).QueryRow(func(row pgx.Row) error {
@@ -47,14 +47,14 @@ func (w *writer) raiseFormat(from, to uint64) {
 	}
 }
 
-// commit queues the last look at the clock and the end of the transaction.
+// commit queues a read of the server's time, and COMMIT.
 func (w *writer) commit(t *transaction) {
 	conn := t.conn.Conn().PgConn()
 	w.b.Queue(w.sql.now).QueryRow(func(row pgx.Row) error {
-		takeWarning(conn) // what it warned of so far is not about the commit
+		takeWarning(conn) // discard warnings of earlier statements
 		var now int64
 		err := row.Scan(&now)
-		t.serverTime, t.receivedAt = fromNanos(now), time.Now() //nolint:forbidigo // a measurement, by the clock that nobody sets
+		t.serverTime, t.receivedAt = fromNanos(now), time.Now() //nolint:forbidigo // measures elapsed time on the monotonic clock
 		return err
 	})
 	w.b.Queue("COMMIT").Exec(func(tag pgconn.CommandTag) error {
@@ -68,7 +68,7 @@ func (w *writer) commit(t *transaction) {
 	})
 }
 
-// entries sorts the changed entries by what has to be done with them.
+// entries queues the inserts, updates and deletes for the changed entries.
 func (w *writer) entries(t *transaction) {
 	var newIDs, newJobs, updatedJobs, updatedIDs []*trackedEntry
 	var deletedJobs, settledSeqs []int64
@@ -130,7 +130,7 @@ func attemptsOf(e ledger.Entry) int64  { return int64(e.Attempts) }
 func uncountedOf(e ledger.Entry) int64 { return int64(e.Uncounted) }
 func reasonOf(e ledger.Entry) []byte   { return []byte(e.Reason) }
 
-// insertIDsArgs are the arguments of insertIDs: the tombstones that entries will leave.
+// insertIDsArgs returns the arguments of insertIDs.
 func insertIDsArgs(flow int32, entries []*trackedEntry) []any {
 	var scratch []byte
 	sum := func(h *trackedEntry) (sum int64) {
@@ -140,7 +140,7 @@ func insertIDsArgs(flow int32, entries []*trackedEntry) []any {
 	return append([]any{flow}, append(commonColumns(entries, sum), detailsOf(entries, defaultTombstone))...)
 }
 
-// commonColumns are what the rows of a job and of its id have in common; sum is that of the row.
+// commonColumns returns the columns that jobs and ids share. sum computes a row's checksum.
 func commonColumns(entries []*trackedEntry, sum func(h *trackedEntry) int64) []any {
 	return []any{
 		bigintVector(entries, func(h *trackedEntry) int64 { return h.after.StoreSeq }),
@@ -227,7 +227,7 @@ func (w *writer) history(attempts []queue.JobAttempt) {
 	}
 }
 
-// checkpoints finds no row for a job that a later operation of the transaction has settled.
+// checkpoints checks no row count, because a later operation of the group may have settled a job.
 func (w *writer) checkpoints(checkpoints map[int64][]byte) {
 	if len(checkpoints) == 0 {
 		return
