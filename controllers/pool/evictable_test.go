@@ -165,6 +165,7 @@ func (h *herd) all(value Evictable) {
 
 // Nothing is written while a thousand workers stay busy or idle, and at most one a second, after the first 60, when all change at once.
 func TestMarkingAThousandWorkersIsBounded(t *testing.T) {
+	t.Parallel()
 	h := newHerd(t)
 	if n := h.minutes(30, thousand); n != thousand {
 		t.Errorf("%d writes to mark a thousand workers of an earlier version", n)

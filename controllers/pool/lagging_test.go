@@ -297,6 +297,7 @@ func (c *cluster) step() {
 // Whatever an operator's cache has not seen yet, whichever answers it does not get and whenever it dies and another one follows: no worker is
 // made beyond those that are wanted and a rollout's surge. When the caches are up to date again there are as many as there should be.
 func TestNoCacheMakesAWorkerTooMany(t *testing.T) {
+	t.Parallel()
 	for name, rash := range map[string]bool{"one namespace or all": false, "several namespaces": true} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range *laggingSeeds {

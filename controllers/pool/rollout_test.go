@@ -154,6 +154,7 @@ func (s *site) wantCondition(kind, text string) {
 }
 
 func TestRolloutsWithoutRoom(t *testing.T) {
+	t.Parallel()
 	for name, story := range map[string]func(*gpuSite){
 		"finishes": func(s *gpuSite) {
 			s.image("packers", "new")
@@ -213,6 +214,7 @@ func TestRolloutsWithoutRoom(t *testing.T) {
 }
 
 func TestAPoolWakesOnTheLastGoodRevisionOnlyAfterAFailure(t *testing.T) {
+	t.Parallel()
 	runs := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}
 	for name, tc := range map[string]struct {
@@ -242,6 +244,7 @@ func TestAPoolWakesOnTheLastGoodRevisionOnlyAfterAFailure(t *testing.T) {
 }
 
 func TestAFallbackEnds(t *testing.T) {
+	t.Parallel()
 	for name, image := range map[string]string{"when the image appears": "typo", "with a correction": "new", "with an undo": "good"} {
 		t.Run(name, func(t *testing.T) {
 			s := newGPUSite(t, 9, 1)

@@ -340,6 +340,7 @@ func TestZeroSequences(t *testing.T) {
 // TestZeroInRandomOrder lets everything happen in any order. No move is ever wrong, none is taken twice, and in the end the pool sleeps, and
 // wakes.
 func TestZeroInRandomOrder(t *testing.T) {
+	t.Parallel()
 	moves := map[scaleAction]int{}
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 11))

@@ -68,6 +68,7 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 }
 
 func TestPoolWithAWaitTarget(t *testing.T) {
+	t.Parallel()
 	type result struct {
 		Peak, Replicas int32
 		Reason         string

@@ -35,6 +35,7 @@ func (w *world) say(format string, args ...any) { fmt.Fprintf(&w.log, format+"\n
 
 func (w *world) snapshot() Snapshot {
 	s := w.spec
+	s.Workers = make([]Worker, 0, len(w.pods))
 	for _, p := range w.pods {
 		s.Workers = append(s.Workers, *p)
 	}
@@ -233,6 +234,7 @@ func tells(t *testing.T, name, story string) {
 
 // TestRandomOrder lets everything happen in any order, and expects the same end.
 func TestRandomOrder(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		w := newWorld(t, 1+random.IntN(6))

@@ -11,8 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/types"
 	clientscheme "k8s.io/client-go/kubernetes/scheme"
+	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/client-go/util/flowcontrol"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -55,7 +57,7 @@ func newSite(t *testing.T, pools ...*v1alpha1.WorkerPool) *site {
 			t.Fatal(err)
 		}
 	}
-	b := fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(&v1alpha1.WorkerPool{}).
+	b := newClientBuilder(scheme).WithStatusSubresource(&v1alpha1.WorkerPool{}).
 		WithObjects(builders.MakeFlow("orders", "shop").UID("flow-uid").Obj()).WithInterceptorFuncs(s.funcs())
 	for _, p := range pools {
 		b.WithObjects(p)
@@ -81,6 +83,13 @@ func newSite(t *testing.T, pools ...*v1alpha1.WorkerPool) *site {
 		},
 	}
 	return s
+}
+
+// newClientBuilder builds fake clients without managed fields, which the controller does not use.
+// The default tracker rebuilds a REST mapper of the whole scheme for each write.
+func newClientBuilder(scheme *runtime.Scheme) *fake.ClientBuilder {
+	tracker := clienttesting.NewObjectTracker(scheme, serializer.NewCodecFactory(scheme).UniversalDecoder())
+	return fake.NewClientBuilder().WithScheme(scheme).WithObjectTracker(tracker)
 }
 
 // funcs count writes, but for the authority's, and give pods a UID and an age.

@@ -82,7 +82,7 @@ func (f *fleet) cluster() client.Client {
 	}
 	wrote := func(verb string, o client.Object) { f.writes = append(f.writes, fmt.Sprintf("%s %T", verb, o)) }
 	pool := builders.MakePool(f.pool.Name, f.pool.Namespace, "orders").Replicas(thousand).UID("pool-uid").Generation(1).Obj()
-	b := fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(pool).
+	b := newClientBuilder(scheme).WithStatusSubresource(pool).
 		WithObjects(pool, builders.MakeFlow("orders", f.pool.Namespace).UID("flow-uid").Obj()).
 		WithInterceptorFuncs(counted(wrote))
 	anchor := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{
@@ -172,6 +172,7 @@ func (f *fleet) report(second, n int) {
 // A pool of a thousand busy workers costs one status patch an interval of ten seconds, whatever its jobs do, and nothing where nothing
 // changes (B-268).
 func TestAThousandWorkersCostOneStatusPatchAnInterval(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.report(0, 1)
 	f.reconcile()
