@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
@@ -72,6 +73,7 @@ func proxied(t *testing.T, server *postgrestest.Server) *transporttest.Proxy {
 }
 
 func TestNoRequestToCancelIsCut(t *testing.T) {
+	t.Parallel()
 	proxy := proxied(t, postgrestest.Shared(t))
 	proxy.CutAt(1, false)
 	request, err := (&pgproto3.CancelRequest{ProcessID: 1, SecretKey: []byte("none")}).Encode(nil)
@@ -185,6 +187,7 @@ func TestLoadCutAtEveryMessage(t *testing.T) {
 
 // A server that stops answering holds nobody beyond his deadline, and all goes on when it answers again (B-057, G-X08).
 func TestHangingServer(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
@@ -234,7 +237,7 @@ func TestHangingServer(t *testing.T) {
 	server.Resume(t)
 	// What was asked for may have happened; repeating it says so.
 	var result queue.Result
-	eventually(t, func() (err error) {
+	testkit.EventuallySucceeds(t, func() (err error) {
 		result, err = q.Apply(t.Context(), epoch, queue.Batch{Cursor: 2, Stores: requests("c")})
 		if errors.Is(err, queue.ErrFenced) { // the load happened
 			_, _, epoch = load(t, q)
@@ -246,19 +249,9 @@ func TestHangingServer(t *testing.T) {
 	}
 }
 
-func eventually(t testing.TB, try func() error) {
-	t.Helper()
-	var err error
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
-		if err = try(); err == nil {
-			return
-		}
-	}
-	t.Fatalf("after a minute still: %v", err)
-}
-
 // A writer that vanishes in the middle of a transaction, without closing its connection, holds up its successor for a bounded time.
 func TestVanishedWriterLosesItsLock(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Shared(t)
 	proxy := proxied(t, server)
 	database := server.Database(t)
@@ -273,7 +266,7 @@ func TestVanishedWriterLosesItsLock(t *testing.T) {
 		_, err := vanished.Compact(ctx, epoch, 10) // which does not rest on what is remembered
 		failed <- err
 	}()
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, func() error {
 		if !proxy.Frozen() {
 			return errors.New("the transaction has not come that far")
 		}
@@ -289,7 +282,7 @@ func TestVanishedWriterLosesItsLock(t *testing.T) {
 	cancel()
 	retriable(t, "the vanished writer", <-failed)
 	proxy.Thaw()
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, func() error {
 		_, err := vanished.Apply(t.Context(), epoch, queue.Batch{Cursor: 1, Stores: requests("b")})
 		if errors.Is(err, queue.ErrFenced) {
 			return nil
@@ -300,6 +293,7 @@ func TestVanishedWriterLosesItsLock(t *testing.T) {
 
 // Connections to a host that is gone hold up the pool for seconds, also those that were only being made.
 func TestLostHost(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Shared(t)
 	proxy := proxied(t, server)
 	options := optionsAt(proxy.Address(), server.Database(t))
@@ -311,7 +305,7 @@ func TestLostHost(t *testing.T) {
 	proxy.Cut()
 	for range 4 { // the size of the pool
 		proxy.FreezeAt(5) // the setting up of a session
-		eventually(t, func() error {
+		testkit.EventuallySucceeds(t, func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			_, _, _ = q.Lookup(ctx, "a")
@@ -322,7 +316,7 @@ func TestLostHost(t *testing.T) {
 		})
 		proxy.Lose()
 	}
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, _, err := q.Lookup(ctx, "a")
@@ -332,6 +326,7 @@ func TestLostHost(t *testing.T) {
 
 // A server that crashes loses nothing that it acknowledged, and a queue goes on with it when it is back.
 func TestServerCrash(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	q := opened(t, optionsAt(server.Address(), server.Database(t)))
 	_, _, epoch := load(t, q)
@@ -360,7 +355,7 @@ func TestServerCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The last store may have happened; repeating it gives its sequence.
-		eventually(t, func() error {
+		testkit.EventuallySucceeds(t, func() error {
 			result, err := q.Apply(t.Context(), epoch, queue.Batch{Cursor: cursor, Stores: requests(fmt.Sprintf("job-%d", cursor+1))})
 			if err == nil {
 				cursor = result.Cursor
@@ -448,6 +443,7 @@ func TestAWriterContinuesInItsOwnDataOnly(t *testing.T) {
 // A commit that was given up while it waited for a synchronous standby is there and not replicated. No repeat of it, whatever it
 // finds, is answered before it is: the standby may take over without it.
 func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	database := server.Database(t)
 	q := opened(t, optionsAt(server.Address(), database))
@@ -464,7 +460,7 @@ func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
 		return queue.Batch{Cursor: cursor, Stores: requests(fmt.Sprintf("job-%d", cursor+1))}
 	}
 	waitForStandby(t, server, "nobody")
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, func() error {
 		err := impatient(next())
 		if errors.Is(err, context.DeadlineExceeded) {
 			return nil
@@ -472,7 +468,7 @@ func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
 		cursor++
 		return fmt.Errorf("the server does not wait yet: %w", err)
 	})
-	eventually(t, func() error { // the server hears that nobody waits any more
+	testkit.EventuallySucceeds(t, func() error { // the server hears that nobody waits any more
 		_, found, err := q.Lookup(t.Context(), next().Stores[0].Job.MessageID)
 		if err == nil && !found {
 			err = errors.New("not there")
@@ -493,7 +489,7 @@ func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
 			_, err := q.Apply(t.Context(), epoch, queue.Batch{Cursor: cursor + 1, Stores: requests("ended")})
 			answer <- err
 		}()
-		eventually(t, func() error { // repeated, because backends of the earlier calls may be waiting too
+		testkit.EventuallySucceeds(t, func() error { // repeated, because backends of the earlier calls may be waiting too
 			if len(answer) > 0 {
 				return nil
 			}
@@ -503,7 +499,7 @@ func TestNothingIsAnsweredBeforeItIsReplicated(t *testing.T) {
 		retriable(t, "a store whose wait was ended", <-answer)
 	})
 	waitForStandby(t, server, "")
-	eventually(t, func() error { return impatient(next()) })
+	testkit.EventuallySucceeds(t, func() error { return impatient(next()) })
 }
 
 // waitForStandby makes the server wait for a standby of a name with each commit.

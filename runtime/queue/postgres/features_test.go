@@ -136,6 +136,7 @@ func TestDamagedOutputs(t *testing.T) {
 }
 
 func TestJobFinishesOnAFullDiskWithoutItsResult(t *testing.T) {
+	t.Parallel()
 	server, volume, database := smallDatabase(t)
 	q := opened(t, optionsAt(server.Address(), database))
 	usesFeatures(t, q, 0)

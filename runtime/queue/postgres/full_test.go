@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
@@ -98,6 +99,7 @@ func smallDatabase(t *testing.T) (server *postgrestest.Server, volume, database 
 // A file system that is full costs new jobs, which are told so, and nothing else: what is stored is known, is there and can be read, taken
 // over and settled, and with room again the queue goes on under the same epoch (B-239).
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	server, volume, database := smallDatabase(t)
 	c := &crate{q: opened(t, optionsAt(server.Address(), database)), bytes: 64 << 10}
 	_, _, c.epoch = load(t, c.q)
@@ -155,6 +157,7 @@ func TestDiskFull(t *testing.T) {
 // A server that finds no room for its write-ahead log panics. What it was told then may have happened, so it is no full queue's answer; with
 // room again the server recovers, and the queue goes on with what it had acknowledged.
 func TestLogDiskFull(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t, "max_wal_size=32MB", "min_wal_size=32MB")
 	volume := server.Volume(t, 80)
 	database := server.Database(t)
@@ -177,7 +180,7 @@ func TestLogDiskFull(t *testing.T) {
 		retriable(t, "a store", err)
 	}
 	release()
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, func() error {
 		if server.Ended() {
 			if err := server.Run(); err != nil {
 				t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 // What the clients of two processes see is linearizable, whatever happens to their connections (G-120, B-059).
 func TestLinearizableOverCuts(t *testing.T) {
+	t.Parallel()
 	seed := seeds.New(t)
 	server := postgrestest.Shared(t)
 	proxy := proxied(t, server)
@@ -46,6 +47,7 @@ func TestLinearizableOverCuts(t *testing.T) {
 
 // The same over servers that crash.
 func TestLinearizableOverCrashes(t *testing.T) {
+	t.Parallel()
 	seed := seeds.New(t)
 	server := postgrestest.Start(t)
 	handles := twoHandles(t, server.Address(), server.Database(t), "flow")

@@ -78,6 +78,7 @@ func TestFlowsRowIsFoundAfterItMovedBackwards(t *testing.T) {
 }
 
 func TestOldSnapshotOfAnotherRoleIsNamed(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t, "autovacuum=off")
 	database := server.Database(t)
 	q := opened(t, optionsAt(server.Address(), database))

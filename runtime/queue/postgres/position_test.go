@@ -13,6 +13,7 @@ import (
 )
 
 func TestLostWriteIsDetected(t *testing.T) {
+	t.Parallel()
 	const epoch = 1
 	stored, dead, done := refTo(1, "stored"), refTo(2, "dead"), refTo(3, "done")
 	ctx := t.Context()

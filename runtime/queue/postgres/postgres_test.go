@@ -6,6 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,7 +47,11 @@ func placesAt(t *testing.T, address string, open func(postgres.Options) (queue.W
 	database := postgrestest.Shared(t).Database(t)
 	proxy := transporttest.NewProxy(t, address)
 	var count atomic.Int64
+	var started sync.Map // a scenario may ask for several places
 	return func(t testing.TB, options queuetest.Options) queuetest.Place {
+		if _, again := started.LoadOrStore(t, true); !again && mayRunInParallel(t.Name()) {
+			t.(*testing.T).Parallel()
+		}
 		place := fmt.Sprintf("%d/", count.Add(1))
 		optionsOf := func(flow string) postgres.Options {
 			return postgres.Options{
@@ -66,6 +72,14 @@ func placesAt(t *testing.T, address string, open func(postgres.Options) (queue.W
 			},
 		}
 	}
+}
+
+// mayRunInParallel reports whether a scenario, named test/group/scenario, may run beside the others
+// of its group. Load freezes the shared proxy and measures the process's heap, so the contract tests
+// themselves are serial too. Payloads damages the newest TOAST value of the shared database.
+func mayRunInParallel(name string) bool {
+	parts := strings.Split(name, "/")
+	return len(parts) > 2 && parts[1] != "Load" && parts[1] != "Payloads"
 }
 
 func opened(t testing.TB, options postgres.Options) *postgres.Queue {
@@ -151,6 +165,7 @@ func TestAStartedJobLosesItsExpiry(t *testing.T) {
 
 // Whole flows over the database; who takes over has a handle of its own, as another process has (B.2, B.4, B.14).
 func TestFlow(t *testing.T) {
+	t.Parallel()
 	flowtest.Run(t, queuetest.Backend{New: places(t, func(o postgres.Options) (queue.WorkQueue, error) {
 		return postgres.New(t.Context(), o)
 	})})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -32,6 +33,7 @@ func refusesWrites(t *testing.T, c *crate, options postgres.Options, why string)
 // A database that takes no writes is a full queue: new jobs are told so, and what is stored stays. It goes on by itself when that is over,
 // under the same epoch, also where sessions keep the setting that they began with (B-239).
 func TestReadOnlyDatabase(t *testing.T) {
+	t.Parallel()
 	const why = "read-only transaction"
 	for name, way := range map[string]func(database, value string) []string{
 		"a setting of the server": func(_, value string) []string {
@@ -61,7 +63,7 @@ func TestReadOnlyDatabase(t *testing.T) {
 				}
 			}
 			set("on")
-			eventually(t, func() error {
+			testkit.EventuallySucceeds(t, func() error {
 				if err := c.store(t); !errors.Is(err, queue.ErrFull) {
 					return fmt.Errorf("the server takes writes yet: %w", errors.Join(err, errors.New("no error of a full queue")))
 				}
@@ -75,7 +77,7 @@ func TestReadOnlyDatabase(t *testing.T) {
 				t.Errorf("a read meanwhile: %+v, error %v", jobs, err)
 			}
 			set("off")
-			eventually(t, func() error { return c.store(t) })
+			testkit.EventuallySucceeds(t, func() error { return c.store(t) })
 			c.storeAll(t, 3)
 			c.verify(t, 1)
 		})
@@ -85,6 +87,7 @@ func TestReadOnlyDatabase(t *testing.T) {
 // A standby takes no writes, and what it would read may be old: it is used once it is promoted, and not before. A queue whose address leads
 // there goes on as soon as it leads to the primary again, or the standby is one.
 func TestStandby(t *testing.T) {
+	t.Parallel()
 	server := postgrestest.Start(t)
 	database := server.Database(t)
 	standby := server.Standby(t)
@@ -99,7 +102,7 @@ func TestStandby(t *testing.T) {
 	}
 	const why = "the server is a standby"
 	lead(standby.Address())
-	eventually(t, func() error { // connections that were cut
+	testkit.EventuallySucceeds(t, func() error { // connections that were cut
 		if _, err := c.q.Owner(t.Context()); !errors.Is(err, queue.ErrFull) {
 			return fmt.Errorf("no answer of a standby: %w", errors.Join(err, errors.ErrUnsupported))
 		}
@@ -109,20 +112,20 @@ func TestStandby(t *testing.T) {
 	_, err := c.q.ReadJobs(t.Context(), []int64{1})
 	full(t, "a read", err, why)
 	lead(server.Address())
-	eventually(t, func() error { return c.store(t) })
+	testkit.EventuallySucceeds(t, func() error { return c.store(t) })
 
 	following := func() error {
 		return standby.Exec(t.Context(), database, fmt.Sprintf(`DO $$ BEGIN
 			IF (SELECT count(*) FROM workpulling.jobs) <> %d THEN RAISE 'the standby lags'; END IF; END $$`, c.cursor))
 	}
-	eventually(t, following)
+	testkit.EventuallySucceeds(t, following)
 	if err := server.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	lead(standby.Address())
 	retriable(t, "a store", c.store(t))
 	standby.Promote(t)
-	eventually(t, func() error { return c.store(t) })
+	testkit.EventuallySucceeds(t, func() error { return c.store(t) })
 	c.storeAll(t, 3)
 	c.verify(t, 1)
 }

@@ -104,6 +104,7 @@ func TestRights(t *testing.T) {
 
 // "Stored" means flushed, whatever the server's defaults are.
 func TestDurability(t *testing.T) {
+	t.Parallel()
 	t.Run("a server that does not wait for its commits is told to", func(t *testing.T) {
 		server := postgrestest.Start(t, "synchronous_commit=off")
 		q := opened(t, optionsAt(server.Address(), server.Database(t)))
@@ -271,12 +272,14 @@ func TestRemove(t *testing.T) {
 // No statement of a job's path scans a table or sorts, whatever the server knows of the tables; and what it reads does not grow
 // with them (B-226). The tables grow behind the server's back: it has looked at them before, when only another flow had rows, or never.
 func TestPlansDoNotGrow(t *testing.T) {
+	t.Parallel()
 	for name, known := range map[string]int{"statistics of nothing": 0, "statistics of another flow": 20_000} {
 		t.Run(name, func(t *testing.T) { plansDoNotGrow(t, known) })
 	}
 }
 
 func plansDoNotGrow(t *testing.T, known int) {
+	t.Parallel()
 	const rows = 50_000
 	server := postgrestest.Start(t, "autovacuum=off")
 	database := server.Database(t)
