@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"maps"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -75,11 +76,12 @@ func (r *recoveryBarrier) arrived(podUID string) {
 	}
 }
 
-// prolong grants a full period again after a pause of this process, in which no worker could
-// register. The wait never gets shorter, even if the period has been shortened.
-func (r *recoveryBarrier) prolong(now Now) {
+// prolong extends the wait by a pause of this process, in which no worker could register, to at most
+// a full period. The wait never gets shorter, even if the period has been shortened.
+func (r *recoveryBarrier) prolong(now Now, pause time.Duration) {
 	if r.timer.armed() {
-		r.timers.set(r.timer, max(r.timer.at, now+r.cfg.Deadline))
+		extended := min(r.timer.at+pause, now+r.cfg.Deadline)
+		r.timers.set(r.timer, max(r.timer.at, extended))
 	}
 }
 

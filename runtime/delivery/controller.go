@@ -217,8 +217,8 @@ func (c *Controller) handle(now Now, ev Event) {
 	case WorkerGone:
 		c.streams.workerGone(now, ev)
 	case Paused:
-		c.streams.restartDeadlines(now)
-		c.barrier.prolong(now)
+		c.streams.extendDeadlines(now, ev.For)
+		c.barrier.prolong(now, ev.For)
 	case ClockSet:
 		c.started = ev.Wall.Round(0).Add(-now)
 		c.jobs.configure()

@@ -87,7 +87,7 @@ type (
 		Reason    string
 	}
 	// Paused tells the machine that its host noticed a pause of the process longer than a heartbeat; every silence deadline
-	// starts anew.
+	// is extended by it.
 	Paused struct{ For time.Duration }
 	// ClockSet tells the wall time at the event's Now. Hosts send it before Start, and whenever the wall
 	// clock has moved against the monotonic one.

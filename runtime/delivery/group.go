@@ -138,7 +138,7 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		g.uncordon(now)
 	case ConsumerPaused:
 		for _, c := range g.flows {
-			c.wake(now)
+			c.wake(now, ev.For)
 		}
 	case ReconfigureConsumer:
 		g.reconfigure(now, ev.Config)

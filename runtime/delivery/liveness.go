@@ -28,11 +28,12 @@ func (ws *workerStreams) checkLiveness(now Now, b *binding) {
 	ws.armLiveness(now, b)
 }
 
-// restartDeadlines gives every worker a full deadline again, because this process was paused and
-// could not hear them.
-func (ws *workerStreams) restartDeadlines(now Now) {
+// extendDeadlines takes a pause of this process out of every worker's silence, because it could not
+// hear them. Restarting the deadlines instead would let repeated pauses keep a dead worker bound.
+func (ws *workerStreams) extendDeadlines(now Now, pause time.Duration) {
 	for _, b := range ws.roster.ring {
-		ws.bindings.hear(now, b)
+		b.heard = min(now, b.heard+pause)
+		ws.bindings.refresh(now, b)
 		ws.armLiveness(now, b)
 	}
 }

@@ -136,6 +136,49 @@ func TestPausedProducerExpelsNobody(t *testing.T) {
 	w.equal("confirmed", w.ctl.Stats().Confirmed, 3)
 }
 
+// advanceWithPauses runs the world for d, and pauses the controller and the given workers for three
+// seconds after each second.
+func (w *world) advanceWithPauses(d time.Duration, workers ...*testWorker) {
+	const pause = 3 * time.Second
+	for range d / time.Second {
+		w.advance(time.Second)
+		w.now += pause
+		w.step(Paused{For: pause})
+		for _, worker := range workers {
+			worker.step(ConsumerPaused{For: pause})
+		}
+	}
+}
+
+func TestRepeatedPausesDoNotHideADeadPeer(t *testing.T) {
+	t.Run("bound worker", func(t *testing.T) {
+		w, a, _ := withJobs(t, 3, nil)
+		a.die()
+		w.advanceWithPauses(9 * time.Second)
+		w.equal("bindings before the deadline", len(w.ctl.Stats().Bindings), 1)
+		w.advanceWithPauses(2 * time.Second)
+		w.equal("bindings after it", len(w.ctl.Stats().Bindings), 0)
+	})
+	t.Run("awaited worker", func(t *testing.T) {
+		w, a, _ := withJobs(t, 3, nil)
+		a.die()
+		w.restart()
+		w.advanceWithPauses(9 * time.Second)
+		w.equal("awaited before the deadline", w.ctl.Stats().AwaitedWorkers, 1)
+		w.advanceWithPauses(2 * time.Second)
+		w.equal("awaited after it", w.ctl.Stats().AwaitedWorkers, 0)
+	})
+	t.Run("controller", func(t *testing.T) {
+		w, a, _ := withJobs(t, 3, nil)
+		w.toWorker = func(*testWorker, protocol.ToWorker) bool { return false }
+		conn := a.conn
+		w.advanceWithPauses(9*time.Second, a)
+		w.equal("same stream before the deadline", a.conn == conn, true)
+		w.advanceWithPauses(2*time.Second, a)
+		w.equal("same stream after it", a.conn == conn, false)
+	})
+}
+
 func TestWorkerStopsStartingWhenTheControllerIsSilent(t *testing.T) {
 	w, a, _ := withJobs(t, 3, nil)
 	w.toWorker = func(*testWorker, protocol.ToWorker) bool { return false }

@@ -1,18 +1,20 @@
 package delivery
 
+import "time"
+
 // inDoubt reports whether the controller has been silent for so long that it may be about to give this worker's jobs to another:
 // nothing new is started then.
 func (c *Consumer) inDoubt(now Now) bool { return now-c.heard >= doubtOf(c.registration.deadline) }
 
-// wake grants the controller a full period, for nobody could be heard while this process stood still. After a pause that is long enough
-// to have cost the binding nothing is started on its account before the controller has said whether it still stands.
-func (c *Consumer) wake(now Now) {
+// wake takes a pause of this process out of the controller's silence. If the pause may have cost the
+// binding, no job starts until the controller has said whether the binding still exists.
+func (c *Consumer) wake(now Now, pause time.Duration) {
 	if c.bound() && c.inDoubt(now) {
 		c.registration.unanswered = true
 		c.registration.pause = c.cfg.ResendInterval
 		c.register(now)
 	}
-	c.heard = now
+	c.heard = min(now, c.heard+pause)
 	c.armSilence(now)
 }
 

@@ -79,7 +79,7 @@ func (v *consumerView) before(event delivery.ConsumerEvent) {
 		l.lastHeard, l.answeredOn = v.w.now, 0
 	case delivery.ConsumerPaused:
 		for _, l := range v.s.links {
-			l.lastHeard = v.w.now
+			l.lastHeard += v.w.now - v.s.pausedAt
 		}
 	case delivery.AppRestarted: // it may cut off an answer that is on its way
 		for _, r := range v.s.runs {

@@ -308,7 +308,7 @@ func (s *sidecar) resume() {
 	s.paused = false
 	s.w.note(s.name, "wakes up after %v", s.w.now-s.pausedAt)
 	if slept := s.w.now - s.pausedAt; slept > 2*time.Second && s.w.notices() {
-		s.take(delivery.ConsumerPaused{For: slept})
+		s.take(delivery.ConsumerPaused{For: s.clock.read(s.w.now) - s.clock.read(s.pausedAt)})
 	}
 	inbox := s.inbox
 	s.inbox = nil
