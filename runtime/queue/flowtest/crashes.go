@@ -15,32 +15,32 @@ var crashes = []scenario{
 	{"before Produced (B-020)", func(w *world) {
 		p := w.produce("a", w.open())
 		w.source = append(w.source, "x")
-		w.survives(p, protocol.StoredNew)
+		w.expectRecovery(p, protocol.StoredNew)
 	}},
 	{"before Store (B-021)", func(w *world) {
 		p := w.produce("a", w.open())
 		p.before = failing(1, hasStores, errCrash)
 		p.submit("x")
-		w.survives(p, protocol.StoredNew)
+		w.expectRecovery(p, protocol.StoredNew)
 	}},
 	{"after Store, before its result (B-022)", func(w *world) {
 		p := w.produce("a", w.open())
 		p.after = failing(1, hasStores, errCrash)
 		p.submit("x")
-		w.survives(p, protocol.AlreadyStored)
+		w.expectRecovery(p, protocol.AlreadyStored)
 	}},
 	{"after Stored, before the mark (B-023)", func(w *world) {
 		p := w.produce("a", w.open())
-		p.patient = true
+		p.withholdAcks = true
 		p.submit("x")
-		w.survives(p, protocol.AlreadyStored)
+		w.expectRecovery(p, protocol.AlreadyStored)
 	}},
 	{"after the mark, before StoredAck (B-024)", func(w *world) {
 		p := w.produce("a", w.open())
-		p.patient = true
+		p.withholdAcks = true
 		p.submit("x")
 		w.marked["x"] = true
-		w.survives(p, 0)
+		w.expectRecovery(p, 0)
 	}},
 	{"after StoredAck, before Accept (B-025)", func(w *world) {
 		p := w.produce("a", w.open())
@@ -48,7 +48,7 @@ var crashes = []scenario{
 		p.submit("x")
 		w.advance(time.Second)
 		w.equal("crashed", p.dead, true)
-		w.survives(p, 0)
+		w.expectRecovery(p, 0)
 	}},
 	{"after Accept, before dispatch (B-026)", func(w *world) {
 		p := w.produce("a", w.open())
@@ -56,7 +56,7 @@ var crashes = []scenario{
 		p.submit("x")
 		w.advance(time.Second)
 		w.equal("crashed", p.dead, true)
-		w.survives(p, 0)
+		w.expectRecovery(p, 0)
 	}},
 	{"after dispatch to a worker that lives (B-027)", func(w *world) {
 		p := w.produce("a", w.open())
@@ -65,9 +65,9 @@ var crashes = []scenario{
 		p.submit("x")
 		w.equal("running", wk.order(), []string{"x"})
 		next := w.restart(p)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		wk.release()
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.confirmed(next, "x")
 		w.equal("starts", len(wk.starts), 1)
 	}},
@@ -78,7 +78,7 @@ var crashes = []scenario{
 		p.submit("x")
 		w.advance(time.Second)
 		next := w.restart(p)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.confirmed(next, "x")
 		w.equal("starts", len(wk.starts), 1)
 	}},
@@ -92,7 +92,7 @@ var crashes = []scenario{
 		early.dead = true
 		next := w.restart(p)
 		late := w.work("late", next)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.confirmed(next, "x")
 		w.equal("starts", len(late.starts), 0)
 	}},
@@ -103,14 +103,14 @@ var crashes = []scenario{
 		w.advance(time.Second)
 		next := w.restart(p)
 		next.resubmit("x")
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.equal("verdict", next.stored["x"].Verdict, protocol.AlreadyConfirmed)
 		w.equal("starts", len(wk.starts), 1)
 		w.clock.Advance(2 * window)
 		forgotten, err := next.q.Compact(w.Context(), next.ctl.Stats().Epoch, 10)
 		w.equal("forgotten", []any{forgotten, err}, []any{1, nil})
 		next.resubmit("x")
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.equal("verdict after the window", []any{next.stored["x"].Verdict, next.stored["x"].StoreSeq}, []any{protocol.StoredNew, int64(2)})
 		w.equal("starts after the window", len(wk.starts), 2)
 	}},
@@ -119,13 +119,13 @@ var crashes = []scenario{
 	{"limits and trace context survive (B-013, B-285)", testLimits},
 }
 
-// survives crashes the producer, and expects of the next one that it finishes job x under sequence 1, asked for it again (with that
+// expectRecovery crashes the producer, and expects of the next one that it finishes job x under sequence 1, asked for it again (with that
 // verdict) or not.
-func (w *world) survives(p *producer, verdict protocol.StoreVerdict) {
+func (w *world) expectRecovery(p *producer, verdict protocol.StoreVerdict) {
 	w.Helper()
 	next := w.restart(p)
 	late := w.work("late", next)
-	w.advance(patience)
+	w.advance(reconnectTime)
 	w.confirmed(next, "x")
 	w.equal("verdict", next.stored["x"].Verdict, verdict)
 	w.equal("starts", late.order(), []string{"x"})
@@ -164,7 +164,7 @@ func testCrashLoop(w *world) {
 			epoch = e
 		}
 	}
-	w.advance(2 * patience)
+	w.advance(2 * reconnectTime)
 	w.confirmed(p, all...)
 	for id, n := range w.finished {
 		if n > 1 {
@@ -187,7 +187,7 @@ func testOrderAfterCrash(w *world) {
 	p.submit("7", "8", "9")
 	next := w.restart(p)
 	late := w.work("late", next)
-	w.advance(patience)
+	w.advance(reconnectTime)
 	w.confirmed(next, numbered(9)...)
 	// 5 and 6 were started and count a try; the queue keeps that, and their place.
 	w.equal("order", late.order(), []string{"5", "6", "7", "8", "9"})
@@ -205,7 +205,7 @@ func testLimits(w *world) {
 	p.submit(ids...)
 	next := w.restart(p)
 	wk := w.work("w", next)
-	w.advance(patience)
+	w.advance(reconnectTime)
 	w.confirmed(next, ids...) // start checks payload and headers
 	w.equal("starts", len(wk.starts), 3)
 	w.equal("longest first", []int{len(wk.starts[0].Job.MessageID), len(wk.starts[0].Job.Payload)}, []int{protocol.MaxIDBytes, maxPayload})

@@ -19,8 +19,8 @@ type producer struct {
 	q    queue.WorkQueue
 	ctl  *delivery.Controller
 	dead bool
-	// patient keeps the app from saying StoredAck, and marks nothing.
-	patient bool
+	// withholdAcks keeps the app from saying StoredAck, and marks nothing.
+	withholdAcks bool
 	// before fails a write before it happens, after makes one that happened look failed. crash ends the process instead.
 	before, after func(queue.Batch) error
 	loadErr       error
@@ -199,7 +199,7 @@ func (p *producer) receive(m protocol.ToProducer) {
 		p.pump()
 	case protocol.Stored:
 		p.stored[m.MessageID] = m
-		if p.patient {
+		if p.withholdAcks {
 			return
 		}
 		p.w.marked[m.MessageID] = true

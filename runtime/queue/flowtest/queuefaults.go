@@ -18,13 +18,13 @@ var queueFaults = []scenario{
 		for _, lost := range []bool{false, true} {
 			for name, match := range map[string]func(queue.Batch) bool{"store": hasStores, "accept": hasAccepts, "confirm": hasConfirms} {
 				w.Run(fmt.Sprintf("%s, answer lost %t", name, lost), func(t *testing.T) {
-					w := w.anew(t)
+					w := w.newSubworld(t)
 					p := w.produce("a", w.open())
 					wk := w.work("w", p)
 					session := p.ctl.Stats().Session
 					p.fault(lost, failing(2, match, errFlaky))
 					p.submit(numbered(5)...)
-					w.advance(patience)
+					w.advance(reconnectTime)
 					w.confirmed(p, numbered(5)...)
 					w.equal("session", p.ctl.Stats().Session, session)
 					w.equal("starts", len(wk.starts), 5)
@@ -37,13 +37,13 @@ var queueFaults = []scenario{
 		for _, lost := range []bool{false, true} {
 			for name, match := range map[string]func(queue.Batch) bool{"store": hasStores, "accept": hasAccepts} {
 				w.Run(fmt.Sprintf("%s, answer lost %t", name, lost), func(t *testing.T) {
-					w := w.anew(t)
+					w := w.newSubworld(t)
 					p := w.produce("a", w.open())
 					wk := w.work("w", p)
 					before := p.ctl.Stats()
 					p.fault(lost, failing(3, match, errFlaky))
 					p.submit(numbered(5)...)
-					w.advance(2 * patience)
+					w.advance(2 * reconnectTime)
 					w.confirmed(p, numbered(5)...)
 					after := p.ctl.Stats()
 					if after.Session == before.Session || after.Epoch <= before.Epoch {
@@ -103,7 +103,7 @@ var queueFaults = []scenario{
 		w.equal("phase", p.ctl.Stats().Phase, delivery.PhaseLoading)
 		p.loadErr = nil
 		wk := w.work("w", p)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.confirmed(p, "1", "2")
 		w.equal("order", wk.order(), []string{"1", "2"})
 		w.equal("failures", len(p.failed), 0)
@@ -113,20 +113,20 @@ var queueFaults = []scenario{
 			delivery.StageStore: hasStores, delivery.StageAccept: hasAccepts, delivery.StageConfirm: hasConfirms,
 		} {
 			w.Run(string(stage), func(t *testing.T) {
-				w := w.anew(t)
+				w := w.newSubworld(t)
 				p := w.produce("a", w.open())
 				p.before = failing(forEver, match, fmt.Errorf("wrapped: %w", queue.ErrConflict))
 				p.submit("1")
 				w.advance(time.Second) // the accept is written apart from the confirm
 				w.work("w", p)
-				w.advance(patience)
+				w.advance(reconnectTime)
 				if len(p.failed) != 1 || p.failed[0].Stage != stage || !errors.Is(p.failed[0].Cause, queue.ErrConflict) {
 					w.Errorf("failed with %v", p.failed)
 				}
 				// The explicit respawn: another process over the same queue (B-237).
 				epoch := p.ctl.Stats().Epoch
 				next := w.restart(p)
-				w.advance(patience)
+				w.advance(reconnectTime)
 				w.confirmed(next, "1")
 				if e := next.ctl.Stats().Epoch; e <= epoch {
 					w.Errorf("epoch %d after %d", e, epoch)
@@ -142,7 +142,7 @@ var queueFaults = []scenario{
 		w.work("w", p)
 		w.equal("confirms that wait", p.ctl.Stats().DirtyConfirms, 1)
 		w.equal("notices before the write", len(p.notices), 0)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.equal("notices", p.notices, []string{"1"})
 		w.equal("sequence", p.stored["1"].StoreSeq, int64(1))
 		w.equal("verdict", p.stored["1"].Verdict, protocol.StoredNew)

@@ -20,14 +20,14 @@ var takeovers = []scenario{
 			delivery.StageConfirm: func(_ *producer, wk *worker) { wk.release() },
 		} {
 			w.Run(string(stage), func(t *testing.T) {
-				w := w.anew(t)
+				w := w.newSubworld(t)
 				q := w.open()
 				old := w.produce("old", q)
-				old.patient = true
+				old.withholdAcks = true
 				wk := w.work("w", old)
 				wk.hold = true
 				old.submit("1")
-				next := w.produce("next", w.beside(q))
+				next := w.produce("next", w.secondHandle(q))
 				before := next.ctl.Stats()
 				provoke(old, wk)
 				w.advance(time.Second)
@@ -38,13 +38,13 @@ var takeovers = []scenario{
 				if n := before.BacklogJobs; n != 1 {
 					w.Errorf("the new one found %d jobs", n)
 				}
-				w.advance(patience)
+				w.advance(reconnectTime)
 				if len(old.failed) != 1 {
 					w.Errorf("%d failures", len(old.failed))
 				}
 				wk.connect(next)
 				wk.release()
-				w.advance(2 * patience)
+				w.advance(2 * reconnectTime)
 				if state, _, err := next.q.Lookup(w.Context(), "1"); err != nil || state.Status != queue.StatusConfirmed {
 					w.Errorf("job 1 is %v, %v", state, err)
 				}
@@ -55,7 +55,7 @@ var takeovers = []scenario{
 		q := w.open()
 		old := w.produce("old", q)
 		old.submit(numbered(4)...)
-		next := w.produce("next", w.beside(q))
+		next := w.produce("next", w.secondHandle(q))
 		// A worker that is bound to the new session drops what it hears of the old one; one that is still bound to the old one runs,
 		// and its confirmation is written by nobody.
 		w.hold = true
@@ -69,7 +69,7 @@ var takeovers = []scenario{
 		}
 		a := w.work("a", old)
 		w.equal("the old one dispatched", len(a.starts), 4)
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.equal("fenced", []any{len(old.failed), len(next.failed)}, []any{1, 0})
 		if confirmed := next.ctl.Stats().Confirmed; confirmed != 0 {
 			w.Errorf("%d jobs count as confirmed", confirmed)
@@ -80,7 +80,7 @@ var takeovers = []scenario{
 			}
 		}
 		b.release()
-		w.advance(patience)
+		w.advance(reconnectTime)
 		w.confirmed(next, numbered(4)...)
 	}},
 	{"producers take over in turns under load (B-074, B-033)", func(w *world) {
@@ -91,7 +91,7 @@ var takeovers = []scenario{
 		for turn := range 20 {
 			id := fmt.Sprint("turn-", turn)
 			all = append(all, id)
-			next := w.produce(fmt.Sprint(turn+1), w.beside(q))
+			next := w.produce(fmt.Sprint(turn+1), w.secondHandle(q))
 			p.submit(id) // to the old one, which does not know yet
 			w.advance(time.Second)
 			if turn%2 == 0 {
@@ -102,25 +102,25 @@ var takeovers = []scenario{
 			p.submit()
 			w.advance(time.Second)
 		}
-		w.advance(2 * patience)
+		w.advance(2 * reconnectTime)
 		w.confirmed(p, all...)
 	}},
 	{"the clocks of the writers do not matter (B-076)", func(w *world) {
 		for _, skew := range []time.Duration{-10 * time.Minute, 10 * time.Minute} {
 			w.Run(skew.String(), func(t *testing.T) {
-				w := w.anew(t)
+				w := w.newSubworld(t)
 				q := w.open()
 				old := w.produce("old", q)
 				old.submit("1")
 				w.clock.Advance(skew) // what the next process reads
-				next := w.produce("next", w.beside(q))
+				next := w.produce("next", w.secondHandle(q))
 				w.clock.Advance(-skew)
 				old.submit("late")
 				w.advance(time.Second)
 				w.equal("fenced", []any{len(old.failed), len(next.failed)}, []any{1, 0})
 				wk := w.work("w", next)
 				next.submit()
-				w.advance(patience)
+				w.advance(reconnectTime)
 				w.confirmed(next, "1", "late")
 				w.equal("starts", len(wk.starts), 2)
 			})
@@ -130,7 +130,7 @@ var takeovers = []scenario{
 
 // acknowledge says the StoredAck that the app kept back.
 func (p *producer) acknowledge(id string) {
-	p.patient = false
+	p.withholdAcks = false
 	p.receive(p.stored[id])
 	p.w.run()
 }

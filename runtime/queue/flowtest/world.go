@@ -20,8 +20,8 @@ const (
 	flow       = "flow-a"
 	window     = 10 * time.Minute
 	maxPayload = 64 << 10
-	// patience is more than workers and a reloading Controller need to find each other.
-	patience = time.Minute
+	// reconnectTime is more than workers and a reloading Controller need to find each other.
+	reconnectTime = time.Minute
 )
 
 // world is one flow: its queue, the processes that come and go, and what lies outside of all of them: the app's source and the
@@ -56,11 +56,11 @@ func newWorld(t *testing.T, b queuetest.Backend) *world {
 	return w
 }
 
-// anew is a world of its own for a subtest.
-func (w *world) anew(t *testing.T) *world { return newWorld(t, w.backend) }
+// newSubworld is a world of its own for a subtest.
+func (w *world) newSubworld(t *testing.T) *world { return newWorld(t, w.backend) }
 
-// beside is the queue as a second process has it: opened once more where several can, and the same one otherwise.
-func (w *world) beside(q queue.WorkQueue) queue.WorkQueue {
+// secondHandle is the queue as a second process has it: opened once more where several can, and the same one otherwise.
+func (w *world) secondHandle(q queue.WorkQueue) queue.WorkQueue {
 	w.Helper()
 	if _, shared := q.(queue.Shared); !shared {
 		return q

@@ -50,7 +50,7 @@ var attachmentBuckets = [kinds]string{
 var jobKinds = [...]kind{kindHistory, kindCheckpoint}
 
 // lastsFor reports whether a job in the row's state still has attachments of a kind.
-func (k kind) lastsFor(r *row) bool { return !r.over() || k == kindHistory && !r.gone }
+func (k kind) lastsFor(r *row) bool { return !r.ended() || k == kindHistory && !r.deleted }
 
 func (k kind) key(number int64) attachmentKey { return attachmentKey{kind: k, number: number} }
 
@@ -77,19 +77,19 @@ func parseAttachmentKey(prefix []byte) (attachmentKey, bool) {
 // damaged one.
 type attachmentReader func(attachmentKey) ([]byte, error)
 
-func (l *layer) attach(a attachment) {
-	if l.attachments == nil {
-		l.attachments = map[attachmentKey][]byte{}
+func (m *memtable) attach(a attachment) {
+	if m.attachments == nil {
+		m.attachments = map[attachmentKey][]byte{}
 	}
-	l.attachments[a.attachmentKey] = a.value
-	l.heap += int64(len(a.value)) + attachmentHeap
+	m.attachments[a.attachmentKey] = a.value
+	m.heapBytes += int64(len(a.value)) + attachmentHeap
 }
 
 // sortedAttachments returns what the tree has to learn, without those of jobs that have ended since.
-func (l *layer) sortedAttachments() []attachment {
+func (m *memtable) sortedAttachments() []attachment {
 	var sorted []attachment
-	for key, value := range l.attachments {
-		if r := l.rows.get(key.number); r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
+	for key, value := range m.attachments {
+		if r := m.rows.get(key.number); r == nil || !slices.Contains(jobKinds[:], key.kind) || key.kind.lastsFor(r) {
 			sorted = append(sorted, attachment{key, value})
 		}
 	}
@@ -99,9 +99,9 @@ func (l *layer) sortedAttachments() []attachment {
 	return sorted
 }
 
-// layered returns the newest value that the layers have, and false if only the tree can know.
-func (v *view) layered(key attachmentKey) ([]byte, bool) {
-	for _, l := range v.layers {
+// bufferedAttachment returns the newest value that the memtables have, and false if only the tree can know.
+func (v *view) bufferedAttachment(key attachmentKey) ([]byte, bool) {
+	for _, l := range v.memtables {
 		if value, ok := l.attachments[key]; ok {
 			return value, true
 		}
@@ -111,7 +111,7 @@ func (v *view) layered(key attachmentKey) ([]byte, bool) {
 
 // attachment is an attachmentReader.
 func (v *view) attachment(key attachmentKey) ([]byte, error) {
-	if value, ok := v.layered(key); ok {
+	if value, ok := v.bufferedAttachment(key); ok {
 		return value, nil
 	}
 	t, err := v.tree()
@@ -161,7 +161,7 @@ func (t *table) addAttachment(a attachment) {
 	}
 	if t.attachmentBucket(a.kind) == nil {
 		if _, err := t.meta.Tx().CreateBucket([]byte(attachmentBuckets[a.kind])); err != nil {
-			t.wrote(err)
+			t.recordError(err)
 			return
 		}
 		t.attached[a.kind].opened = false

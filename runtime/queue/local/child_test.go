@@ -25,7 +25,7 @@ func runChild() bool {
 
 var children = map[string]func(){}
 
-// childOptions are for the queue of a child: with a number of rows, its layers have so many.
+// childOptions are for the queue of a child: with a number of rows, its memtables have so many.
 func childOptions() local.Options {
 	options := local.Options{Dir: os.Getenv(dirVariable), FlowUID: "uid-1", LockWait: time.Minute}
 	if rows, err := strconv.Atoi(os.Getenv(rowsVariable)); err == nil && rows > 0 {

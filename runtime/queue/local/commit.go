@@ -29,18 +29,18 @@ func (q *Queue) write(ctx context.Context, epoch queue.Epoch, bytes int, do oper
 // What finds no room is tried once more when the tree is up to date: jobs that are over give their space back only then. A result is
 // omitted only in that last try.
 func (q *Queue) commit(group []*operation) (errs []error, failure error) {
-	drained := !q.pending()
-	errs, failure = q.try(group, drained)
+	flushed := !q.hasUnflushed()
+	errs, failure = q.tryCommit(group, flushed)
 	full := func(err error) bool { return errors.Is(err, queue.ErrFull) }
-	if failure != nil || drained && !q.pending() || !slices.ContainsFunc(errs, full) {
+	if failure != nil || flushed && !q.hasUnflushed() || !slices.ContainsFunc(errs, full) {
 		return errs, failure
 	}
-	_ = q.drain() // without it the last try has less room
+	_ = q.flushAll() // without it the last try has less room
 	for i := range group {
 		if !full(errs[i]) {
 			continue
 		}
-		again, failure := q.try(group[i:i+1], true)
+		again, failure := q.tryCommit(group[i:i+1], true)
 		if errs[i] = failure; failure == nil {
 			errs[i] = again[0]
 		}
@@ -48,15 +48,15 @@ func (q *Queue) commit(group []*operation) (errs []error, failure error) {
 	return errs, nil
 }
 
-func (q *Queue) try(group []*operation, drained bool) (errs []error, failure error) {
+func (q *Queue) tryCommit(group []*operation, flushed bool) (errs []error, failure error) {
 	failure = q.update(func(d *draft) {
-		d.shared, d.drained = len(group) > 1, drained
-		errs = groupcommit.Each(group, func(op *operation) error { return run(op, d, q.clock()) })
+		d.shared, d.flushed = len(group) > 1, flushed
+		errs = groupcommit.Each(group, func(op *operation) error { return runOperation(op, d, q.clock()) })
 	})
 	return errs, failure
 }
 
-func run(op *operation, d *draft, now time.Time) error {
+func runOperation(op *operation, d *draft, now time.Time) error {
 	if op.Epoch == 0 || op.Epoch != d.state.epoch {
 		return fmt.Errorf("%w: epoch %d, the newest is %d", queue.ErrFenced, op.Epoch, d.state.epoch)
 	}
@@ -65,22 +65,22 @@ func run(op *operation, d *draft, now time.Time) error {
 
 // update lets operations change the queue: what they change is synced, then seen. The caller holds the committer.
 func (q *Queue) update(operations func(*draft)) error {
-	return guarded(func() error {
-		if err := q.journal.erase(); err != nil {
+	return catchCorruption(func() error {
+		if err := q.journal.eraseFailed(); err != nil {
 			return fmt.Errorf("taking back what failed before: %w", err)
 		}
-		if err := q.confirmTree(); err != nil {
+		if err := q.resyncTree(); err != nil {
 			return fmt.Errorf("writing once more what failed before: %w", err)
 		}
-		d, done := q.draft()
+		d, done := q.newDraft()
 		defer done()
 		operations(d)
 		done()
 		if !d.changed {
 			return nil
 		}
-		err := q.sync(&d.changes)
-		q.keep(d.changes.rows, q.record)
+		err := q.persist(&d.changes)
+		q.reuseBuffers(d.changes.rows, q.recordBuffer)
 		if err != nil {
 			return fmt.Errorf("committing: %w", err)
 		}
@@ -91,14 +91,14 @@ func (q *Queue) update(operations func(*draft)) error {
 	})
 }
 
-// draft is a view for the holder of the committer. The tree is opened when it is asked for first, and until done.
-func (q *Queue) draft() (d *draft, done func()) {
+// newDraft is a view for the holder of the committer. The tree is opened when it is asked for first, and until done.
+func (q *Queue) newDraft() (d *draft, done func()) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
-	own := newLayer(q.active.state)
+	own := newMemtable(q.active.state)
 	d = &draft{own: own, format: q.format.Load(), space: q.space, room: q.room()}
-	d.state, d.changes.rows = own.state, q.rows[:0]
-	d.layers = append([]*layer{own}, q.layers()...)
+	d.state, d.changes.rows = own.state, q.rowBuffer[:0]
+	d.memtables = append([]*memtable{own}, q.memtables()...)
 	var tx *bolt.Tx
 	var t *table
 	d.tree = func() (*table, error) {
@@ -122,103 +122,103 @@ func (q *Queue) draft() (d *draft, done func()) {
 
 // The memory of a group is used again for the next, unless it is larger.
 const (
-	mostRowsKept  = 4096
-	mostBytesKept = 4 << 20
+	maxReusedRows  = 4096
+	maxReusedBytes = 4 << 20
 )
 
-func (q *Queue) keep(rows []row, record []byte) {
-	if q.rows = nil; cap(rows) <= mostRowsKept {
+func (q *Queue) reuseBuffers(rows []row, record []byte) {
+	if q.rowBuffer = nil; cap(rows) <= maxReusedRows {
 		clear(rows)
-		q.rows = rows
+		q.rowBuffer = rows
 	}
-	if q.record = nil; int64(cap(record)) <= min(mostBytesKept, q.memory/8) {
-		q.record = record
+	if q.recordBuffer = nil; int64(cap(record)) <= min(maxReusedBytes, q.memory/8) {
+		q.recordBuffer = record
 	}
 }
 
-// layers are those that are not in the tree yet, the newest first. The caller holds the mutex.
-func (q *Queue) layers() []*layer {
+// memtables are those that are not in the tree yet, the newest first. The caller holds the mutex.
+func (q *Queue) memtables() []*memtable {
 	if q.frozen == nil {
-		return []*layer{q.active}
+		return []*memtable{q.active}
 	}
-	return []*layer{q.active, q.frozen}
+	return []*memtable{q.active, q.frozen}
 }
 
-// room is how many bytes the tree may still grow by, beside what the layers hold. The caller holds the mutex.
+// room is how many bytes the tree may still grow by, beside what the memtables hold. The caller holds the mutex.
 func (q *Queue) room() int64 {
 	room := q.space.room()
-	for _, l := range q.layers() {
+	for _, l := range q.memtables() {
 		room -= l.cost
 	}
 	return room
 }
 
-// sync appends changes to the journal, and to the layer when they are synced there.
-func (q *Queue) sync(c *changes) error {
+// persist appends changes to the journal, and to the memtable when they are synced there.
+func (q *Queue) persist(c *changes) error {
 	if err := q.raiseFormatFor(c); err != nil {
 		return err
 	}
-	q.record = appendChanges(newRecord(q.record), c)
-	if !q.journal.holds(q.record) {
-		return q.bypass(c)
+	q.recordBuffer = appendChanges(newRecord(q.recordBuffer), c)
+	if !q.journal.fitsEmptyHalf(q.recordBuffer) {
+		return q.writeThrough(c)
 	}
-	if !q.journal.fits(q.record) || q.active.rows.len()+len(q.active.attachments) >= q.mostRows || q.active.heap >= q.memory/memoryShares {
-		if err := q.freeze(); err != nil {
+	if !q.journal.fits(q.recordBuffer) || q.active.rows.len()+len(q.active.attachments) >= q.maxRows || q.active.heapBytes >= q.memory/memoryShares {
+		if err := q.rotate(); err != nil {
 			return err
 		}
 	}
-	if q.gate != nil {
-		if err := q.gate(); err != nil {
+	if q.beforeCommit != nil {
+		if err := q.beforeCommit(); err != nil {
 			return err
 		}
 	}
-	if err := q.journal.append(q.record); err != nil {
+	if err := q.journal.append(q.recordBuffer); err != nil {
 		return err
 	}
 	q.mu.Lock()
 	q.active.add(c)
-	q.peak = max(q.peak, q.demand())
+	q.peakNeeded = max(q.peakNeeded, q.neededBytes())
 	q.mu.Unlock()
 	return nil
 }
 
-// bypass writes to the tree at once what is too large for the journal.
-func (q *Queue) bypass(c *changes) error {
-	if err := q.drain(); err != nil {
+// writeThrough writes to the tree at once what is too large for the journal.
+func (q *Queue) writeThrough(c *changes) error {
+	if err := q.flushAll(); err != nil {
 		return err
 	}
-	if q.gate != nil {
-		if err := q.gate(); err != nil {
+	if q.beforeCommit != nil {
+		if err := q.beforeCommit(); err != nil {
 			return err
 		}
 	}
-	l := newLayer(c.state)
+	l := newMemtable(c.state)
 	l.add(c)
 	// The engine shows a commit a moment before it is synced: until then nobody looks.
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	before, err := q.readState()
+	before, err := q.reloadState()
 	if err != nil {
 		return err
 	}
-	q.doubtful = true
+	q.treeInDoubt = true
 	if _, err := q.transact(func(t *table) error {
-		if err := t.write(l.whole(), l.state.cursor); err != nil {
+		if err := t.write(l.pendingChanges(), l.state.cursor); err != nil {
 			return err
 		}
-		return t.writeRest(l)
+		return t.writeMetadata(l)
 	}); err != nil {
-		shown, unread := q.readState()
-		q.doubtful = unread != nil || shown != before
-		return errors.Join(err, unread)
+		visible, readErr := q.reloadState()
+		q.treeInDoubt = readErr != nil || visible != before
+		return errors.Join(err, readErr)
 	}
-	q.doubtful, q.active.state, q.active.before = false, c.state, c.state.outcomes
+	q.treeInDoubt, q.active.state, q.active.initialOutcomes = false, c.state, c.state.outcomes
 	return nil
 }
 
-// readState takes the tree's state for that of the queue, and returns the number of the commit that it is of. Where the last sync of a
+// reloadState takes the tree's state for that of the queue, and returns the number of the commit that it is of. Where the last sync of a
 // commit fails, the engine shows the commit nevertheless: nothing may go on from the state before. The tree must be up to date.
-func (q *Queue) readState() (commit int, err error) {
+func (q *Queue) reloadState() (commit int, err error) {
 	err = q.db.View(func(tx *bolt.Tx) error {
 		t, err := openTable(tx)
 		if err == nil {
@@ -229,9 +229,9 @@ func (q *Queue) readState() (commit int, err error) {
 	return commit, err
 }
 
-// confirmTree commits once more after a commit that failed and shows: it has to be synced before anything rests on it.
-func (q *Queue) confirmTree() error {
-	if !q.doubtful {
+// resyncTree commits once more after a commit that failed and shows: it has to be synced before anything rests on it.
+func (q *Queue) resyncTree() error {
+	if !q.treeInDoubt {
 		return nil
 	}
 	q.mu.Lock()
@@ -242,16 +242,16 @@ func (q *Queue) confirmTree() error {
 	}); err != nil {
 		return err
 	}
-	if _, err := q.readState(); err != nil {
+	if _, err := q.reloadState(); err != nil {
 		return err
 	}
-	q.doubtful = false
+	q.treeInDoubt = false
 	return nil
 }
 
-// look is one consistent view of the queue. It runs apart from the caller, who leaves at the context's end. The reader is done with the
-// layers when it asks for the tree: reading that may take long, and nothing is written while the layers are read.
-func look[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (T, error) {
+// readView is one consistent view of the queue. It runs apart from the caller, who leaves at the context's end. The reader is done with the
+// memtables when it asks for the tree: reading that may take long, and nothing is written while the memtables are read.
+func readView[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (T, error) {
 	type answer struct {
 		value T
 		err   error
@@ -263,7 +263,7 @@ func look[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (
 	answers := make(chan answer, 1)
 	go func() {
 		var a answer
-		a.err = guarded(func() error {
+		a.err = catchCorruption(func() error {
 			q.mu.RLock()
 			unlock := sync.OnceFunc(q.mu.RUnlock)
 			defer unlock()
@@ -272,7 +272,7 @@ func look[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (
 				if err != nil {
 					return err
 				}
-				a.value, err = reader(&view{layers: q.layers(), held: t, tree: func() (*table, error) { unlock(); return t, nil }})
+				a.value, err = reader(&view{memtables: q.memtables(), lockedTree: t, tree: func() (*table, error) { unlock(); return t, nil }})
 				return err
 			})
 		})

@@ -68,7 +68,7 @@ func lockDir(ctx context.Context, path, holder string, wait time.Duration) (*dir
 		switch {
 		case err == nil:
 			l := &dirLock{file}
-			l.sign(holder)
+			l.recordHolder(holder)
 			return l, nil
 		case !errors.Is(err, posix.ErrLocked):
 			return nil, errors.Join(fmt.Errorf("locking: %w", err), file.Close())
@@ -83,12 +83,12 @@ func lockDir(ctx context.Context, path, holder string, wait time.Duration) (*dir
 
 func (l *dirLock) release() error { return l.file.Close() }
 
-// mostHolder bounds what is read of who holds the lock.
-const mostHolder = 256
+// maxHolderBytes bounds what is read of who holds the lock.
+const maxHolderBytes = 256
 
-// sign says in the lock's file who holds it. That is for people alone: where it cannot be written, as on a full volume, the lock holds all
+// recordHolder says in the lock's file who holds it. That is for people alone: where it cannot be written, as on a full volume, the lock holds all
 // the same, and nobody is named rather than the one before.
-func (l *dirLock) sign(holder string) {
+func (l *dirLock) recordHolder(holder string) {
 	if l.file.Truncate(0) == nil {
 		_, _ = l.file.WriteAt([]byte(holder), 0)
 	}
@@ -96,7 +96,7 @@ func (l *dirLock) sign(holder string) {
 
 // lockedBy is ErrLocked with the name of the process that holds the lock, where that has left a readable one.
 func lockedBy(file *os.File) error {
-	raw := make([]byte, mostHolder)
+	raw := make([]byte, maxHolderBytes)
 	n, _ := file.ReadAt(raw, 0)
 	holder := string(raw[:n])
 	if holder == "" || !utf8.ValidString(holder) || strings.ContainsFunc(holder, unicode.IsControl) {

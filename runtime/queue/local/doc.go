@@ -8,7 +8,7 @@
 //     group is synced share the next one; each is all or nothing, and if the shared write fails none of them is told anything about the
 //     others. A group whose write failed is made undone before anything else happens.
 //   - Epoch, cursor, rows and indexes change in one group (G-123); ownership changes only in a group of its own.
-//   - What the journal holds and the tree does not lies over the tree as one or two layers, also after a restart. A layer is written
+//   - What the journal holds and the tree does not lies over the tree as one or two memtables, also after a restart. A memtable is written
 //     to the tree in the background, as whole entries, so that doing it again after a crash changes nothing; its half of the journal
 //     is used again only when the tree has it all.
 //   - Every record carries a checksum that covers its key, every group one that covers its place in the journal. What does not decode, or
@@ -21,7 +21,7 @@
 //     in the file. It is none for what stores nothing (B-022): the journal has its blocks from the start, and the tree owns a reserve that
 //     stores leave alone.
 //   - No operation waits longer than its context, whatever the disk does (B-057), and none keeps a caller's memory.
-//   - Heap use does not depend on the number of rows: a layer is bounded in rows and bytes. The tree is memory-mapped, so the kernel may show
+//   - Heap use does not depend on the number of rows: a memtable is bounded in rows and bytes. The tree is memory-mapped, so the kernel may show
 //     its cached pages as resident; it takes them back when it needs to.
 //
 // The space of settled jobs is used again. What stays unused is given back to the volume, as long as Compact is called regularly.

@@ -19,14 +19,14 @@ import (
 type draft struct {
 	view
 	changes
-	own      *layer // holds the changes as well, as the first of the layers, if others in the group are to see them
+	own      *memtable // holds the changes as well, as the first of the memtables, if others in the group are to see them
 	shared   bool
 	format   uint64
 	space    *space
 	room     int64 // bytes that the changes may still take of the space that the tree has
 	changed  bool
 	fromTree row  // what Entry read last
-	drained  bool // writing the layers to the tree would free no more space
+	flushed  bool // writing the memtables to the tree would free no more space
 }
 
 var _ ledger.Direct = (*draft)(nil)
@@ -38,7 +38,7 @@ func (d *draft) Entry(ref queue.JobRef) *ledger.Entry {
 		r = &d.fromTree
 		r.Entry, _, _ = d.BySequence(ref.StoreSeq)
 	}
-	if r.gone || r.JobRef != ref {
+	if r.deleted || r.JobRef != ref {
 		return nil
 	}
 	return &r.Entry
@@ -57,9 +57,9 @@ func (d *draft) put(r *row) {
 func (d *draft) apply(c *ledger.Change, job []byte) {
 	r := row{Entry: c.After, fresh: c.New()}
 	if r.Reason != c.Before.Reason {
-		r.Reason = d.afford(r.Reason)
+		r.Reason = d.fitText(r.Reason)
 	}
-	if !c.New() && r.Details != c.Before.Details && !d.affordBackOff(c) {
+	if !c.New() && r.Details != c.Before.Details && !d.allocateBackOff(c) {
 		r.Details = c.Before.Details
 	}
 	if c.New() && !r.Settled() {
@@ -71,20 +71,20 @@ func (d *draft) apply(c *ledger.Change, job []byte) {
 	d.put(&r)
 }
 
-// note adds an audit line.
-func (d *draft) note(line queue.AuditLine) error {
+// appendAudit adds an audit line.
+func (d *draft) appendAudit(line queue.AuditLine) error {
 	last, err := d.lastAudit()
 	if err != nil {
 		return err
 	}
-	line.Number, line.Text = last+1, d.afford(line.Text)
+	line.Number, line.Text = last+1, d.fitText(line.Text)
 	d.audit = append(d.audit, line)
 	d.own.audit, d.changed = d.audit, true
 	return nil
 }
 
 func (d *draft) lastAudit() (uint64, error) {
-	for _, l := range d.layers {
+	for _, l := range d.memtables {
 		if n := len(l.audit); n > 0 {
 			return l.audit[n-1].Number, nil
 		}
@@ -99,8 +99,8 @@ func (d *draft) lastAudit() (uint64, error) {
 	return 0, nil
 }
 
-// issue makes the next epoch. It changes nothing if it returns an error.
-func (d *draft) issue(owner string, random io.Reader) (queue.State, error) {
+// issueEpoch makes the next epoch. It changes nothing if it returns an error.
+func (d *draft) issueEpoch(owner string, random io.Reader) (queue.State, error) {
 	workers, err := d.readWorkers()
 	if err != nil {
 		return queue.State{}, err
@@ -116,7 +116,7 @@ func (d *draft) issue(owner string, random io.Reader) (queue.State, error) {
 
 // readSecret reads the secret of the data; data that have none get one.
 func (d *draft) readSecret(random io.Reader) (queue.Secret, error) {
-	for _, l := range d.layers {
+	for _, l := range d.memtables {
 		if l.secret != nil {
 			return *l.secret, nil
 		}
@@ -137,7 +137,7 @@ func (d *draft) readSecret(random io.Reader) (queue.Secret, error) {
 }
 
 func (d *draft) readWorkers() ([]protocol.Incarnation, error) {
-	for _, l := range d.layers {
+	for _, l := range d.memtables {
 		if l.workers != nil {
 			return slices.Clone(l.workers), nil
 		}
@@ -153,18 +153,18 @@ func (d *draft) putWorkers(workers []protocol.Incarnation) {
 	d.workers, d.own.workers, d.changed = workers, workers, true
 }
 
-// forget removes the oldest tombstones whose window is over and returns how many.
-func (d *draft) forget(now time.Time, window time.Duration, limit int) (int, error) {
+// expireTombstones removes the oldest tombstones whose window is over and returns how many.
+func (d *draft) expireTombstones(now time.Time, window time.Duration, limit int) (int, error) {
 	due, last, err := d.expiredInTree(now, window, limit)
 	if err != nil {
 		return 0, err
 	}
-	for _, l := range d.layers {
-		if l.oldest.IsZero() || now.Before(l.oldest.Add(window)) {
+	for _, l := range d.memtables {
+		if l.oldestTombstone.IsZero() || now.Before(l.oldestTombstone.Add(window)) {
 			continue
 		}
 		for r := range l.rows.all {
-			if !r.gone && r.Expired(now, window) && d.row(r.StoreSeq) == r {
+			if !r.deleted && r.Expired(now, window) && d.row(r.StoreSeq) == r {
 				due = append(due, r.Entry)
 			}
 		}
@@ -177,22 +177,22 @@ func (d *draft) forget(now time.Time, window time.Duration, limit int) (int, err
 		last = nil
 	}
 	for _, e := range due {
-		d.put(&row{Entry: e, gone: true})
+		d.put(&row{Entry: e, deleted: true})
 	}
 	if len(due) > 0 {
-		d.swept = last
+		d.expiredUpTo = last
 	}
 	return len(due), nil
 }
 
-// expiredInTree finds the oldest in the tree that the layers do not know, and the key up to which there is no more.
+// expiredInTree finds the oldest in the tree that the memtables do not know, and the key up to which there is no more.
 func (d *draft) expiredInTree(now time.Time, window time.Duration, limit int) (due []ledger.Entry, last []byte, err error) {
 	t, err := d.tree()
 	if err != nil {
 		return nil, nil, err
 	}
 	cursor := t.aging.Cursor()
-	for key, _ := cursor.Seek(d.sweptKey()); key != nil && len(due) < limit; key, _ = cursor.Next() {
+	for key, _ := cursor.Seek(d.expiryStartKey()); key != nil && len(due) < limit; key, _ = cursor.Next() {
 		e, ok, err := t.entry(key[8:])
 		if err != nil {
 			return nil, nil, err
@@ -211,19 +211,19 @@ func (d *draft) expiredInTree(now time.Time, window time.Duration, limit int) (d
 	return due, last, nil
 }
 
-// sweptKey is where to look for windows first.
-func (d *draft) sweptKey() (key []byte) {
-	for _, l := range d.layers {
-		if bytes.Compare(l.swept, key) > 0 {
-			key = l.swept
+// expiryStartKey is where to look for windows first.
+func (d *draft) expiryStartKey() (key []byte) {
+	for _, l := range d.memtables {
+		if bytes.Compare(l.expiredUpTo, key) > 0 {
+			key = l.expiredUpTo
 		}
 	}
 	return key
 }
 
-// take sets apart what the new jobs of a plan need, so that the reserve stays; an error means that they must wait, and changes
+// allocateStores sets apart what the new jobs of a plan need, so that the reserve stays; an error means that they must wait, and changes
 // nothing. Without new jobs it asks for nothing.
-func (d *draft) take(changes []ledger.Change, jobs [][]byte) error {
+func (d *draft) allocateStores(changes []ledger.Change, jobs [][]byte) error {
 	cost, count := int64(0), 0
 	for i := range changes {
 		if change := &changes[i]; change.Job >= 0 {
@@ -234,11 +234,11 @@ func (d *draft) take(changes []ledger.Change, jobs [][]byte) error {
 	if count == 0 {
 		return nil
 	}
-	return d.makeRoom(cost, count)
+	return d.allocateJobs(cost, count)
 }
 
-// makeRoom sets apart the cost of new jobs and their share of the reserve.
-func (d *draft) makeRoom(cost int64, count int) error {
+// allocateJobs sets apart the cost of new jobs and their share of the reserve.
+func (d *draft) allocateJobs(cost int64, count int) error {
 	after := d.state
 	after.stored += int64(count)
 	if err := d.ensureRoom(cost + reserve(after) - d.reserve()); err != nil {
@@ -253,15 +253,15 @@ func (d *draft) ensureRoom(bytes int64) error {
 	if missing := bytes + d.reserve() - d.room; missing > 0 {
 		taken, err := d.space.grow(missing)
 		if err != nil {
-			return noRoom(err)
+			return allocationError(err)
 		}
 		d.room += taken
 	}
 	return nil
 }
 
-// makeRoomFor sets bytes apart, and leaves the reserve alone.
-func (d *draft) makeRoomFor(cost int64) error {
+// allocate sets bytes apart, and leaves the reserve alone.
+func (d *draft) allocate(cost int64) error {
 	err := d.ensureRoom(cost)
 	if err == nil {
 		d.spend(cost)
@@ -269,8 +269,8 @@ func (d *draft) makeRoomFor(cost int64) error {
 	return err
 }
 
-// useReserve is makeRoomFor for the record of an outcome, which may take all but the last of the reserve.
-func (d *draft) useReserve(cost int64) error {
+// allocateFromReserve is allocate for the record of an outcome, which may take all but the last of the reserve.
+func (d *draft) allocateFromReserve(cost int64) error {
 	if err := d.ensureRoom(cost); err != nil && d.room-cost < reserveLast {
 		return err
 	}
@@ -278,8 +278,8 @@ func (d *draft) useReserve(cost int64) error {
 	return nil
 }
 
-// afford cuts a text for people short where only the last of the reserve is left for what must pass.
-func (d *draft) afford(text string) string {
+// fitText cuts a text for people short where only the last of the reserve is left for what must pass.
+func (d *draft) fitText(text string) string {
 	switch cost := 2 * int64(len(text)); {
 	case text == "":
 	case d.ensureRoom(cost-reserveText) == nil:
@@ -293,9 +293,9 @@ func (d *draft) afford(text string) string {
 	return text
 }
 
-// affordBackOff sets apart the space of a job's first back-off, and returns false if there is none.
+// allocateBackOff sets apart the space of a job's first back-off, and returns false if there is none.
 // Below FormatJobFeatures a back-off repeats the submitter, and a job can run without it.
-func (d *draft) affordBackOff(c *ledger.Change) bool {
+func (d *draft) allocateBackOff(c *ledger.Change) bool {
 	before, after := c.Before.Details.Value(), c.After.Details.Value()
 	if d.extended || d.format >= FormatJobFeatures || !before.Schedule.NotBefore.IsZero() || after.Schedule.NotBefore.IsZero() {
 		return true

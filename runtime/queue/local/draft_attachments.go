@@ -11,9 +11,9 @@ import (
 // atomically keeps what change attaches and counts only if it succeeds.
 func (d *draft) atomically(change func() error) error {
 	n, before := len(d.attachments), d.state.outcomes
-	d.layers = slices.Concat([]*layer{{}}, d.layers)
+	d.memtables = slices.Concat([]*memtable{{}}, d.memtables)
 	err := change()
-	if d.layers = d.layers[1:]; err != nil {
+	if d.memtables = d.memtables[1:]; err != nil {
 		d.attachments, d.state.outcomes = d.attachments[:n], before
 		return err
 	}
@@ -27,7 +27,7 @@ func (d *draft) atomically(change func() error) error {
 // attach must be called through atomically.
 func (d *draft) attach(attachments ...attachment) {
 	for _, a := range attachments {
-		d.layers[0].attach(a)
+		d.memtables[0].attach(a)
 	}
 	d.attachments = append(d.attachments, attachments...)
 }
@@ -51,7 +51,7 @@ func (d *draft) applyAttachments(plan *ledger.Plan) error {
 func (d *draft) addCheckpoints(plan *ledger.Plan) error {
 	for _, c := range plan.Checkpoints {
 		if len(c.Data) > 0 {
-			if err := d.makeRoomFor(attachmentCost(len(c.Data))); err != nil {
+			if err := d.allocate(attachmentCost(len(c.Data))); err != nil {
 				return err
 			}
 		}
@@ -65,9 +65,9 @@ func (d *draft) addCheckpoints(plan *ledger.Plan) error {
 func (d *draft) addCallbacks(plan *ledger.Plan) error {
 	removable := d.state.callbacks.count > 0
 	for _, c := range plan.Callbacks {
-		c.Number, c.Reason = d.state.callbacks.add(), d.afford(c.Reason)
+		c.Number, c.Reason = d.state.callbacks.add(), d.fitText(c.Reason)
 		value := ledger.AppendCallback(nil, &c)
-		if err := d.useReserve(attachmentCost(len(value))); err != nil && removable {
+		if err := d.allocateFromReserve(attachmentCost(len(value))); err != nil && removable {
 			return err
 		}
 		d.attach(attachment{kindCallback.key(c.Number), value})
@@ -79,7 +79,7 @@ func (d *draft) addCallbacks(plan *ledger.Plan) error {
 func (d *draft) addResults(plan *ledger.Plan) error {
 	for _, r := range plan.Results {
 		if len(r.Body) > 0 {
-			if err := d.makeRoomFor(attachmentCost(len(r.Body))); err != nil && !d.drained {
+			if err := d.allocate(attachmentCost(len(r.Body))); err != nil && !d.flushed {
 				return err
 			} else if err != nil {
 				r.Body, r.Omitted = nil, queue.OmittedQueueFull
@@ -89,9 +89,9 @@ func (d *draft) addResults(plan *ledger.Plan) error {
 		if err := d.removeResultOf(r.MessageID); err != nil {
 			return err
 		}
-		if err := d.useReserve(attachmentCost(3*len(r.MessageID) + len(r.Submitter) + len(r.ContentType))); err == nil {
+		if err := d.allocateFromReserve(attachmentCost(3*len(r.MessageID) + len(r.Submitter) + len(r.ContentType))); err == nil {
 			d.attach(d.state.newResult(r)...)
-		} else if !d.drained {
+		} else if !d.flushed {
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (d *draft) addHistory(plan *ledger.Plan) error {
 		}
 		history, _ := ledger.DecodeHistory(before)
 		after := ledger.AppendHistory(nil, ledger.MergeHistory(history, a.Attempt))
-		if !slices.Equal(before, after) && d.makeRoomFor(attachmentCost(len(after))) == nil {
+		if !slices.Equal(before, after) && d.allocate(attachmentCost(len(after))) == nil {
 			d.attach(attachment{key, after})
 		}
 	}
@@ -129,7 +129,7 @@ func (d *draft) addHistory(plan *ledger.Plan) error {
 
 func (d *draft) addAudit(plan *ledger.Plan) error {
 	for _, line := range plan.Audit {
-		if err := d.note(line); err != nil {
+		if err := d.appendAudit(line); err != nil {
 			return err
 		}
 	}

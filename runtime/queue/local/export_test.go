@@ -27,14 +27,14 @@ func Hang(q *Queue) (release func()) {
 // SetGate runs gate before each commit; its error is that of the commit.
 func SetGate(q *Queue, gate func() error) {
 	_ = q.committer.Hold(context.Background())
-	q.gate = gate
+	q.beforeCommit = gate
 	q.committer.Release()
 }
 
 // SetTreeGate runs gate before each commit of the tree, of which none may be under way; its error is that of the commit.
 func SetTreeGate(q *Queue, gate func() error) {
 	_ = q.committer.Hold(context.Background())
-	q.treeGate = gate
+	q.beforeTreeCommit = gate
 	q.committer.Release()
 }
 
@@ -42,7 +42,7 @@ func SetTreeGate(q *Queue, gate func() error) {
 // nevertheless.
 func SetTreeSync(q *Queue, sync func() error) {
 	_ = q.committer.Hold(context.Background())
-	q.treeSync = sync
+	q.afterTreeCommit = sync
 	q.committer.Release()
 }
 
@@ -111,13 +111,13 @@ const JournalName = journalName
 
 // SmallJournal makes the journal of a new queue an eighth of the usual one, which each opening reads whole.
 func SmallJournal(options Options) Options {
-	options.half = largestHalf / 8
+	options.journalHalf = maxHalfBytes / 8
 	return options
 }
 
-// Hasty makes the journal of a new queue small and its layers of so many rows, so that they are written to the tree all the time.
+// Hasty makes the journal of a new queue small and its memtables of so many rows, so that they are written to the tree all the time.
 func Hasty(options Options, rows int) Options {
-	options.half, options.mostRows = smallestHalf, rows
+	options.journalHalf, options.maxRows = minHalfBytes, rows
 	return options
 }
 
@@ -125,7 +125,7 @@ func Hasty(options Options, rows int) Options {
 func Drain(q *Queue) error {
 	_ = q.committer.Hold(context.Background())
 	defer q.committer.Release()
-	return q.drain()
+	return q.flushAll()
 }
 
 func spoilRecord(b *bolt.Bucket, key []byte, spoil func([]byte) []byte) error {
@@ -150,7 +150,7 @@ func FillAudit(t testing.TB, q *Queue, lines int) {
 	t.Helper()
 	if err := q.update(func(d *draft) {
 		for range lines {
-			if err := d.note(queue.AuditLine{Action: queue.AuditDrop, Text: "filler"}); err != nil {
+			if err := d.appendAudit(queue.AuditLine{Action: queue.AuditDrop, Text: "filler"}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -163,7 +163,7 @@ func FillAudit(t testing.TB, q *Queue, lines int) {
 func LayeredBytes(q *Queue) (bytes int) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
-	for _, l := range q.layers() {
+	for _, l := range q.memtables() {
 		for r := range l.rows.all {
 			bytes += len(r.job)
 		}
@@ -177,13 +177,13 @@ func LayeredBytes(q *Queue) (bytes int) {
 // ReclaimEvery is the time between two checks for unused space.
 const ReclaimEvery = reclaimEvery
 
-// AwaitBackground waits for the reclaimer and for the layer that is on its way to the tree.
+// AwaitBackground waits for the reclaimer and for the memtable that is on its way to the tree.
 func AwaitBackground(q *Queue) error {
 	q.reclaimer.running.Lock()
 	defer q.reclaimer.running.Unlock()
 	_ = q.committer.Hold(context.Background())
 	defer q.committer.Release()
-	return q.settled()
+	return q.awaitFlush()
 }
 
 // DenyHoles makes the queue take its file system for one that cannot punch holes.
@@ -206,7 +206,7 @@ func HasHoles(q *Queue) bool { return q.space.sparse }
 
 // Repack moves the records of a bucket together, in one transaction.
 func Repack(q *Queue, bucket string) error {
-	_, err := q.transact(func(t *table) error { t.repack([]byte(bucket), nil, largestPiece, 0); return t.failure })
+	_, err := q.transact(func(t *table) error { t.repack([]byte(bucket), nil, maxBatchBytes, 0); return t.failure })
 	return err
 }
 

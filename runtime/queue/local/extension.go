@@ -35,7 +35,7 @@ const (
 )
 
 func appendExtension(b []byte, c *changes) []byte {
-	b = binary.AppendUvarint(append(b, rowGone|rowJob), uint64(extensionRef.StoreSeq))
+	b = binary.AppendUvarint(append(b, rowDeleted|rowJob), uint64(extensionRef.StoreSeq))
 	b = appendEntry(b, &ledger.Entry{JobRef: extensionRef})
 	start := len(b)
 	b = appendOutcomes(b, c.state.outcomes)

@@ -16,7 +16,7 @@ import (
 )
 
 // openFile opens the tree's file, or creates it, each with a new journal where there is none. The caller holds the directory's lock.
-func openFile(path string, options Options, makeJournal func() (journalShape, error)) (*bolt.DB, error) {
+func openFile(path string, options Options, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && info.Size() == 0: // create never leaves one behind
@@ -31,14 +31,14 @@ func openFile(path string, options Options, makeJournal func() (journalShape, er
 	case err != nil:
 		return nil, err
 	}
-	format, err := inspect(path, options)
+	format, err := verifyFile(path, options)
 	if err != nil {
 		return nil, err
 	}
 	if format >= Format {
 		return openTree(path)
 	}
-	shape, err := makeJournal()
+	layout, err := makeJournal()
 	if err != nil {
 		return nil, fmt.Errorf("creating the journal: %w", err)
 	}
@@ -46,7 +46,7 @@ func openFile(path string, options Options, makeJournal func() (journalShape, er
 	if err != nil {
 		return nil, err
 	}
-	if err := db.Update(func(tx *bolt.Tx) error { return upgrade(tx, shape) }); err != nil {
+	if err := db.Update(func(tx *bolt.Tx) error { return upgrade(tx, layout) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("making the data those of format %d: %w", Format, err), db.Close())
 	}
 	return db, nil
@@ -54,12 +54,12 @@ func openFile(path string, options Options, makeJournal func() (journalShape, er
 
 // create writes an empty queue under another name first, so that a crash leaves either no file or a whole one. The journal is there
 // before.
-func create(path, flow string, makeJournal func() (journalShape, error)) error {
+func create(path, flow string, makeJournal func() (journalLayout, error)) error {
 	fresh := path + ".new"
 	if err := os.Remove(fresh); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	shape, err := makeJournal()
+	layout, err := makeJournal()
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func create(path, flow string, makeJournal func() (journalShape, error)) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(db.Update(func(tx *bolt.Tx) error { return initialise(tx, flow, shape) }), db.Close()); err != nil {
+	if err := errors.Join(db.Update(func(tx *bolt.Tx) error { return initialise(tx, flow, layout) }), db.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(fresh, path); err != nil {
@@ -76,15 +76,15 @@ func create(path, flow string, makeJournal func() (journalShape, error)) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// inspect decides, without write access, whether the file may be opened, and returns its format.
-func inspect(path string, options Options) (format uint64, err error) {
+// verifyFile decides, without write access, whether the file may be opened, and returns its format.
+func verifyFile(path string, options Options) (format uint64, err error) {
 	db, err := openBolt(path, bolt.Options{ReadOnly: true})
 	if err != nil {
 		return 0, err
 	}
-	err = guarded(func() error {
+	err = catchCorruption(func() error {
 		return db.View(func(tx *bolt.Tx) (err error) {
-			if err := surveyFile(tx, path); err != nil {
+			if err := verifyPages(tx, path); err != nil {
 				return err
 			}
 			format, err = checkFiles(tx, options)
@@ -106,19 +106,19 @@ func openBolt(path string, options bolt.Options) (db *bolt.DB, err error) {
 		file, err = os.OpenFile(name, flag, mode)
 		return file, err
 	}
-	err = guarded(func() error {
+	err = catchCorruption(func() error {
 		db, err = bolt.Open(path, 0o660, &options)
 		return err
 	})
 	if err != nil {
 		_ = file.Close() // the engine does not when it panics; otherwise this is the second time, and harmless
-		return nil, explain(err)
+		return nil, classifyOpenError(err)
 	}
 	return db, nil
 }
 
-// explain tells the engine's own verdicts on a file from errors of the system.
-func explain(err error) error {
+// classifyOpenError tells the engine's own verdicts on a file from errors of the system.
+func classifyOpenError(err error) error {
 	var system syscall.Errno
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
@@ -129,9 +129,9 @@ func explain(err error) error {
 	return fmt.Errorf("%w: damaged queue.db: %w", queue.ErrConflict, err)
 }
 
-// guarded runs code that reads the memory-mapped file. The engine answers a damaged page with a panic, and a page that the disk
+// catchCorruption runs code that reads the memory-mapped file. The engine answers a damaged page with a panic, and a page that the disk
 // cannot deliver is a fault; both are a conflict here, not the end of the process.
-func guarded(f func() error) (err error) {
+func catchCorruption(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {

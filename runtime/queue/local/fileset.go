@@ -20,7 +20,7 @@ func checkFiles(tx *bolt.Tx, options Options) (uint64, error) {
 	if meta := tx.Bucket(bucketMeta); meta != nil {
 		id = string(meta.Get(keyFlow))
 	}
-	format, err := identify(tx, id)
+	format, err := checkFormat(tx, id)
 	if err != nil {
 		return 0, err
 	}
@@ -89,11 +89,11 @@ func checkJournalUnused(dir, cause string) error {
 // Groups stay in the journal until newer ones overwrite them, so the right journal reaches at least
 // the tree's mark, and at most two generations beyond it.
 func checkJournalOf(t *table, dir string) (state, error) {
-	shape, mark, err := t.journal()
+	layout, mark, err := t.journal()
 	if err != nil {
 		return state{}, err
 	}
-	j, err := openJournal(filepath.Join(dir, journalName), os.O_RDONLY, shape)
+	j, err := openJournal(filepath.Join(dir, journalName), os.O_RDONLY, layout)
 	if err != nil {
 		return state{}, err
 	}

@@ -21,7 +21,7 @@ func (q *Queue) raiseFormatFor(c *changes) error {
 	if q.format.Load() >= format {
 		return nil
 	}
-	if err := q.settled(); err != nil {
+	if err := q.awaitFlush(); err != nil {
 		return err
 	}
 	if _, err := q.transact(func(t *table) error { t.raiseFormat(format); return t.failure }); err != nil {

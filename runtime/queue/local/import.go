@@ -39,7 +39,7 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 		_ = os.Remove(path)
 		staged.close()
 		if outOfSpace(err) {
-			err = noRoom(err)
+			err = allocationError(err)
 		}
 	}()
 	if err != nil {
@@ -78,7 +78,7 @@ func (q *Queue) replaceTree(ctx context.Context, staged *stagedTree) error {
 		return err
 	}
 	// A group left in the journal, even one whose write failed, would be replayed over the import.
-	if err := errors.Join(q.journal.erase(), q.drain()); err != nil {
+	if err := errors.Join(q.journal.eraseFailed(), q.flushAll()); err != nil {
 		return err
 	}
 	if before := q.active.state; before.epoch > 0 { // else there is no writer to fence
@@ -98,7 +98,7 @@ func (q *Queue) replaceTree(ctx context.Context, staged *stagedTree) error {
 	q.snapshots.cancel(errors.New("an import replaced the queue"))
 	q.db, staged.db = staged.db, q.db
 	q.space, staged.space = staged.space, q.space
-	q.active = newLayer(staged.state)
+	q.active = newMemtable(staged.state)
 	q.swept = true
 	q.format.Store(staged.format)
 	return syncDir(dir)
@@ -134,7 +134,7 @@ func (st *stagedTree) update(change func(*table) error) error {
 }
 
 func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
-	if err := st.db.Update(func(tx *bolt.Tx) error { return initialise(tx, "", journalShape{}) }); err != nil {
+	if err := st.db.Update(func(tx *bolt.Tx) error { return initialise(tx, "", journalLayout{}) }); err != nil {
 		return err
 	}
 	ids, err := newIDSorter(filepath.Dir(st.db.Path()))
@@ -159,7 +159,7 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 		if extended {
 			t.raiseFormat(FormatJobFeatures)
 		}
-		return t.writeRest(&layer{audit: s.Audit, state: st.state})
+		return t.writeMetadata(&memtable{audit: s.Audit, state: st.state})
 	}); err != nil {
 		return err
 	}

@@ -27,8 +27,8 @@ func (read attachmentReader) checkpoint(e *ledger.Entry) []byte {
 
 // Inspect implements queue.Inspector.
 func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails, bool, error) {
-	details, err := look(ctx, q, func(v *view) (queue.JobDetails, error) {
-		v = v.holding()
+	details, err := readView(ctx, q, func(v *view) (queue.JobDetails, error) {
+		v = v.locked()
 		e, ok, err := v.ByID(messageID)
 		if !ok || err != nil {
 			return queue.JobDetails{}, err
@@ -45,13 +45,13 @@ func (q *Queue) Inspect(ctx context.Context, messageID string) (queue.JobDetails
 // DescribeJobs implements queue.Inspector.
 func (q *Queue) DescribeJobs(ctx context.Context, seqs []int64) ([]queue.JobInfo, error) {
 	seqs = slices.Clone(seqs)
-	return look(ctx, q, func(v *view) ([]queue.JobInfo, error) {
+	return readView(ctx, q, func(v *view) ([]queue.JobInfo, error) {
 		infos := make([]queue.JobInfo, len(seqs))
 		var inTree []int
 		for i, seq := range seqs {
 			if r := v.row(seq); r == nil {
 				inTree = append(inTree, i)
-			} else if !r.gone {
+			} else if !r.deleted {
 				infos[i] = r.Info()
 			}
 		}
@@ -77,8 +77,8 @@ func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobIn
 		buckets = []bucket{bucketOf(ledger.StatusOf(scan.Status))}
 	}
 	var next int64
-	jobs, err := look(ctx, q, func(v *view) (jobs []queue.JobInfo, err error) {
-		changed := v.pick(queue.MaxScan, func(r *row) bool {
+	jobs, err := readView(ctx, q, func(v *view) (jobs []queue.JobInfo, err error) {
+		changed := v.selectRows(queue.MaxScan, func(r *row) bool {
 			return r.StoreSeq > scan.After && (!r.fresh || slices.Contains(buckets, bucketOf(r.Status)))
 		})
 		horizon := int64(math.MaxInt64) // beyond it, changed is incomplete

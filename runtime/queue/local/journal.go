@@ -22,17 +22,17 @@ import (
 // payload is either. A record that is not whole is where a crash cut the journal off, unless a whole one of the same generation comes
 // behind it: then it is damage.
 type journal struct {
-	file disk
-	journalShape
+	file journalFile
+	journalLayout
 	journalMark
-	at      int64    // where the next record goes, in the half of the generation after the mark's
-	last    int64    // where the last one begins that was found at opening
-	written [2]int64 // up to here the blocks of each half were written once; a sync of such blocks does without the file system's own log
-	failed  bool     // at holds what a failed write left
+	offset     int64    // where the next record goes, in the half of the generation after the mark's
+	lastOffset int64    // where the last one begins that was found at opening
+	written    [2]int64 // up to here the blocks of each half were written once; a sync of such blocks does without the file system's own log
+	failed     bool     // at holds what a failed write left
 }
 
-// disk is what a journal needs of a file.
-type disk interface {
+// journalFile is what a journal needs of a file.
+type journalFile interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
@@ -45,8 +45,8 @@ type dataFile struct{ *os.File }
 
 func (f dataFile) Sync() error { return syncData(f.File) }
 
-// journalShape is what a journal keeps all its life.
-type journalShape struct {
+// journalLayout is what a journal keeps all its life.
+type journalLayout struct {
 	half int64 // bytes of one half
 	salt [8]byte
 }
@@ -64,34 +64,34 @@ const (
 
 	// A half has a share of the volume, within these bounds.
 	journalShare = 64
-	smallestHalf = 256 << 10
-	largestHalf  = 32 << 20
-	// writtenAhead is how many blocks are written in vain with the first that is new to its half.
-	writtenAhead = 1 << 20
+	minHalfBytes = 256 << 10
+	maxHalfBytes = 32 << 20
+	// zeroAheadBytes is how many blocks are written in vain with the first that is new to its half.
+	zeroAheadBytes = 1 << 20
 )
 
 // createJournal makes an empty journal with halves of so many bytes; zero means a share of the volume, or as much as there is room for. What
 // is there under the name belongs to no queue.
-func createJournal(path string, half int64, random io.Reader) (shape journalShape, err error) {
-	if shape.half = half; half == 0 {
+func createJournal(path string, half int64, random io.Reader) (layout journalLayout, err error) {
+	if layout.half = half; half == 0 {
 		volume, err := volumeBytes(filepath.Dir(path))
 		if err != nil {
-			return shape, err
+			return layout, err
 		}
-		shape.half = min(max(volume/journalShare, smallestHalf), largestHalf) / journalBlock * journalBlock
+		layout.half = min(max(volume/journalShare, minHalfBytes), maxHalfBytes) / journalBlock * journalBlock
 	}
-	if _, err := io.ReadFull(random, shape.salt[:]); err != nil {
-		return shape, err
+	if _, err := io.ReadFull(random, layout.salt[:]); err != nil {
+		return layout, err
 	}
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o660)
 	if err != nil {
-		return shape, err
+		return layout, err
 	}
-	err = allocate(file, 0, 2*shape.half)
-	for ; err != nil && outOfSpace(err) && half == 0 && shape.half > smallestHalf; err = allocate(file, 0, 2*shape.half) {
-		shape.half = max(shape.half/2/journalBlock*journalBlock, smallestHalf)
+	err = allocate(file, 0, 2*layout.half)
+	for ; err != nil && outOfSpace(err) && half == 0 && layout.half > minHalfBytes; err = allocate(file, 0, 2*layout.half) {
+		layout.half = max(layout.half/2/journalBlock*journalBlock, minHalfBytes)
 		if err := file.Truncate(0); err != nil { // it has some of the blocks
-			return shape, errors.Join(err, file.Close())
+			return layout, errors.Join(err, file.Close())
 		}
 	}
 	if err == nil {
@@ -100,12 +100,12 @@ func createJournal(path string, half int64, random io.Reader) (shape journalShap
 		err = errors.Join(err, file.Truncate(0)) // the volume needs them
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
-		return shape, err
+		return layout, err
 	}
-	return shape, syncDir(filepath.Dir(path))
+	return layout, syncDir(filepath.Dir(path))
 }
 
-func openJournal(path string, flag int, shape journalShape) (*journal, error) {
+func openJournal(path string, flag int, layout journalLayout) (*journal, error) {
 	file, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, mismatchedFiles(journalName + " is missing")
@@ -114,13 +114,13 @@ func openJournal(path string, flag int, shape journalShape) (*journal, error) {
 		return nil, err
 	}
 	info, err := file.Stat()
-	if err == nil && info.Size() < 2*shape.half {
-		err = fmt.Errorf("%w: queue.log has %d of %d bytes: it was cut off", queue.ErrConflict, info.Size(), 2*shape.half)
+	if err == nil && info.Size() < 2*layout.half {
+		err = fmt.Errorf("%w: queue.log has %d of %d bytes: it was cut off", queue.ErrConflict, info.Size(), 2*layout.half)
 	}
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &journal{file: dataFile{file}, journalShape: shape}, nil
+	return &journal{file: dataFile{file}, journalLayout: layout}, nil
 }
 
 func (j *journal) close() error { return j.file.Close() }
@@ -131,11 +131,11 @@ func (j *journal) start(generation uint64) int64 { return int64(generation%2) * 
 // newRecord has room for the header; the group's changes are appended to it.
 func newRecord(buffer []byte) []byte { return append(buffer[:0], make([]byte, journalHeader)...) }
 
-// holds tells whether a record can have a place in a half at all, and fits whether it has one in the rest of this half.
-func (j *journal) holds(record []byte) bool { return padded(record) <= j.half }
-func (j *journal) fits(record []byte) bool  { return j.at+padded(record) <= j.half }
+// fitsEmptyHalf tells whether a record can have a place in a half at all, and fits whether it has one in the rest of this half.
+func (j *journal) fitsEmptyHalf(record []byte) bool { return paddedSize(record) <= j.half }
+func (j *journal) fits(record []byte) bool          { return j.offset+paddedSize(record) <= j.half }
 
-func padded(record []byte) int64 {
+func paddedSize(record []byte) int64 {
 	return (int64(len(record)) + journalBlock - 1) / journalBlock * journalBlock
 }
 
@@ -146,24 +146,24 @@ func (j *journal) append(record []byte) error {
 	binary.BigEndian.PutUint64(record[16:], j.number+1)
 	binary.BigEndian.PutUint32(record[24:], uint32(len(record)-journalHeader))
 	binary.BigEndian.PutUint32(record[4:], j.checksum(record))
-	end := j.at + padded(record)
-	record = append(record, make([]byte, end-j.at-int64(len(record)))...)
+	end := j.offset + paddedSize(record)
+	record = append(record, make([]byte, end-j.offset-int64(len(record)))...)
 	j.failed = true
 	if err := j.write(record, end); err != nil {
 		return err
 	}
 	j.failed = false
-	j.at, j.number = end, j.number+1
+	j.offset, j.number = end, j.number+1
 	return nil
 }
 
 func (j *journal) write(blocks []byte, end int64) error {
 	start := j.start(j.generation + 1)
-	if _, err := j.file.WriteAt(blocks, start+j.at); err != nil {
+	if _, err := j.file.WriteAt(blocks, start+j.offset); err != nil {
 		return err
 	}
 	if written := &j.written[(j.generation+1)%2]; end > *written {
-		ahead := min(end+writtenAhead, j.half)
+		ahead := min(end+zeroAheadBytes, j.half)
 		if err := writeZeros(j.file, start+end, ahead-end); err != nil {
 			return err
 		}
@@ -172,22 +172,22 @@ func (j *journal) write(blocks []byte, end int64) error {
 	return j.file.Sync()
 }
 
-// erase makes sure that a record whose write failed is not there: nothing may happen before.
-func (j *journal) erase() error {
-	if !j.failed || j.at == j.half {
+// eraseFailed makes sure that a record whose write failed is not there: nothing may happen before.
+func (j *journal) eraseFailed() error {
+	if !j.failed || j.offset == j.half {
 		return nil
 	}
-	if err := j.write(make([]byte, journalBlock), j.at+journalBlock); err != nil {
+	if err := j.write(make([]byte, journalBlock), j.offset+journalBlock); err != nil {
 		return err
 	}
 	j.failed = false
 	return nil
 }
 
-// turn ends the generation: the next record opens the other half, which must be free.
-func (j *journal) turn() journalMark {
+// rotate ends the generation: the next record opens the other half, which must be free.
+func (j *journal) rotate() journalMark {
 	j.generation++
-	j.at = 0
+	j.offset = 0
 	return j.journalMark
 }
 
@@ -198,16 +198,16 @@ func (j *journal) checksum(record []byte) uint32 {
 // replay visits the changes of each group that follows a mark in its generation, and goes to their end. It returns how many there are.
 func (j *journal) replay(mark journalMark, visit func(changes []byte) error) (int, error) {
 	generation := mark.generation + 1
-	j.journalMark, j.at, j.last = mark, 0, 0
+	j.journalMark, j.offset, j.lastOffset = mark, 0, 0
 	groups := 0
-	for at := int64(0); at < j.half; at = max(at+journalBlock, j.at) {
+	for at := int64(0); at < j.half; at = max(at+journalBlock, j.offset) {
 		found, record, err := j.read(j.start(generation)+at, generation)
 		switch {
 		case err != nil:
 			return groups, err
 		case record == nil:
 			continue
-		case at > j.at:
+		case at > j.offset:
 			return groups, fmt.Errorf("%w: damaged queue.log: a group behind group %d is there, but not the next", queue.ErrConflict, j.number)
 		case found.number != j.number+1:
 			return groups, fmt.Errorf("%w: damaged queue.log: group %d follows group %d", queue.ErrConflict, found.number, j.number)
@@ -217,8 +217,8 @@ func (j *journal) replay(mark journalMark, visit func(changes []byte) error) (in
 		}
 		groups++
 		j.number++
-		j.last = j.at
-		j.at += padded(record)
+		j.lastOffset = j.offset
+		j.offset += paddedSize(record)
 	}
 	return groups, nil
 }
@@ -242,10 +242,10 @@ func (j *journal) read(at int64, generation uint64) (claim journalMark, record [
 	return claim, j.record(record, generation), nil
 }
 
-// secure makes the last record durable that was found: its writer may have ended before it was, or been told that it was not. A sync
+// resyncLast makes the last record durable that was found: its writer may have ended before it was, or been told that it was not. A sync
 // alone does not suffice after one that failed.
-func (j *journal) secure() error {
-	blocks, start := make([]byte, j.at-j.last), j.start(j.generation+1)+j.last
+func (j *journal) resyncLast() error {
+	blocks, start := make([]byte, j.offset-j.lastOffset), j.start(j.generation+1)+j.lastOffset
 	if _, err := j.file.ReadAt(blocks, start); err != nil {
 		return err
 	}

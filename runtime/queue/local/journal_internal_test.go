@@ -64,9 +64,9 @@ func (u *unreliable) powerLoss() {
 }
 
 func memoryJournal(random *rand.Rand, failures int) (*journal, *unreliable) {
-	const half = smallestHalf
+	const half = minHalfBytes
 	u := &unreliable{now: make([]byte, 2*half), synced: make([]byte, 2*half), random: random, failures: failures}
-	return &journal{file: u, journalShape: journalShape{half: half, salt: [8]byte{1}}}, u
+	return &journal{file: u, journalLayout: journalLayout{half: half, salt: [8]byte{1}}}, u
 }
 
 func record(body []byte) []byte { return append(newRecord(nil), body...) }
@@ -79,7 +79,7 @@ func replayed(t *testing.T, j *journal, mark journalMark) (bodies [][]byte) {
 		t.Fatal(err)
 	}
 	first, next := *j, *j
-	n, err := next.replay(next.turn(), keep)
+	n, err := next.replay(next.rotate(), keep)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestJournalOnAnUnreliableDisk(t *testing.T) {
 		var doubtful []byte
 		for n := range 250 {
 			body := bytes.Repeat([]byte{byte(n + 1)}, 1+random.IntN(1<<random.IntN(17)))
-			if j.erase() != nil {
+			if j.eraseFailed() != nil {
 				continue
 			}
 			doubtful = nil
@@ -111,7 +111,7 @@ func TestJournalOnAnUnreliableDisk(t *testing.T) {
 				mark = journalMark{generation: j.generation, number: j.number - uint64(len(want)-frozen)}
 				want = slices.Delete(want, 0, frozen) // the tree has the frozen ones now
 				frozen = len(want)
-				j.turn()
+				j.rotate()
 			}
 			if err := j.append(record(body)); err == nil {
 				want = append(want, body)
@@ -124,7 +124,7 @@ func TestJournalOnAnUnreliableDisk(t *testing.T) {
 			}
 			losses++
 			disk.powerLoss()
-			*j = journal{file: disk, journalShape: j.journalShape}
+			*j = journal{file: disk, journalLayout: j.journalLayout}
 			got := replayed(t, j, mark)
 			if len(got) == len(want)+1 && doubtful != nil && bytes.Equal(got[len(want)], doubtful) {
 				kept++
@@ -137,7 +137,7 @@ func TestJournalOnAnUnreliableDisk(t *testing.T) {
 				frozen = 0
 			}
 			disk.failures = 0
-			if err := j.secure(); err != nil {
+			if err := j.resyncLast(); err != nil {
 				t.Fatal(err)
 			}
 			disk.failures = 10
@@ -165,7 +165,7 @@ func TestJournalThatIsNotWhole(t *testing.T) {
 	j, disk := memoryJournal(random, 0)
 	fillJournal(t, j, 4)
 	body := bytes.Repeat([]byte("x"), 3*journalBlock)
-	start, last := j.start(1), j.at
+	start, last := j.start(1), j.offset
 	if err := j.append(record(body)); err != nil {
 		t.Fatal(err)
 	}
@@ -194,28 +194,28 @@ func TestJournalTakesNothingElseForAGroup(t *testing.T) {
 	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	j, disk := memoryJournal(random, 0)
 	fillJournal(t, j, 9)
-	j.turn()
+	j.rotate()
 	fillJournal(t, j, 9)
-	mark := j.turn() // the first half again
+	mark := j.rotate() // the first half again
 	fillJournal(t, j, 2)
 	if got := replayed(t, j, mark); len(got) != 2 {
 		t.Errorf("%d groups, want the two of the newest generation", len(got))
 	}
 	// A payload in blocks of its own that guesses all but the salt, in a group that was cut off.
-	forger := journal{file: disk, journalShape: journalShape{half: j.half}, journalMark: journalMark{generation: j.generation, number: j.number + 1}}
+	forger := journal{file: disk, journalLayout: journalLayout{half: j.half}, journalMark: journalMark{generation: j.generation, number: j.number + 1}}
 	forged := record([]byte("a group?"))
 	binary.BigEndian.PutUint32(forged, journalMagic)
 	binary.BigEndian.PutUint64(forged[8:], forger.generation+1)
 	binary.BigEndian.PutUint64(forged[16:], forger.number+1)
 	binary.BigEndian.PutUint32(forged[24:], uint32(len(forged)-journalHeader))
 	binary.BigEndian.PutUint32(forged[4:], forger.checksum(forged))
-	copy(disk.now[j.start(j.generation+1)+j.at+journalBlock:], forged)
+	copy(disk.now[j.start(j.generation+1)+j.offset+journalBlock:], forged)
 	if got := replayed(t, j, mark); len(got) != 2 {
 		t.Errorf("%d groups, want two: a payload was taken for a group", len(got))
 	}
 	forger.salt = j.salt
 	binary.BigEndian.PutUint32(forged[4:], forger.checksum(forged))
-	copy(disk.now[j.start(j.generation+1)+j.at+journalBlock:], forged)
+	copy(disk.now[j.start(j.generation+1)+j.offset+journalBlock:], forged)
 	if _, err := j.replay(mark, func([]byte) error { return nil }); !errors.Is(err, queue.ErrConflict) {
 		t.Errorf("with the salt: error %v; it was not met at all", err)
 	}
@@ -229,7 +229,7 @@ func TestChangesComeBack(t *testing.T) {
 		workers: workersOf("a", "b"), audit: []queue.AuditLine{{Number: 4, At: when, Action: "drop", Text: "ann"}},
 	}
 	for i, e := range entries() {
-		want.rows = append(want.rows, row{Entry: e, gone: i == 3})
+		want.rows = append(want.rows, row{Entry: e, deleted: i == 3})
 	}
 	want.rows[0].job = encodeJob(jobs()[1])
 	fields := appendChanges(nil, want)
@@ -240,7 +240,7 @@ func TestChangesComeBack(t *testing.T) {
 	if again := appendChanges(nil, got); !bytes.Equal(again, fields) {
 		t.Errorf("%q became %q", fields, again)
 	}
-	if len(got.rows) != 4 || got.rows[1].Entry != want.rows[1].Entry || !got.rows[3].gone || *got.secret != secret || len(got.workers) != 2 {
+	if len(got.rows) != 4 || got.rows[1].Entry != want.rows[1].Entry || !got.rows[3].deleted || *got.secret != secret || len(got.workers) != 2 {
 		t.Errorf("got %+v", got)
 	}
 	for n := range fields {
@@ -253,7 +253,7 @@ func TestChangesComeBack(t *testing.T) {
 // A journal that is missing or shorter than it was is refused.
 func TestJournalFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
-	shape, err := createJournal(path, smallestHalf, bytes.NewReader(make([]byte, 8)))
+	shape, err := createJournal(path, minHalfBytes, bytes.NewReader(make([]byte, 8)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestJournalFile(t *testing.T) {
 	if err := j.close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(path, 2*smallestHalf-1); err != nil {
+	if err := os.Truncate(path, 2*minHalfBytes-1); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := openJournal(path, os.O_RDWR, shape); !errors.Is(err, queue.ErrConflict) {

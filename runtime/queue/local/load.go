@@ -23,7 +23,7 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	var deadKeys []queue.DeadKey
 	err := q.visitAll(ctx, visit)
 	if err == nil && q.format.Load() >= FormatJobFeatures {
-		deadKeys, err = look(ctx, q, (*view).deadKeys)
+		deadKeys, err = readView(ctx, q, (*view).deadKeys)
 	}
 	if err == nil && q.guard != nil {
 		err = q.guard.Admit(q.position())
@@ -32,7 +32,7 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 		q.committer.Release()
 		return queue.State{}, 0, err
 	}
-	state, epoch, err := q.own(ctx, owner)
+	state, epoch, err := q.takeOwnership(ctx, owner)
 	if err == nil {
 		state.Capabilities, state.DeadKeys = protocol.AllCapabilities, deadKeys
 	}
@@ -49,15 +49,15 @@ func (v *view) deadKeys() (keys []queue.DeadKey, err error) {
 	return keys, err
 }
 
-// visitAll visits the rows of the layers and of the tree, which is read a chunk at a time. Nobody adds to the layers meanwhile, and what the
+// visitAll visits the rows of the memtables and of the tree, which is read a chunk at a time. Nobody adds to the memtables meanwhile, and what the
 // frozen one says holds after it is in the tree as well. It works on a copy all the same: a read goes on after its caller has left.
 func (q *Queue) visitAll(ctx context.Context, visit func(queue.Row) error) error {
 	q.mu.RLock()
-	state, changed := q.active.state, (&view{layers: q.layers()}).changed()
+	state, changed := q.active.state, (&view{memtables: q.memtables()}).changed()
 	q.mu.RUnlock()
 	last, seen := int64(0), int64(0)
 	for {
-		rows, err := look(ctx, q, func(now *view) ([]queue.Row, error) { return now.rowsAfter(changed, last, loadChunk) })
+		rows, err := readView(ctx, q, func(now *view) ([]queue.Row, error) { return now.rowsAfter(changed, last, loadChunk) })
 		if err != nil {
 			return err
 		}
@@ -85,13 +85,13 @@ func (v *view) rowsAfter(changed []row, after int64, limit int) ([]queue.Row, er
 	var found []queue.Row
 	err := v.scan(rows, changed, after, func(e ledger.Entry) (bool, error) {
 		found = append(found, e.Row())
-		return len(found) < limit, v.indexed(changed, e)
+		return len(found) < limit, v.checkIndex(changed, e)
 	})
 	return found, err
 }
 
-// indexed compares an entry with what is found under its id.
-func (v *view) indexed(changed []row, e ledger.Entry) error {
+// checkIndex compares an entry with what is found under its id.
+func (v *view) checkIndex(changed []row, e ledger.Entry) error {
 	if _, found := slices.BinarySearchFunc(changed, e.StoreSeq, bySeq); found {
 		return nil // its id came with it
 	}
@@ -105,9 +105,9 @@ func (v *view) indexed(changed []row, e ledger.Entry) error {
 	return nil
 }
 
-// own issues the next epoch. The commit runs apart from the caller, who leaves at the context's end; the committer is free
+// takeOwnership issues the next epoch. The commit runs apart from the caller, who leaves at the context's end; the committer is free
 // again when the commit is over.
-func (q *Queue) own(ctx context.Context, owner string) (queue.State, queue.Epoch, error) {
+func (q *Queue) takeOwnership(ctx context.Context, owner string) (queue.State, queue.Epoch, error) {
 	type answer struct {
 		state queue.State
 		epoch queue.Epoch
@@ -118,14 +118,14 @@ func (q *Queue) own(ctx context.Context, owner string) (queue.State, queue.Epoch
 		var a answer
 		var refused error
 		a.err = q.update(func(d *draft) {
-			if a.state, refused = d.issue(owner, q.random); refused == nil {
+			if a.state, refused = d.issueEpoch(owner, q.random); refused == nil {
 				a.epoch, a.state.Format = d.state.epoch, q.format.Load()
 			}
 		})
 		if a.err == nil && a.epoch == 1 {
 			// A tree that holds no group yet cannot tell its own journal from an erased one. If this
 			// fails, the journal still has the group.
-			_ = q.drain()
+			_ = q.flushAll()
 		}
 		q.committer.Release()
 		a.err = errors.Join(a.err, refused)

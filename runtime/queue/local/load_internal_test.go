@@ -7,7 +7,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// What reads rows for a Load goes on after the Load was given up, while others write: it looks at no layer, only at the copy that it has.
+// What reads rows for a Load goes on after the Load was given up, while others write: it looks at no memtable, only at the copy that it has.
 func TestReadingRowsLooksAtNoLayer(t *testing.T) {
 	q, err := Open(t.Context(), Options{Dir: t.TempDir(), FlowUID: "uid-1"})
 	if err != nil {
@@ -22,8 +22,8 @@ func TestReadingRowsLooksAtNoLayer(t *testing.T) {
 	if _, err := q.Apply(t.Context(), epoch, batch); err != nil {
 		t.Fatal(err)
 	}
-	changed := (&view{layers: q.layers()}).changed()
-	rows, err := look(t.Context(), q, func(now *view) ([]queue.Row, error) {
+	changed := (&view{memtables: q.memtables()}).changed()
+	rows, err := readView(t.Context(), q, func(now *view) ([]queue.Row, error) {
 		return (&view{tree: now.tree}).rowsAfter(changed, 0, loadChunk)
 	})
 	if err != nil || len(rows) != 1 || rows[0].MessageID != "a" {

@@ -48,9 +48,9 @@ const (
 	// DefaultLockWait is how long Open waits for the directory where Options.LockWait is zero.
 	DefaultLockWait = 10 * time.Second
 
-	// mostRows bounds a layer, and so the heap.
-	mostRows = 64 << 10
-	// memoryShares divides Options.MemoryBytes among two layers and one transaction of the tree.
+	// maxMemtableRows bounds a memtable, and so the heap.
+	maxMemtableRows = 64 << 10
+	// memoryShares divides Options.MemoryBytes among two memtables and one transaction of the tree.
 	memoryShares = 3
 
 	fileName    = "queue.db"
@@ -86,8 +86,8 @@ type Options struct {
 	// Guard, if set, follows the queue's position and decides whether Load accepts it.
 	Guard queue.PositionGuard
 
-	half     int64 // bytes of half a new journal; zero means a share of the volume
-	mostRows int   // zero means mostRows
+	journalHalf int64 // bytes of half a new journal; zero means a share of the volume
+	maxRows     int   // zero means maxRows
 }
 
 // Queue is the durable back-end on one volume. See queue.WorkQueue for its methods.
@@ -101,22 +101,22 @@ type Queue struct {
 	window atomic.Int64
 	format atomic.Uint64
 
-	committer     *groupcommit.Committer[operationBody] // held during a Load
-	journal       *journal                              // of the committer's holder, as what follows
-	record        []byte                                // is used again, as is
-	rows          []row
-	settling      *settling // nil if nothing is frozen
-	mostRows      int
-	memory        int64
-	perID, perRow int64    // bytes that each touched in the last piece; the settling's
-	repacker      repacker // the settling's
-	peak          int64    // the highest demand since the reclaimer looked
-	swept         bool     // the tree holds no attachment of an ended job
-	doubtful      bool     // a group that went to the tree at once failed, and may show there
+	committer               *groupcommit.Committer[operationBody] // held during a Load
+	journal                 *journal                              // of the committer's holder, as what follows
+	recordBuffer            []byte                                // is used again, as is
+	rowBuffer               []row
+	flush                   *flushTask // nil if nothing is frozen
+	maxRows                 int
+	memory                  int64
+	bytesPerID, bytesPerRow int64    // bytes that each touched in the last piece; the settling's
+	repacker                repacker // the settling's
+	peakNeeded              int64    // the highest demand since the reclaimer looked
+	swept                   bool     // the tree holds no attachment of an ended job
+	treeInDoubt             bool     // a group that went to the tree at once failed, and may show there
 
-	mu     sync.RWMutex // guards which layers there are and what they hold; only the holder of the committer adds to the active one
-	active *layer
-	frozen *layer // nil, or on its way to the tree
+	mu     sync.RWMutex // guards which memtables there are and what they hold; only the holder of the committer adds to the active one
+	active *memtable
+	frozen *memtable // nil, or on its way to the tree
 
 	// treeWriter is held during a write transaction and the measurement after it. It comes after mu.
 	treeWriter sync.Mutex
@@ -124,9 +124,9 @@ type Queue struct {
 	snapshots snapshots
 	reclaimer reclaimer
 
-	gate     func() error // tests make commits hang or fail here; nil otherwise
-	treeGate func() error // and the tree's here
-	treeSync func() error // and the last sync of the tree's here
+	beforeCommit     func() error // tests make commits hang or fail here; nil otherwise
+	beforeTreeCommit func() error // and the tree's here
+	afterTreeCommit  func() error // and the last sync of the tree's here
 }
 
 var _ interface {
@@ -147,7 +147,7 @@ func Open(ctx context.Context, options Options) (*Queue, error) {
 	if options.Dir == "" || options.FlowUID == "" {
 		return nil, errors.New("local queue: Dir and FlowUID are required")
 	}
-	q := &Queue{clock: options.Clock, random: options.Random, mostRows: cmp.Or(options.mostRows, mostRows), perID: firstRow, perRow: firstRow}
+	q := &Queue{clock: options.Clock, random: options.Random, maxRows: cmp.Or(options.maxRows, maxMemtableRows), bytesPerID: initialRowBytes, bytesPerRow: initialRowBytes}
 	q.guard = options.Guard
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.commit, Apart: func(error) bool { return true }})
 	if q.memory = options.MemoryBytes; q.memory <= 0 {
@@ -177,7 +177,7 @@ func (q *Queue) open(ctx context.Context, options Options) (err error) {
 		return err
 	}
 	path, journal := filepath.Join(options.Dir, fileName), filepath.Join(options.Dir, journalName)
-	makeJournal := func() (journalShape, error) { return createJournal(journal, options.half, q.random) }
+	makeJournal := func() (journalLayout, error) { return createJournal(journal, options.journalHalf, q.random) }
 	if q.db, err = openFile(path, options, makeJournal); err != nil {
 		return errors.Join(err, q.lock.release())
 	}
@@ -185,44 +185,44 @@ func (q *Queue) open(ctx context.Context, options Options) (err error) {
 	if q.space, err = openSpace(path, q.db.Info().PageSize); err != nil {
 		return errors.Join(err, q.db.Close(), q.lock.release())
 	}
-	if err := guarded(func() error { return q.recover(journal, options.Flow) }); err != nil {
+	if err := catchCorruption(func() error { return q.recover(journal, options.Flow) }); err != nil {
 		return errors.Join(err, q.release())
 	}
 	return nil
 }
 
-// recover makes layers of what the journal holds and the tree does not.
+// recover makes memtables of what the journal holds and the tree does not.
 func (q *Queue) recover(path string, flow queue.FlowName) error {
-	var shape journalShape
+	var layout journalLayout
 	var mark journalMark
 	var named bool
 	if err := q.db.View(func(tx *bolt.Tx) error {
 		t, err := openTable(tx)
 		if err == nil {
-			q.active = newLayer(t.state)
+			q.active = newMemtable(t.state)
 			q.format.Store(t.format)
 			named = t.meta.Get(keyName) != nil
-			shape, mark, err = t.journal()
+			layout, mark, err = t.journal()
 		}
 		return err
 	}); err != nil {
 		return err
 	}
 	var err error
-	if q.journal, err = openJournal(path, os.O_RDWR, shape); err != nil {
+	if q.journal, err = openJournal(path, os.O_RDWR, layout); err != nil {
 		return err
 	}
 	frozen, err := q.replay(mark)
 	if err != nil {
 		return err
 	}
-	if err := q.journal.secure(); err != nil {
+	if err := q.journal.resyncLast(); err != nil {
 		return fmt.Errorf("securing the journal: %w", err)
 	}
 	if err := q.space.measure(q.db); err != nil {
 		return err
 	}
-	q.space.hold(reserve(q.active.state) - q.room())
+	q.space.growBestEffort(reserve(q.active.state) - q.room())
 	if err := q.sweep(); err != nil {
 		return fmt.Errorf("removing what an earlier release left behind: %w", err)
 	}
@@ -233,20 +233,20 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 		}
 	}
 	if q.frozen != nil {
-		q.settle(frozen)
+		q.startFlush(frozen)
 	}
 	return nil
 }
 
 // replay reads the generation after a mark, and the next one, if it was begun: then the first is frozen, and its end returned.
 func (q *Queue) replay(mark journalMark) (journalMark, error) {
-	if _, err := q.journal.replay(mark, q.remember); err != nil {
+	if _, err := q.journal.replay(mark, q.replayGroup); err != nil {
 		return mark, err
 	}
 	first, next := q.active, *q.journal
-	end := next.turn()
-	q.active = newLayer(first.state)
-	groups, err := next.replay(end, q.remember)
+	end := next.rotate()
+	q.active = newMemtable(first.state)
+	groups, err := next.replay(end, q.replayGroup)
 	if err != nil || groups == 0 {
 		q.active = first
 		return end, err
@@ -255,7 +255,7 @@ func (q *Queue) replay(mark journalMark) (journalMark, error) {
 	return end, nil
 }
 
-func (q *Queue) remember(fields []byte) error {
+func (q *Queue) replayGroup(fields []byte) error {
 	c, err := decodeChanges(fields)
 	if err != nil {
 		return fmt.Errorf("%w: damaged queue.log: %w", queue.ErrConflict, err)
@@ -279,7 +279,7 @@ func (q *Queue) Close() error {
 	}
 	q.reclaimer.running.Lock() // it sees that the committer is closed, and no other starts
 	q.snapshots.close()
-	_ = q.drain()
+	_ = q.flushAll()
 	return q.release()
 }
 

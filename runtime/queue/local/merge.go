@@ -23,7 +23,7 @@ func (v *view) merge(buckets []bucket, changed []row, after int64) (_ *mergedSca
 	for _, b := range buckets {
 		scan := &m[b]
 		scan.next, scan.stop = iter.Pull2(func(yield func(ledger.Entry, error) bool) {
-			if err := guarded(func() error {
+			if err := catchCorruption(func() error {
 				return v.scan(b, changed, after, func(e ledger.Entry) (bool, error) { return yield(e, nil), nil })
 			}); err != nil {
 				yield(ledger.Entry{}, err)

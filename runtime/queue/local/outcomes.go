@@ -63,15 +63,15 @@ func (r *reader) outcomes() (o outcomes) {
 	return o
 }
 
-// next returns the lowest number above after that a result or a callback has, or 0.
-func (v *view) next(k kind, o *outcomes, after int64) (int64, error) {
+// nextNumber returns the lowest number above after that a result or a callback has, or 0.
+func (v *view) nextNumber(k kind, o *outcomes, after int64) (int64, error) {
 	t, err := v.tree()
 	if err != nil {
 		return 0, err
 	}
 	// Up to lastInTree the tree leads past the gaps. The higher numbers are few, because they were
-	// issued in the layers.
-	s, lastInTree := o.series(k), v.layers[len(v.layers)-1].before.series(k).last
+	// issued in the memtables.
+	s, lastInTree := o.series(k), v.memtables[len(v.memtables)-1].initialOutcomes.series(k).last
 	for n := max(min(after, s.last), s.floor) + 1; n <= s.last; n++ {
 		found := int64(0)
 		if n <= lastInTree {
@@ -81,8 +81,8 @@ func (v *view) next(k kind, o *outcomes, after int64) (int64, error) {
 			}
 			n = found
 		}
-		value, layered := v.layered(k.key(n))
-		if value != nil || !layered && (found > 0 || t.nextAttachment(k, n) == n) {
+		value, buffered := v.bufferedAttachment(k.key(n))
+		if value != nil || !buffered && (found > 0 || t.nextAttachment(k, n) == n) {
 			return n, nil
 		}
 	}
@@ -110,8 +110,8 @@ func (o *outcomes) newResult(r queue.StoredResult) []attachment {
 	return attachments
 }
 
-// sound treats a damaged attachment as absent.
-func (read attachmentReader) sound(key attachmentKey) ([]byte, error) {
+// ignoringDamage treats a damaged attachment as absent.
+func (read attachmentReader) ignoringDamage(key attachmentKey) ([]byte, error) {
 	value, err := read(key)
 	if errors.Is(err, errRecord) {
 		return nil, nil
@@ -121,13 +121,13 @@ func (read attachmentReader) sound(key attachmentKey) ([]byte, error) {
 
 // resultNumber returns 0 if the id has no result.
 func (read attachmentReader) resultNumber(id string) (int64, error) {
-	value, err := read.sound(resultIDKey(id))
+	value, err := read.ignoringDamage(resultIDKey(id))
 	return keySeq(value), err
 }
 
 // resultHead returns a head without an id if it is absent or damaged.
 func (read attachmentReader) resultHead(n int64) (resultHead, error) {
-	value, err := read.sound(kindResult.key(n))
+	value, err := read.ignoringDamage(kindResult.key(n))
 	r := newReader(value)
 	head := resultHead{bodyBytes: r.Count()}
 	head.StoredResult, _ = ledger.DecodeResult(r.Rest)
@@ -139,7 +139,7 @@ func (read attachmentReader) result(n int64, head resultHead) (queue.StoredResul
 	if head.bodyBytes == 0 {
 		return head.StoredResult, nil
 	}
-	body, err := read.sound(kindResultBody.key(n))
+	body, err := read.ignoringDamage(kindResultBody.key(n))
 	if len(body) == head.bodyBytes {
 		head.Body = bytes.Clone(body)
 	} else {
@@ -160,8 +160,8 @@ func (read attachmentReader) callback(n int64) (queue.Callback, error) {
 
 // ReadResult implements queue.ResultKeeper.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
-	result, err := look(ctx, q, func(v *view) (queue.StoredResult, error) {
-		read := attachmentReader(v.holding().attachment)
+	result, err := readView(ctx, q, func(v *view) (queue.StoredResult, error) {
+		read := attachmentReader(v.locked().attachment)
 		n, err := read.resultNumber(messageID)
 		if n == 0 {
 			return queue.StoredResult{}, err
@@ -181,7 +181,7 @@ func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue
 	var left queue.ResultTotals
 	err := q.write(ctx, epoch, 0, func(d *draft, now time.Time) error {
 		return d.atomically(func() (err error) {
-			removed, err = d.trimResults(bounds, min(limit, mostRows), now)
+			removed, err = d.trimResults(bounds, min(limit, maxMemtableRows), now)
 			left = d.state.resultTotals()
 			return err
 		})
@@ -194,7 +194,7 @@ func (q *Queue) TrimResults(ctx context.Context, epoch queue.Epoch, bounds queue
 
 func (d *draft) trimResults(bounds queue.ResultBounds, limit int, now time.Time) (removed int, _ error) {
 	for o := &d.state.outcomes; removed < limit; removed++ {
-		n, err := d.next(kindResult, o, 0)
+		n, err := d.nextNumber(kindResult, o, 0)
 		if n == 0 {
 			return removed, err
 		}
@@ -213,7 +213,7 @@ func (d *draft) trimResults(bounds queue.ResultBounds, limit int, now time.Time)
 func (d *draft) removeResult(n int64, head resultHead) error {
 	read := attachmentReader(d.attachment)
 	if head.MessageID == "" {
-		body, err := read.sound(kindResultBody.key(n))
+		body, err := read.ignoringDamage(kindResultBody.key(n))
 		if err != nil {
 			return err
 		}
@@ -235,11 +235,11 @@ func (d *draft) removeResult(n int64, head resultHead) error {
 // ListCallbacks implements queue.CallbackKeeper.
 func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
 	var pending int64
-	callbacks, err := look(ctx, q, func(v *view) (callbacks []queue.Callback, err error) {
-		v = v.holding()
-		o := &v.layers[0].state.outcomes
+	callbacks, err := readView(ctx, q, func(v *view) (callbacks []queue.Callback, err error) {
+		v = v.locked()
+		o := &v.memtables[0].state.outcomes
 		for pending = o.callbacks.count; len(callbacks) < limit; {
-			if after, err = v.next(kindCallback, o, after); after == 0 {
+			if after, err = v.nextNumber(kindCallback, o, after); after == 0 {
 				break
 			}
 			callback, err := attachmentReader(v.attachment).callback(after)
@@ -275,7 +275,7 @@ func (d *draft) removeCallbacks(numbers []int64) error {
 			return err
 		}
 	}
-	oldest, err := d.next(kindCallback, o, 0)
+	oldest, err := d.nextNumber(kindCallback, o, 0)
 	if o.callbacks.floor = o.callbacks.last; oldest > 0 {
 		o.callbacks.floor = oldest - 1
 	}

@@ -17,12 +17,12 @@ import (
 // ReadJobs implements queue.WorkQueue. It reads the asked jobs and nothing else.
 func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, error) {
 	seqs = slices.Clone(seqs)
-	return look(ctx, q, func(v *view) ([]protocol.Job, error) { return v.jobs(seqs) })
+	return readView(ctx, q, func(v *view) ([]protocol.Job, error) { return v.jobs(seqs) })
 }
 
 // Lookup implements queue.WorkQueue. What it finds may be told to a submitter as stored: all that can be found is synced.
 func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error) {
-	found, err := look(ctx, q, func(v *view) (*ledger.Entry, error) {
+	found, err := readView(ctx, q, func(v *view) (*ledger.Entry, error) {
 		e, ok, err := v.ByID(messageID)
 		if !ok {
 			return nil, err
@@ -40,7 +40,7 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 	if limit < 1 {
 		return nil, ctx.Err()
 	}
-	return look(ctx, q, func(v *view) (letters []queue.DeadLetter, err error) {
+	return readView(ctx, q, func(v *view) (letters []queue.DeadLetter, err error) {
 		err = v.scan(dead, v.changedFor(dead), after, func(e ledger.Entry) (bool, error) {
 			letters = append(letters, e.DeadLetter())
 			return len(letters) < limit, nil
@@ -51,7 +51,7 @@ func (q *Queue) ListDeadLetters(ctx context.Context, after int64, limit int) ([]
 
 // ListOrphans implements queue.OrphanKeeper.
 func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]queue.Orphan, error) {
-	return look(ctx, q, func(v *view) ([]queue.Orphan, error) {
+	return readView(ctx, q, func(v *view) ([]queue.Orphan, error) {
 		var orphans []queue.Orphan
 		changed := v.changed()
 		for _, b := range [...]bucket{rows, dead, tombs} {
@@ -73,12 +73,12 @@ func (q *Queue) ListOrphans(ctx context.Context, before time.Time, after int64, 
 
 // ListAudit implements queue.Auditor.
 func (q *Queue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error) {
-	return look(ctx, q, func(v *view) ([]queue.AuditLine, error) { return v.auditAfter(after, limit) })
+	return readView(ctx, q, func(v *view) ([]queue.AuditLine, error) { return v.auditAfter(after, limit) })
 }
 
 func (v *view) auditAfter(after uint64, limit int) ([]queue.AuditLine, error) {
 	var newest []queue.AuditLine
-	for _, l := range slices.Backward(v.layers) {
+	for _, l := range slices.Backward(v.memtables) {
 		newest = append(newest, l.audit...)
 	}
 	if n := len(newest); n > 0 { // the tree may still hold lines that they have pushed out

@@ -39,7 +39,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 		return err
 	}
 	defer q.db.Close()
-	if err := guarded(func() error {
+	if err := catchCorruption(func() error {
 		return q.db.View(func(tx *bolt.Tx) error { return q.recoverReadOnly(ctx, tx, options) })
 	}); err != nil {
 		return err
@@ -48,7 +48,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 }
 
 func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Options) error {
-	if err := surveyFile(tx, q.db.Path()); err != nil {
+	if err := verifyPages(tx, q.db.Path()); err != nil {
 		return err
 	}
 	if meta := tx.Bucket(bucketMeta); meta != nil {
@@ -62,36 +62,36 @@ func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Option
 	if err != nil {
 		return err
 	}
-	q.active = newLayer(t.state)
+	q.active = newMemtable(t.state)
 	if format == oldestFormat {
 		return t.checkIndexes(ctx, nil)
 	}
 	_, _, secretErr := t.secret()
 	_, workersErr := t.readWorkers()
-	shape, mark, err := t.journal()
+	layout, mark, err := t.journal()
 	if err := errors.Join(secretErr, workersErr, err); err != nil {
 		return err
 	}
-	if q.journal, err = openJournal(filepath.Join(options.Dir, journalName), os.O_RDONLY, shape); err != nil {
+	if q.journal, err = openJournal(filepath.Join(options.Dir, journalName), os.O_RDONLY, layout); err != nil {
 		return err
 	}
 	_, err = q.replay(mark)
 	if err := errors.Join(err, q.journal.close()); err != nil {
 		return err
 	}
-	return t.checkIndexes(ctx, q.layers())
+	return t.checkIndexes(ctx, q.memtables())
 }
 
 // checkIndexes compares the indexes of ids and windows, which have no checksums, with the entries.
-// Sums of hashes do that in sequential reads and constant memory. It skips the ids of the layers, which
+// Sums of hashes do that in sequential reads and constant memory. It skips the ids of the memtables, which
 // reach the tree before their entries.
-func (t *table) checkIndexes(ctx context.Context, layers []*layer) error {
+func (t *table) checkIndexes(ctx context.Context, memtables []*memtable) error {
 	var balance uint64
 	var pages pageBudget
 	seed := maphash.MakeSeed()
 	hash := func(key string, value []byte) uint64 {
 		pages.spend(t.meta.Tx(), 0)
-		if slices.ContainsFunc(layers, func(l *layer) bool { return l.ids[key] != nil }) {
+		if slices.ContainsFunc(memtables, func(l *memtable) bool { return l.ids[key] != nil }) {
 			return 0
 		}
 		return maphash.String(seed, key+string(value))

@@ -15,8 +15,8 @@ import (
 const (
 	// reclaimEvery is how long space must stay unused before it is given back.
 	reclaimEvery = 10 * time.Second
-	// reclaimLeast is the least that is worth giving back.
-	reclaimLeast = 8 << 20
+	// minReclaimBytes is the least that is worth giving back.
+	minReclaimBytes = 8 << 20
 	// reclaimStep is how much of the file is examined while the tree's other writers wait.
 	reclaimStep = 1 << 20
 )
@@ -34,11 +34,11 @@ type reclaimer struct {
 	commit     int    // the last transaction of the tree that is known to be in both meta pages
 }
 
-// demand is how much of the volume the tree needs with its layers and its reserve. The caller holds
+// neededBytes is how much of the volume the tree needs with its memtables and its reserve. The caller holds
 // the mutex.
-func (q *Queue) demand() int64 {
+func (q *Queue) neededBytes() int64 {
 	demand := q.space.used() + reserve(q.active.state)
-	for _, l := range q.layers() {
+	for _, l := range q.memtables() {
 		demand += l.cost
 	}
 	return demand
@@ -57,7 +57,7 @@ func (q *Queue) startReclaim() {
 	go func() {
 		defer r.running.Unlock()
 		// A pass that fails continues at the next check. A failing disk also shows in the writes.
-		_ = guarded(func() error {
+		_ = catchCorruption(func() error {
 			if err := q.planReclaim(); err != nil || r.done {
 				return err
 			}
@@ -72,28 +72,28 @@ func (q *Queue) planReclaim() error {
 	defer q.committer.Release()
 	r := &q.reclaimer
 	end, size := q.space.extent()
-	if q.committer.Closed() || max(end, size) < 2*reclaimLeast {
+	if q.committer.Closed() || max(end, size) < 2*minReclaimBytes {
 		r.done = true
 		return nil
 	}
 	q.mu.RLock()
-	demand, flushing := q.demand(), q.frozen != nil
+	demand, flushing := q.neededBytes(), q.frozen != nil
 	q.mu.RUnlock()
 	// A pass reads the pages above the end, so the gain has to be in proportion to those in use.
-	if need := max(q.peak, demand); end-need >= max(reclaimLeast, need/4) {
-		q.space.shrink(need + 2*smallestPiece)
+	if need := max(q.peakNeeded, demand); end-need >= max(minReclaimBytes, need/4) {
+		q.space.shrink(need + 2*minBatchBytes)
 		r.next, r.done = 0, false
 	}
-	// Ended jobs free their pages only when their layer is written, which an idle flow never causes.
+	// Ended jobs free their pages only when their memtable is written, which an idle flow never causes.
 	idle := r.generation == q.journal.generation && q.active.groups > 0
-	q.peak, r.generation = demand, q.journal.generation
+	q.peakNeeded, r.generation = demand, q.journal.generation
 	if !idle || flushing {
 		return nil
 	}
-	if err := q.journal.erase(); err != nil {
+	if err := q.journal.eraseFailed(); err != nil {
 		return err
 	}
-	return q.freeze()
+	return q.rotate()
 }
 
 // reclaim continues the pass to the end of the file.

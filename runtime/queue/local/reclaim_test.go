@@ -367,7 +367,7 @@ func TestLayersStayWithinTheirMemory(t *testing.T) {
 	}
 }
 
-// A layer reaches the tree in many transactions, its ids first. It stores new ids, forgets old ones and
+// A memtable reaches the tree in many transactions, its ids first. It stores new ids, forgets old ones and
 // stores some of those again.
 func TestCrashBetweenThePiecesOfALayer(t *testing.T) {
 	const jobs = 300

@@ -303,24 +303,24 @@ func (r *reader) time() time.Time {
 }
 
 // encodeJournal says where the tree stands in the journal.
-func encodeJournal(key []byte, shape journalShape, mark journalMark) []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(shape.half))
-	b = append(b, shape.salt[:]...)
+func encodeJournal(key []byte, layout journalLayout, mark journalMark) []byte {
+	b := binary.BigEndian.AppendUint64(nil, uint64(layout.half))
+	b = append(b, layout.salt[:]...)
 	b = binary.BigEndian.AppendUint64(b, mark.generation)
 	return seal(key, binary.BigEndian.AppendUint64(b, mark.number))
 }
 
-func decodeJournal(key, record []byte) (shape journalShape, mark journalMark, err error) {
+func decodeJournal(key, record []byte) (layout journalLayout, mark journalMark, err error) {
 	fields, err := unseal(key, record)
 	if err != nil {
-		return shape, mark, err
+		return layout, mark, err
 	}
 	r := newReader(fields)
-	shape.half = r.Int64()
-	copy(shape.salt[:], r.Bytes(len(shape.salt)))
+	layout.half = r.Int64()
+	copy(layout.salt[:], r.Bytes(len(layout.salt)))
 	mark = journalMark{generation: uint64(r.Int64()), number: uint64(r.Int64())}
-	if r.Failed || len(r.Rest) > 0 || shape.half < smallestHalf || shape.half > largestHalf || shape.half%journalBlock != 0 {
-		return shape, mark, fmt.Errorf("%w: fields", errRecord)
+	if r.Failed || len(r.Rest) > 0 || layout.half < minHalfBytes || layout.half > maxHalfBytes || layout.half%journalBlock != 0 {
+		return layout, mark, fmt.Errorf("%w: fields", errRecord)
 	}
-	return shape, mark, nil
+	return layout, mark, nil
 }

@@ -16,9 +16,9 @@ const (
 type repacker struct {
 	bucket int // where it continues
 	key    []byte
-	// After a pass over the whole tree, the layers write as much before the next.
+	// After a pass over the whole tree, the memtables write as much before the next.
 	pause int64
-	// urgent is the room at which the pause is ignored. It halves with each pass within a layer.
+	// urgent is the room at which the pause is ignored. It halves with each pass within a memtable.
 	urgent int64
 }
 
@@ -37,7 +37,7 @@ func (q *Queue) repack() {
 	}
 	for ended := 0; q.space.room() < reserveBytes; {
 		var next []byte
-		// A reader can hold a part of the room for a moment, so after an error the next piece tries again.
+		// A reader can hold a part of the room for a moment, so after an error the next batch tries again.
 		if _, err := q.transact(func(t *table) error {
 			next = t.repack(repackedBuckets[r.bucket], r.key, q.space.room()/4, q.space.page)
 			return t.failure

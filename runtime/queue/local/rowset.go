@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// rowSet holds the rows of a layer by sequence. Most belong to the layer's own jobs, whose sequences
+// rowSet holds the rows of a memtable by sequence. Most belong to the memtable's own jobs, whose sequences
 // are consecutive and need no map.
 type rowSet struct {
 	base   int64
@@ -15,8 +15,8 @@ type rowSet struct {
 	free   []row // where the next rows go
 }
 
-// rowsAtATime are made together.
-const rowsAtATime = 64
+// rowSlabSize are made together.
+const rowSlabSize = 64
 
 func (s *rowSet) len() int { return len(s.recent) + len(s.others) }
 
@@ -31,7 +31,7 @@ func (s *rowSet) get(seq int64) *row {
 // add returns an empty row for a sequence that has none.
 func (s *rowSet) add(seq int64) *row {
 	if len(s.free) == 0 {
-		s.free = make([]row, rowsAtATime)
+		s.free = make([]row, rowSlabSize)
 	}
 	r := &s.free[0]
 	s.free = s.free[1:]

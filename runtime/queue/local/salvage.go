@@ -73,7 +73,7 @@ type salvage struct {
 	entries     map[int64]*ledger.Entry // nil for an id that the journal says is forgotten
 	journalJobs map[queue.JobRef][]byte
 	unverified  map[queue.JobRef][]byte // jobs of groups that fail their checksum
-	journal     layer                   // the attachments of the groups that the tree lacks
+	journal     memtable                // the attachments of the groups that the tree lacks
 	audit       map[uint64]queue.AuditLine
 	state       state
 	modified    time.Time // of the newer file
@@ -133,20 +133,20 @@ func (s *salvage) mergeTree(size int64) {
 // journalSeed returns the seed of sound groups, and the number of the last group that the tree has.
 func (s *salvage) journalSeed(groups []journalGroup, size int64) (seed uint32, last uint64) {
 	meta := &s.tree.live
-	if meta.shape == nil {
+	if meta.layout == nil {
 		meta = &s.tree.loose
 	}
 	common, votes := commonSeed(groups)
-	if meta.shape == nil {
+	if meta.layout == nil {
 		if votes == 1 {
 			s.reportf("%s has only one readable write, which cannot be verified without %s.", journalName, fileName)
 		}
 		return common, 0
 	}
-	seed, last = crc32.Checksum(meta.shape.salt[:], codec.Castagnoli), meta.mark.number
+	seed, last = crc32.Checksum(meta.layout.salt[:], codec.Castagnoli), meta.mark.number
 	const consequence = "Jobs stored after sequence %d may be lost, and finished jobs may run again."
 	switch {
-	case size < 2*meta.shape.half && (votes == 0 || common == seed):
+	case size < 2*meta.layout.half && (votes == 0 || common == seed):
 		s.reportf("%s is missing or cut off. "+consequence, journalName, s.state.cursor)
 	case votes > 0 && !slices.ContainsFunc(groups, func(g journalGroup) bool { return g.seed == seed }):
 		s.reportf("%s belongs to another queue and was not used; to salvage it, copy it alone into an empty directory. "+consequence,
@@ -176,7 +176,7 @@ func (s *salvage) mergeJournal(groups []journalGroup, size int64) {
 			}
 			switch known := s.entries[r.StoreSeq]; {
 			case g.number <= last:
-			case r.gone:
+			case r.deleted:
 				s.entries[r.StoreSeq] = nil
 			case known == nil || !known.Settled() || r.Settled():
 				s.entries[r.StoreSeq] = &r.Entry

@@ -21,7 +21,7 @@ type journalGroup struct {
 
 // scanJournal returns all records of a journal in ascending order of numbers.
 func scanJournal(file io.ReaderAt, size int64) (groups []journalGroup) {
-	data := make([]byte, min(size, 2*largestHalf))
+	data := make([]byte, min(size, 2*maxHalfBytes))
 	for at := 0; at < len(data); at += journalBlock { // a bad sector costs only its block
 		_, _ = file.ReadAt(data[at:min(at+journalBlock, len(data))], int64(at))
 	}
@@ -32,7 +32,7 @@ func scanJournal(file io.ReaderAt, size int64) (groups []journalGroup) {
 			record := data[:min(int64(binary.BigEndian.Uint32(data[24:]))+journalHeader, int64(len(data)))]
 			if c, err := decodeChanges(record[journalHeader:]); err == nil {
 				group.changes, group.seed = c, checksumSeed(binary.BigEndian.Uint32(record[4:]), record[8:])
-				step = padded(record) // a payload may look like a record
+				step = paddedSize(record) // a payload may look like a record
 			}
 			groups = append(groups, group)
 		}

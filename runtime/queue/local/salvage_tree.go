@@ -31,7 +31,7 @@ type treeRecords struct {
 	attached map[string]fileRange // the parts of attachments
 	audit    map[uint64]queue.AuditLine
 	state    *state
-	shape    *journalShape
+	layout   *journalLayout
 	mark     journalMark
 }
 
@@ -62,8 +62,8 @@ func (r *treeRecords) add(key, value []byte, offset int64) bool {
 			r.state = &s
 		}
 	case bytes.Equal(key, keyJournal):
-		if shape, mark, err := decodeJournal(key, value); err == nil && mark.number >= r.mark.number {
-			r.shape, r.mark = &shape, mark
+		if layout, mark, err := decodeJournal(key, value); err == nil && mark.number >= r.mark.number {
+			r.layout, r.mark = &layout, mark
 		}
 	default:
 		if e, err := decodeEntry(key, value); err == nil {

@@ -29,7 +29,7 @@ var _ queue.Exporter = (*Queue)(nil)
 func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) error {
 	s := &snapshot{}
 	defer q.snapshots.remove(s)
-	if err := guarded(func() error { return s.open(q) }); err != nil {
+	if err := catchCorruption(func() error { return s.open(q) }); err != nil {
 		return err
 	}
 	return read(queue.Snapshot{
@@ -44,7 +44,7 @@ func readAll[T any](ctx context.Context, s *snapshot, next func(*T) (bool, error
 		for {
 			var value T
 			var ok bool
-			err := guarded(func() (err error) {
+			err := catchCorruption(func() (err error) {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				if err = errors.Join(s.closed, ctx.Err()); err == nil {
@@ -59,7 +59,7 @@ func readAll[T any](ctx context.Context, s *snapshot, next func(*T) (bool, error
 	}
 }
 
-// snapshot is a read transaction of the tree and a copy of the layers at the same moment.
+// snapshot is a read transaction of the tree and a copy of the memtables at the same moment.
 type snapshot struct {
 	mu     sync.Mutex // held while tx is used, but never while the caller handles a record
 	tx     *bolt.Tx
@@ -69,7 +69,7 @@ type snapshot struct {
 	changed []row
 	state   state
 	audit   []queue.AuditLine
-	view    *view // has only the attachments of the layers
+	view    *view // has only the attachments of the memtables
 	entries *mergedScan
 	pages   pageBudget
 
@@ -90,7 +90,7 @@ func (s *snapshot) open(q *Queue) (err error) {
 	if s.table, err = openTable(s.tx); err != nil {
 		return err
 	}
-	v := &view{layers: q.layers(), tree: func() (*table, error) { return s.table, nil }}
+	v := &view{memtables: q.memtables(), tree: func() (*table, error) { return s.table, nil }}
 	s.state, s.changed = q.active.state, v.changed()
 	for i := range s.changed {
 		s.changed[i].job, _ = v.job(s.changed[i].StoreSeq)
@@ -98,11 +98,11 @@ func (s *snapshot) open(q *Queue) (err error) {
 	if s.audit, err = v.auditAfter(0, queue.MaxAuditLines); err != nil {
 		return err
 	}
-	copied := &layer{attachments: map[attachmentKey][]byte{}, before: v.layers[len(v.layers)-1].before}
-	for _, l := range slices.Backward(v.layers) {
+	copied := &memtable{attachments: map[attachmentKey][]byte{}, initialOutcomes: v.memtables[len(v.memtables)-1].initialOutcomes}
+	for _, l := range slices.Backward(v.memtables) {
 		maps.Copy(copied.attachments, l.attachments)
 	}
-	v.layers, s.view = []*layer{copied}, v // the writer changes the others from now on
+	v.memtables, s.view = []*memtable{copied}, v // the writer changes the others from now on
 	s.entries, err = v.merge([]bucket{rows, tombs, dead}, s.changed, 0)
 	return err
 }
@@ -130,7 +130,7 @@ func (read attachmentReader) record(e *ledger.Entry, job protocol.Job) queue.Rec
 // nextResult skips what ReadResult would not find.
 func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
 	for read := attachmentReader(s.view.attachment); ; {
-		n, err := s.view.next(kindResult, &s.state.outcomes, s.result)
+		n, err := s.view.nextNumber(kindResult, &s.state.outcomes, s.result)
 		if n == 0 {
 			return false, err
 		}
@@ -148,7 +148,7 @@ func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
 }
 
 func (s *snapshot) nextCallback(callback *queue.Callback) (bool, error) {
-	n, err := s.view.next(kindCallback, &s.state.outcomes, s.callback)
+	n, err := s.view.nextNumber(kindCallback, &s.state.outcomes, s.callback)
 	if n == 0 {
 		return false, err
 	}
@@ -163,7 +163,7 @@ func (s *snapshot) job(e ledger.Entry) (job protocol.Job) {
 	if e.Settled() {
 		return job
 	}
-	_ = guarded(func() (err error) {
+	_ = catchCorruption(func() (err error) {
 		if i, found := slices.BinarySearchFunc(s.changed, e.StoreSeq, bySeq); found && s.changed[i].job != nil {
 			job, err = decodeJob(s.changed[i].job)
 		} else {

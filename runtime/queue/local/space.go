@@ -58,8 +58,8 @@ type space struct {
 	free int64      // bytes of the free pages among them
 }
 
-// noRoom says that new jobs must wait, because the volume gives no more space.
-func noRoom(err error) error {
+// allocationError says that new jobs must wait, because the volume gives no more space.
+func allocationError(err error) error {
 	if !outOfSpace(err) {
 		return fmt.Errorf("taking space of the volume: %w", err)
 	}
@@ -125,9 +125,9 @@ func (s *space) grow(bytes int64) (int64, error) {
 	return bytes, s.extend(bytes)
 }
 
-// hold takes the reserve at opening. On a volume that is full already it takes what is left, in halves: the queue must open there
+// growBestEffort takes the reserve at opening. On a volume that is full already it takes what is left, in halves: the queue must open there
 // all the same.
-func (s *space) hold(missing int64) {
+func (s *space) growBestEffort(missing int64) {
 	s.growing.Lock()
 	defer s.growing.Unlock()
 	for step := missing; missing > 0 && step > s.page/2; {

@@ -61,10 +61,10 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// The size of the next piece of a layer follows from this number.
+// The size of the next batch of a memtable follows from this number.
 func TestATransactionTellsWhatItTook(t *testing.T) {
 	const payload = 1 << 20
-	q, err := Open(t.Context(), Options{Dir: t.TempDir(), FlowUID: "uid-1", half: smallestHalf})
+	q, err := Open(t.Context(), Options{Dir: t.TempDir(), FlowUID: "uid-1", journalHalf: minHalfBytes})
 	if err != nil {
 		t.Fatal(err)
 	}

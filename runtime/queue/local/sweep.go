@@ -56,7 +56,7 @@ func (q *Queue) sweep() error {
 func (t *table) staleAttachments(k kind, from int64) (stale []attachment, next int64) {
 	ended := func(seq int64) bool {
 		e, ok, err := t.entry(seqKey(seq))
-		return err == nil && !k.lastsFor(&row{Entry: e, gone: !ok})
+		return err == nil && !k.lastsFor(&row{Entry: e, deleted: !ok})
 	}
 	var pages pageBudget
 	for next = t.nextAttachment(k, from); next > 0 && len(stale) < sweepChunk; next = t.nextAttachment(k, next+1) {

@@ -69,7 +69,7 @@ const (
 )
 
 // initialise makes the buckets of an empty queue.
-func initialise(tx *bolt.Tx, flow string, shape journalShape) error {
+func initialise(tx *bolt.Tx, flow string, layout journalLayout) error {
 	for _, name := range append([][]byte{bucketWorkers}, buckets...) {
 		if _, err := tx.CreateBucket(name); err != nil {
 			return err
@@ -80,22 +80,22 @@ func initialise(tx *bolt.Tx, flow string, shape journalShape) error {
 		meta.Put(keyFormat, binary.BigEndian.AppendUint64(nil, Format)),
 		meta.Put(keyFlow, []byte(flow)),
 		meta.Put(keyState, encodeState(keyState, state{})),
-		meta.Put(keyJournal, encodeJournal(keyJournal, shape, journalMark{})))
+		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
 // upgrade makes a tree of format 1, which had no journal, one of this format.
-func upgrade(tx *bolt.Tx, shape journalShape) error {
+func upgrade(tx *bolt.Tx, layout journalLayout) error {
 	if _, err := tx.CreateBucketIfNotExists(bucketWorkers); err != nil {
 		return err
 	}
 	meta := tx.Bucket(bucketMeta)
 	return errors.Join(
 		meta.Put(keyFormat, binary.BigEndian.AppendUint64(nil, Format)),
-		meta.Put(keyJournal, encodeJournal(keyJournal, shape, journalMark{})))
+		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
-// identify refuses a file that this build or this flow may not touch, and returns its format.
-func identify(tx *bolt.Tx, flow string) (uint64, error) {
+// checkFormat refuses a file that this build or this flow may not touch, and returns its format.
+func checkFormat(tx *bolt.Tx, flow string) (uint64, error) {
 	meta := tx.Bucket(bucketMeta)
 	if meta == nil || len(meta.Get(keyFormat)) != 8 {
 		return 0, fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
@@ -157,12 +157,12 @@ func openTable(tx *bolt.Tx) (*table, error) {
 }
 
 // journal is which journal belongs to the tree, and up to where the tree holds its changes.
-func (t *table) journal() (journalShape, journalMark, error) {
-	shape, mark, err := decodeJournal(keyJournal, t.meta.Get(keyJournal))
+func (t *table) journal() (journalLayout, journalMark, error) {
+	layout, mark, err := decodeJournal(keyJournal, t.meta.Get(keyJournal))
 	if err != nil {
 		err = fmt.Errorf("%w: journal: %w", queue.ErrConflict, err)
 	}
-	return shape, mark, err
+	return layout, mark, err
 }
 
 // ByID implements ledger.View.
@@ -232,30 +232,30 @@ func (t *table) job(seq int64) (protocol.Job, error) {
 	return job, nil
 }
 
-// piece is a part of a layer that one transaction writes.
-type piece struct {
+// flushBatch is a part of a memtable that one transaction writes.
+type flushBatch struct {
 	ids         []*row // their ids are added to the index, or removed if they are gone
 	rows        []*row
 	attachments []attachment
 }
 
-func (p *piece) len() int { return len(p.ids) + len(p.rows) + len(p.attachments) }
+func (p *flushBatch) len() int { return len(p.ids) + len(p.rows) + len(p.attachments) }
 
 // cut splits off the first n changes.
-func (p *piece) cut(n int) (head, rest piece) {
+func (p *flushBatch) cut(n int) (head, rest flushBatch) {
 	ids := min(n, len(p.ids))
 	rows := min(n-ids, len(p.rows))
 	n -= ids + rows
-	return piece{p.ids[:ids], p.rows[:rows], p.attachments[:n]}, piece{p.ids[ids:], p.rows[rows:], p.attachments[n:]}
+	return flushBatch{p.ids[:ids], p.rows[:rows], p.attachments[:n]}, flushBatch{p.ids[ids:], p.rows[rows:], p.attachments[n:]}
 }
 
 // write brings the tree to what a piece says, whatever it knew before.
-func (t *table) write(p piece, cursor int64) error {
-	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the layer
+func (t *table) write(p flushBatch, cursor int64) error {
+	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the memtable
 	t.put(t.meta, keyState, encodeState(keyState, t.state))
 	for _, r := range p.ids {
 		switch id := t.idKey(r.MessageID); {
-		case r.gone:
+		case r.deleted:
 			t.delete(t.ids, id)
 		case r.fresh || keySeq(t.get(t.ids, id)) != r.StoreSeq:
 			t.put(t.ids, id, t.seqKey(r.StoreSeq))
@@ -280,7 +280,7 @@ func (t *table) writeEntry(r *row) (err error) {
 			return err
 		}
 	}
-	if known && (r.gone || bucketOf(before.Status) != bucketOf(r.Status)) {
+	if known && (r.deleted || bucketOf(before.Status) != bucketOf(r.Status)) {
 		t.delete(t.bucket(bucketOf(before.Status)), key)
 	}
 	for _, k := range jobKinds {
@@ -289,16 +289,16 @@ func (t *table) writeEntry(r *row) (err error) {
 		}
 	}
 	t.putEntry(key, r, known && !before.Settled())
-	switch over := r.over(); {
-	case !known && !over:
+	switch ended := r.ended(); {
+	case !known && !ended:
 		if r.large() {
 			t.raiseFormat(FormatLargePayloads)
 		}
 		t.putParts(t.jobs, key, r.job)
-	case known && over && !before.Settled():
+	case known && ended && !before.Settled():
 		t.deleteParts(t.jobs, key, before.PayloadBytes)
 	}
-	aged, ages := known && before.Aging(), r.Aging() && !r.gone
+	aged, ages := known && before.Aging(), r.Aging() && !r.deleted
 	if aged && !ages {
 		t.delete(t.aging, appendAgingKey(t.buffer(agingKeyBytes), &before))
 	} else if ages && !aged {
@@ -311,13 +311,13 @@ func (t *table) writeEntry(r *row) (err error) {
 // details of it in an attachment.
 func (t *table) putEntry(key []byte, r *row, attached bool) {
 	own := r.Entry
-	if own.Details != nil && t.format < FormatJobFeatures && !r.over() {
+	if own.Details != nil && t.format < FormatJobFeatures && !r.ended() {
 		t.putDetails(r.StoreSeq, slotOf(&own))
 		own.Details = nil
 	} else if attached {
 		t.putDetails(r.StoreSeq, detailsSlot{})
 	}
-	if !r.gone {
+	if !r.deleted {
 		t.put(t.bucket(bucketOf(r.Status)), key, sealEntry(t.buffer(entryBytes(&own)), key, &own))
 	}
 }
@@ -330,22 +330,22 @@ func (t *table) putParts(b *bolt.Bucket, prefix, fields []byte) {
 
 // deleteParts deletes the parts of a value. Within leastBytes it goes on behind a part that a damaged
 // value lacks.
-func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, leastBytes int) {
+func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, minBytes int) {
 	for part := 0; ; part++ {
 		key := partKey(prefix, part)
 		record := t.get(b, key)
-		if record == nil && part*partBytes >= leastBytes {
+		if record == nil && part*partBytes >= minBytes {
 			return
 		}
 		t.delete(b, key)
-		if record != nil && len(record) < partBytes && (part+1)*partBytes >= leastBytes { // only the last part is short
+		if record != nil && len(record) < partBytes && (part+1)*partBytes >= minBytes { // only the last part is short
 			return
 		}
 	}
 }
 
-// writeRest writes what else a layer holds.
-func (t *table) writeRest(l *layer) error {
+// writeMetadata writes what else a memtable holds.
+func (t *table) writeMetadata(l *memtable) error {
 	for _, line := range l.audit {
 		key := binary.BigEndian.AppendUint64(nil, line.Number)
 		t.put(t.audit, key, encodeAudit(key, line))
@@ -363,10 +363,10 @@ func (t *table) writeRest(l *layer) error {
 	return t.failure
 }
 
-// finish writes the end of a layer, with which the tree is at a mark of the journal.
-func (t *table) finish(l *layer, shape journalShape, mark journalMark) error {
-	t.put(t.meta, keyJournal, encodeJournal(keyJournal, shape, mark))
-	return t.writeRest(l)
+// finishFlush writes the end of a memtable, with which the tree is at a mark of the journal.
+func (t *table) finishFlush(l *memtable, layout journalLayout, mark journalMark) error {
+	t.put(t.meta, keyJournal, encodeJournal(keyJournal, layout, mark))
+	return t.writeMetadata(l)
 }
 
 // agingKey sorts by the start of the window; flipping the sign bit makes times before 1970 sort first.
@@ -413,10 +413,10 @@ func (t *table) get(b *bolt.Bucket, key []byte) []byte {
 	return nil
 }
 
-func (t *table) put(b *bolt.Bucket, key, value []byte) { t.wrote(b.Put(key, value)) }
-func (t *table) delete(b *bolt.Bucket, key []byte)     { t.wrote(b.Delete(key)) }
+func (t *table) put(b *bolt.Bucket, key, value []byte) { t.recordError(b.Put(key, value)) }
+func (t *table) delete(b *bolt.Bucket, key []byte)     { t.recordError(b.Delete(key)) }
 
-func (t *table) wrote(err error) {
+func (t *table) recordError(err error) {
 	if err != nil && t.failure == nil {
 		t.failure = fmt.Errorf("writing: %w", err)
 	}

@@ -9,22 +9,22 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// view is the queue at one moment: the layers that are not in the tree yet, the newest first, and the tree.
+// view is the queue at one moment: the memtables that are not in the tree yet, the newest first, and the tree.
 type view struct {
-	layers []*layer
-	tree   func() (*table, error)
-	held   *table // what tree returns, in the view of look
+	memtables  []*memtable
+	tree       func() (*table, error)
+	lockedTree *table // what tree returns, in the view of look
 }
 
-// holding returns a view of look that can go back to the layers after reading the tree. It keeps the
+// locked returns a view of look that can go back to the memtables after reading the tree. It keeps the
 // writer waiting meanwhile, so it is for reading a few small records.
-func (v *view) holding() *view {
-	return &view{layers: v.layers, tree: func() (*table, error) { return v.held, nil }}
+func (v *view) locked() *view {
+	return &view{memtables: v.memtables, tree: func() (*table, error) { return v.lockedTree, nil }}
 }
 
-// row is the newest that the layers say about a sequence, or nil.
+// row is the newest that the memtables say about a sequence, or nil.
 func (v *view) row(seq int64) *row {
-	for _, l := range v.layers {
+	for _, l := range v.memtables {
 		if r := l.rows.get(seq); r != nil {
 			return r
 		}
@@ -34,9 +34,9 @@ func (v *view) row(seq int64) *row {
 
 // ByID implements ledger.View.
 func (v *view) ByID(id string) (ledger.Entry, bool, error) {
-	for _, l := range v.layers {
+	for _, l := range v.memtables {
 		if r := l.ids[id]; r != nil {
-			return r.Entry, !r.gone, nil
+			return r.Entry, !r.deleted, nil
 		}
 	}
 	t, err := v.tree()
@@ -49,7 +49,7 @@ func (v *view) ByID(id string) (ledger.Entry, bool, error) {
 // BySequence implements ledger.View.
 func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 	if r := v.row(seq); r != nil {
-		return r.Entry, !r.gone, nil
+		return r.Entry, !r.deleted, nil
 	}
 	t, err := v.tree()
 	if err != nil {
@@ -60,11 +60,11 @@ func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 
 // jobs are those of some sequences; one without id means that there is none.
 func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
-	held, elsewhere := make([][]byte, len(seqs)), make([]bool, len(seqs))
+	held, inTree := make([][]byte, len(seqs)), make([]bool, len(seqs))
 	checkpoints := map[int][]byte{}
 	for i, seq := range seqs {
-		held[i], elsewhere[i] = v.job(seq)
-		if checkpoint, ok := v.layered(kindCheckpoint.key(seq)); ok {
+		held[i], inTree[i] = v.job(seq)
+		if checkpoint, ok := v.bufferedAttachment(kindCheckpoint.key(seq)); ok {
 			checkpoints[i] = slices.Clone(checkpoint)
 		}
 	}
@@ -75,7 +75,7 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 	jobs := make([]protocol.Job, len(seqs))
 	for i, seq := range seqs {
 		switch {
-		case elsewhere[i]:
+		case inTree[i]:
 			jobs[i], err = t.job(seq)
 		case held[i] != nil:
 			jobs[i], err = decodeJob(held[i])
@@ -92,27 +92,27 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 	return jobs, nil
 }
 
-// job is what the layers hold of a job: its bytes, or nothing if it is over, or is elsewhere: in the tree if anywhere.
-func (v *view) job(seq int64) (job []byte, elsewhere bool) {
-	for _, l := range v.layers {
-		if r := l.rows.get(seq); r != nil && (r.job != nil || r.over()) {
+// job is what the memtables hold of a job: its bytes, or nothing if it is over, or is elsewhere: in the tree if anywhere.
+func (v *view) job(seq int64) (job []byte, inTree bool) {
+	for _, l := range v.memtables {
+		if r := l.rows.get(seq); r != nil && (r.job != nil || r.ended()) {
 			return r.job, false
 		}
 	}
 	return nil, true
 }
 
-// changed are copies of the rows of all layers, the newest of each sequence, ascending.
-func (v *view) changed() []row { return v.pick(math.MaxInt, func(*row) bool { return true }) }
+// changed are copies of the rows of all memtables, the newest of each sequence, ascending.
+func (v *view) changed() []row { return v.selectRows(math.MaxInt, func(*row) bool { return true }) }
 
-// changedFor are those of them that say something about one bucket: a row that came with a layer is in no other bucket of the tree.
+// changedFor are those of them that say something about one bucket: a row that came with a memtable is in no other bucket of the tree.
 func (v *view) changedFor(b bucket) []row {
-	return v.pick(math.MaxInt, func(r *row) bool { return !r.fresh || bucketOf(r.Status) == b })
+	return v.selectRows(math.MaxInt, func(r *row) bool { return !r.fresh || bucketOf(r.Status) == b })
 }
 
-func (v *view) pick(limit int, matters func(*row) bool) []row {
+func (v *view) selectRows(limit int, matters func(*row) bool) []row {
 	var newest []*row
-	for _, l := range v.layers {
+	for _, l := range v.memtables {
 		for r := range l.rows.all {
 			if matters(r) && v.row(r.StoreSeq) == r {
 				newest = append(newest, r)
@@ -155,7 +155,7 @@ func (v *view) scan(b bucket, changed []row, after int64, visit func(ledger.Entr
 			if key != nil && keySeq(key) == r.StoreSeq {
 				key, record = cursor.Next()
 			}
-			if r.gone || bucketOf(r.Status) != b {
+			if r.deleted || bucketOf(r.Status) != b {
 				continue
 			}
 			e = r.Entry

@@ -8,7 +8,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// backlog opens a queue with jobs 1 to n, which only its layers know.
+// backlog opens a queue with jobs 1 to n, which only its memtables know.
 func backlog(tb testing.TB, n int) (*Queue, queue.Epoch) {
 	tb.Helper()
 	q, err := Open(tb.Context(), Options{Dir: tb.TempDir(), FlowUID: "uid-1"})
@@ -39,7 +39,7 @@ func TestListingDeadLettersCopiesFewRows(t *testing.T) {
 	q, epoch := backlog(t, 100)
 	expect := func(step string, copied int, listed ...int64) {
 		t.Helper()
-		if got := len((&view{layers: q.layers()}).changedFor(dead)); got != copied {
+		if got := len((&view{memtables: q.memtables()}).changedFor(dead)); got != copied {
 			t.Errorf("%s: %d rows are copied, want %d", step, got, copied)
 		}
 		letters, err := q.ListDeadLetters(t.Context(), 0, 10)

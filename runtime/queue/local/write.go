@@ -25,7 +25,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		if err != nil {
 			return err
 		}
-		if err := d.take(plan.Changes, jobs); err != nil {
+		if err := d.allocateStores(plan.Changes, jobs); err != nil {
 			return q.refuse(err, largestCost(plan.Changes, jobs))
 		}
 		if err := d.applyAttachments(&plan); err != nil {
@@ -55,7 +55,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 
 // Redrive implements queue.WorkQueue.
 func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
-	change, err := q.alter(ctx, epoch, queue.AuditRedrive, audit, func(d *draft, _ time.Time) (ledger.Change, error) {
+	change, err := q.applyAudited(ctx, epoch, queue.AuditRedrive, audit, func(d *draft, _ time.Time) (ledger.Change, error) {
 		return ledger.Redrive(d, ref)
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef
 
 // Drop implements queue.WorkQueue.
 func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	_, err := q.alter(ctx, epoch, queue.AuditDrop, audit, func(d *draft, now time.Time) (ledger.Change, error) {
+	_, err := q.applyAudited(ctx, epoch, queue.AuditDrop, audit, func(d *draft, now time.Time) (ledger.Change, error) {
 		return ledger.Drop(d, ref, now)
 	})
 	return err
@@ -74,14 +74,14 @@ func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, a
 
 // AcceptOrphan implements queue.OrphanKeeper.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	_, err := q.alter(ctx, epoch, queue.AuditAcceptOrphan, audit, func(d *draft, now time.Time) (ledger.Change, error) {
+	_, err := q.applyAudited(ctx, epoch, queue.AuditAcceptOrphan, audit, func(d *draft, now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(d, ref, now)
 	})
 	return err
 }
 
-// alter is an administrator's operation on one job, with its audit line.
-func (q *Queue) alter(
+// applyAudited is an administrator's operation on one job, with its audit line.
+func (q *Queue) applyAudited(
 	ctx context.Context, epoch queue.Epoch, action, text string, plan func(*draft, time.Time) (ledger.Change, error),
 ) (ledger.Change, error) {
 	var change ledger.Change
@@ -90,7 +90,7 @@ func (q *Queue) alter(
 			return err
 		}
 		line := queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)}
-		if err = d.note(line); err == nil {
+		if err = d.appendAudit(line); err == nil {
 			d.apply(&change, nil)
 		}
 		return err
@@ -107,7 +107,7 @@ func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int,
 	for {
 		removed := 0
 		err := q.write(ctx, epoch, 0, func(d *draft, now time.Time) (err error) {
-			removed, err = d.forget(now, time.Duration(q.window.Load()), limit)
+			removed, err = d.expireTombstones(now, time.Duration(q.window.Load()), limit)
 			return err
 		})
 		if err == nil {

@@ -5,15 +5,15 @@ const perFrame = 1 << frameBits
 
 const frameBits = 7
 
-// place names a member of a frame in 32 bits without a pointer, so that a garbage collection has nothing to follow where millions of places
+// handle names a member of a frame in 32 bits without a pointer, so that a garbage collection has nothing to follow where millions of places
 // are kept. Zero is no place.
-type place uint32
+type handle uint32
 
-func (p place) frame() uint32 { return uint32(p >> frameBits) }
+func (h handle) frame() uint32 { return uint32(h >> frameBits) }
 
-func (p place) member() int { return int(p & (perFrame - 1)) }
+func (h handle) member() int { return int(h & (perFrame - 1)) }
 
-func placeOf(frame uint32, member int) place { return place(frame<<frameBits) | place(member) }
+func newHandle(frame uint32, member int) handle { return handle(frame<<frameBits) | handle(member) }
 
 // frames numbers things from 1, and uses the numbers of those that are gone again.
 type frames[T any] struct {

@@ -16,15 +16,15 @@ type shard struct {
 
 type slot struct {
 	hash uint32
-	at   place
+	at   handle
 }
 
-const fewestSlots = 8
+const minSlots = 8
 
 func (x *index) shard(hash uint32) *shard { return &x.shards[hash>>(32-shardBits)] }
 
 // find returns the place under hash that match knows, or 0.
-func (x *index) find(hash uint32, match func(place) bool) place {
+func (x *index) find(hash uint32, match func(handle) bool) handle {
 	s := x.shard(hash)
 	if len(s.slots) == 0 {
 		return 0
@@ -38,17 +38,17 @@ func (x *index) find(hash uint32, match func(place) bool) place {
 }
 
 // add puts a place that is not there.
-func (x *index) add(hash uint32, at place) {
+func (x *index) add(hash uint32, at handle) {
 	s := x.shard(hash)
 	if s.used+1 > len(s.slots)*3/4 {
-		s.resize(max(fewestSlots, len(s.slots)*5/4)) // so that at least three fifths are in use
+		s.resize(max(minSlots, len(s.slots)*5/4)) // so that at least three fifths are in use
 	}
 	s.insert(slot{hash, at})
 	s.used++
 }
 
 // remove takes out a place that is there. Those behind it close the gap, so that no search ends early and none passes what is gone.
-func (x *index) remove(hash uint32, at place) {
+func (x *index) remove(hash uint32, at handle) {
 	s := x.shard(hash)
 	gap := s.home(hash)
 	for s.slots[gap].at != at {
@@ -61,8 +61,8 @@ func (x *index) remove(hash uint32, at place) {
 	}
 	s.slots[gap] = slot{}
 	s.used--
-	if s.used < len(s.slots)/4 && len(s.slots) > fewestSlots {
-		s.resize(max(fewestSlots, len(s.slots)/2))
+	if s.used < len(s.slots)/4 && len(s.slots) > minSlots {
+		s.resize(max(minSlots, len(s.slots)/2))
 	}
 }
 

@@ -47,7 +47,7 @@ type Queue struct {
 	// workers is replaced, never changed.
 	workers   []protocol.Incarnation
 	rows      *table
-	audit     trail
+	audit     auditLog
 	loss      *lossFile
 	results   results
 	callbacks callbacks
@@ -184,7 +184,7 @@ func (q *Queue) keepOutputs(plan *ledger.Plan) {
 // Redrive implements queue.WorkQueue.
 func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) (queue.Row, error) {
 	var row queue.Row
-	err := q.alter(ctx, epoch, queue.AuditRedrive, audit, func(time.Time) (ledger.Change, error) {
+	err := q.applyAudited(ctx, epoch, queue.AuditRedrive, audit, func(time.Time) (ledger.Change, error) {
 		change, err := ledger.Redrive(q.rows, ref)
 		row = change.After.Row()
 		return change, err
@@ -197,20 +197,20 @@ func (q *Queue) Redrive(ctx context.Context, epoch queue.Epoch, ref queue.JobRef
 
 // Drop implements queue.WorkQueue.
 func (q *Queue) Drop(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return q.alter(ctx, epoch, queue.AuditDrop, audit, func(now time.Time) (ledger.Change, error) {
+	return q.applyAudited(ctx, epoch, queue.AuditDrop, audit, func(now time.Time) (ledger.Change, error) {
 		return ledger.Drop(q.rows, ref, now)
 	})
 }
 
 // AcceptOrphan implements queue.OrphanKeeper.
 func (q *Queue) AcceptOrphan(ctx context.Context, epoch queue.Epoch, ref queue.JobRef, audit string) error {
-	return q.alter(ctx, epoch, queue.AuditAcceptOrphan, audit, func(now time.Time) (ledger.Change, error) {
+	return q.applyAudited(ctx, epoch, queue.AuditAcceptOrphan, audit, func(now time.Time) (ledger.Change, error) {
 		return ledger.AcceptOrphan(q.rows, ref, now)
 	})
 }
 
-// alter is an administrator's operation on one job, with its audit line.
-func (q *Queue) alter(ctx context.Context, epoch queue.Epoch, action, text string, plan func(now time.Time) (ledger.Change, error)) error {
+// applyAudited is an administrator's operation on one job, with its audit line.
+func (q *Queue) applyAudited(ctx context.Context, epoch queue.Epoch, action, text string, plan func(now time.Time) (ledger.Change, error)) error {
 	return q.write(ctx, epoch, func(now time.Time) error {
 		change, err := plan(now)
 		if err != nil {
@@ -226,7 +226,7 @@ func (q *Queue) alter(ctx context.Context, epoch queue.Epoch, action, text strin
 func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
 	removed := 0
 	err := q.write(ctx, epoch, func(now time.Time) error {
-		removed = q.rows.forget(now, time.Duration(q.window.Load()), limit)
+		removed = q.rows.expireTombstones(now, time.Duration(q.window.Load()), limit)
 		return nil
 	})
 	return removed, err

@@ -15,17 +15,17 @@ type pages struct {
 
 // page has either a record or a tombstone, or neither, for each of its sequences.
 type page struct {
-	records *[perFrame]*record // nil if there is none, so that a page of tombstones alone has no pointers
-	tombs   [perFrame]place    // places in the tombstone log
-	head    int64
-	used    int32 // records and tombstones
-	living  int32 // records
+	records     *[perFrame]*record // nil if there is none, so that a page of tombstones alone has no pointers
+	tombs       [perFrame]handle   // places in the tombstone log
+	head        int64
+	used        int32 // records and tombstones
+	recordCount int32 // records
 }
 
 func newPages() pages { return pages{byHead: map[int64]uint32{}} }
 
-// open makes room for a new sequence and returns its place for good.
-func (p *pages) open(seq int64) place {
+// add makes room for a new sequence and returns its place for good.
+func (p *pages) add(seq int64) handle {
 	head := seq >> frameBits
 	number, ok := p.byHead[head]
 	if !ok {
@@ -33,7 +33,7 @@ func (p *pages) open(seq int64) place {
 		p.byHead[head] = number
 	}
 	p.frames.at(number).used++
-	return placeOf(number, int(seq&(perFrame-1)))
+	return newHandle(number, int(seq&(perFrame-1)))
 }
 
 // find returns the page of a sequence, nil if there is none, and the member.
@@ -45,15 +45,15 @@ func (p *pages) find(seq int64) (*page, int) {
 	return p.frames.at(number), int(seq & (perFrame - 1))
 }
 
-// place is that of a sequence which is there.
-func (p *pages) place(seq int64) place {
-	return placeOf(p.byHead[seq>>frameBits], int(seq&(perFrame-1)))
+// handle is that of a sequence which is there.
+func (p *pages) handleOf(seq int64) handle {
+	return newHandle(p.byHead[seq>>frameBits], int(seq&(perFrame-1)))
 }
 
-func (p *pages) at(at place) (*page, int) { return p.frames.at(at.frame()), at.member() }
+func (p *pages) at(at handle) (*page, int) { return p.frames.at(at.frame()), at.member() }
 
-// close forgets a sequence.
-func (p *pages) close(at place) {
+// remove forgets a sequence.
+func (p *pages) remove(at handle) {
 	page, i := p.at(at)
 	page.tombs[i] = 0
 	if page.used--; page.used == 0 {
@@ -103,14 +103,14 @@ func (p *page) setRecord(i int, r *record) {
 		p.records = new([perFrame]*record)
 	}
 	p.records[i] = r
-	p.living++
+	p.recordCount++
 }
 
 // takeRecord leaves the sequence to a tombstone.
 func (p *page) takeRecord(i int) *record {
 	r := p.records[i]
 	p.records[i] = nil
-	if p.living--; p.living == 0 {
+	if p.recordCount--; p.recordCount == 0 {
 		p.records = nil
 	}
 	return r

@@ -78,7 +78,7 @@ func (q *Queue) list(ctx context.Context, after int64, limit int, match func(*le
 	return entries, err
 }
 
-func (q *Queue) read(ctx context.Context, look func()) error {
+func (q *Queue) read(ctx context.Context, reader func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -87,6 +87,6 @@ func (q *Queue) read(ctx context.Context, look func()) error {
 	if q.closed {
 		return errClosed
 	}
-	look()
+	reader()
 	return nil
 }

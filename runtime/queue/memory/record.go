@@ -14,14 +14,14 @@ type record struct {
 	payload []byte
 }
 
-// mostSpare records of jobs that are over are kept for new ones, each with the memory of at most mostSpareBytes of payload.
+// maxSpare records of jobs that are over are kept for new ones, each with the memory of at most maxSpareBytes of payload.
 const (
-	mostSpare      = 1024
-	mostSpareBytes = 4096
+	maxSpare      = 1024
+	maxSpareBytes = 4096
 )
 
-// record returns an empty one.
-func (t *table) record() *record {
+// newRecord returns an empty one.
+func (t *table) newRecord() *record {
 	n := len(t.spare)
 	if n == 0 {
 		return &record{}
@@ -33,15 +33,15 @@ func (t *table) record() *record {
 
 // release takes a record that nothing refers to any more.
 func (t *table) release(r *record) {
-	if len(t.spare) < mostSpare && cap(r.payload) <= mostSpareBytes {
+	if len(t.spare) < maxSpare && cap(r.payload) <= maxSpareBytes {
 		clear(r.headers)
 		*r = record{headers: r.headers[:0], payload: r.payload[:0]}
 		t.spare = append(t.spare, r)
 	}
 }
 
-// keep copies the bytes of a job into an empty record. Memory of a much larger job is not used for it: the small one may wait for long.
-func (r *record) keep(job *protocol.Job) {
+// setJob copies the bytes of a job into an empty record. Memory of a much larger job is not used for it: the small one may wait for long.
+func (r *record) setJob(job *protocol.Job) {
 	if cap(r.payload) > 2*len(job.Payload) {
 		r.payload = nil
 	}
@@ -54,8 +54,8 @@ func (r *record) keep(job *protocol.Job) {
 	}
 }
 
-// forget gives up the bytes of the job.
-func (r *record) forget() { r.headers, r.payload = nil, nil }
+// clearJob gives up the bytes of the job.
+func (r *record) clearJob() { r.headers, r.payload = nil, nil }
 
 // job copies the bytes.
 func (r *record) job() protocol.Job {

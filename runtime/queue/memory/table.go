@@ -21,19 +21,19 @@ type table struct {
 	checkpoints blobs
 	spare       []*record
 	seed        maphash.Seed
-	hashed      uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
+	hashMask    uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
 	stored      int
 	dead        int
 	prefetched  int // never read; it keeps the compiler from dropping the loads of prefetch
 }
 
 func newTable() *table {
-	return &table{pages: newPages(), seed: maphash.MakeSeed(), hashed: math.MaxUint32}
+	return &table{pages: newPages(), seed: maphash.MakeSeed(), hashMask: math.MaxUint32}
 }
 
 // ByID implements ledger.View.
 func (t *table) ByID(id string) (ledger.Entry, bool, error) {
-	at := t.place(id)
+	at := t.findID(id)
 	if at == 0 {
 		return ledger.Entry{}, false, nil
 	}
@@ -65,9 +65,9 @@ func (t *table) entry(p *page, i int) (ledger.Entry, bool, error) {
 	return t.tombstones.at(p.tombs[i]).entry(p.seq(i)), true, nil
 }
 
-// place finds an id, 0 if there is none.
-func (t *table) place(id string) place {
-	return t.ids.find(t.hash(maphash.String(t.seed, id)), func(at place) bool {
+// handle finds an id, 0 if there is none.
+func (t *table) findID(id string) handle {
+	return t.ids.find(t.hash(maphash.String(t.seed, id)), func(at handle) bool {
 		p, i := t.pages.at(at)
 		if r := p.record(i); r != nil {
 			return r.MessageID == id
@@ -76,7 +76,7 @@ func (t *table) place(id string) place {
 	})
 }
 
-func (t *table) hash(sum uint64) uint32 { return uint32(sum>>32) & t.hashed }
+func (t *table) hash(sum uint64) uint32 { return uint32(sum>>32) & t.hashMask }
 
 // put writes one planned change; job is read only for a new entry.
 func (t *table) put(c *ledger.Change, job *protocol.Job) {
@@ -84,12 +84,12 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	stored, dead := c.Growth()
 	t.stored += int(stored)
 	t.dead += int(dead)
-	var at place
+	var at handle
 	if c.New() {
-		at = t.pages.open(e.StoreSeq)
+		at = t.pages.add(e.StoreSeq)
 		t.ids.add(t.hash(maphash.String(t.seed, e.MessageID)), at)
 	} else {
-		at = t.pages.place(e.StoreSeq)
+		at = t.pages.handleOf(e.StoreSeq)
 	}
 	if e.Settled() {
 		t.checkpoints.set(e.StoreSeq, nil)
@@ -104,13 +104,13 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 		return
 	}
 	if r == nil {
-		r = t.record()
+		r = t.newRecord()
 		p.setRecord(i, r)
-		r.keep(job)
+		r.setJob(job)
 	}
 	r.Entry = *e
 	if e.Settled() {
-		r.forget()
+		r.clearJob()
 	}
 }
 
@@ -139,8 +139,8 @@ func (t *table) entries(after int64) iter.Seq[ledger.Entry] {
 	}
 }
 
-// forget removes the oldest tombstones whose windows are over, at most limit of them, and returns how many.
-func (t *table) forget(now time.Time, window time.Duration, limit int) int {
+// expireTombstones removes the oldest tombstones whose windows are over, at most limit of them, and returns how many.
+func (t *table) expireTombstones(now time.Time, window time.Duration, limit int) int {
 	removed := 0
 	for ; removed < limit; removed++ {
 		oldest, ok := t.tombstones.first()
@@ -150,7 +150,7 @@ func (t *table) forget(now time.Time, window time.Duration, limit int) int {
 		t.ids.remove(t.hash(maphash.Bytes(t.seed, oldest.id)), oldest.job)
 		p, i := t.pages.at(oldest.job)
 		t.histories.remove(p.seq(i))
-		t.pages.close(oldest.job)
+		t.pages.remove(oldest.job)
 		t.tombstones.removeFirst()
 	}
 	return removed

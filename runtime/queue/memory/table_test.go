@@ -74,7 +74,7 @@ func TestTableIsAPlainTable(t *testing.T) {
 					T: t, random: rand.New(rand.NewPCG(seed, round)), table: newTable(), now: time.Unix(1_700_000_000, 5).UTC(),
 					plain: plainTable{entries: map[string]ledger.Entry{}, payload: map[string]string{}},
 				}
-				tw.table.hashed = bits
+				tw.table.hashMask = bits
 				if round%2 == 1 {
 					tw.first = protocol.MaxSequence - 1<<20
 				}
@@ -182,7 +182,7 @@ func (t *twins) living() []ledger.Entry {
 func (t *twins) forget() {
 	t.now = t.now.Add(time.Duration(t.random.Int64N(int64(testWindow / 4))))
 	limit := t.random.IntN(200)
-	if got, want := t.table.forget(t.now, testWindow, limit), t.plain.forget(t.now, limit); got != want {
+	if got, want := t.table.expireTombstones(t.now, testWindow, limit), t.plain.forget(t.now, limit); got != want {
 		t.Fatalf("forgot %d, want %d", got, want)
 	}
 	if t.random.IntN(5) == 0 {
@@ -293,7 +293,7 @@ func (t *twins) drain() {
 		t.put(c, nil)
 	}
 	t.now = t.now.Add(testWindow)
-	for t.table.forget(t.now, testWindow, 100) > 0 {
+	for t.table.expireTombstones(t.now, testWindow, 100) > 0 {
 		t.plain.forget(t.now, 100)
 	}
 	t.compare()
@@ -301,7 +301,7 @@ func (t *twins) drain() {
 	for i := range t.table.ids.shards {
 		s := &t.table.ids.shards[i]
 		used += s.used
-		if len(s.slots) > fewestSlots {
+		if len(s.slots) > minSlots {
 			t.Errorf("an empty shard has %d slots", len(s.slots))
 		}
 	}

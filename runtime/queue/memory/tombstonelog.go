@@ -13,11 +13,11 @@ import (
 // tombstoneLog keeps the tombstones whose windows run, in the order in which these started. It is most of what a long-lived queue holds: a
 // tombstone is a few dozen bytes within a block of many, and a block one thing without pointers to a garbage collection.
 type tombstoneLog struct {
-	blocks frames[block]
-	oldest uint32 // the block of the oldest tombstone, 0 if there is none
-	newest uint32
-	gone   int    // how many of the oldest block are gone
-	open   []byte // the memory in which each block is filled, before it is copied to as much as it needs
+	blocks  frames[block]
+	oldest  uint32 // the block of the oldest tombstone, 0 if there is none
+	newest  uint32
+	removed int    // how many of the oldest block are gone
+	buffer  []byte // the memory in which each block is filled, before it is copied to as much as it needs
 }
 
 type block struct {
@@ -30,7 +30,7 @@ type block struct {
 
 // tombstone is all that a settled and accepted job leaves behind.
 type tombstone struct {
-	job      place // in the pages
+	job      handle // in the pages
 	digest   queue.Digest
 	status   ledger.Status
 	since    int64 // Unix time in nanoseconds
@@ -53,9 +53,9 @@ const (
 )
 
 // add adds a tombstone for the entry, whose job has the place.
-func (l *tombstoneLog) add(e *ledger.Entry, job place) place {
+func (l *tombstoneLog) add(e *ledger.Entry, job handle) handle {
 	if l.newest == 0 || l.blocks.at(l.newest).closed {
-		l.begin()
+		l.addBlock()
 	}
 	b := l.blocks.at(l.newest)
 	b.bytes = append(b.bytes, e.Digest[:]...)
@@ -71,25 +71,25 @@ func (l *tombstoneLog) add(e *ledger.Entry, job place) place {
 	}
 	b.bytes = append(b.bytes, e.MessageID...)
 	b.ends[b.count] = uint16(len(b.bytes))
-	at := placeOf(l.newest, int(b.count))
+	at := newHandle(l.newest, int(b.count))
 	if b.count++; b.count == perFrame || len(b.bytes) >= fullBlock {
-		l.open, b.bytes, b.closed = b.bytes[:0], bytes.Clone(b.bytes), true
+		l.buffer, b.bytes, b.closed = b.bytes[:0], bytes.Clone(b.bytes), true
 	}
 	return at
 }
 
-func (l *tombstoneLog) begin() {
-	number := l.blocks.add(&block{bytes: l.open})
+func (l *tombstoneLog) addBlock() {
+	number := l.blocks.add(&block{bytes: l.buffer})
 	if l.newest == 0 {
 		l.oldest = number
 	} else {
 		l.blocks.at(l.newest).next = number
 	}
-	l.newest, l.open = number, nil
+	l.newest, l.buffer = number, nil
 }
 
 // at reads a tombstone. Its id is valid until the next change.
-func (l *tombstoneLog) at(at place) tombstone {
+func (l *tombstoneLog) at(at handle) tombstone {
 	b, i, start := l.blocks.at(at.frame()), at.member(), 0
 	if i > 0 {
 		start = int(b.ends[i-1])
@@ -99,7 +99,7 @@ func (l *tombstoneLog) at(at place) tombstone {
 	t := tombstone{
 		digest:   queue.Digest(raw[:sinceAt]),
 		since:    int64(binary.LittleEndian.Uint64(raw[sinceAt:])),
-		job:      place(binary.LittleEndian.Uint32(raw[jobAt:])),
+		job:      handle(binary.LittleEndian.Uint32(raw[jobAt:])),
 		status:   ledger.Status(raw[statusAt] &^ hasDetails),
 		attempts: int(attempts),
 		id:       raw[attemptsAt+n:],
@@ -114,20 +114,20 @@ func (l *tombstoneLog) at(at place) tombstone {
 
 // first is the oldest tombstone; ok is false if there is none.
 func (l *tombstoneLog) first() (t tombstone, ok bool) {
-	if l.oldest == 0 || l.gone == int(l.blocks.at(l.oldest).count) {
+	if l.oldest == 0 || l.removed == int(l.blocks.at(l.oldest).count) {
 		return tombstone{}, false
 	}
-	return l.at(placeOf(l.oldest, l.gone)), true
+	return l.at(newHandle(l.oldest, l.removed)), true
 }
 
 // removeFirst forgets the oldest tombstone.
 func (l *tombstoneLog) removeFirst() {
-	l.gone++
-	if b := l.blocks.at(l.oldest); !b.closed || l.gone < int(b.count) {
+	l.removed++
+	if b := l.blocks.at(l.oldest); !b.closed || l.removed < int(b.count) {
 		return
 	}
 	oldest := l.oldest
-	l.oldest, l.gone = l.blocks.at(oldest).next, 0
+	l.oldest, l.removed = l.blocks.at(oldest).next, 0
 	if l.oldest == 0 {
 		l.newest = 0
 	}

@@ -59,18 +59,18 @@ func as[T any](f *fixture) T {
 	return optional
 }
 
-// twice runs check before and after a restart.
-func (f *fixture) twice(check func()) {
+// checkAcrossRestart runs check before and after a restart.
+func (f *fixture) checkAcrossRestart(check func()) {
 	f.Helper()
 	check()
 	f.reopen()
 	check()
 }
 
-// repeated applies a batch, and again after a restart, as a caller does who got no answer.
-func (f *fixture) repeated(b queue.Batch) {
+// applyAcrossRestart applies a batch, and again after a restart, as a caller does who got no answer.
+func (f *fixture) applyAcrossRestart(b queue.Batch) {
 	f.Helper()
-	f.twice(func() { f.apply(b) })
+	f.checkAcrossRestart(func() { f.apply(b) })
 }
 
 // storeWith stores a new job with options and a submitter.

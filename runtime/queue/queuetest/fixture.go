@@ -168,7 +168,7 @@ func (f *fixture) resubmit(id string) queue.StoreResult {
 func (f *fixture) accept(refs ...queue.JobRef)  { f.Helper(); f.apply(queue.Batch{Accepts: refs}) }
 func (f *fixture) confirm(refs ...queue.JobRef) { f.Helper(); f.apply(queue.Batch{Confirms: refs}) }
 
-func (f *fixture) bury(reason string, refs ...queue.JobRef) {
+func (f *fixture) deadLetter(reason string, refs ...queue.JobRef) {
 	f.Helper()
 	b := queue.Batch{}
 	for _, r := range refs {

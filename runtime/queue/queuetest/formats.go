@@ -75,7 +75,7 @@ var featureSnapshots = needing(protocol.AllCapabilities, []scenario{
 		rows, g := f.load(), f.emptyQueue()
 		g.fails("importing", g.restore(f.export(nil), nil), nil)
 		g.equal("rows", g.load(), rows)
-		g.twice(func() { g.equal("contents", all(g), all(f)) })
+		g.checkAcrossRestart(func() { g.equal("contents", all(g), all(f)) })
 		for _, each := range []*fixture{f, g} {
 			each.trim(queue.ResultBounds{}, 1)
 			each.apply(queue.Batch{Confirms: []queue.JobRef{rows[0].JobRef}, Results: []queue.JobResult{resultOf(rows[0].JobRef, "x")}, Callbacks: true})

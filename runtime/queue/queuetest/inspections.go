@@ -24,8 +24,8 @@ var inspections = needing(protocol.CanInspect, []scenario{
 		f.storeWith("a", "bob", protocol.Schedule{})
 		f.storeWith("anonymous", "bob", protocol.Schedule{})
 		f.equal("job", f.read(1)[0], jobOf("a"))
-		f.bury("poison", a)
-		f.twice(func() {
+		f.deadLetter("poison", a)
+		f.checkAcrossRestart(func() {
 			f.equal("submitters", []string{f.inspect("a").Submitter, f.inspect("anonymous").Submitter}, []string{"ann", ""})
 		})
 		f.confirm(a)
@@ -42,11 +42,11 @@ var inspections = needing(protocol.CanInspect, []scenario{
 			all = append(all, f.attemptOf(a, number))
 			want = append(want, all[number-1].Attempt)
 		}
-		f.repeated(queue.Batch{History: all[:2]})
+		f.applyAcrossRestart(queue.Batch{History: all[:2]})
 		f.equal("history", f.inspect("a").History, want[:2])
-		f.repeated(queue.Batch{History: all, Confirms: []queue.JobRef{a}})
+		f.applyAcrossRestart(queue.Batch{History: all, Confirms: []queue.JobRef{a}})
 		f.apply(queue.Batch{History: all[:1]})
-		f.twice(func() { f.equal("history", f.inspect("a").History, want[3:]) })
+		f.checkAcrossRestart(func() { f.equal("history", f.inspect("a").History, want[3:]) })
 		f.equal("history of another job", len(f.inspect("b").History), 0)
 		f.forget(a)
 		f.store("a")
@@ -61,11 +61,11 @@ var inspections = needing(protocol.CanInspect, []scenario{
 		want.Reason, want.Output.Body = want.Reason[:protocol.MaxReasonBytes], bytes.Clone(want.Output.Body[:protocol.MaxFailureOutputBytes])
 		clear(attempt.Output.Body)
 		clear(f.inspect("a").History[0].Output.Body)
-		f.twice(func() { f.equal("history", f.inspect("a").History, []queue.Attempt{want}) })
+		f.checkAcrossRestart(func() { f.equal("history", f.inspect("a").History, []queue.Attempt{want}) })
 	}},
 	{"jobs are described and listed in every state", func(f *fixture) {
 		ids := f.storeEveryState()
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			jobs, err := as[queue.Inspector](f).DescribeJobs(f.Context(), []int64{8, 7, 6, 5, 4, 3, 2, 1, 1, 0, 99})
 			f.fails("describing", err, nil)
 			for i, id := range append(reversed(ids), ids[0], "none", "none") {
@@ -105,7 +105,7 @@ var combinations = needing(protocol.AllCapabilities, []scenario{
 		f.accept(done, cancelled)
 		f.confirm(done)
 		f.apply(cancelOf(cancelled, true))
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			for _, id := range []string{"done", "cancelled"} {
 				got := f.inspect(id)
 				f.equal(id, got.Schedule, protocol.Schedule{Key: options.Key, Priority: options.Priority})
@@ -141,6 +141,6 @@ var combinations = needing(protocol.AllCapabilities, []scenario{
 		b.Cancels = append(b.Cancels, queue.Cancel{JobRef: ref("never issued", 99)})
 		_, err = f.q.Apply(f.Context(), f.epoch, b)
 		f.fails("applying", err, queue.ErrConflict)
-		f.twice(func() { f.equal("contents", all(), want) })
+		f.checkAcrossRestart(func() { f.equal("contents", all(), want) })
 	}},
 })

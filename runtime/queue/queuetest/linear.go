@@ -60,17 +60,17 @@ func CheckHistory(history []Event) error {
 	return fmt.Errorf("the history is not linearizable:\n%s", text.String())
 }
 
-// world is the state of the model: that of model, and who may write.
-type world struct {
+// modelState is the state of the model: that of model, and who may write.
+type modelState struct {
 	model
 	epoch queue.Epoch
 }
 
 // contract is the model as the checker wants it. Nothing in a history depends on time.
 var contract = porcupine.Model{
-	Init: func() any { return world{} },
+	Init: func() any { return modelState{} },
 	Step: func(state, input, output any) (bool, any) {
-		before := state.(world)
+		before := state.(modelState)
 		after, want := before.step(input.(Call))
 		got := output.(Answer)
 		if got.Unknown {
@@ -82,8 +82,8 @@ var contract = porcupine.Model{
 }
 
 // step is one operation: the world after it and the answer.
-func (w world) step(call Call) (world, Answer) {
-	next := world{epoch: w.epoch, model: model{cursor: w.cursor, jobs: maps.Clone(w.jobs)}}
+func (w modelState) step(call Call) (modelState, Answer) {
+	next := modelState{epoch: w.epoch, model: model{cursor: w.cursor, jobs: maps.Clone(w.jobs)}}
 	if next.jobs == nil {
 		next.jobs = map[string]modelJob{}
 	}

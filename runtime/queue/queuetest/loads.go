@@ -76,7 +76,7 @@ var loads = []scenario{
 	}},
 	{"an operation that must wait ends at its deadline, retriable, and nothing happens (B-057)", func(f *fixture) {
 		refs := f.store("a", "b")
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		before := f.snapshot("a", "b", "d")
 		inside, release := make(chan struct{}), make(chan struct{})
 		var wg sync.WaitGroup
@@ -227,7 +227,7 @@ func heap() uint64 {
 var isolations = []scenario{
 	{"two flows do not see each other (B-059)", func(f *fixture) {
 		refs := f.store("shared", "mine")
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		q, err := f.place.Open("flow-b")
 		if err != nil {
 			f.Fatal(err)

@@ -34,7 +34,7 @@ var results = needing(protocol.CanKeepResults, []scenario{
 	{"a result is stored only by the batch that confirms its job", func(f *fixture) {
 		a, refs := f.storeWith("a", "ann", protocol.Schedule{}), f.store("running", "earlier", "dead")
 		f.confirm(refs[1])
-		f.bury("poison", refs[2])
+		f.deadLetter("poison", refs[2])
 		f.reopen()
 		first := resultOf(a, "first")
 		f.apply(queue.Batch{
@@ -46,7 +46,7 @@ var results = needing(protocol.CanKeepResults, []scenario{
 		clear(f.result("a").Body)
 		f.clock.Advance(time.Second)
 		f.confirmWith(resultOf(a, "second"))
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			f.equal("results", []queue.StoredResult{f.result("a"), f.result("running"), f.result("earlier")}, []queue.StoredResult{want, {}, {}})
 			f.equal("result of a dead letter", string(f.result("dead").Body), "late")
 			f.resultsAre(2, 9)
@@ -57,9 +57,9 @@ var results = needing(protocol.CanKeepResults, []scenario{
 		f.confirmWith(resultOf(refs[0], "old"), resultOf(refs[1], "b"))
 		f.forget(refs...)
 		again := f.store("a")[0]
-		f.twice(func() { f.equal("result", f.result("a").JobResult, resultOf(refs[0], "old")) })
+		f.checkAcrossRestart(func() { f.equal("result", f.result("a").JobResult, resultOf(refs[0], "old")) })
 		f.confirmWith(resultOf(again, "newer"))
-		f.twice(func() { f.resultsAre(2, 6) })
+		f.checkAcrossRestart(func() { f.resultsAre(2, 6) })
 		f.trim(queue.ResultBounds{}, 1)
 		f.equal("results", []queue.JobResult{f.result("a").JobResult, f.result("b").JobResult}, []queue.JobResult{resultOf(again, "newer"), {}})
 	}},
@@ -70,7 +70,7 @@ var results = needing(protocol.CanKeepResults, []scenario{
 		f.confirmWith(large, resultOf(refs[1], ""), omitted)
 		_, err := f.q.Apply(f.Context(), f.epoch, queue.Batch{Confirms: refs[3:], Results: []queue.JobResult{resultOf(refs[3], string(large.Body)+"x")}})
 		f.fails("storing more", err, protocol.ErrInvalid)
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			f.equal("large", bytes.Equal(f.result("large").Body, large.Body), true)
 			f.equal("others", []queue.JobResult{f.result("empty").JobResult, f.result("omitted").JobResult}, []queue.JobResult{resultOf(refs[1], ""), omitted})
 		})
@@ -108,7 +108,7 @@ var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSche
 	{"each outcome has one callback, which outlives its job", func(f *fixture) {
 		keyed, refs := f.storeWith("keyed", "ann", protocol.Schedule{Key: "k"}), f.store("dead", "cancelled", "requested", "silent")
 		f.confirm(refs[3])
-		f.repeated(queue.Batch{
+		f.applyAcrossRestart(queue.Batch{
 			Attempts: []queue.AttemptRecord{{JobRef: keyed, Attempts: 1, LastReason: "500"}}, Confirms: []queue.JobRef{keyed, refs[3]},
 			DeadLetters: []queue.DeadLetterRequest{{JobRef: refs[0], Attempts: 3, Reason: "poison"}},
 			Cancels:     []queue.Cancel{{JobRef: refs[1], Final: true}, {JobRef: refs[2]}}, Callbacks: true,
@@ -116,7 +116,7 @@ var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSche
 		f.apply(queue.Batch{Accepts: refs, Confirms: refs[:1], Callbacks: true})
 		now := f.clock.Now()
 		f.forget(keyed, refs[0], refs[1], refs[3])
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			f.equal("callbacks", f.callbacks(), []queue.Callback{
 				{Number: 1, JobRef: keyed, Status: queue.StatusConfirmed, Attempts: 1, Key: "k", At: now},
 				{Number: 2, JobRef: refs[0], Status: queue.StatusDeadLettered, Attempts: 3, Reason: "poison", At: now},
@@ -128,7 +128,7 @@ var callbacks = needing(protocol.CanCallBack|protocol.CanCancel|protocol.CanSche
 	{"callbacks are listed in pages and removed in any order, and no number returns", func(f *fixture) {
 		f.apply(queue.Batch{Confirms: f.store(numbered("c", 5)...), Callbacks: true})
 		all := f.callbacks()
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			f.removeCallbacks(5, 2, 2, 0, -1, 99)
 			page, pending, err := as[queue.CallbackKeeper](f).ListCallbacks(f.Context(), 1, 1)
 			f.equal("page", []any{page, pending, err}, []any{all[2:3], int64(3), nil})

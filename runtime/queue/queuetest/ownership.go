@@ -23,7 +23,7 @@ var ownership = []scenario{
 	}},
 	{"epoch 0, an older and a future one are fenced and change nothing (B-041)", func(f *fixture) {
 		refs := f.store("a", "b", "c")
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		older := f.epoch
 		f.load()
 		before := f.snapshot("a", "b", "c", "d")
@@ -103,7 +103,7 @@ var ownership = []scenario{
 	}},
 	{"a closed queue answers with an error and closes again", func(f *fixture) {
 		refs := f.store("a", "b")
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		if err := f.q.Close(); err != nil {
 			f.Fatalf("closing: %v", err)
 		}
@@ -118,7 +118,7 @@ var ownership = []scenario{
 	}},
 	{"a cancelled context ends every operation with its own error, and nothing happens (G-134)", func(f *fixture) {
 		refs := f.store("a", "b")
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		before := f.snapshot("a", "b", "d")
 		cancelled, cancel := context.WithCancel(f.Context())
 		cancel()

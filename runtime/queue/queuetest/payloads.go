@@ -63,7 +63,7 @@ func damagedPayload(f *fixture, damage Damage) {
 			f.Fatalf("error %v, want a DamagedError for %v", err, job)
 		}
 		f.equal("repeat", f.resubmit("d-2").Verdict, protocol.AlreadyStored)
-		f.bury("damaged", job)
+		f.deadLetter("damaged", job)
 		f.equal("rows", sequences(f.reopen()), []int64{1, 3})
 		f.equal("dead letter", f.letters()[0].JobRef, job)
 	}

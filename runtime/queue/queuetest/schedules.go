@@ -44,7 +44,7 @@ var schedules = needing(protocol.CanSchedule, []scenario{
 		want := f.everyOption()
 		a, plain := f.storeWith("a", "", want), f.store("plain")[0]
 		for _, want.NotBefore = range []time.Time{f.in(90 * time.Minute), f.in(time.Second), {}} {
-			f.repeated(queue.Batch{Reschedules: []queue.Reschedule{{JobRef: a, NotBefore: want.NotBefore}, {JobRef: plain, NotBefore: want.NotBefore}}})
+			f.applyAcrossRestart(queue.Batch{Reschedules: []queue.Reschedule{{JobRef: a, NotBefore: want.NotBefore}, {JobRef: plain, NotBefore: want.NotBefore}}})
 			rows := f.reopen()
 			f.equal("schedules", []protocol.Schedule{rows[0].Schedule, rows[1].Schedule}, []protocol.Schedule{want, {NotBefore: want.NotBefore}})
 		}
@@ -53,7 +53,7 @@ var schedules = needing(protocol.CanSchedule, []scenario{
 	{"running a job now is audited once", func(f *fixture) {
 		a, done := f.storeWith("a", "", f.everyOption()), f.store("done")[0]
 		f.confirm(done)
-		f.repeated(queue.Batch{Reschedules: []queue.Reschedule{
+		f.applyAcrossRestart(queue.Batch{Reschedules: []queue.Reschedule{
 			{JobRef: a, NotBefore: f.in(0), Audit: "by ann"}, {JobRef: a, NotBefore: f.in(time.Second)},
 			{JobRef: done, NotBefore: f.in(0), Audit: "ignored"},
 		}})
@@ -63,7 +63,7 @@ var schedules = needing(protocol.CanSchedule, []scenario{
 		options := f.everyOption()
 		a, b, plain := f.storeWith("a", "", options), f.storeWith("b", "", protocol.Schedule{Key: "k"}), f.store("plain")[0]
 		f.storeWith("alive", "", options)
-		f.bury("poison", b, a, plain)
+		f.deadLetter("poison", b, a, plain)
 		f.reopen()
 		f.equal("key", f.letters()[0].Key, options.Key)
 		f.equal("dead keys", f.state.DeadKeys, []queue.DeadKey{{Key: protocol.HashKey(options.Key), StoreSeq: 1}, {Key: protocol.HashKey("k"), StoreSeq: 2}})
@@ -82,20 +82,20 @@ func cancelOf(r queue.JobRef, final bool) queue.Batch {
 var cancels = needing(protocol.CanCancel, []scenario{
 	{"a request survives a restart and is audited once", func(f *fixture) {
 		a := f.store("a", "b")[0]
-		f.repeated(cancelOf(a, false))
+		f.applyAcrossRestart(cancelOf(a, false))
 		rows := f.reopen()
 		f.equal("requested", []bool{rows[0].CancelRequested, rows[1].CancelRequested}, []bool{true, false})
 		f.equal("job", f.read(1)[0], jobOf("a"))
-		f.repeated(cancelOf(a, true))
+		f.applyAcrossRestart(cancelOf(a, true))
 		f.equal("status", f.status("a"), queue.StatusCancelled)
 		f.auditIs("cancel a: by ann")
 	}},
 	{"a cancelled job is over, and is forgotten like a confirmed one", func(f *fixture) {
 		a := f.store("a")[0]
 		f.apply(cancelOf(a, true))
-		f.bury("late", a)
+		f.deadLetter("late", a)
 		f.confirm(a)
-		f.twice(func() {
+		f.checkAcrossRestart(func() {
 			f.equal("status", f.status("a"), queue.StatusCancelled)
 			f.equal("repeat", f.resubmit("a").Verdict, protocol.AlreadyDeadLettered)
 			f.equal("job", f.read(1)[0], protocol.Job{})
@@ -112,14 +112,14 @@ var cancels = needing(protocol.CanCancel, []scenario{
 	{"a success that wins the race stands", func(f *fixture) {
 		refs := f.store("requested", "same batch")
 		f.apply(cancelOf(refs[0], false))
-		f.repeated(queue.Batch{Confirms: refs, Cancels: []queue.Cancel{{JobRef: refs[0], Final: true}, {JobRef: refs[1], Final: true, Audit: "late"}}})
+		f.applyAcrossRestart(queue.Batch{Confirms: refs, Cancels: []queue.Cancel{{JobRef: refs[0], Final: true}, {JobRef: refs[1], Final: true, Audit: "late"}}})
 		f.equal("statuses", []string{f.status("requested"), f.status("same batch")}, []string{queue.StatusConfirmed, queue.StatusConfirmed})
 		f.auditIs("cancel requested: by ann")
 	}},
 	{"a dead letter is not cancelled, and a redrive carries no request", func(f *fixture) {
 		a := f.store("a")[0]
 		f.apply(cancelOf(a, false))
-		f.bury("poison", a)
+		f.deadLetter("poison", a)
 		f.apply(cancelOf(a, true))
 		f.equal("requested", f.redrive(a).CancelRequested || f.reopen()[0].CancelRequested, false)
 	}},
@@ -136,7 +136,7 @@ var checkpoints = needing(protocol.CanCheckpoint, []scenario{
 			f.apply(queue.Batch{Checkpoints: []queue.Checkpoint{checkpointOf(a, "overwritten"), checkpointOf(a, data)}})
 			want := jobOf("a")
 			want.Checkpoint = append([]byte(nil), data...)
-			f.twice(func() { f.equal("jobs", f.read(1, 2), []protocol.Job{want, jobOf("b")}) })
+			f.checkAcrossRestart(func() { f.equal("jobs", f.read(1, 2), []protocol.Job{want, jobOf("b")}) })
 		}
 	}},
 	{"a checkpoint outlasts a dead letter and ends with its job", func(f *fixture) {
@@ -148,7 +148,7 @@ var checkpoints = needing(protocol.CanCheckpoint, []scenario{
 		f.reopen()
 		f.redrive(a)
 		f.equal("after the redrive", string(f.read(1)[0].Checkpoint), "kept")
-		f.repeated(queue.Batch{Checkpoints: []queue.Checkpoint{checkpointOf(a, "last")}, Confirms: []queue.JobRef{a}})
+		f.applyAcrossRestart(queue.Batch{Checkpoints: []queue.Checkpoint{checkpointOf(a, "last")}, Confirms: []queue.JobRef{a}})
 		f.forget(a)
 		f.store("a")
 		f.equal("jobs", f.read(1, 2), []protocol.Job{{}, jobOf("a")})

@@ -101,7 +101,7 @@ var settlements = []scenario{
 		refs := f.store("stored", "accepted", "confirmed", "both", "dead")
 		f.accept(refs[1], refs[3], refs[4])
 		f.confirm(refs[2], refs[3])
-		f.bury("poison", refs[4])
+		f.deadLetter("poison", refs[4])
 		f.clock.Advance(1000 * window)
 		f.equal("compacted", f.compact(100), 1)
 		f.equal("compacted again", f.compact(100), 0)
@@ -132,7 +132,7 @@ var settlements = []scenario{
 	{"jobs are read by sequence in the asked order; settled and unknown ones are empty", func(f *fixture) {
 		refs := f.store("a", "b", "c")
 		f.confirm(refs[1])
-		f.bury("poison", refs[2])
+		f.deadLetter("poison", refs[2])
 		f.equal("jobs", f.read(3, 99, 1, 2, 0, -1, math.MaxInt64, 1), []protocol.Job{
 			jobOf("c"), {}, jobOf("a"), {}, {}, {}, {}, jobOf("a"),
 		})
@@ -151,7 +151,7 @@ var settlements = []scenario{
 		spoil(f.read(1)[0])
 		f.equal("after an answer was changed", f.read(1)[0], jobOf("a"))
 
-		f.bury("poison", ref("a", 1))
+		f.deadLetter("poison", ref("a", 1))
 		letters := f.letters()
 		letters[0].Reason = "changed"
 		f.equal("reason", f.letters()[0].Reason, "poison")
@@ -179,7 +179,7 @@ var attempts = []scenario{
 	{"recording an attempt of a settled or dead job changes nothing", func(f *fixture) {
 		refs := f.store("confirmed", "dead")
 		f.confirm(refs[0])
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		before := f.snapshot("confirmed", "dead")
 		for _, r := range refs {
 			f.apply(queue.Batch{Attempts: []queue.AttemptRecord{{JobRef: r, Attempts: 50, LastReason: "late"}}})
@@ -193,7 +193,7 @@ var attempts = []scenario{
 			{JobRef: r, Attempts: 1, LastReason: "ignored"},
 		}})
 		f.reopen()
-		f.bury("", r)
+		f.deadLetter("", r)
 		f.equal("reason", f.letters()[0].Reason, "second")
 		f.equal("attempts", f.letters()[0].Attempts, 3)
 	}},
@@ -204,10 +204,10 @@ var deadLetters = []scenario{
 		refs := f.store("a", "b", "c")
 		f.accept(refs[1])
 		f.clock.Advance(1e9)
-		f.bury("poison", refs[1])
+		f.deadLetter("poison", refs[1])
 		since := f.clock.Now()
 		f.clock.Advance(1e9)
-		f.bury("another reason", refs[1]) // a repeat
+		f.deadLetter("another reason", refs[1]) // a repeat
 		want := []queue.DeadLetter{{JobRef: refs[1], PayloadBytes: len(jobOf("b").Payload), Attempts: 3, Reason: "poison", Since: since}}
 		for range 2 {
 			f.equal("letters", f.letters(), want)
@@ -225,7 +225,7 @@ var deadLetters = []scenario{
 	}},
 	{"dead letters are listed in pages", func(f *fixture) {
 		refs := f.store(numbered("d", 7)...)
-		f.bury("poison", refs[0], refs[2], refs[3], refs[5], refs[6])
+		f.deadLetter("poison", refs[0], refs[2], refs[3], refs[5], refs[6])
 		var got []int64
 		for after := int64(0); ; {
 			page, err := f.q.ListDeadLetters(f.Context(), after, 2)
@@ -250,7 +250,7 @@ var deadLetters = []scenario{
 		refs := f.store("a", "b")
 		f.accept(refs[0])
 		f.apply(queue.Batch{Attempts: []queue.AttemptRecord{{JobRef: refs[0], Attempts: 2, Uncounted: 4, LastReason: "old"}}})
-		f.bury("poison", refs[0])
+		f.deadLetter("poison", refs[0])
 		row, err := f.q.Redrive(f.Context(), f.epoch, refs[0], "ann: fixed the handler")
 		if err != nil {
 			f.Fatal(err)
@@ -261,7 +261,7 @@ var deadLetters = []scenario{
 		f.equal("letters", len(f.letters()), 0)
 		f.equal("bytes", f.read(1)[0], jobOf("a"))
 		f.equal("resubmitted", f.resubmit("a"), queue.StoreResult{StoreSeq: 1, Verdict: protocol.AlreadyStored})
-		f.bury("", refs[0])
+		f.deadLetter("", refs[0])
 		f.equal("old reason", f.letters()[0].Reason, "")
 		f.confirm(refs[0])
 		f.equal("status", f.status("a"), queue.StatusConfirmed)
@@ -269,7 +269,7 @@ var deadLetters = []scenario{
 	{"a dropped job leaves a tombstone that never claims success (I-8)", func(f *fixture) {
 		refs := f.store("a", "b")
 		f.accept(refs[0])
-		f.bury("poison", refs...)
+		f.deadLetter("poison", refs...)
 		for _, r := range refs {
 			if err := f.q.Drop(f.Context(), f.epoch, r, "ann: not needed"); err != nil {
 				f.Fatal(err)
@@ -289,7 +289,7 @@ var deadLetters = []scenario{
 	{"what is no dead letter cannot be redriven or dropped", func(f *fixture) {
 		refs := f.store("stored", "confirmed", "dropped", "redriven", "dead")
 		f.confirm(refs[1])
-		f.bury("poison", refs[2], refs[3], refs[4])
+		f.deadLetter("poison", refs[2], refs[3], refs[4])
 		if err := f.q.Drop(f.Context(), f.epoch, refs[2], "test"); err != nil {
 			f.Fatal(err)
 		}
@@ -308,10 +308,10 @@ var deadLetters = []scenario{
 	}},
 	{"a confirm settles a dead letter; a dead letter never undoes a confirm", func(f *fixture) {
 		refs := f.store("a", "b", "c")
-		f.bury("timed out", refs[0])
+		f.deadLetter("timed out", refs[0])
 		f.confirm(refs[0])
 		f.confirm(refs[1])
-		f.bury("late", refs[1])
+		f.deadLetter("late", refs[1])
 		f.apply(queue.Batch{
 			DeadLetters: []queue.DeadLetterRequest{{JobRef: refs[2], Reason: "timed out"}}, Confirms: []queue.JobRef{refs[2]},
 		})
@@ -327,7 +327,7 @@ var deadLetters = []scenario{
 		for len(long) <= protocol.MaxReasonBytes {
 			long += "größer \xff"
 		}
-		f.bury(long, refs...)
+		f.deadLetter(long, refs...)
 		reason := f.letters()[0].Reason
 		if len(reason) > protocol.MaxReasonBytes || len(reason) < protocol.MaxReasonBytes-4 {
 			f.Errorf("the reason has %d bytes", len(reason))
@@ -339,7 +339,7 @@ var deadLetters = []scenario{
 			return // an optional interface
 		}
 		refs := f.store("a", "b")
-		f.bury("poison", refs...)
+		f.deadLetter("poison", refs...)
 		if _, err := f.q.Redrive(f.Context(), f.epoch, refs[0], "ann: fixed"); err != nil {
 			f.Fatal(err)
 		}

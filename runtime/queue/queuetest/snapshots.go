@@ -129,7 +129,7 @@ func (f *fixture) storeEveryState() []string {
 	f.clock.Advance(window)
 	f.compact(1)
 	f.apply(queue.Batch{Attempts: []queue.AttemptRecord{{JobRef: refs[1], Attempts: 2, Uncounted: 1, LastReason: "503"}}})
-	f.bury("rejected", refs[2], refs[3])
+	f.deadLetter("rejected", refs[2], refs[3])
 	f.fails("dropping", f.q.Drop(f.Context(), f.epoch, refs[3], "by a test"), nil)
 	f.clock.Advance(time.Second)
 	f.confirm(refs[4], refs[6])

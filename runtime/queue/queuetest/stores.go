@@ -79,7 +79,7 @@ var stores = []scenario{
 	{"a known id with other bytes is a mismatch and stores nothing", func(f *fixture) {
 		refs := f.store("stored", "confirmed", "dead", "dropped")
 		f.confirm(refs[1])
-		f.bury("poison", refs[2], refs[3])
+		f.deadLetter("poison", refs[2], refs[3])
 		if err := f.q.Drop(f.Context(), f.epoch, refs[3], "test"); err != nil {
 			f.Fatal(err)
 		}

@@ -58,7 +58,7 @@ var windows = []scenario{
 		f.equal("a limit of 0", f.compact(0), 0)
 		f.equal("a negative limit", f.compact(-1), 0)
 		f.equal("a limit of 2", f.compact(2), 2)
-		f.equal("left", f.heldOf(numbered("w", 6)), []string{"w-2", "w-3", "w-5", "w-6"})
+		f.equal("left", f.knownIDs(numbered("w", 6)), []string{"w-2", "w-3", "w-5", "w-6"})
 		f.equal("the rest", f.compact(100), 4)
 		f.equal("nothing left", f.compact(100), 0)
 	}},
@@ -70,7 +70,7 @@ var windows = []scenario{
 		f.confirm(refs[1])
 		f.clock.Advance(window / 2)
 		f.equal("compacted", f.compact(10), 1)
-		f.equal("left", f.heldOf([]string{"a", "b"}), []string{"b"})
+		f.equal("left", f.knownIDs([]string{"a", "b"}), []string{"b"})
 	}},
 	{"the window can change while the queue runs", func(f *fixture) {
 		d, ok := f.q.(queue.Deduplicating)
@@ -102,8 +102,8 @@ var windows = []scenario{
 	}},
 }
 
-// heldOf are the ids that the store still knows.
-func (f *fixture) heldOf(ids []string) []string {
+// knownIDs are the ids that the store still knows.
+func (f *fixture) knownIDs(ids []string) []string {
 	f.Helper()
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return f.status(id) == "" })
 }
@@ -118,7 +118,7 @@ var orphans = []scenario{
 		refs := f.store("stored", "accepted", "confirmed", "dead")
 		f.accept(refs[1])
 		f.confirm(refs[2])
-		f.bury("poison", refs[3])
+		f.deadLetter("poison", refs[3])
 		f.clock.Advance(time.Hour)
 		young := f.store("young")[0]
 		f.clock.Advance(1000 * window)

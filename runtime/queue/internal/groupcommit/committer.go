@@ -55,9 +55,9 @@ func Each[B any](group []*Operation[B], do func(*Operation[B]) error) []error {
 
 // Committer commits a queue's writes in groups. It is safe for concurrent use.
 type Committer[B any] struct {
-	backend Backend[B]
-	ended   error
-	holder  chan struct{} // semaphore of one
+	backend   Backend[B]
+	errClosed error
+	holder    chan struct{} // semaphore of one
 
 	mu      sync.Mutex // guards what follows
 	pending []*Operation[B]
@@ -67,8 +67,8 @@ type Committer[B any] struct {
 }
 
 // New returns a Committer. ended is what operations of a closed committer get.
-func New[B any](ended error, backend Backend[B]) *Committer[B] {
-	return &Committer[B]{backend: backend, ended: ended, holder: make(chan struct{}, 1)}
+func New[B any](errClosed error, backend Backend[B]) *Committer[B] {
+	return &Committer[B]{backend: backend, errClosed: errClosed, holder: make(chan struct{}, 1)}
 }
 
 // Do hands an operation to the next group and waits for its end or its context's. After the context's end it may still happen, so what
@@ -93,7 +93,7 @@ func (c *Committer[B]) enqueue(op *Operation[B]) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return c.ended
+		return c.errClosed
 	}
 	c.pending = append(c.pending, op)
 	if !c.running {
@@ -200,7 +200,7 @@ func (c *Committer[B]) Close() bool {
 	c.pending = nil
 	c.mu.Unlock()
 	for _, op := range rest {
-		op.done <- c.ended
+		op.done <- c.errClosed
 	}
 	c.Release()
 	c.flusher.Wait()

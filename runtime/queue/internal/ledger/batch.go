@@ -15,7 +15,7 @@ import (
 type Batch struct {
 	cursor      int64
 	copied      []submission
-	lent        []queue.StoreRequest // in the place of copied
+	borrowed    []queue.StoreRequest // in the place of copied
 	accepts     []queue.JobRef
 	attempts    []queue.AttemptRecord
 	deadLetters []queue.DeadLetterRequest
@@ -43,7 +43,7 @@ func Check(b queue.Batch) (Batch, error) {
 	if err != nil {
 		return Batch{}, err
 	}
-	checked.copied, checked.lent = make([]submission, len(b.Stores)), nil
+	checked.copied, checked.borrowed = make([]submission, len(b.Stores)), nil
 	for i := range b.Stores {
 		checked.copied[i] = submissionOf(&b.Stores[i])
 		if s := b.Stores[i].Schedule; s != nil {
@@ -75,7 +75,7 @@ func Borrow(b queue.Batch) (Batch, error) {
 		return Batch{}, err
 	}
 	checked := Batch{
-		cursor: b.Cursor, lent: b.Stores, accepts: b.Accepts, attempts: b.Attempts, deadLetters: b.DeadLetters, confirms: b.Confirms,
+		cursor: b.Cursor, borrowed: b.Stores, accepts: b.Accepts, attempts: b.Attempts, deadLetters: b.DeadLetters, confirms: b.Confirms,
 		reschedules: b.Reschedules, cancels: b.Cancels, callbacks: b.Callbacks, workers: workers,
 	}
 	if err := checked.copyOutputs(&b); err != nil {
@@ -126,11 +126,11 @@ func submissionOf(r *queue.StoreRequest) submission {
 func (s *submission) scheduled() bool { return s.schedule != nil && !s.schedule.IsZero() }
 
 // submissions is the number of jobs to store.
-func (b *Batch) submissions() int { return len(b.copied) + len(b.lent) }
+func (b *Batch) submissions() int { return len(b.copied) + len(b.borrowed) }
 
 func (b *Batch) submission(i int) submission {
-	if b.lent != nil {
-		return submissionOf(&b.lent[i])
+	if b.borrowed != nil {
+		return submissionOf(&b.borrowed[i])
 	}
 	return b.copied[i]
 }

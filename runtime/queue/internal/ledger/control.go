@@ -9,7 +9,7 @@ import (
 // history plans the attempts of the jobs whose ids are remembered.
 func (p *planner) history(batch *Batch, plan *Plan) error {
 	for _, a := range batch.history {
-		if err := p.each("record history", a.JobRef, func(*Entry) bool {
+		if err := p.update("record history", a.JobRef, func(*Entry) bool {
 			plan.History = append(plan.History, a)
 			return false
 		}); err != nil {
@@ -21,7 +21,7 @@ func (p *planner) history(batch *Batch, plan *Plan) error {
 
 func (p *planner) reschedules(batch *Batch, plan *Plan) error {
 	for _, r := range batch.reschedules {
-		if err := p.each("reschedule", r.JobRef, func(e *Entry) bool {
+		if err := p.update("reschedule", r.JobRef, func(e *Entry) bool {
 			changed := e.reschedule(clamp(r.NotBefore))
 			if changed {
 				plan.Audit = append(plan.Audit, p.auditLine(queue.AuditRunNow, r.JobRef, r.Audit)...)
@@ -41,7 +41,7 @@ func (p *planner) reschedules(batch *Batch, plan *Plan) error {
 
 func (p *planner) checkpoints(batch *Batch, plan *Plan) error {
 	for _, c := range batch.checkpoints {
-		if err := p.each("checkpoint", c.JobRef, func(e *Entry) bool {
+		if err := p.update("checkpoint", c.JobRef, func(e *Entry) bool {
 			if e.Status == Stored {
 				plan.Checkpoints = append(plan.Checkpoints, c)
 			}
@@ -69,7 +69,7 @@ func (p *planner) lastCheckpoints(checkpoints []queue.Checkpoint) (kept []queue.
 
 func (p *planner) cancels(batch *Batch, plan *Plan) error {
 	for _, c := range batch.cancels {
-		if err := p.each("cancel", c.JobRef, func(e *Entry) bool {
+		if err := p.update("cancel", c.JobRef, func(e *Entry) bool {
 			first := e.requestCancel()
 			if first {
 				plan.Extended = true

@@ -92,7 +92,7 @@ func clamp(t time.Time) time.Time {
 	case t.After(latest):
 		return latest
 	}
-	return stamp(t)
+	return normalizeTime(t)
 }
 
 // submitters shares one Details among the jobs without options of each submitter.

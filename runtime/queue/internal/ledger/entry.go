@@ -185,8 +185,8 @@ func (e *Entry) attempt(r queue.AttemptRecord) bool {
 	return true
 }
 
-// bury moves a stored entry to the dead letters; it reports whether that was news.
-func (e *Entry) bury(r queue.DeadLetterRequest, now time.Time) bool {
+// markDeadLetter moves a stored entry to the dead letters; it reports whether that was news.
+func (e *Entry) markDeadLetter(r queue.DeadLetterRequest, now time.Time) bool {
 	if e.Status != Stored {
 		return false
 	}

@@ -30,7 +30,7 @@ func (p *planner) confirms(batch *Batch, plan *Plan) error {
 		return e.settle(Confirmed, p.now)
 	}
 	for _, ref := range batch.confirms {
-		if err := p.each("confirm", ref, confirm); err != nil {
+		if err := p.update("confirm", ref, confirm); err != nil {
 			return err
 		}
 	}

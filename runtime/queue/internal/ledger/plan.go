@@ -76,7 +76,7 @@ type Plan struct {
 
 // Release gives the memory of Changes to the next plan. Nothing may refer to them afterwards; a plan that is not released costs its memory.
 func (p Plan) Release() {
-	if p.planner != nil && cap(p.planner.touched) <= mostKept {
+	if p.planner != nil && cap(p.planner.touched) <= maxPooledChanges {
 		clear(p.planner.touched)
 		clear(p.planner.slots)
 		p.planner.view = nil // the pool keeps no store alive
@@ -84,10 +84,10 @@ func (p Plan) Release() {
 	}
 }
 
-// planners are those of released plans, each with room for at most mostKept entries.
+// planners are those of released plans, each with room for at most maxPooledChanges entries.
 var planners = sync.Pool{New: func() any { return &planner{submitters: submitters{}} }}
 
-const mostKept = 4096
+const maxPooledChanges = 4096
 
 // Apply plans one batch against a store whose append cursor is cursor. An error of the view is returned as it is; every other
 // error wraps queue.ErrConflict.
@@ -107,12 +107,12 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 		return Plan{}, err
 	}
 	for _, ref := range batch.accepts {
-		if err := p.each("accept", ref, func(e *Entry) bool { return e.accept(p.now) }); err != nil {
+		if err := p.update("accept", ref, func(e *Entry) bool { return e.accept(p.now) }); err != nil {
 			return Plan{}, err
 		}
 	}
 	for _, r := range batch.attempts {
-		if err := p.each("record attempt", r.JobRef, func(e *Entry) bool { return e.attempt(r) }); err != nil {
+		if err := p.update("record attempt", r.JobRef, func(e *Entry) bool { return e.attempt(r) }); err != nil {
 			return Plan{}, err
 		}
 	}
@@ -120,7 +120,7 @@ func planBatch(view View, cursor int64, batch *Batch, now time.Time) (Plan, erro
 		return Plan{}, err
 	}
 	for _, r := range batch.deadLetters {
-		if err := p.each("dead-letter", r.JobRef, func(e *Entry) bool { return e.bury(r, p.now) }); err != nil {
+		if err := p.update("dead-letter", r.JobRef, func(e *Entry) bool { return e.markDeadLetter(r, p.now) }); err != nil {
 			return Plan{}, err
 		}
 	}
@@ -155,13 +155,13 @@ func Redrive(view View, ref queue.JobRef) (Change, error) {
 // Drop plans settling a dead letter without a confirm. queue.ErrNotFound if ref is none.
 func Drop(view View, ref queue.JobRef, now time.Time) (Change, error) {
 	return alter(view, ref, func(e *Entry) bool {
-		return e.Status == DeadLettered && e.settle(Dropped, stamp(now))
+		return e.Status == DeadLettered && e.settle(Dropped, normalizeTime(now))
 	})
 }
 
 // AcceptOrphan plans a person's accept of a job. queue.ErrNotFound if ref is no orphan.
 func AcceptOrphan(view View, ref queue.JobRef, now time.Time) (Change, error) {
-	return alter(view, ref, func(e *Entry) bool { return e.accept(stamp(now)) })
+	return alter(view, ref, func(e *Entry) bool { return e.accept(normalizeTime(now)) })
 }
 
 func alter(view View, ref queue.JobRef, operation func(*Entry) bool) (Change, error) {
@@ -176,8 +176,8 @@ func alter(view View, ref queue.JobRef, operation func(*Entry) bool) (Change, er
 	return Change{Before: before, After: after, Job: -1}, nil
 }
 
-// stamp drops the monotonic reading and the zone, so that a time equals itself after a restart.
-func stamp(now time.Time) time.Time { return now.UTC().Round(0) }
+// normalizeTime drops the monotonic reading and the zone, so that a time equals itself after a restart.
+func normalizeTime(now time.Time) time.Time { return now.UTC().Round(0) }
 
 // planner carries the working copies of one batch. Nearly every batch touches each of its jobs once, so that the copies of all are made
 // room for at once, and those that were altered are the plan.
@@ -198,7 +198,7 @@ var seed = maphash.MakeSeed()
 
 func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 	p, size := planners.Get().(*planner), batch.size()
-	p.view, p.now, p.start, p.cursor = view, stamp(now), cursor, cursor
+	p.view, p.now, p.start, p.cursor = view, normalizeTime(now), cursor, cursor
 	p.touched, p.altered = slices.Grow(p.touched[:0], size), slices.Grow(p.altered[:0], size)
 	if slots := 2 << bits.Len(uint(size)); slots <= cap(p.slots) {
 		p.slots = p.slots[:slots]
@@ -208,8 +208,8 @@ func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 	return p
 }
 
-// none is the index of what is not there.
-const none = -1
+// notFound is the index of what is not there.
+const notFound = -1
 
 func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) {
 	if batch.submissions() == 0 {
@@ -222,7 +222,7 @@ func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) 
 		if err != nil {
 			return nil, err
 		}
-		if n != none {
+		if n != notFound {
 			known := &p.touched[n].After
 			results = append(results, queue.StoreResult{StoreSeq: known.StoreSeq, Verdict: known.verdict(s.digest)})
 			continue
@@ -255,14 +255,14 @@ func (p *planner) append(job int, s submission) int64 {
 	return p.cursor
 }
 
-// each applies an operation to the entry that ref names. A pair that is gone is a repeat after compaction and a no-op, also when its id
+// update applies an operation to the entry that ref names. A pair that is gone is a repeat after compaction and a no-op, also when its id
 // was stored anew since; a pair that the store can prove never to have issued is a conflict (G-128, G-129, G-X07).
-func (p *planner) each(what string, ref queue.JobRef, operation func(*Entry) bool) error {
+func (p *planner) update(what string, ref queue.JobRef, operation func(*Entry) bool) error {
 	n, err := p.find(ref)
 	if err != nil {
 		return err
 	}
-	if n != none {
+	if n != notFound {
 		entry := &p.touched[n].After
 		if entry.StoreSeq == ref.StoreSeq {
 			p.altered[n] = operation(entry) || p.altered[n]
@@ -275,7 +275,7 @@ func (p *planner) each(what string, ref queue.JobRef, operation func(*Entry) boo
 	if ref.MessageID == "" || ref.StoreSeq < 1 || ref.StoreSeq > p.cursor {
 		return fmt.Errorf("%w: %s: message %q with sequence %d was never issued", queue.ErrConflict, what, ref.MessageID, ref.StoreSeq)
 	}
-	held, err := p.held(ref.StoreSeq)
+	held, err := p.sequenceExists(ref.StoreSeq)
 	if err != nil {
 		return err
 	}
@@ -298,7 +298,7 @@ func (p *planner) find(ref queue.JobRef) (int, error) {
 	if known == nil {
 		e, ok, err := p.view.ByID(ref.MessageID)
 		if err != nil || !ok {
-			return none, err
+			return notFound, err
 		}
 		known = &e
 	}
@@ -325,8 +325,8 @@ func (p *planner) touch(slot *int32) *Change {
 	return &p.touched[len(p.touched)-1]
 }
 
-// held tells whether an entry has the sequence. It is asked about repeats alone.
-func (p *planner) held(seq int64) (bool, error) {
+// sequenceExists tells whether an entry has the sequence. It is asked about repeats alone.
+func (p *planner) sequenceExists(seq int64) (bool, error) {
 	if seq > p.start && seq <= p.cursor { // issued by this batch
 		return true, nil
 	}

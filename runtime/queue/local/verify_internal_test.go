@@ -24,7 +24,7 @@ func TestEveryBitOfEachKindOfPage(t *testing.T) {
 	path := treePath(t)
 	var root, branch, pageBytes int
 	changeTree(t, path, func(tx *bolt.Tx) error {
-		err := errors.Join(initialise(tx, "uid-1", journalShape{half: smallestHalf}), tx.Bucket(bucketDead).Put(seqKey(1), []byte("small")))
+		err := errors.Join(initialise(tx, "uid-1", journalLayout{half: minHalfBytes}), tx.Bucket(bucketDead).Put(seqKey(1), []byte("small")))
 		pageBytes = tx.DB().Info().PageSize
 		for seq := range int64(12) {
 			err = errors.Join(err, tx.Bucket(bucketRows).Put(seqKey(8*seq), bytes.Repeat([]byte{filler}, pageBytes/8)))
@@ -55,7 +55,7 @@ func TestEveryBitOfEachKindOfPage(t *testing.T) {
 					continue // values have checksums
 				}
 				turn(t, path, 8*page*pageBytes+bit)
-				switch _, err := inspect(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
+				switch _, err := verifyFile(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
 				case errors.Is(err, queue.ErrConflict), errors.Is(err, queue.ErrUnsupportedFormat), errors.Is(err, ErrOtherFlow):
 					refused++
 				case err != nil:
@@ -79,7 +79,7 @@ func TestWhatTheEngineWritesIsWhole(t *testing.T) {
 	const rounds, keys = 60, 3000
 	random := rand.New(rand.NewPCG(seeds.New(t), 1))
 	path := treePath(t)
-	changeTree(t, path, func(tx *bolt.Tx) error { return initialise(tx, "uid-1", journalShape{half: smallestHalf}) })
+	changeTree(t, path, func(tx *bolt.Tx) error { return initialise(tx, "uid-1", journalLayout{half: minHalfBytes}) })
 	for round := range rounds {
 		changeTree(t, path, func(tx *bolt.Tx) (err error) {
 			bucket := tx.Bucket(bucketIDs)
@@ -97,7 +97,7 @@ func TestWhatTheEngineWritesIsWhole(t *testing.T) {
 			}
 			return err
 		})
-		if _, err := inspect(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
+		if _, err := verifyFile(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}
@@ -106,7 +106,7 @@ func TestWhatTheEngineWritesIsWhole(t *testing.T) {
 // treePath returns the path for a new tree, beside an unused journal.
 func treePath(t *testing.T) string {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, journalName), make([]byte, 2*smallestHalf), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, journalName), make([]byte, 2*minHalfBytes), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return filepath.Join(dir, fileName)

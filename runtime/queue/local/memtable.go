@@ -13,30 +13,30 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// layer is what a generation of the journal changes: it lies over the tree until it is written there.
-type layer struct {
-	rows        rowSet
-	ids         map[string]*row // the newest of each id, which may be gone
-	attachments map[attachmentKey][]byte
-	before      outcomes      // before all changes
-	state       state         // after all changes
-	secret      *queue.Secret // nil: as below
-	workers     []protocol.Incarnation
-	audit       []queue.AuditLine
-	groups      int       // whose changes these are
-	cost        int64     // bounds the space that the changes need in the tree
-	replayed    bool      // its rows do not know whether they are fresh
-	heap        int64     // estimates the memory that the layer holds
-	oldest      time.Time // no window in here started earlier; zero without any
-	swept       []byte    // no window of the tree up to this key is to be found any more
+// memtable is what a generation of the journal changes: it lies over the tree until it is written there.
+type memtable struct {
+	rows            rowSet
+	ids             map[string]*row // the newest of each id, which may be gone
+	attachments     map[attachmentKey][]byte
+	initialOutcomes outcomes      // before all changes
+	state           state         // after all changes
+	secret          *queue.Secret // nil: as below
+	workers         []protocol.Incarnation
+	audit           []queue.AuditLine
+	groups          int       // whose changes these are
+	cost            int64     // bounds the space that the changes need in the tree
+	replayed        bool      // its rows do not know whether they are fresh
+	heapBytes       int64     // estimates the memory that the memtable holds
+	oldestTombstone time.Time // no window in here started earlier; zero without any
+	expiredUpTo     []byte    // no window of the tree up to this key is to be found any more
 }
 
 // row is an entry after a change, as a whole.
 type row struct {
 	ledger.Entry
-	job   []byte // the encoded job, if it came in this layer and is not over
-	gone  bool   // the entry and its id are forgotten
-	fresh bool   // the tree knows nothing of the entry
+	job     []byte // the encoded job, if it came in this memtable and is not over
+	deleted bool   // the entry and its id are forgotten
+	fresh   bool   // the tree knows nothing of the entry
 }
 
 // The memory of a row and of an attachment, with their indexes but without their texts and values.
@@ -45,48 +45,48 @@ const (
 	attachmentHeap = 96
 )
 
-func newLayer(s state) *layer {
-	return &layer{rows: rowSet{base: s.cursor}, ids: map[string]*row{}, state: s, before: s.outcomes}
+func newMemtable(s state) *memtable {
+	return &memtable{rows: rowSet{base: s.cursor}, ids: map[string]*row{}, state: s, initialOutcomes: s.outcomes}
 }
 
 // put adds a copy of a row, over one that may be there.
-func (l *layer) put(r *row) {
-	at, fresh, job := l.rows.get(r.StoreSeq), r.fresh, r.job
+func (m *memtable) put(r *row) {
+	at, fresh, job := m.rows.get(r.StoreSeq), r.fresh, r.job
 	if at != nil {
 		fresh = at.fresh
-		if job == nil && !r.over() {
+		if job == nil && !r.ended() {
 			job = at.job
 		}
 	} else {
-		at = l.rows.add(r.StoreSeq)
-		l.heap += rowHeap + int64(len(r.MessageID))
-		if fresh || l.isNewest(r) {
-			l.ids[r.MessageID] = at
+		at = m.rows.add(r.StoreSeq)
+		m.heapBytes += rowHeap + int64(len(r.MessageID))
+		if fresh || m.isNewest(r) {
+			m.ids[r.MessageID] = at
 		}
 	}
-	l.heap += int64(len(job) + len(r.Reason) - len(at.job) - len(at.Reason))
+	m.heapBytes += int64(len(job) + len(r.Reason) - len(at.job) - len(at.Reason))
 	*at = *r
 	at.fresh, at.job = fresh, job
-	if r.Aging() && !r.gone && (l.oldest.IsZero() || r.Since.Before(l.oldest)) {
-		l.oldest = r.Since
+	if r.Aging() && !r.deleted && (m.oldestTombstone.IsZero() || r.Since.Before(m.oldestTombstone)) {
+		m.oldestTombstone = r.Since
 	}
 }
 
-// isNewest reports whether the layer has no later job with the row's id.
-func (l *layer) isNewest(r *row) bool {
-	known := l.ids[r.MessageID]
+// isNewest reports whether the memtable has no later job with the row's id.
+func (m *memtable) isNewest(r *row) bool {
+	known := m.ids[r.MessageID]
 	return known == nil || known.StoreSeq < r.StoreSeq
 }
 
-// whole returns all that the tree has to learn. The ids are sorted and apart from the rows, so that
-// each page of their index is written once, however many transactions the layer takes. They come
+// pendingChanges returns all that the tree has to learn. The ids are sorted and apart from the rows, so that
+// each page of their index is written once, however many transactions the memtable takes. They come
 // first, because the first release does not add the id of a row that it finds in the tree.
-func (l *layer) whole() piece {
-	p := piece{rows: l.rows.sorted(), attachments: l.sortedAttachments()}
+func (m *memtable) pendingChanges() flushBatch {
+	p := flushBatch{rows: m.rows.sorted(), attachments: m.sortedAttachments()}
 	p.ids = make([]*row, 0, len(p.rows))
 	for _, r := range p.rows {
 		// Only a row that is gone can share its id with a later one.
-		if r.gone && l.ids[r.MessageID] == r || !r.gone && (r.fresh || l.replayed) {
+		if r.deleted && m.ids[r.MessageID] == r || !r.deleted && (r.fresh || m.replayed) {
 			p.ids = append(p.ids, r)
 		}
 	}
@@ -94,48 +94,48 @@ func (l *layer) whole() piece {
 	return p
 }
 
-// over tells whether the job needs its bytes no more.
-func (r *row) over() bool { return r.gone || r.Settled() }
+// ended tells whether the job needs its bytes no more.
+func (r *row) ended() bool { return r.deleted || r.Settled() }
 
-// changes are what a group does to a layer.
+// changes are what a group does to a memtable.
 type changes struct {
-	rows    []row
-	state   state
-	secret  *queue.Secret
-	workers []protocol.Incarnation
-	audit   []queue.AuditLine
-	cost    int64
-	swept   []byte
+	rows        []row
+	state       state
+	secret      *queue.Secret
+	workers     []protocol.Incarnation
+	audit       []queue.AuditLine
+	cost        int64
+	expiredUpTo []byte
 
 	attachments []attachment
 	extended    bool // they need FormatJobFeatures
 }
 
-// add puts the changes into the layer.
-func (l *layer) add(c *changes) {
+// add puts the changes into the memtable.
+func (m *memtable) add(c *changes) {
 	for i := range c.rows {
-		l.put(&c.rows[i])
+		m.put(&c.rows[i])
 	}
 	for _, a := range c.attachments {
-		l.attach(a)
+		m.attach(a)
 	}
-	l.groups++
-	l.state, l.cost = c.state, l.cost+c.cost
-	l.audit = append(l.audit, c.audit...)
+	m.groups++
+	m.state, m.cost = c.state, m.cost+c.cost
+	m.audit = append(m.audit, c.audit...)
 	if c.secret != nil {
-		l.secret = c.secret
+		m.secret = c.secret
 	}
 	if c.workers != nil {
-		l.workers = c.workers
+		m.workers = c.workers
 	}
-	if c.swept != nil {
-		l.swept = c.swept
+	if c.expiredUpTo != nil {
+		m.expiredUpTo = c.expiredUpTo
 	}
 }
 
 // What a record says about an entry.
 const (
-	rowGone byte = 1 << iota
+	rowDeleted byte = 1 << iota
 	rowJob
 )
 
@@ -176,8 +176,8 @@ func appendChanges(b []byte, c *changes) []byte {
 
 func appendRow(b []byte, r *row) []byte {
 	flags := byte(0)
-	if r.gone {
-		flags |= rowGone
+	if r.deleted {
+		flags |= rowDeleted
 	}
 	if r.job != nil {
 		flags |= rowJob
@@ -222,12 +222,12 @@ func decodeChanges(fields []byte) (*changes, error) {
 func (r *reader) row() row {
 	flags := r.Byte()
 	seq := int64(r.Count())
-	w := row{Entry: r.entry(), gone: flags&rowGone != 0}
+	w := row{Entry: r.entry(), deleted: flags&rowDeleted != 0}
 	w.StoreSeq = seq
 	if flags&rowJob != 0 {
 		w.job = slices.Clone(r.Bytes(r.Count()))
 	}
-	if flags&^(rowGone|rowJob) != 0 || seq < 1 || w.MessageID == "" {
+	if flags&^(rowDeleted|rowJob) != 0 || seq < 1 || w.MessageID == "" {
 		r.Failed = true
 	}
 	return w

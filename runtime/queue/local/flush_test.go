@@ -40,7 +40,7 @@ func TestTreeThatCannotBeWritten(t *testing.T) {
 			want := map[string]string{}
 			apply := func(n int64) error {
 				batch := queue.Batch{Cursor: n - 1, Stores: []queue.StoreRequest{request(fmt.Sprintf("job-%d", n), fmt.Append(nil, n))}}
-				if n > 2 { // one that an earlier layer holds, or the same
+				if n > 2 { // one that an earlier memtable holds, or the same
 					batch.Confirms = []queue.JobRef{{MessageID: fmt.Sprintf("job-%d", n-n%3), StoreSeq: n - n%3}}
 				}
 				_, err := q.Apply(t.Context(), epoch, batch)

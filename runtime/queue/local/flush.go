@@ -1,0 +1,199 @@
+package local
+
+import "fmt"
+
+// flushTask is the work of writing a frozen memtable to the tree, beside the committer.
+type flushTask struct {
+	memtable *memtable
+	mark     journalMark // the end of its generation
+	rest     flushBatch  // what is not written yet
+	done     chan struct{}
+	err      error // valid when done is closed
+}
+
+// rotate makes the active memtable the one that is written to the tree, and opens the next. It waits for the one before. The caller holds the
+// committer.
+func (q *Queue) rotate() error {
+	if err := q.awaitFlush(); err != nil {
+		return err
+	}
+	next := newMemtable(q.active.state)
+	next.ids = make(map[string]*row, len(q.active.ids)) // a map that grows costs twice as much
+	q.mu.Lock()
+	q.frozen, q.active = q.active, next
+	q.mu.Unlock()
+	q.startFlush(q.journal.rotate())
+	return nil
+}
+
+// startFlush starts to write the frozen memtable, whose generation ends at a mark.
+func (q *Queue) startFlush(mark journalMark) {
+	q.flush = &flushTask{memtable: q.frozen, mark: mark}
+	q.runFlush(true)
+}
+
+func (q *Queue) runFlush(first bool) {
+	work := q.flush
+	work.done = make(chan struct{})
+	go func() {
+		defer close(work.done)
+		if first {
+			work.rest = work.memtable.pendingChanges()
+		}
+		work.err = catchCorruption(func() error { return q.writeBatches(work) })
+	}()
+}
+
+// awaitFlush waits until the frozen memtable is in the tree, if there is one; what could not be written before is tried once more.
+func (q *Queue) awaitFlush() error {
+	work := q.flush
+	if work == nil {
+		return nil
+	}
+	<-work.done
+	if work.err != nil {
+		q.runFlush(false)
+		<-work.done
+	}
+	if work.err != nil {
+		return fmt.Errorf("writing the journal to the tree: %w", work.err)
+	}
+	q.flush = nil
+	return nil
+}
+
+// hasUnflushed tells whether something is not in the tree yet. The caller holds the committer.
+func (q *Queue) hasUnflushed() bool { return q.active.groups > 0 || q.flush != nil }
+
+// flushAll brings the tree up to date. The caller holds the committer.
+func (q *Queue) flushAll() error {
+	if q.active.groups > 0 {
+		if err := q.rotate(); err != nil {
+			return err
+		}
+	}
+	return q.awaitFlush()
+}
+
+const (
+	// A piece of a memtable is one transaction: it needs free pages for all that it touches before it gives others back.
+	minBatchBytes = 2 << 20
+	maxBatchBytes = 32 << 20
+	// maxBatchChanges bounds a piece too. bbolt splits pages only at the commit, and appending to a page
+	// that has outgrown the processor's caches is slow.
+	maxBatchChanges = 4096
+	// heapPerPageByte is the heap that a transaction needs for each byte of its pages.
+	heapPerPageByte = 3
+	// initialRowBytes is how many bytes a row of the first piece is thought to touch.
+	initialRowBytes = 4 << 10
+	// minSampleChanges is how many changes a piece needs to correct that estimate.
+	minSampleChanges = 64
+)
+
+// writeBatches writes a memtable in transactions of a size that the space allows. The last one says that the tree is at the mark. Between them
+// the tree contradicts itself, but nobody meets that: the memtable lies over it until the end, also after a crash.
+func (q *Queue) writeBatches(work *flushTask) error {
+	limit := work.rest.len()
+	q.repacker.urgent = repackUrgent
+	q.repack()
+	for {
+		n, expected := q.sizeBatch(&work.rest, min(limit, maxBatchChanges), q.batchBytes(work.memtable))
+		head, rest := work.rest.cut(n)
+		last := rest.len() == 0
+		bytes, err := q.transact(func(t *table) error {
+			if err := t.write(head, work.memtable.state.cursor); err != nil || !last {
+				return err
+			}
+			return t.finishFlush(work.memtable, q.journal.journalLayout, work.mark)
+		})
+		switch {
+		case err != nil && outOfSpace(err) && n > 1:
+			limit = n / 2
+			continue
+		case err != nil:
+			return err
+		}
+		limit = max(limit, 2*n)
+		q.repacker.pause -= bytes
+		q.repack()
+		if len(head.ids) >= minSampleChanges {
+			q.bytesPerID = min(max(q.bytesPerID*bytes/expected, 64), 2*initialRowBytes)
+		}
+		if n-len(head.ids) >= minSampleChanges {
+			q.bytesPerRow = max(q.bytesPerRow*bytes/expected, 64)
+		}
+		q.mu.Lock()
+		work.memtable.cost -= work.memtable.cost * int64(n-len(head.ids)) / int64(max(work.rest.len()-len(work.rest.ids), 1))
+		if work.rest = rest; last {
+			q.frozen = nil
+		}
+		q.mu.Unlock()
+		if last {
+			return nil
+		}
+	}
+}
+
+// batchBytes is how many bytes of pages the space and the memory allow for one transaction.
+func (q *Queue) batchBytes(l *memtable) int64 {
+	want := min(maxBatchBytes, max(minBatchBytes, q.space.used()/32), q.memory/memoryShares/heapPerPageByte)
+	room := q.space.room()
+	// The pages of a piece are needed only until its commit, so the reserve can lend them.
+	if missing := max(2*want, reserve(l.state)) - room; missing > 0 {
+		if taken, err := q.space.grow(missing); err == nil { // else the reserve is for this
+			room += taken
+		}
+	}
+	return max(min(want, room/2), 1)
+}
+
+// sizeBatch returns how many changes, up to limit, should fill so many bytes of pages, and its estimate for them.
+func (q *Queue) sizeBatch(p *flushBatch, limit int, bytes int64) (n int, expected int64) {
+	for ; expected < bytes && n < min(limit, p.len()); n++ {
+		switch i := n - len(p.ids); {
+		case i < 0:
+			expected += q.bytesPerID
+		case i < len(p.rows):
+			expected += q.bytesPerRow + int64(len(p.rows[i].job))
+		default:
+			expected += q.bytesPerRow + int64(len(p.attachments[i-len(p.rows)].value))
+		}
+	}
+	return n, expected
+}
+
+// transact is one transaction of the tree. It returns how many bytes of pages it took.
+func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
+	q.treeWriter.Lock()
+	defer q.treeWriter.Unlock()
+	tx, err := q.db.Begin(true)
+	if err != nil {
+		return 0, fmt.Errorf("beginning a transaction: %w", err)
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit there is nothing left to roll back
+	t, err := openTable(tx)
+	if err != nil {
+		return 0, err
+	}
+	if q.swept {
+		t.markSwept()
+	}
+	if err := write(t); err != nil {
+		return 0, err
+	}
+	if q.beforeTreeCommit != nil {
+		if err := q.beforeTreeCommit(); err != nil {
+			return 0, err
+		}
+	}
+	if err := q.snapshots.commit(tx); err != nil {
+		return 0, err
+	}
+	if q.afterTreeCommit != nil {
+		if err := q.afterTreeCommit(); err != nil {
+			return 0, err
+		}
+	}
+	stats := tx.Stats() // pages are taken by the commit
+	return stats.GetPageAlloc(), q.space.measure(q.db)
+}
