@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// The interfaces here are optional: a back-end that has the notion implements them, and callers ask with a type assertion.
-// queuetest runs their part of the suite for every back-end that does.
+// These interfaces are optional. queuetest tests each one that a back-end implements.
 
 // Deduplicating is implemented by back-ends whose deduplication window can change while they run.
 type Deduplicating interface {
@@ -15,13 +14,14 @@ type Deduplicating interface {
 	SetDeduplicationWindow(window time.Duration)
 }
 
-// Immediate is implemented by back-ends that may write within microseconds: hosts call Apply between two events then, and not beside them.
+// Immediate is implemented by back-ends that may write within microseconds. A host then calls Apply
+// from its event loop instead of another goroutine.
 type Immediate interface {
-	// Immediate says whether Apply waits for nothing but other writers of this process, no disk and no network.
+	// Immediate reports whether Apply waits only for other writers in this process, never for I/O.
 	Immediate() bool
 }
 
-// IsImmediate asks a back-end; one that does not know the notion is not.
+// IsImmediate reports whether q implements Immediate and returns true from it.
 func IsImmediate(q WorkQueue) bool {
 	immediate, ok := q.(Immediate)
 	return ok && immediate.Immediate()
@@ -34,7 +34,7 @@ type Roomy interface {
 	HasRoom(ctx context.Context, epoch Epoch) error
 }
 
-// Owner says who loaded last.
+// Owner identifies the writer that called Load last.
 type Owner struct {
 	// Epoch is the newest that was issued; 0 before the first Load.
 	Epoch Epoch
@@ -48,14 +48,16 @@ type Shared interface {
 	Owner(ctx context.Context) (Owner, error)
 }
 
-// Successor is implemented by back-ends that a writer at work can open anew: over another way, or as another user of the same store.
+// Successor is implemented by back-ends that an active writer can reopen, for example with another
+// address or other credentials for the same store.
 type Successor interface {
-	// Continue makes this back-end write as former did: under its epoch, in the data that former loaded and in no other, whatever epoch
-	// that other data is at. former is a back-end of the same kind, and closed soon.
+	// Continue takes over from former, a back-end of the same type that is about to be closed. Writes
+	// keep former's epoch and are valid only for the data that it loaded, even if other data has the
+	// same epoch.
 	Continue(former WorkQueue)
 }
 
-// Orphan is a job whose producer never said StoredAck.
+// Orphan is a job whose submitter never sent StoredAck.
 type Orphan struct {
 	JobRef
 	// Status is one of StatusStored, StatusConfirmed, StatusDeadLettered, StatusDropped.
@@ -63,14 +65,16 @@ type Orphan struct {
 	StoredAt time.Time
 }
 
-// OrphanKeeper reports orphans and lets a person end one (G-X16, B-060). Nothing else ever removes the id of an orphan.
+// OrphanKeeper lists orphans and lets an administrator resolve them (G-X16, B-060). Nothing else
+// removes the id of an orphan.
 type OrphanKeeper interface {
-	// ListOrphans returns at most limit never accepted jobs that were stored before the given time, with a sequence above
-	// after, ascending. It may read every row: it is for people and reports, not for a job's path.
+	// ListOrphans returns at most limit orphans stored before the given time, with a sequence above
+	// after, ascending. It may scan every row, so keep it off the delivery path.
 	ListOrphans(ctx context.Context, before time.Time, after int64, limit int) ([]Orphan, error)
 
-	// AcceptOrphan records a person's word that the producer has forgotten the job, as Accept would; audit says who and why.
-	// An unsettled job stays and runs; a settled one starts its deduplication window. ErrNotFound if it is no orphan.
+	// AcceptOrphan acknowledges a job on an administrator's behalf, as Batch.Accepts would; audit says
+	// who and why. An unsettled job still runs, and a settled one starts its deduplication window. It
+	// returns ErrNotFound if the job is not an orphan.
 	AcceptOrphan(ctx context.Context, epoch Epoch, ref JobRef, audit string) error
 }
 

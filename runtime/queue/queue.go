@@ -16,8 +16,9 @@ var (
 	ErrConflict = errors.New("queue: conflict")
 	// ErrUnsupportedFormat: the data were written by a newer format version; nothing was touched.
 	ErrUnsupportedFormat = errors.New("queue: unsupported format version")
-	// ErrFull: the store takes no new jobs for now, because its volume has no room left, or it is read-only. Unlike after other retriable
-	// errors nothing of the batch was written, nor ever will be. What stores nothing new may pass all the same.
+	// ErrFull: the store refuses new jobs for now, because its volume is full or read-only. Unlike
+	// other retriable errors, it guarantees that the batch was not and will not be written. Batches
+	// that store nothing new may still succeed.
 	ErrFull = errors.New("queue: full")
 	// ErrNoMemory: a load or a write needs more memory than the producer may use. It is retriable.
 	ErrNoMemory = errors.New("the producer's memory is used up")
@@ -25,7 +26,7 @@ var (
 	ErrNotFound = errors.New("queue: not found")
 )
 
-// Terminal reports whether no repeat can heal err for the incarnation that got it (G-162).
+// Terminal reports whether err is permanent for the incarnation that received it (G-162).
 func Terminal(err error) bool {
 	return errors.Is(err, ErrFenced) || errors.Is(err, ErrConflict) || errors.Is(err, ErrUnsupportedFormat)
 }
@@ -39,10 +40,11 @@ type Epoch uint64
 // Digest is the SHA-256 that tells whether a repeated MessageID came with the same bytes (headers that matter and payload).
 type Digest [32]byte
 
-// JobRef names a job in Accept, Confirm, RecordAttempt and DeadLetter. Both fields must be those that Store returned: a pair
-// whose id is gone but whose sequence is at or below the cursor is a repeat after compaction and a no-op (G-X07, B-049), and so is
-// one whose id was stored anew since, under a higher sequence; a sequence below 1 or above the cursor was never issued and is a
-// conflict, as is an id that is held under a lower sequence or a sequence that is held by another id.
+// JobRef names a job by its id and the sequence that storing it returned.
+//
+// An operation on a compacted job is a no-op (G-X07, B-049), even if its id was stored again under
+// a higher sequence. It is a conflict if the sequence is below 1, above the cursor or held by
+// another id, or if the id is held under a lower sequence.
 type JobRef struct {
 	MessageID string
 	StoreSeq  int64
@@ -77,8 +79,9 @@ type AttemptRecord struct {
 	Started bool
 }
 
-// DeadLetterRequest moves a job to the dead letters; repeating it is a no-op, and so is dead-lettering a settled job.
-// A later Confirm of a dead letter settles it as confirmed: proof that the handler finished beats suspicion.
+// DeadLetterRequest moves a job to the dead letters. It is a no-op for a dead letter or a settled
+// job. A later Confirm still settles the job as confirmed, because it proves that a handler
+// finished.
 type DeadLetterRequest struct {
 	JobRef
 	Attempts int
@@ -148,9 +151,9 @@ type State struct {
 	Lost int64
 	// Format is the version of the data's format; 0 where nothing is written.
 	Format uint64
-	// Secret is random, made by the first Load of these data and the same ever after: the key of delivery tickets, and
-	// what tells these data from others of the same flow. It leaves the process of the writer only as a MAC. Data that were
-	// written before there was a secret get one with the next Load.
+	// Secret is a random key, created by the first Load that finds none and never changed. It signs
+	// delivery tickets and distinguishes this data from other data of the same flow. Only MACs made
+	// with it leave the writer's process.
 	Secret Secret
 	// Workers are the incarnations that Batch.Workers recorded last.
 	Workers []protocol.Incarnation
@@ -196,15 +199,15 @@ const (
 	StatusCancelled = "cancelled"
 )
 
-// WorkQueue is the durable store of one flow. All methods are linearizable and safe for concurrent use; each ends at its
-// context's deadline with a retriable error (B-057). Values that it returns share nothing with its own state (G-133), and
-// it keeps no reference to a caller's payload after it has returned.
+// WorkQueue is the durable store of one flow. All methods are linearizable and safe for concurrent
+// use, and return a retriable error when their context ends (B-057). Returned values share no
+// memory with the queue (G-133), and it does not retain a caller's payload.
 //
-// An operation that was given up, because its context ended, its connection broke or its process died, may still take effect,
-// however late; but only before anything else takes effect on these data, or never. A back-end whose operations run in another
-// process must see to it: a transaction that holds the flow's row before it sends its commit does, a write that is sent in one
-// piece needs a number that the store compares. Without that rule a write that timed out could undo what a person decided about
-// its job since, which neither the epoch nor the cursor would notice.
+// An abandoned operation, whose context ended, connection broke or process died, may take effect
+// arbitrarily late, but never after a later operation on the same data. Otherwise a write that
+// timed out could undo an administrator's decision, and neither the epoch nor the cursor would
+// detect it. A remote back-end must enforce this: a transaction can lock the flow's row before it
+// sends its commit, and a write sent as one message needs a revision that the store compares.
 type WorkQueue interface {
 	// Load takes exclusive writership and reads the state in one step: every stored, unsettled row, accepted or not,
 	// goes to visit in ascending sequence. owner is recorded for people and forwarding. An error from visit, or any other
@@ -229,12 +232,13 @@ type WorkQueue interface {
 	// Redrive puts a dead letter back among the stored jobs with its attempts reset; audit says who and why. ErrNotFound if it is none.
 	Redrive(ctx context.Context, epoch Epoch, ref JobRef, audit string) (Row, error)
 
-	// Drop settles a dead letter for good (a tombstone remains); audit says who and why. ErrNotFound if it is none.
+	// Drop settles a dead letter permanently and leaves a tombstone; audit says who and why. It
+	// returns ErrNotFound if the job is not a dead letter.
 	Drop(ctx context.Context, epoch Epoch, ref JobRef, audit string) error
 
-	// Compact removes tombstones that are older than the deduplication window, oldest first, at most limit of them, and returns
-	// how many. The window starts at the later of confirm and accept. A confirmed, never accepted row keeps its id. An id is
-	// forgotten by Compact alone: the window is the least time that it is remembered, the next Compact after it the end.
+	// Compact removes up to limit tombstones older than the deduplication window, oldest first, and
+	// returns how many. The window starts at the later of confirm and accept, so a job that was never
+	// accepted keeps its id. Only Compact removes ids, which makes the window a minimum.
 	Compact(ctx context.Context, epoch Epoch, limit int) (int, error)
 
 	// Close releases the store. It does not give up the epoch.

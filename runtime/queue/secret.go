@@ -8,7 +8,7 @@ import (
 // Secret is a key of 256 bits. It formats as a fixed word, whatever the verb, so that no log or error shows it.
 type Secret [32]byte
 
-// NewSecret takes a secret from a source of randomness, which in earnest is that of crypto/rand.
+// NewSecret reads a secret from random, which should be crypto/rand.Reader outside tests.
 func NewSecret(random io.Reader) (Secret, error) {
 	var s Secret
 	if _, err := io.ReadFull(random, s[:]); err != nil {
@@ -22,5 +22,5 @@ const hidden = "[secret]"
 // Format implements fmt.Formatter.
 func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
 
-// MarshalText implements encoding.TextMarshaler, for loggers that encode values as JSON. There is no way back.
+// MarshalText implements encoding.TextMarshaler. It redacts the secret for loggers that write JSON.
 func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }

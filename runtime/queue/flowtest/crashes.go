@@ -119,8 +119,8 @@ var crashes = []scenario{
 	{"limits and trace context survive (B-013, B-285)", testLimits},
 }
 
-// expectRecovery crashes the producer, and expects of the next one that it finishes job x under sequence 1, asked for it again (with that
-// verdict) or not.
+// expectRecovery crashes the producer and checks that the next one finishes job x under sequence 1.
+// If the job is resubmitted, the answer must have the given verdict.
 func (w *world) expectRecovery(p *producer, verdict protocol.StoreVerdict) {
 	w.Helper()
 	next := w.restart(p)

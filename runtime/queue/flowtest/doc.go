@@ -1,7 +1,7 @@
-// Package flowtest runs whole flows over a WorkQueue of any kind: the real Controller, real Consumers and a submitting app, on a
-// queue that is opened, closed and opened anew as processes come and go. It is what contract B.2, B.4 and B.14 mean by "the same
-// everywhere": each back-end calls Run with its queuetest.Backend.
+// Package flowtest runs whole flows over any WorkQueue: the real Controller, real Consumers and a
+// submitting app, with a queue that is closed and reopened as processes restart. Each back-end
+// calls Run with its queuetest.Backend, to show that it meets contract B.2, B.4 and B.14.
 //
-// The network is immediate and perfect and time is a number, so that a scenario is exact to the step; what is real is the queue.
-// The rest of the contract's scenarios do not depend on the back-end and live with the machines (runtime/delivery).
+// The queue is real. The network is instant and reliable and time is simulated, so scenarios are
+// deterministic. Scenarios that do not depend on the back-end are in runtime/delivery.
 package flowtest

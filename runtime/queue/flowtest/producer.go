@@ -19,7 +19,7 @@ type producer struct {
 	q    queue.WorkQueue
 	ctl  *delivery.Controller
 	dead bool
-	// withholdAcks keeps the app from saying StoredAck, and marks nothing.
+	// withholdAcks keeps the app from sending StoredAck and from marking jobs as submitted.
 	withholdAcks bool
 	// before fails a write before it happens, after makes one that happened look failed. crash ends the process instead.
 	before, after func(queue.Batch) error
@@ -36,7 +36,7 @@ type producer struct {
 	loads   int
 }
 
-// errCrash tells the host that the process ended in the middle of an operation: nobody hears its result.
+// errCrash simulates a crash during an operation, whose result is never delivered.
 var errCrash = errors.New("crash")
 
 func (w *world) produce(name string, q queue.WorkQueue) *producer {

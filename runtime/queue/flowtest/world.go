@@ -20,7 +20,7 @@ const (
 	flow       = "flow-a"
 	window     = 10 * time.Minute
 	maxPayload = 64 << 10
-	// reconnectTime is more than workers and a reloading Controller need to find each other.
+	// reconnectTime is long enough for workers to reconnect to a reloading Controller.
 	reconnectTime = time.Minute
 )
 
@@ -56,10 +56,10 @@ func newWorld(t *testing.T, b queuetest.Backend) *world {
 	return w
 }
 
-// newSubworld is a world of its own for a subtest.
+// newSubworld returns an independent world for a subtest.
 func (w *world) newSubworld(t *testing.T) *world { return newWorld(t, w.backend) }
 
-// secondHandle is the queue as a second process has it: opened once more where several can, and the same one otherwise.
+// secondHandle opens the queue for a second process if the back-end is shared, and otherwise returns q.
 func (w *world) secondHandle(q queue.WorkQueue) queue.WorkQueue {
 	w.Helper()
 	if _, shared := q.(queue.Shared); !shared {
@@ -79,7 +79,7 @@ func (w *world) open() queue.WorkQueue {
 	return q
 }
 
-// restart is the next process after a crash: over the reopened queue, or, where that forgets, over the one that is there.
+// restart starts the next producer after a crash. It reopens the queue, unless that is volatile.
 func (w *world) restart(p *producer) *producer {
 	w.Helper()
 	p.crash()

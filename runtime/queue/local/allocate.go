@@ -4,7 +4,7 @@ import "io"
 
 var zeros [1 << 20]byte
 
-// writeZeros is allocate for file systems that know no other way. Nothing may be there yet.
+// writeZeros is the fallback for file systems without fallocate. It overwrites the range.
 func writeZeros(file io.WriterAt, offset, bytes int64) error {
 	for end := offset + bytes; offset < end; {
 		n, err := file.WriteAt(zeros[:min(int64(len(zeros)), end-offset)], offset)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allocate gives the blocks of a range to the file, which grows to hold it; what is there stays.
+// allocate reserves disk blocks for a range and extends the file if needed. It keeps existing data.
 func allocate(file *os.File, offset, bytes int64) error {
 	for {
 		err := unix.Fallocate(int(file.Fd()), 0, offset, bytes)
@@ -23,7 +23,7 @@ func allocate(file *os.File, offset, bytes int64) error {
 	}
 }
 
-// syncData makes what was written to a file durable, and of its attributes only those without which it could not be read.
+// syncData is fdatasync: it syncs the file's data, and only the metadata needed to read it.
 func syncData(file *os.File) error {
 	for {
 		if err := unix.Fdatasync(int(file.Fd())); !errors.Is(err, unix.EINTR) {

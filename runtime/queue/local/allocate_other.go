@@ -7,12 +7,12 @@ import (
 	"os"
 )
 
-// allocate gives the blocks of a range to the file, which grows to hold it. Nothing may be there yet.
+// allocate reserves disk blocks for a range and extends the file if needed. It overwrites the range.
 func allocate(file *os.File, offset, bytes int64) error { return writeZeros(file, offset, bytes) }
 
 func syncData(file *os.File) error { return file.Sync() }
 
-// volumeBytes is not known here: a volume is taken for a large one.
+// volumeBytes assumes a large volume, because the size is unknown on this platform.
 func volumeBytes(string) (int64, error) { return 1 << 40, nil }
 
 func supportsHoles(*os.File) bool { return false }

@@ -85,7 +85,7 @@ func (m *memtable) attach(a attachment) {
 	m.heapBytes += int64(len(a.value)) + attachmentHeap
 }
 
-// sortedAttachments returns what the tree has to learn, without those of jobs that have ended since.
+// sortedAttachments returns the attachments to flush, without those of jobs that have ended.
 func (m *memtable) sortedAttachments() []attachment {
 	var sorted []attachment
 	for key, value := range m.attachments {
@@ -99,7 +99,7 @@ func (m *memtable) sortedAttachments() []attachment {
 	return sorted
 }
 
-// bufferedAttachment returns the newest value that the memtables have, and false if only the tree can know.
+// bufferedAttachment returns the newest value in the memtables, or false if they have none.
 func (v *view) bufferedAttachment(key attachmentKey) ([]byte, bool) {
 	for _, l := range v.memtables {
 		if value, ok := l.attachments[key]; ok {

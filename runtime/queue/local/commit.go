@@ -23,11 +23,11 @@ func (q *Queue) write(ctx context.Context, epoch queue.Epoch, bytes int, do oper
 	return q.committer.Do(&operation{Ctx: ctx, Epoch: epoch, Bytes: bytes, Body: do})
 }
 
-// commit writes a group as a whole. If that fails, each operation is a group of its own, so that a large store does not take a small
-// confirm down with it.
+// commit writes a group of operations with one sync. If that fails, the committer retries each
+// operation alone, so that a large store cannot fail a small confirmation.
 //
-// What finds no room is tried once more when the tree is up to date: jobs that are over give their space back only then. A result is
-// omitted only in that last try.
+// An operation that gets ErrFull is retried once after a flush, because ended jobs free their space
+// only then. A result is omitted only in that last attempt.
 func (q *Queue) commit(group []*operation) (errs []error, failure error) {
 	flushed := !q.hasUnflushed()
 	errs, failure = q.tryCommit(group, flushed)
@@ -63,7 +63,8 @@ func runOperation(op *operation, d *draft, now time.Time) error {
 	return op.Body(d, now)
 }
 
-// update lets operations change the queue: what they change is synced, then seen. The caller holds the committer.
+// update runs operations on a draft, syncs their changes and then makes them visible to readers.
+// The caller holds the committer.
 func (q *Queue) update(operations func(*draft)) error {
 	return catchCorruption(func() error {
 		if err := q.journal.eraseFailed(); err != nil {
@@ -91,7 +92,8 @@ func (q *Queue) update(operations func(*draft)) error {
 	})
 }
 
-// newDraft is a view for the holder of the committer. The tree is opened when it is asked for first, and until done.
+// newDraft starts a draft. Its read transaction on the tree begins on first use and ends with done.
+// The caller holds the committer.
 func (q *Queue) newDraft() (d *draft, done func()) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
@@ -120,7 +122,7 @@ func (q *Queue) newDraft() (d *draft, done func()) {
 	}
 }
 
-// The memory of a group is used again for the next, unless it is larger.
+// A group's buffers are reused for the next group up to these sizes.
 const (
 	maxReusedRows  = 4096
 	maxReusedBytes = 4 << 20
@@ -136,7 +138,7 @@ func (q *Queue) reuseBuffers(rows []row, record []byte) {
 	}
 }
 
-// memtables are those that are not in the tree yet, the newest first. The caller holds the mutex.
+// memtables returns the unflushed memtables, newest first. The caller holds q.mu.
 func (q *Queue) memtables() []*memtable {
 	if q.frozen == nil {
 		return []*memtable{q.active}
@@ -144,7 +146,7 @@ func (q *Queue) memtables() []*memtable {
 	return []*memtable{q.active, q.frozen}
 }
 
-// room is how many bytes the tree may still grow by, beside what the memtables hold. The caller holds the mutex.
+// room returns the allocated bytes that will still be free after a flush. The caller holds q.mu.
 func (q *Queue) room() int64 {
 	room := q.space.room()
 	for _, l := range q.memtables() {
@@ -153,7 +155,7 @@ func (q *Queue) room() int64 {
 	return room
 }
 
-// persist appends changes to the journal, and to the memtable when they are synced there.
+// persist appends changes to the journal and, once they are synced, to the active memtable.
 func (q *Queue) persist(c *changes) error {
 	if err := q.raiseFormatFor(c); err != nil {
 		return err
@@ -182,7 +184,7 @@ func (q *Queue) persist(c *changes) error {
 	return nil
 }
 
-// writeThrough writes to the tree at once what is too large for the journal.
+// writeThrough commits a group that is too large for the journal directly to the tree.
 func (q *Queue) writeThrough(c *changes) error {
 	if err := q.flushAll(); err != nil {
 		return err
@@ -194,7 +196,7 @@ func (q *Queue) writeThrough(c *changes) error {
 	}
 	l := newMemtable(c.state)
 	l.add(c)
-	// The engine shows a commit a moment before it is synced: until then nobody looks.
+	// bbolt makes a commit visible just before it is synced, so keep readers out until then.
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	before, err := q.reloadState()
@@ -216,8 +218,9 @@ func (q *Queue) writeThrough(c *changes) error {
 	return nil
 }
 
-// reloadState takes the tree's state for that of the queue, and returns the number of the commit that it is of. Where the last sync of a
-// commit fails, the engine shows the commit nevertheless: nothing may go on from the state before. The tree must be up to date.
+// reloadState reads the queue's state from the tree, and returns the id of the tree's last
+// transaction. A bbolt commit is visible even if its final sync failed, so the queue must not
+// continue from the earlier state. The memtables must have been flushed.
 func (q *Queue) reloadState() (commit int, err error) {
 	err = q.db.View(func(tx *bolt.Tx) error {
 		t, err := openTable(tx)
@@ -229,7 +232,8 @@ func (q *Queue) reloadState() (commit int, err error) {
 	return commit, err
 }
 
-// resyncTree commits once more after a commit that failed and shows: it has to be synced before anything rests on it.
+// resyncTree commits again after a failed commit that may be visible, so that it is durable before
+// any later write depends on it.
 func (q *Queue) resyncTree() error {
 	if !q.treeInDoubt {
 		return nil
@@ -249,8 +253,9 @@ func (q *Queue) resyncTree() error {
 	return nil
 }
 
-// readView is one consistent view of the queue. It runs apart from the caller, who leaves at the context's end. The reader is done with the
-// memtables when it asks for the tree: reading that may take long, and nothing is written while the memtables are read.
+// readView calls reader with a consistent view of the queue. It uses another goroutine, so that the
+// caller can return when ctx ends. Writers are blocked until reader calls view.tree, whose reads
+// may be slow; after that call, reader must not use the memtables.
 func readView[T any](ctx context.Context, q *Queue, reader func(*view) (T, error)) (T, error) {
 	type answer struct {
 		value T

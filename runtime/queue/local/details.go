@@ -14,7 +14,7 @@ import (
 // blockJobs is how many consecutive sequences share an attachment.
 const blockJobs = 64
 
-// detailsBlock is the attachment that was used last.
+// detailsBlock caches the most recently used details attachment.
 type detailsBlock struct {
 	number int64
 	slots  []detailsSlot // nil if all are empty
@@ -103,7 +103,7 @@ func (b *detailsBlock) complete(e *ledger.Entry, read attachmentReader) {
 	}
 }
 
-// readDetails is complete for a table, whose block may have changes.
+// readDetails adds the attached details to an entry. It saves the cached block before evicting it.
 func (t *table) readDetails(e *ledger.Entry) {
 	if number, _ := blockOf(e.StoreSeq); number != t.details.number {
 		t.flushDetails()
@@ -111,7 +111,7 @@ func (t *table) readDetails(e *ledger.Entry) {
 	t.details.complete(e, t.attachment)
 }
 
-// putDetails takes effect in the tree with flushDetails.
+// putDetails changes the cached block, which flushDetails writes to the tree.
 func (t *table) putDetails(seq int64, slot detailsSlot) {
 	b := &t.details
 	number, i := blockOf(seq)

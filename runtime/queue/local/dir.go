@@ -50,7 +50,7 @@ type dirLock struct{ file *os.File }
 
 const lockPoll = 20 * time.Millisecond
 
-// lockDir takes the lock in the name of holder, which whoever is kept out is told of.
+// lockDir takes the lock, and records holder for the error message of other processes.
 func lockDir(ctx context.Context, path, holder string, wait time.Duration) (*dirLock, error) {
 	if wait == 0 {
 		wait = DefaultLockWait
@@ -83,18 +83,18 @@ func lockDir(ctx context.Context, path, holder string, wait time.Duration) (*dir
 
 func (l *dirLock) release() error { return l.file.Close() }
 
-// maxHolderBytes bounds what is read of who holds the lock.
+// maxHolderBytes limits how much of the holder's name is read.
 const maxHolderBytes = 256
 
-// recordHolder says in the lock's file who holds it. That is for people alone: where it cannot be written, as on a full volume, the lock holds all
-// the same, and nobody is named rather than the one before.
+// recordHolder writes the holder's name to the lock file. The name is only diagnostic, so errors
+// such as a full volume are ignored. Truncating first avoids naming the previous holder.
 func (l *dirLock) recordHolder(holder string) {
 	if l.file.Truncate(0) == nil {
 		_, _ = l.file.WriteAt([]byte(holder), 0)
 	}
 }
 
-// lockedBy is ErrLocked with the name of the process that holds the lock, where that has left a readable one.
+// lockedBy returns ErrLocked, with the holder's name if the lock file has a readable one.
 func lockedBy(file *os.File) error {
 	raw := make([]byte, maxHolderBytes)
 	n, _ := file.ReadAt(raw, 0)
@@ -105,7 +105,7 @@ func lockedBy(file *os.File) error {
 	return fmt.Errorf("%w: %s", ErrLocked, holder)
 }
 
-// thisProcess is the name of a process that was given none.
+// thisProcess returns the default for Options.Holder.
 func thisProcess() string {
 	host, err := os.Hostname()
 	if err != nil {

@@ -1,28 +1,35 @@
-// Package local is the WorkQueue on one volume: a journal that is synced once a group, over an embedded bbolt tree. "Stored" means synced to
-// the disk.
+// Package local is the WorkQueue on one volume: a write-ahead journal in front of a bbolt tree.
+// "Stored" means synced to disk. See docs/design/local-queue.md for the format and the reasons.
 //
-// Format and reasons: docs/design/local-queue.md.
+// Concurrent writes form a group, which takes one journal record and one sync (commit.go). The
+// group's changes then enter the active memtable. A full memtable is frozen and flushed to the tree
+// in the background (flush.go). Reads merge the memtables with the tree (view.go).
 //
 // Invariants:
-//   - An answer without an error was written and synced before it was given, and nobody sees what is not. Batches that arrive while a
-//     group is synced share the next one; each is all or nothing, and if the shared write fails none of them is told anything about the
-//     others. A group whose write failed is made undone before anything else happens.
-//   - Epoch, cursor, rows and indexes change in one group (G-123); ownership changes only in a group of its own.
-//   - What the journal holds and the tree does not lies over the tree as one or two memtables, also after a restart. A memtable is written
-//     to the tree in the background, as whole entries, so that doing it again after a crash changes nothing; its half of the journal
-//     is used again only when the tree has it all.
-//   - Every record carries a checksum that covers its key, every group one that covers its place in the journal. What does not decode, or
-//     contradicts another record, is queue.ErrConflict, never a guess; a file that is shorter than its own account of itself is not opened.
-//   - Below FormatJobFeatures the first release can read both files. What it does not know lies in attachments and in a row of the
-//     journal that it skips.
-//   - A file of a newer format or of another flow is not touched, nor are a tree and a journal
-//     that do not belong together. One process at a time holds the directory.
-//   - A full disk is a retriable error for stores: nothing is lost, and the next one succeeds as soon as there is space on the disk or
-//     in the file. It is none for what stores nothing (B-022): the journal has its blocks from the start, and the tree owns a reserve that
-//     stores leave alone.
-//   - No operation waits longer than its context, whatever the disk does (B-057), and none keeps a caller's memory.
-//   - Heap use does not depend on the number of rows: a memtable is bounded in rows and bytes. The tree is memory-mapped, so the kernel may show
-//     its cached pages as resident; it takes them back when it needs to.
+//   - A write is synced before it is acknowledged or visible. Each batch of a group is atomic. If
+//     the group's write fails, no batch gets an answer that depends on another, and the record is
+//     erased before the next write.
+//   - Epoch, cursor, rows and indexes change in one group (G-123). Ownership changes only in a
+//     group of its own.
+//   - Everything in the journal that the tree lacks is in one of at most two memtables, also after
+//     a restart. A flush writes whole entries, so repeating it after a crash is harmless. A half of
+//     the journal is reused only after its memtable is completely flushed.
+//   - A record's checksum covers its key, and a group's checksum covers its position in the
+//     journal. Undecodable or inconsistent data is queue.ErrConflict. A truncated file is not
+//     opened.
+//   - Below FormatJobFeatures the first release can read both files. Newer data is kept in
+//     attachments and in a journal row that it skips.
+//   - Open leaves files untouched if they have a newer format, belong to another flow or do not
+//     match each other. One process at a time holds the directory.
+//   - On a full disk, storing a job fails with a retriable error until there is space on the disk
+//     or in the file. Writes that store nothing succeed (B-022), because the journal is
+//     preallocated and the tree keeps a reserve that new jobs cannot use.
+//   - Every operation returns when its context ends, even if the disk hangs (B-057), and none
+//     retains the caller's memory.
+//   - Heap use does not depend on the number of rows, because a memtable is bounded in rows and
+//     bytes. The tree is memory-mapped: its cached pages may count as resident, but the kernel can
+//     reclaim them.
 //
-// The space of settled jobs is used again. What stays unused is given back to the volume, as long as Compact is called regularly.
+// The space of settled jobs is reused. Space that stays unused is returned to the volume, provided
+// that Compact is called regularly.
 package local

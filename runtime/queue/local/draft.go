@@ -15,18 +15,18 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// draft is a view to which a group's operations add their changes. Nobody else sees them before they are synced.
+// draft collects the uncommitted changes of one group. Only the group's own operations see them.
 type draft struct {
 	view
 	changes
-	own      *memtable // holds the changes as well, as the first of the memtables, if others in the group are to see them
+	own      *memtable // the view's first memtable; it receives rows only if the draft is shared by several operations
 	shared   bool
 	format   uint64
 	space    *space
-	room     int64 // bytes that the changes may still take of the space that the tree has
+	room     int64 // allocated bytes of the tree that the changes may still use
 	changed  bool
 	fromTree row  // what Entry read last
-	flushed  bool // writing the memtables to the tree would free no more space
+	flushed  bool // a flush would free no more space
 }
 
 var _ ledger.Direct = (*draft)(nil)
@@ -44,7 +44,7 @@ func (d *draft) Entry(ref queue.JobRef) *ledger.Entry {
 	return &r.Entry
 }
 
-// put adds a row. An operation looks at nothing any more when it puts its first.
+// put adds a row. An operation must finish its reads before its first put.
 func (d *draft) put(r *row) {
 	d.changed = true
 	d.rows = append(d.rows, *r)
@@ -71,7 +71,7 @@ func (d *draft) apply(c *ledger.Change, job []byte) {
 	d.put(&r)
 }
 
-// appendAudit adds an audit line.
+// appendAudit numbers an audit line and adds it.
 func (d *draft) appendAudit(line queue.AuditLine) error {
 	last, err := d.lastAudit()
 	if err != nil {
@@ -99,7 +99,7 @@ func (d *draft) lastAudit() (uint64, error) {
 	return 0, nil
 }
 
-// issueEpoch makes the next epoch. It changes nothing if it returns an error.
+// issueEpoch advances the epoch. It changes nothing if it returns an error.
 func (d *draft) issueEpoch(owner string, random io.Reader) (queue.State, error) {
 	workers, err := d.readWorkers()
 	if err != nil {
@@ -114,7 +114,7 @@ func (d *draft) issueEpoch(owner string, random io.Reader) (queue.State, error) 
 	return queue.State{Cursor: d.state.cursor, DeadLetters: d.state.dead, Secret: secret, Workers: workers}, nil
 }
 
-// readSecret reads the secret of the data; data that have none get one.
+// readSecret returns the queue's secret, and creates one if there is none.
 func (d *draft) readSecret(random io.Reader) (queue.Secret, error) {
 	for _, l := range d.memtables {
 		if l.secret != nil {
@@ -153,7 +153,7 @@ func (d *draft) putWorkers(workers []protocol.Incarnation) {
 	d.workers, d.own.workers, d.changed = workers, workers, true
 }
 
-// expireTombstones removes the oldest tombstones whose window is over and returns how many.
+// expireTombstones deletes up to limit expired tombstones, oldest first, and returns how many.
 func (d *draft) expireTombstones(now time.Time, window time.Duration, limit int) (int, error) {
 	due, last, err := d.expiredInTree(now, window, limit)
 	if err != nil {
@@ -185,7 +185,8 @@ func (d *draft) expireTombstones(now time.Time, window time.Duration, limit int)
 	return len(due), nil
 }
 
-// expiredInTree finds the oldest in the tree that the memtables do not know, and the key up to which there is no more.
+// expiredInTree returns the tree's oldest expired tombstones that no memtable overrides, and the
+// last key of the aging index that it passed.
 func (d *draft) expiredInTree(now time.Time, window time.Duration, limit int) (due []ledger.Entry, last []byte, err error) {
 	t, err := d.tree()
 	if err != nil {
@@ -204,14 +205,14 @@ func (d *draft) expiredInTree(now time.Time, window time.Duration, limit int) (d
 			break
 		}
 		last = bytes.Clone(key)
-		if d.row(e.StoreSeq) == nil { // else it is forgotten already
+		if d.row(e.StoreSeq) == nil { // otherwise it is already deleted
 			due = append(due, e)
 		}
 	}
 	return due, last, nil
 }
 
-// expiryStartKey is where to look for windows first.
+// expiryStartKey returns the key of the aging index at which the search for expired tombstones resumes.
 func (d *draft) expiryStartKey() (key []byte) {
 	for _, l := range d.memtables {
 		if bytes.Compare(l.expiredUpTo, key) > 0 {
@@ -221,8 +222,8 @@ func (d *draft) expiryStartKey() (key []byte) {
 	return key
 }
 
-// allocateStores sets apart what the new jobs of a plan need, so that the reserve stays; an error means that they must wait, and changes
-// nothing. Without new jobs it asks for nothing.
+// allocateStores allocates space for the new jobs among changes, if any, without using the reserve.
+// An error changes nothing.
 func (d *draft) allocateStores(changes []ledger.Change, jobs [][]byte) error {
 	cost, count := int64(0), 0
 	for i := range changes {
@@ -237,7 +238,7 @@ func (d *draft) allocateStores(changes []ledger.Change, jobs [][]byte) error {
 	return d.allocateJobs(cost, count)
 }
 
-// allocateJobs sets apart the cost of new jobs and their share of the reserve.
+// allocateJobs allocates cost bytes for count new jobs, and grows the reserve by their share.
 func (d *draft) allocateJobs(cost int64, count int) error {
 	after := d.state
 	after.stored += int64(count)
@@ -248,7 +249,7 @@ func (d *draft) allocateJobs(cost int64, count int) error {
 	return nil
 }
 
-// ensureRoom takes space from the volume until so many bytes are free beside the reserve.
+// ensureRoom grows the file until the given bytes are free in addition to the reserve.
 func (d *draft) ensureRoom(bytes int64) error {
 	if missing := bytes + d.reserve() - d.room; missing > 0 {
 		taken, err := d.space.grow(missing)
@@ -260,7 +261,7 @@ func (d *draft) ensureRoom(bytes int64) error {
 	return nil
 }
 
-// allocate sets bytes apart, and leaves the reserve alone.
+// allocate allocates cost bytes without using the reserve.
 func (d *draft) allocate(cost int64) error {
 	err := d.ensureRoom(cost)
 	if err == nil {
@@ -269,7 +270,8 @@ func (d *draft) allocate(cost int64) error {
 	return err
 }
 
-// allocateFromReserve is allocate for the record of an outcome, which may take all but the last of the reserve.
+// allocateFromReserve allocates space for a result or callback. It may use all but reserveLast
+// bytes of the reserve.
 func (d *draft) allocateFromReserve(cost int64) error {
 	if err := d.ensureRoom(cost); err != nil && d.room-cost < reserveLast {
 		return err
@@ -278,7 +280,8 @@ func (d *draft) allocateFromReserve(cost int64) error {
 	return nil
 }
 
-// fitText cuts a text for people short where only the last of the reserve is left for what must pass.
+// fitText allocates space for a reason or audit comment. As the reserve runs out, it truncates the
+// text and finally drops it.
 func (d *draft) fitText(text string) string {
 	switch cost := 2 * int64(len(text)); {
 	case text == "":
@@ -293,7 +296,7 @@ func (d *draft) fitText(text string) string {
 	return text
 }
 
-// allocateBackOff sets apart the space of a job's first back-off, and returns false if there is none.
+// allocateBackOff allocates space for a job's first back-off, and returns false if there is none.
 // Below FormatJobFeatures a back-off repeats the submitter, and a job can run without it.
 func (d *draft) allocateBackOff(c *ledger.Change) bool {
 	before, after := c.Before.Details.Value(), c.After.Details.Value()
@@ -318,5 +321,5 @@ func (d *draft) spend(bytes int64) {
 	d.cost += bytes
 }
 
-// reserve is how many bytes must stay behind a store.
+// reserve returns how many bytes new jobs must leave free.
 func (d *draft) reserve() int64 { return reserve(d.state) }

@@ -8,7 +8,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// atomically keeps what change attaches and counts only if it succeeds.
+// atomically runs change, and rolls back its attachments and outcome counters if it fails.
 func (d *draft) atomically(change func() error) error {
 	n, before := len(d.attachments), d.state.outcomes
 	d.memtables = slices.Concat([]*memtable{{}}, d.memtables)
@@ -32,13 +32,13 @@ func (d *draft) attach(attachments ...attachment) {
 	d.attachments = append(d.attachments, attachments...)
 }
 
-// applyAttachments adds the parts of a plan that are no entries. An error changes nothing.
+// applyAttachments adds everything in a plan except its entries. An error changes nothing.
 func (d *draft) applyAttachments(plan *ledger.Plan) error {
 	if len(plan.Checkpoints)+len(plan.Callbacks)+len(plan.Results)+len(plan.History)+len(plan.Audit) == 0 {
 		return nil
 	}
 	return d.atomically(func() error {
-		// What a full volume can do without comes last. Only the first audit line can fail.
+		// Data that a full volume may drop comes last. Only the first audit line can fail.
 		for _, step := range [...]func(*ledger.Plan) error{d.addCheckpoints, d.addCallbacks, d.addResults, d.addHistory, d.addAudit} {
 			if err := step(plan); err != nil {
 				return err
@@ -75,7 +75,7 @@ func (d *draft) addCallbacks(plan *ledger.Plan) error {
 	return nil
 }
 
-// addResults returns ErrFull for a result without room, unless the tree has given back all that it can.
+// addResults returns ErrFull if a result does not fit. After a flush, it omits the result instead.
 func (d *draft) addResults(plan *ledger.Plan) error {
 	for _, r := range plan.Results {
 		if len(r.Body) > 0 {

@@ -91,7 +91,7 @@ func (c *changes) takeExtension() (ok bool) {
 	return !r.Failed
 }
 
-// insertLength turns the bytes from start on into a text.
+// insertLength inserts the length of b[start:] at start, as a uvarint.
 func insertLength(b []byte, start int) []byte {
 	var length [binary.MaxVarintLen64]byte
 	return slices.Insert(b, start, binary.AppendUvarint(length[:0], uint64(len(b)-start))...)

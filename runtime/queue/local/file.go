@@ -15,7 +15,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// openFile opens the tree's file, or creates it, each with a new journal where there is none. The caller holds the directory's lock.
+// openFile opens the tree. It creates the tree and the journal for a new queue, and the journal for
+// a queue of format 1. The caller holds the directory's lock.
 func openFile(path string, options Options, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
 	info, err := os.Stat(path)
 	switch {
@@ -52,8 +53,8 @@ func openFile(path string, options Options, makeJournal func() (journalLayout, e
 	return db, nil
 }
 
-// create writes an empty queue under another name first, so that a crash leaves either no file or a whole one. The journal is there
-// before.
+// create makes the journal and then an empty tree. The tree is renamed into place, so a crash
+// leaves it complete or absent.
 func create(path, flow string, makeJournal func() (journalLayout, error)) error {
 	fresh := path + ".new"
 	if err := os.Remove(fresh); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -76,7 +77,7 @@ func create(path, flow string, makeJournal func() (journalLayout, error)) error 
 	return syncDir(filepath.Dir(path))
 }
 
-// verifyFile decides, without write access, whether the file may be opened, and returns its format.
+// verifyFile checks, read-only, that the tree is safe to open, and returns its format.
 func verifyFile(path string, options Options) (format uint64, err error) {
 	db, err := openBolt(path, bolt.Options{ReadOnly: true})
 	if err != nil {
@@ -94,9 +95,9 @@ func verifyFile(path string, options Options) (format uint64, err error) {
 	return format, errors.Join(err, db.Close())
 }
 
-// openBolt opens the file with this package's settings. The list of free pages is rebuilt at each opening instead of being
-// written with each commit: after a large backlog was drained that list makes every commit slow. That scan does not survive
-// damage, so a file is inspected before it is opened for writing.
+// openBolt opens the file with this package's settings. The free list is rebuilt on open instead of
+// being written with each commit, which is slow after a large backlog has drained. The rebuild
+// crashes on damaged pages, so call verifyFile before opening a file for writing.
 func openBolt(path string, options bolt.Options) (db *bolt.DB, err error) {
 	options.Timeout = time.Second // the directory's lock is held, so nobody else should have the file
 	options.NoFreelistSync = true
@@ -111,13 +112,13 @@ func openBolt(path string, options bolt.Options) (db *bolt.DB, err error) {
 		return err
 	})
 	if err != nil {
-		_ = file.Close() // the engine does not when it panics; otherwise this is the second time, and harmless
+		_ = file.Close() // bbolt leaks the file if it panics; a second Close is harmless
 		return nil, classifyOpenError(err)
 	}
 	return db, nil
 }
 
-// classifyOpenError tells the engine's own verdicts on a file from errors of the system.
+// classifyOpenError maps bbolt's errors to ErrLocked or ErrConflict. System errors pass through.
 func classifyOpenError(err error) error {
 	var system syscall.Errno
 	switch {
@@ -129,8 +130,8 @@ func classifyOpenError(err error) error {
 	return fmt.Errorf("%w: damaged queue.db: %w", queue.ErrConflict, err)
 }
 
-// catchCorruption runs code that reads the memory-mapped file. The engine answers a damaged page with a panic, and a page that the disk
-// cannot deliver is a fault; both are a conflict here, not the end of the process.
+// catchCorruption runs f, which reads the memory-mapped file. bbolt panics on a damaged page, and
+// an unreadable page causes a memory fault; both become queue.ErrConflict.
 func catchCorruption(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -2,7 +2,7 @@ package local
 
 import "fmt"
 
-// flushTask is the work of writing a frozen memtable to the tree, beside the committer.
+// flushTask is the background flush of a frozen memtable to the tree.
 type flushTask struct {
 	memtable *memtable
 	mark     journalMark // the end of its generation
@@ -11,8 +11,8 @@ type flushTask struct {
 	err      error // valid when done is closed
 }
 
-// rotate makes the active memtable the one that is written to the tree, and opens the next. It waits for the one before. The caller holds the
-// committer.
+// rotate waits for the previous flush, freezes the active memtable and starts to flush it. The
+// caller holds the committer.
 func (q *Queue) rotate() error {
 	if err := q.awaitFlush(); err != nil {
 		return err
@@ -26,7 +26,7 @@ func (q *Queue) rotate() error {
 	return nil
 }
 
-// startFlush starts to write the frozen memtable, whose generation ends at a mark.
+// startFlush starts to flush the frozen memtable, whose generation ends at mark.
 func (q *Queue) startFlush(mark journalMark) {
 	q.flush = &flushTask{memtable: q.frozen, mark: mark}
 	q.runFlush(true)
@@ -44,7 +44,7 @@ func (q *Queue) runFlush(first bool) {
 	}()
 }
 
-// awaitFlush waits until the frozen memtable is in the tree, if there is one; what could not be written before is tried once more.
+// awaitFlush waits for the flush in progress, if any. It retries a failed flush once.
 func (q *Queue) awaitFlush() error {
 	work := q.flush
 	if work == nil {
@@ -62,10 +62,10 @@ func (q *Queue) awaitFlush() error {
 	return nil
 }
 
-// hasUnflushed tells whether something is not in the tree yet. The caller holds the committer.
+// hasUnflushed reports whether the tree may lack committed changes. The caller holds the committer.
 func (q *Queue) hasUnflushed() bool { return q.active.groups > 0 || q.flush != nil }
 
-// flushAll brings the tree up to date. The caller holds the committer.
+// flushAll flushes both memtables and waits for the result. The caller holds the committer.
 func (q *Queue) flushAll() error {
 	if q.active.groups > 0 {
 		if err := q.rotate(); err != nil {
@@ -76,22 +76,24 @@ func (q *Queue) flushAll() error {
 }
 
 const (
-	// A piece of a memtable is one transaction: it needs free pages for all that it touches before it gives others back.
+	// A flushBatch is one copy-on-write transaction: it needs a free page for every page that it
+	// changes before it releases any.
 	minBatchBytes = 2 << 20
 	maxBatchBytes = 32 << 20
-	// maxBatchChanges bounds a piece too. bbolt splits pages only at the commit, and appending to a page
-	// that has outgrown the processor's caches is slow.
+	// maxBatchChanges also bounds a batch. bbolt splits pages only at the commit, and appending to a
+	// page that has outgrown the processor's caches is slow.
 	maxBatchChanges = 4096
 	// heapPerPageByte is the heap that a transaction needs for each byte of its pages.
 	heapPerPageByte = 3
-	// initialRowBytes is how many bytes a row of the first piece is thought to touch.
+	// initialRowBytes is the first estimate of the page bytes written per change.
 	initialRowBytes = 4 << 10
-	// minSampleChanges is how many changes a piece needs to correct that estimate.
+	// minSampleChanges is how many changes a batch needs to correct that estimate.
 	minSampleChanges = 64
 )
 
-// writeBatches writes a memtable in transactions of a size that the space allows. The last one says that the tree is at the mark. Between them
-// the tree contradicts itself, but nobody meets that: the memtable lies over it until the end, also after a crash.
+// writeBatches flushes a memtable in transactions sized to the free space. The last one records the
+// journal mark. Until then the tree is inconsistent, but the memtable hides that from readers, also
+// after a crash.
 func (q *Queue) writeBatches(work *flushTask) error {
 	limit := work.rest.len()
 	q.repacker.urgent = repackUrgent
@@ -138,16 +140,16 @@ func (q *Queue) writeBatches(work *flushTask) error {
 func (q *Queue) batchBytes(l *memtable) int64 {
 	want := min(maxBatchBytes, max(minBatchBytes, q.space.used()/32), q.memory/memoryShares/heapPerPageByte)
 	room := q.space.room()
-	// The pages of a piece are needed only until its commit, so the reserve can lend them.
+	// The pages of a batch are needed only until its commit, so the reserve can lend them.
 	if missing := max(2*want, reserve(l.state)) - room; missing > 0 {
-		if taken, err := q.space.grow(missing); err == nil { // else the reserve is for this
+		if taken, err := q.space.grow(missing); err == nil { // otherwise use the reserve
 			room += taken
 		}
 	}
 	return max(min(want, room/2), 1)
 }
 
-// sizeBatch returns how many changes, up to limit, should fill so many bytes of pages, and its estimate for them.
+// sizeBatch returns how many changes, up to limit, fill the given page bytes, and their estimated size.
 func (q *Queue) sizeBatch(p *flushBatch, limit int, bytes int64) (n int, expected int64) {
 	for ; expected < bytes && n < min(limit, p.len()); n++ {
 		switch i := n - len(p.ids); {
@@ -162,7 +164,7 @@ func (q *Queue) sizeBatch(p *flushBatch, limit int, bytes int64) (n int, expecte
 	return n, expected
 }
 
-// transact is one transaction of the tree. It returns how many bytes of pages it took.
+// transact runs a write transaction on the tree, and returns the page bytes that it allocated.
 func (q *Queue) transact(write func(*table) error) (bytes int64, err error) {
 	q.treeWriter.Lock()
 	defer q.treeWriter.Unlock()

@@ -27,7 +27,7 @@ func (t *table) putFlowName(flow queue.FlowName) error {
 	return t.meta.Put(keyName, seal(keyName, codec.AppendText(codec.AppendText(nil, flow.Namespace), flow.Name)))
 }
 
-// secret reads the secret of the data, if they have one.
+// secret returns the queue's secret, if it has one.
 func (t *table) secret() (secret queue.Secret, ok bool, err error) {
 	record := t.meta.Get(keySecret)
 	if record == nil {
@@ -43,7 +43,7 @@ func (t *table) secret() (secret queue.Secret, ok bool, err error) {
 	return queue.Secret(fields), true, nil
 }
 
-// readWorkers are the recorded incarnations in the order of their keys.
+// readWorkers returns the recorded incarnations in key order.
 func (t *table) readWorkers() ([]protocol.Incarnation, error) {
 	var workers []protocol.Incarnation
 	err := t.workers.ForEach(func(key, record []byte) error {
@@ -57,8 +57,8 @@ func (t *table) readWorkers() ([]protocol.Incarnation, error) {
 	return workers, err
 }
 
-// putWorkers replaces the recorded incarnations and touches only those that differ: most of a pool stays as it is when one
-// worker comes.
+// putWorkers replaces the recorded incarnations. It writes only the difference, because most of a
+// pool is unchanged when one worker joins.
 func (t *table) putWorkers(workers []protocol.Incarnation) {
 	wanted := make(map[string]bool, len(workers))
 	for _, w := range workers {

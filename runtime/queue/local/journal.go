@@ -13,25 +13,26 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
 )
 
-// journal is the file in which a group is synced before it is answered. It has two halves. The groups of one generation go into one
-// of them, one behind the other, while those of the generation before, in the other half, are written to the tree; when they are, the
-// tree says so, and the half is free for the next generation without having been touched.
+// journal is the write-ahead log: each group is synced to it before it is acknowledged. The file
+// has two halves. The current generation of groups is appended to one half, while the previous
+// generation, in the other half, is flushed to the tree. The flush ends by recording a mark in the
+// tree, which frees that half without writing to it.
 //
-// A record starts at a block of its own, so that writing it never touches a block of one that was answered. Its checksum covers its
-// generation and its number, so that nothing that lay there before is taken for a record, and a salt that no submitter knows, so that no
-// payload is either. A record that is not whole is where a crash cut the journal off, unless a whole one of the same generation comes
-// behind it: then it is damage.
+// Each record starts on a block boundary, so a torn write cannot damage an acknowledged record. The
+// checksum covers the generation and number, so stale data cannot pass as a record, and a secret
+// salt, so a crafted payload cannot either. An invalid record is the torn tail of a crash, unless a
+// valid record of the same generation follows it; then it is corruption.
 type journal struct {
 	file journalFile
 	journalLayout
 	journalMark
-	offset     int64    // where the next record goes, in the half of the generation after the mark's
-	lastOffset int64    // where the last one begins that was found at opening
-	written    [2]int64 // up to here the blocks of each half were written once; a sync of such blocks does without the file system's own log
-	failed     bool     // at holds what a failed write left
+	offset     int64    // of the next record, within the half of the generation after the mark
+	lastOffset int64    // of the last record that replay found
+	written    [2]int64 // initialized bytes of each half; syncing those writes no file system metadata
+	failed     bool     // a failed write may have left data at offset
 }
 
-// journalFile is what a journal needs of a file.
+// journalFile lets tests replace the journal's file.
 type journalFile interface {
 	io.ReaderAt
 	io.WriterAt
@@ -40,12 +41,12 @@ type journalFile interface {
 	Sync() error
 }
 
-// dataFile syncs its data alone: a journal never changes its length.
+// dataFile syncs with fdatasync, which suffices because a journal never changes its length.
 type dataFile struct{ *os.File }
 
 func (f dataFile) Sync() error { return syncData(f.File) }
 
-// journalLayout is what a journal keeps all its life.
+// journalLayout holds the parameters that are fixed when a journal is created.
 type journalLayout struct {
 	half int64 // bytes of one half
 	salt [8]byte
@@ -66,12 +67,12 @@ const (
 	journalShare = 64
 	minHalfBytes = 256 << 10
 	maxHalfBytes = 32 << 20
-	// zeroAheadBytes is how many blocks are written in vain with the first that is new to its half.
+	// zeroAheadBytes is how much is zero-filled after a write that reaches uninitialized blocks.
 	zeroAheadBytes = 1 << 20
 )
 
-// createJournal makes an empty journal with halves of so many bytes; zero means a share of the volume, or as much as there is room for. What
-// is there under the name belongs to no queue.
+// createJournal creates an empty journal with halves of the given size. Zero means a share of the
+// volume, or less if space is short. It overwrites any file at path.
 func createJournal(path string, half int64, random io.Reader) (layout journalLayout, err error) {
 	if layout.half = half; half == 0 {
 		volume, err := volumeBytes(filepath.Dir(path))
@@ -90,14 +91,14 @@ func createJournal(path string, half int64, random io.Reader) (layout journalLay
 	err = allocate(file, 0, 2*layout.half)
 	for ; err != nil && outOfSpace(err) && half == 0 && layout.half > minHalfBytes; err = allocate(file, 0, 2*layout.half) {
 		layout.half = max(layout.half/2/journalBlock*journalBlock, minHalfBytes)
-		if err := file.Truncate(0); err != nil { // it has some of the blocks
+		if err := file.Truncate(0); err != nil { // release the partial allocation
 			return layout, errors.Join(err, file.Close())
 		}
 	}
 	if err == nil {
 		err = file.Sync()
 	} else {
-		err = errors.Join(err, file.Truncate(0)) // the volume needs them
+		err = errors.Join(err, file.Truncate(0)) // release the partial allocation
 	}
 	if err := errors.Join(err, file.Close()); err != nil {
 		return layout, err
@@ -125,13 +126,14 @@ func openJournal(path string, flag int, layout journalLayout) (*journal, error) 
 
 func (j *journal) close() error { return j.file.Close() }
 
-// start is where a generation has its half.
+// start returns the file offset of a generation's half.
 func (j *journal) start(generation uint64) int64 { return int64(generation%2) * j.half }
 
-// newRecord has room for the header; the group's changes are appended to it.
+// newRecord resets buffer to a blank header, to which the caller appends the group's changes.
 func newRecord(buffer []byte) []byte { return append(buffer[:0], make([]byte, journalHeader)...) }
 
-// fitsEmptyHalf tells whether a record can have a place in a half at all, and fits whether it has one in the rest of this half.
+// fitsEmptyHalf reports whether a record fits in a half at all, and fits whether it fits in the
+// rest of the current one.
 func (j *journal) fitsEmptyHalf(record []byte) bool { return paddedSize(record) <= j.half }
 func (j *journal) fits(record []byte) bool          { return j.offset+paddedSize(record) <= j.half }
 
@@ -139,7 +141,8 @@ func paddedSize(record []byte) int64 {
 	return (int64(len(record)) + journalBlock - 1) / journalBlock * journalBlock
 }
 
-// append writes and syncs a record that fits. After an error it may be there nevertheless, until erase.
+// append writes and syncs a record, which must fit. After an error the record may still be on disk,
+// until eraseFailed succeeds.
 func (j *journal) append(record []byte) error {
 	binary.BigEndian.PutUint32(record, journalMagic)
 	binary.BigEndian.PutUint64(record[8:], j.generation+1)
@@ -172,7 +175,7 @@ func (j *journal) write(blocks []byte, end int64) error {
 	return j.file.Sync()
 }
 
-// eraseFailed makes sure that a record whose write failed is not there: nothing may happen before.
+// eraseFailed invalidates the record of a failed append. It must succeed before any other write.
 func (j *journal) eraseFailed() error {
 	if !j.failed || j.offset == j.half {
 		return nil
@@ -184,7 +187,7 @@ func (j *journal) eraseFailed() error {
 	return nil
 }
 
-// rotate ends the generation: the next record opens the other half, which must be free.
+// rotate ends the generation. The next record goes to the other half, which must be free.
 func (j *journal) rotate() journalMark {
 	j.generation++
 	j.offset = 0
@@ -195,7 +198,8 @@ func (j *journal) checksum(record []byte) uint32 {
 	return crc32.Update(crc32.Checksum(j.salt[:], codec.Castagnoli), codec.Castagnoli, record[8:])
 }
 
-// replay visits the changes of each group that follows a mark in its generation, and goes to their end. It returns how many there are.
+// replay calls visit for each group of the generation after mark, positions the journal after the
+// last one, and returns their count.
 func (j *journal) replay(mark journalMark, visit func(changes []byte) error) (int, error) {
 	generation := mark.generation + 1
 	j.journalMark, j.offset, j.lastOffset = mark, 0, 0
@@ -242,8 +246,9 @@ func (j *journal) read(at int64, generation uint64) (claim journalMark, record [
 	return claim, j.record(record, generation), nil
 }
 
-// resyncLast makes the last record durable that was found: its writer may have ended before it was, or been told that it was not. A sync
-// alone does not suffice after one that failed.
+// resyncLast makes the last replayed record durable: its writer may have crashed before the sync,
+// or the sync may have failed. It rewrites the record, because a failed sync cannot just be
+// retried.
 func (j *journal) resyncLast() error {
 	blocks, start := make([]byte, j.offset-j.lastOffset), j.start(j.generation+1)+j.lastOffset
 	if _, err := j.file.ReadAt(blocks, start); err != nil {
@@ -255,7 +260,7 @@ func (j *journal) resyncLast() error {
 	return j.file.Sync()
 }
 
-// record is the whole record of a generation at the head of some blocks, or nil.
+// record returns the valid record of the generation at the start of blocks, or nil.
 func (j *journal) record(blocks []byte, generation uint64) []byte {
 	if binary.BigEndian.Uint32(blocks) != journalMagic || binary.BigEndian.Uint64(blocks[8:]) != generation {
 		return nil

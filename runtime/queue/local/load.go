@@ -49,8 +49,9 @@ func (v *view) deadKeys() (keys []queue.DeadKey, err error) {
 	return keys, err
 }
 
-// visitAll visits the rows of the memtables and of the tree, which is read a chunk at a time. Nobody adds to the memtables meanwhile, and what the
-// frozen one says holds after it is in the tree as well. It works on a copy all the same: a read goes on after its caller has left.
+// visitAll visits all stored rows, reading the tree in chunks. The caller holds the committer, so
+// no rows change, and a concurrent flush does not affect the result. The memtables' rows are still
+// copied, because a read can outlive a caller whose context has ended.
 func (q *Queue) visitAll(ctx context.Context, visit func(queue.Row) error) error {
 	q.mu.RLock()
 	state, changed := q.active.state, (&view{memtables: q.memtables()}).changed()
@@ -80,7 +81,7 @@ func (q *Queue) visitAll(ctx context.Context, visit func(queue.Row) error) error
 	}
 }
 
-// rowsAfter reads and checks the next rows above a sequence: those of the tree, but for what the changed rows say otherwise.
+// rowsAfter reads and checks up to limit stored rows after a sequence. changed overrides the tree.
 func (v *view) rowsAfter(changed []row, after int64, limit int) ([]queue.Row, error) {
 	var found []queue.Row
 	err := v.scan(rows, changed, after, func(e ledger.Entry) (bool, error) {
@@ -90,10 +91,10 @@ func (v *view) rowsAfter(changed []row, after int64, limit int) ([]queue.Row, er
 	return found, err
 }
 
-// checkIndex compares an entry with what is found under its id.
+// checkIndex verifies that the id index points to the entry.
 func (v *view) checkIndex(changed []row, e ledger.Entry) error {
 	if _, found := slices.BinarySearchFunc(changed, e.StoreSeq, bySeq); found {
-		return nil // its id came with it
+		return nil // the memtable indexes it
 	}
 	t, err := v.tree()
 	if err != nil {
@@ -105,8 +106,8 @@ func (v *view) checkIndex(changed []row, e ledger.Entry) error {
 	return nil
 }
 
-// takeOwnership issues the next epoch. The commit runs apart from the caller, who leaves at the context's end; the committer is free
-// again when the commit is over.
+// takeOwnership commits the next epoch and then releases the committer. It uses another goroutine,
+// so that the caller can return when ctx ends.
 func (q *Queue) takeOwnership(ctx context.Context, owner string) (queue.State, queue.Epoch, error) {
 	type answer struct {
 		state queue.State

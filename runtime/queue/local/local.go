@@ -42,7 +42,7 @@ const (
 	// FormatJobFeatures is the format of a queue that has stored a job with options, a cancellation, a
 	// checkpoint, a result or a callback, and the newest that this build reads.
 	FormatJobFeatures = 4
-	// oldestFormat had no journal. Opening makes the data those of this format.
+	// oldestFormat had no journal. Open upgrades it to Format.
 	oldestFormat = 1
 
 	// DefaultLockWait is how long Open waits for the directory where Options.LockWait is zero.
@@ -76,8 +76,8 @@ type Options struct {
 	Random io.Reader
 	// LockWait bounds the wait for a process that still holds the directory; zero means DefaultLockWait, below zero no wait.
 	LockWait time.Duration
-	// Holder names this process to one that is kept out of the directory meanwhile, in at most 256 bytes on one line; longer ones are cut.
-	// Empty means its number and its host.
+	// Holder names this process in the ErrLocked of other processes. It is one line, truncated to 256
+	// bytes. The default is the process id and host name.
 	Holder string
 	// MemoryBytes is roughly the most heap that the queue uses for changes on their way to the tree,
 	// beside one group of writes. Less memory means more frequent writes. With zero, only the
@@ -87,7 +87,7 @@ type Options struct {
 	Guard queue.PositionGuard
 
 	journalHalf int64 // bytes of half a new journal; zero means a share of the volume
-	maxRows     int   // zero means maxRows
+	maxRows     int   // zero means maxMemtableRows
 }
 
 // Queue is the durable back-end on one volume. See queue.WorkQueue for its methods.
@@ -102,31 +102,31 @@ type Queue struct {
 	format atomic.Uint64
 
 	committer               *groupcommit.Committer[operationBody] // held during a Load
-	journal                 *journal                              // of the committer's holder, as what follows
-	recordBuffer            []byte                                // is used again, as is
+	journal                 *journal                              // this field and the rest of the block are guarded by the committer
+	recordBuffer            []byte                                // see reuseBuffers
 	rowBuffer               []row
 	flush                   *flushTask // nil if nothing is frozen
 	maxRows                 int
 	memory                  int64
-	bytesPerID, bytesPerRow int64    // bytes that each touched in the last piece; the settling's
-	repacker                repacker // the settling's
-	peakNeeded              int64    // the highest demand since the reclaimer looked
+	bytesPerID, bytesPerRow int64    // estimated page bytes written per change; owned by the flush
+	repacker                repacker // owned by the flush
+	peakNeeded              int64    // the highest neededBytes since the reclaimer's last check
 	swept                   bool     // the tree holds no attachment of an ended job
-	treeInDoubt             bool     // a group that went to the tree at once failed, and may show there
+	treeInDoubt             bool     // a writeThrough failed, but may be visible in the tree
 
-	mu     sync.RWMutex // guards which memtables there are and what they hold; only the holder of the committer adds to the active one
+	mu     sync.RWMutex // guards the memtables; adding to the active one also requires the committer
 	active *memtable
-	frozen *memtable // nil, or on its way to the tree
+	frozen *memtable // being flushed, or nil
 
-	// treeWriter is held during a write transaction and the measurement after it. It comes after mu.
+	// treeWriter is held during a write transaction and the measurement after it. Lock mu first.
 	treeWriter sync.Mutex
 
 	snapshots snapshots
 	reclaimer reclaimer
 
-	beforeCommit     func() error // tests make commits hang or fail here; nil otherwise
-	beforeTreeCommit func() error // and the tree's here
-	afterTreeCommit  func() error // and the last sync of the tree's here
+	beforeCommit     func() error // test hook: blocks or fails a group commit
+	beforeTreeCommit func() error // test hook: blocks or fails a commit of the tree
+	afterTreeCommit  func() error // test hook: fails the tree's final sync
 }
 
 var _ interface {
@@ -191,7 +191,7 @@ func (q *Queue) open(ctx context.Context, options Options) (err error) {
 	return nil
 }
 
-// recover makes memtables of what the journal holds and the tree does not.
+// recover rebuilds the memtables from the journal and resumes an interrupted flush.
 func (q *Queue) recover(path string, flow queue.FlowName) error {
 	var layout journalLayout
 	var mark journalMark
@@ -227,7 +227,7 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 		return fmt.Errorf("removing what an earlier release left behind: %w", err)
 	}
 	if !named && !flow.IsZero() {
-		// On a full volume the record waits for the next Open: the jobs must still be worked off.
+		// On a full volume this is left to the next Open, so that the queue can still drain.
 		if _, err := q.transact(func(t *table) error { return t.putFlowName(flow) }); err != nil && !outOfSpace(err) {
 			return fmt.Errorf("recording the flow's name: %w", err)
 		}
@@ -238,7 +238,8 @@ func (q *Queue) recover(path string, flow queue.FlowName) error {
 	return nil
 }
 
-// replay reads the generation after a mark, and the next one, if it was begun: then the first is frozen, and its end returned.
+// replay loads the generation after mark into a memtable and returns its end. If a second
+// generation follows, that becomes the active memtable and the first is frozen.
 func (q *Queue) replay(mark journalMark) (journalMark, error) {
 	if _, err := q.journal.replay(mark, q.replayGroup); err != nil {
 		return mark, err
@@ -271,13 +272,13 @@ func (q *Queue) replayGroup(fields []byte) error {
 // SetDeduplicationWindow implements queue.Deduplicating.
 func (q *Queue) SetDeduplicationWindow(window time.Duration) { q.window.Store(int64(window)) }
 
-// Close implements queue.WorkQueue. It waits for a commit that is under way; what is still waiting ends with an error. Then it brings the
-// tree up to date, so that the journal is empty for whoever opens the queue next; if it cannot, the journal still has it all.
+// Close implements queue.WorkQueue. It waits for the commit in progress and fails queued writes. It
+// then flushes the memtables; if that fails, the next Open replays the journal.
 func (q *Queue) Close() error {
 	if !q.committer.Close() {
 		return nil
 	}
-	q.reclaimer.running.Lock() // it sees that the committer is closed, and no other starts
+	q.reclaimer.running.Lock() // waits for the reclaimer to stop, and prevents another run
 	q.snapshots.close()
 	_ = q.flushAll()
 	return q.release()

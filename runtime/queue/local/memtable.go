@@ -13,30 +13,30 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// memtable is what a generation of the journal changes: it lies over the tree until it is written there.
+// memtable holds the changes of one journal generation. It overrides the tree until it is flushed.
 type memtable struct {
 	rows            rowSet
-	ids             map[string]*row // the newest of each id, which may be gone
+	ids             map[string]*row // the newest row of each id, which may be deleted
 	attachments     map[attachmentKey][]byte
 	initialOutcomes outcomes      // before all changes
 	state           state         // after all changes
-	secret          *queue.Secret // nil: as below
+	secret          *queue.Secret // nil if unchanged
 	workers         []protocol.Incarnation
 	audit           []queue.AuditLine
-	groups          int       // whose changes these are
+	groups          int       // number of groups added
 	cost            int64     // bounds the space that the changes need in the tree
-	replayed        bool      // its rows do not know whether they are fresh
+	replayed        bool      // rebuilt from the journal, which does not record row.fresh
 	heapBytes       int64     // estimates the memory that the memtable holds
-	oldestTombstone time.Time // no window in here started earlier; zero without any
-	expiredUpTo     []byte    // no window of the tree up to this key is to be found any more
+	oldestTombstone time.Time // earliest start of a deduplication window; zero if there is none
+	expiredUpTo     []byte    // the tree's tombstones are deleted up to this key of the aging index
 }
 
-// row is an entry after a change, as a whole.
+// row is the complete new version of a changed entry.
 type row struct {
 	ledger.Entry
-	job     []byte // the encoded job, if it came in this memtable and is not over
-	deleted bool   // the entry and its id are forgotten
-	fresh   bool   // the tree knows nothing of the entry
+	job     []byte // the encoded job, if it was stored in this memtable and has not ended
+	deleted bool   // the entry and its id are to be removed
+	fresh   bool   // the entry is not in the tree
 }
 
 // The memory of a row and of an attachment, with their indexes but without their texts and values.
@@ -49,7 +49,7 @@ func newMemtable(s state) *memtable {
 	return &memtable{rows: rowSet{base: s.cursor}, ids: map[string]*row{}, state: s, initialOutcomes: s.outcomes}
 }
 
-// put adds a copy of a row, over one that may be there.
+// put inserts a copy of r, replacing any row with the same sequence.
 func (m *memtable) put(r *row) {
 	at, fresh, job := m.rows.get(r.StoreSeq), r.fresh, r.job
 	if at != nil {
@@ -78,14 +78,14 @@ func (m *memtable) isNewest(r *row) bool {
 	return known == nil || known.StoreSeq < r.StoreSeq
 }
 
-// pendingChanges returns all that the tree has to learn. The ids are sorted and apart from the rows, so that
-// each page of their index is written once, however many transactions the memtable takes. They come
-// first, because the first release does not add the id of a row that it finds in the tree.
+// pendingChanges returns the ids, rows and attachments to flush. The ids are sorted separately, so
+// that each page of their index is written once, however many transactions the flush takes. They
+// come first, because the first release does not index a row that it finds in the tree.
 func (m *memtable) pendingChanges() flushBatch {
 	p := flushBatch{rows: m.rows.sorted(), attachments: m.sortedAttachments()}
 	p.ids = make([]*row, 0, len(p.rows))
 	for _, r := range p.rows {
-		// Only a row that is gone can share its id with a later one.
+		// Only a deleted row can share its id with a later one.
 		if r.deleted && m.ids[r.MessageID] == r || !r.deleted && (r.fresh || m.replayed) {
 			p.ids = append(p.ids, r)
 		}
@@ -94,10 +94,10 @@ func (m *memtable) pendingChanges() flushBatch {
 	return p
 }
 
-// ended tells whether the job needs its bytes no more.
+// ended reports whether the job's payload is no longer needed.
 func (r *row) ended() bool { return r.deleted || r.Settled() }
 
-// changes are what a group does to a memtable.
+// changes is the write set of one group, and the content of its journal record.
 type changes struct {
 	rows        []row
 	state       state
@@ -133,14 +133,14 @@ func (m *memtable) add(c *changes) {
 	}
 }
 
-// What a record says about an entry.
+// The flags of a row in the journal.
 const (
 	rowDeleted byte = 1 << iota
 	rowJob
 )
 
-// appendChanges encodes the changes of a group as format 2 has them in the journal: fields as in the records of the tree, and a count
-// before each list.
+// appendChanges encodes a group for the journal (format 2). Fields are encoded as in the tree, and
+// each list starts with its count.
 func appendChanges(b []byte, c *changes) []byte {
 	b = appendState(b, c.state)
 	b = binary.AppendUvarint(b, uint64(c.cost))
@@ -189,7 +189,8 @@ func appendRow(b []byte, r *row) []byte {
 	return b
 }
 
-// decodeChanges is the reverse. The tree may know more of the rows than when they were written.
+// decodeChanges is the inverse of appendChanges. It marks no row as fresh, because a flush may have
+// written the row since.
 func decodeChanges(fields []byte) (*changes, error) {
 	r := newReader(fields)
 	c := &changes{state: r.state(), cost: int64(r.Count())}

@@ -15,7 +15,7 @@ import (
 
 // series describes attachments that are numbered in the order of their arrival.
 type series struct {
-	floor int64 // no number up to here is left
+	floor int64 // all numbers up to this one are removed
 	last  int64
 	count int64
 }
@@ -63,14 +63,14 @@ func (r *reader) outcomes() (o outcomes) {
 	return o
 }
 
-// nextNumber returns the lowest number above after that a result or a callback has, or 0.
+// nextNumber returns the lowest number of a result or callback above after, or 0.
 func (v *view) nextNumber(k kind, o *outcomes, after int64) (int64, error) {
 	t, err := v.tree()
 	if err != nil {
 		return 0, err
 	}
-	// Up to lastInTree the tree leads past the gaps. The higher numbers are few, because they were
-	// issued in the memtables.
+	// Up to lastInTree, a seek skips the gaps. The few higher numbers were issued in the memtables and
+	// are probed one by one.
 	s, lastInTree := o.series(k), v.memtables[len(v.memtables)-1].initialOutcomes.series(k).last
 	for n := max(min(after, s.last), s.floor) + 1; n <= s.last; n++ {
 		found := int64(0)
@@ -110,7 +110,7 @@ func (o *outcomes) newResult(r queue.StoredResult) []attachment {
 	return attachments
 }
 
-// ignoringDamage treats a damaged attachment as absent.
+// ignoringDamage reads an attachment, and treats a damaged one as absent.
 func (read attachmentReader) ignoringDamage(key attachmentKey) ([]byte, error) {
 	value, err := read(key)
 	if errors.Is(err, errRecord) {
@@ -134,7 +134,7 @@ func (read attachmentReader) resultHead(n int64) (resultHead, error) {
 	return head, err
 }
 
-// result completes a head.
+// result returns the result for a head, with its body.
 func (read attachmentReader) result(n int64, head resultHead) (queue.StoredResult, error) {
 	if head.bodyBytes == 0 {
 		return head.StoredResult, nil

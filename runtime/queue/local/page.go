@@ -6,10 +6,12 @@ import (
 	"fmt"
 )
 
-// A page of the engine begins with its number, its kind (at 8), the number of its elements (at 10) and of further pages that it takes (at 12).
-// The elements follow, and then their keys and values, in order and without a gap. An element of a branch is the place of its key as seen
-// from the element, the key's length, and a page; one of a leaf is flags, that place, and the lengths of key and value. The value of a bucket
-// is its root page and a counter; with root 0 its only leaf follows.
+// The layout of a bbolt page. The header has the page number, the kind (at offset 8), the element
+// count (10) and the number of overflow pages (12). The elements follow, and then their keys and
+// values, in order and without gaps.
+//   - A branch element has the key's offset from the element, the key's length and the child page.
+//   - A leaf element has flags, the key's offset, and the lengths of key and value.
+//   - A bucket's value has its root page and a counter. If the root is 0, an inline leaf follows.
 const (
 	pageHeadBytes   = 16
 	elementBytes    = 16
@@ -20,12 +22,12 @@ const (
 	bucketFlag = 1
 )
 
-// page is the bytes of one page, with the further ones that it takes. Only its number and extent may be asked before check has passed.
+// page is a page with its overflow pages. Only number and extent are safe before check has passed.
 type page []byte
 
-// element is what a page says of one key.
+// element locates one key and its value.
 type element struct {
-	start, split, end uint64 // in the page: the key lies before the split, the value behind
+	start, split, end uint64 // the key is page[start:split], the value page[split:end]
 	child             uint64 // of a branch
 	bucket            bool   // of a leaf
 }
@@ -52,7 +54,7 @@ func (p page) element(i uint64) element {
 func (p page) key(e element) []byte   { return p[e.start:e.split] }
 func (p page) value(e element) []byte { return p[e.split:e.end] }
 
-// check demands that all lies within the page, and where the engine would have put it. It returns how many bytes that is.
+// check verifies that the elements are contiguous and within the page. It returns the bytes in use.
 func (p page) check() (used uint64, err error) {
 	if len(p) < pageHeadBytes || p.kind() != leafPage && (p.kind() != branchPage || p.count() == 0) {
 		return 0, errors.New("it is neither a leaf nor a branch")

@@ -20,7 +20,7 @@ func (q *Queue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Job, err
 	return readView(ctx, q, func(v *view) ([]protocol.Job, error) { return v.jobs(seqs) })
 }
 
-// Lookup implements queue.WorkQueue. What it finds may be told to a submitter as stored: all that can be found is synced.
+// Lookup implements queue.WorkQueue. It sees only synced writes, so a job that it finds is durable.
 func (q *Queue) Lookup(ctx context.Context, messageID string) (queue.JobState, bool, error) {
 	found, err := readView(ctx, q, func(v *view) (*ledger.Entry, error) {
 		e, ok, err := v.ByID(messageID)

@@ -15,7 +15,7 @@ import (
 const (
 	// reclaimEvery is how long space must stay unused before it is given back.
 	reclaimEvery = 10 * time.Second
-	// minReclaimBytes is the least that is worth giving back.
+	// minReclaimBytes is the smallest amount worth returning to the volume.
 	minReclaimBytes = 8 << 20
 	// reclaimStep is how much of the file is examined while the tree's other writers wait.
 	reclaimStep = 1 << 20
@@ -34,8 +34,8 @@ type reclaimer struct {
 	commit     int    // the last transaction of the tree that is known to be in both meta pages
 }
 
-// neededBytes is how much of the volume the tree needs with its memtables and its reserve. The caller holds
-// the mutex.
+// neededBytes returns the space needed for the tree, the memtables and the reserve. The caller
+// holds q.mu.
 func (q *Queue) neededBytes() int64 {
 	demand := q.space.used() + reserve(q.active.state)
 	for _, l := range q.memtables() {

@@ -46,7 +46,7 @@ func unseal(key, record []byte) ([]byte, error) {
 
 func seqKey(seq int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(seq)) }
 
-// keySeq is the reverse; 0, which is no sequence, for what is no such key.
+// keySeq is the inverse of seqKey. It returns 0, an invalid sequence, for a malformed key.
 func keySeq(key []byte) int64 {
 	if len(key) != 8 {
 		return 0
@@ -60,7 +60,7 @@ const (
 	flagDetails
 )
 
-// entryBytes is enough room for most entries of these texts.
+// entryBytes estimates the encoded size of an entry.
 func entryBytes(e *ledger.Entry) int { return 68 + len(e.MessageID) + len(e.Reason) }
 
 // sealEntry encodes the record of an entry into an empty buffer.
@@ -124,9 +124,10 @@ func (r *reader) entry() ledger.Entry {
 	return e
 }
 
-// partBytes is the most of one job that goes under one key. The engine keeps at least two records in a run of pages and
-// rewrites the last run with each append, so larger records would be written several times; and of these a commit
-// never needs more than two adjacent free pages, which a full disk still has (see space).
+// partBytes is the largest part of a job that is stored under one key. bbolt keeps at least two
+// records in a node and rewrites the last node on each append, so larger records would be written
+// several times. At this size a commit needs at most two adjacent free pages, which a full disk
+// still has (see space).
 const partBytes = 1800
 
 // encodeJob makes the fields of a job. They are cut into parts and sealed when the job has its sequence.
@@ -174,7 +175,8 @@ func encodeParts(prefix, fields []byte) [][]byte {
 	return parts
 }
 
-// decodeParts is the reverse; get finds a record, nil if there is none. Without a first part there is no value and no error.
+// decodeParts is the inverse of encodeParts. get returns nil for a missing record. If the first
+// part is missing, the result is nil without an error.
 func decodeParts(prefix []byte, get func(key []byte) []byte) (fields []byte, err error) {
 	count := 1
 	for part := 0; part < count; part++ {
@@ -213,7 +215,7 @@ type state struct {
 	outcomes
 }
 
-// valid tells whether the counters can be those of any queue.
+// valid reports whether the counters are consistent.
 func (s state) valid() bool {
 	return s.cursor >= 0 && s.stored >= 0 && s.dead >= 0 && s.stored+s.dead <= s.cursor
 }
@@ -302,7 +304,7 @@ func (r *reader) time() time.Time {
 	return time.Time{}
 }
 
-// encodeJournal says where the tree stands in the journal.
+// encodeJournal encodes the journal's layout and the mark up to which it is flushed.
 func encodeJournal(key []byte, layout journalLayout, mark journalMark) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(layout.half))
 	b = append(b, layout.salt[:]...)

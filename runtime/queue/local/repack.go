@@ -16,7 +16,7 @@ const (
 type repacker struct {
 	bucket int // where it continues
 	key    []byte
-	// After a pass over the whole tree, the memtables write as much before the next.
+	// pause is how many bytes must be flushed before the next pass: the tree's size after the last.
 	pause int64
 	// urgent is the room at which the pause is ignored. It halves with each pass within a memtable.
 	urgent int64

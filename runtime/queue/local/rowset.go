@@ -15,7 +15,7 @@ type rowSet struct {
 	free   []row // where the next rows go
 }
 
-// rowSlabSize are made together.
+// rowSlabSize is how many rows are allocated at once.
 const rowSlabSize = 64
 
 func (s *rowSet) len() int { return len(s.recent) + len(s.others) }

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// reserveBytes stay behind every store for the commits that store nothing: a tree that is never overwritten in place needs free
-	// pages even to forget something. They are enough for a thousand changes that lie wide apart.
+	// reserveBytes is kept free for commits that store no job: a copy-on-write tree needs free pages
+	// even to delete. It is enough for a thousand scattered changes.
 	reserveBytes = 4 << 20
-	// reservePerJob stays as well for each unsettled job, for a short reason and a back-off. Its
-	// tombstone needs nothing, because it is smaller than the job; see repack.
+	// reservePerJob is added for each unsettled job, for a short reason and a back-off. Its tombstone
+	// needs nothing, because it is smaller than the job; see repack.
 	reservePerJob = 96
 	// reservePerOutcome is added to that in a queue with results or callbacks, which a full volume
 	// has to record too.
@@ -29,18 +29,19 @@ const (
 	earlyJobs    = 32 << 10
 	// reserveLast is the part of the reserve that results and callbacks leave, so that they can be removed again.
 	reserveLast = reserveBytes / 4
-	// reserveText is the part of the reserve that texts for people may use. Beyond it they are cut short: nothing depends on them.
+	// reserveText is the part of the reserve for reasons and audit comments. Beyond it they are
+	// truncated, since they are only informational.
 	reserveText = reserveBytes / 2
-	// shortText is what remains of them then, in bytes.
+	// shortText is their truncated length in bytes.
 	shortText = 64
 
 	// growBytes is the most that the file takes from the volume ahead of its need.
 	growBytes = 8 << 20
 )
 
-// space is the part of the volume that belongs to the tree's file: pages in use, free pages, and a tail that no page has used yet. The
-// engine lets a file grow by holes, which a full volume cannot fill; so stores take real space for the tail and leave a reserve
-// of it, and what must pass on a full volume lives on that.
+// space tracks the disk blocks of the tree's file: used pages, free pages and a preallocated tail.
+// bbolt grows its file sparsely, and a full volume cannot fill the holes. New jobs therefore
+// preallocate the tail and leave a reserve, on which other writes succeed when the volume is full.
 //
 // After reclaim, end can lie below size, and the free pages above it can be holes. bbolt takes the
 // lowest free page first, so it reaches no hole while the pages in use fit below end.
@@ -48,17 +49,17 @@ type space struct {
 	file    *os.File
 	page    int64
 	sparse  bool       // the file system can punch holes and fill them again
-	growing sync.Mutex // one takes space at a time, and nobody else waits for that
+	growing sync.Mutex // serializes allocations without blocking users of mu
 	// refusedCost is that of the largest job that still has no room. The committer guards it.
 	refusedCost int64
 
 	mu   sync.Mutex // guards what follows
-	end  int64      // up to here at least the file needs nothing from the volume
-	size int64      // up to here pages were used when it was measured
-	free int64      // bytes of the free pages among them
+	end  int64      // the file has all its blocks below this offset
+	size int64      // bbolt's high-water mark at the last measure
+	free int64      // bytes of free pages below size
 }
 
-// allocationError says that new jobs must wait, because the volume gives no more space.
+// allocationError wraps the error of a failed allocation, as queue.ErrFull if space ran out.
 func allocationError(err error) error {
 	if !outOfSpace(err) {
 		return fmt.Errorf("taking space of the volume: %w", err)
@@ -81,7 +82,8 @@ func openSpace(path string, page int) (*space, error) {
 
 func (s *space) close() error { return s.file.Close() }
 
-// measure looks at the tree between two transactions that write: pages that the last one left are free for the next.
+// measure updates the counters between write transactions. Pages that the last transaction released
+// count as free.
 func (s *space) measure(db *bolt.DB) error {
 	stats := db.Stats()
 	return db.View(func(tx *bolt.Tx) error {
@@ -112,7 +114,7 @@ func (s *space) used() int64 {
 	return s.size - s.free
 }
 
-// grow takes at least so many bytes from the volume, some more if there is plenty, and returns how many.
+// grow preallocates at least the given bytes, more if possible, and returns the amount.
 func (s *space) grow(bytes int64) (int64, error) {
 	s.growing.Lock()
 	defer s.growing.Unlock()
@@ -125,8 +127,8 @@ func (s *space) grow(bytes int64) (int64, error) {
 	return bytes, s.extend(bytes)
 }
 
-// growBestEffort takes the reserve at opening. On a volume that is full already it takes what is left, in halves: the queue must open there
-// all the same.
+// growBestEffort preallocates as much of the missing reserve as it can, because the queue must open
+// on a full volume too.
 func (s *space) growBestEffort(missing int64) {
 	s.growing.Lock()
 	defer s.growing.Unlock()
@@ -192,7 +194,7 @@ func (s *space) truncate(size int64) error {
 	return s.file.Truncate(max(end, size))
 }
 
-// reserve is how many bytes must stay behind a store.
+// reserve returns how many bytes new jobs must leave free.
 func reserve(s state) int64 {
 	jobs := s.stored + s.dead
 	if s.outcomes == (outcomes{}) {

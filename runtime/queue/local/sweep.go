@@ -9,7 +9,7 @@ import (
 // The first release ends jobs without removing their attachments. Every commit of this build records
 // its number under keySwept, so a commit without it shows that there may be such attachments.
 
-// sweptKinds are those that the first release can meet.
+// sweptKinds are the attachments that can exist in a file that the first release opens.
 var sweptKinds = [...]kind{kindDetails, kindHistory}
 
 // sweepChunk is how many attachments one transaction changes.

@@ -13,8 +13,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// The buckets of the tree. Entries live in one of three by status, so that a Load reads no tombstones and a report of dead
-// letters no rows. All keys but those of ids sort by sequence or time, so that writes go to the end.
+// The buckets of the tree. Entries are split by status, so that Load scans no tombstones and
+// listing dead letters scans no stored jobs. All keys except ids sort by sequence or time, so most
+// writes append.
 var (
 	bucketMeta  = []byte("meta")  // format, flow, name, state, journal, secret, swept
 	bucketIDs   = []byte("ids")   // message id → sequence
@@ -40,7 +41,7 @@ var (
 	keySwept   = []byte("swept")
 )
 
-// bucket is one of those that hold entries.
+// bucket identifies one of the three buckets that hold entries.
 type bucket int
 
 const (
@@ -83,7 +84,7 @@ func initialise(tx *bolt.Tx, flow string, layout journalLayout) error {
 		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
-// upgrade makes a tree of format 1, which had no journal, one of this format.
+// upgrade converts a tree of format 1, which had no journal, to Format.
 func upgrade(tx *bolt.Tx, layout journalLayout) error {
 	if _, err := tx.CreateBucketIfNotExists(bucketWorkers); err != nil {
 		return err
@@ -94,7 +95,7 @@ func upgrade(tx *bolt.Tx, layout journalLayout) error {
 		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
-// checkFormat refuses a file that this build or this flow may not touch, and returns its format.
+// checkFormat returns the tree's format. It refuses an unknown format or an incomplete tree.
 func checkFormat(tx *bolt.Tx, flow string) (uint64, error) {
 	meta := tx.Bucket(bucketMeta)
 	if meta == nil || len(meta.Get(keyFormat)) != 8 {
@@ -122,7 +123,7 @@ func checkFormat(tx *bolt.Tx, flow string) (uint64, error) {
 // table is the tree within one transaction.
 type table struct {
 	meta, ids, rows, dead, tombs, jobs, aging, audit *bolt.Bucket
-	workers                                          *bolt.Bucket // nil to a reader of a file that has none yet
+	workers                                          *bolt.Bucket // may be nil in a file of format 1
 
 	attached [kinds]struct {
 		*bolt.Bucket
@@ -136,7 +137,7 @@ type table struct {
 
 	format  uint64
 	state   state
-	failure error // the first write that the engine refused; the whole transaction is void then
+	failure error // the first write error; the transaction must then be rolled back
 }
 
 func openTable(tx *bolt.Tx) (*table, error) {
@@ -156,7 +157,7 @@ func openTable(tx *bolt.Tx) (*table, error) {
 	return t, nil
 }
 
-// journal is which journal belongs to the tree, and up to where the tree holds its changes.
+// journal returns the layout of the tree's journal and the mark up to which it is flushed.
 func (t *table) journal() (journalLayout, journalMark, error) {
 	layout, mark, err := decodeJournal(keyJournal, t.meta.Get(keyJournal))
 	if err != nil {
@@ -212,7 +213,7 @@ func (t *table) bucket(b bucket) *bolt.Bucket {
 	}
 }
 
-// job reads the bytes of a sequence; a job without id means that there are none.
+// job reads the job with a sequence. It returns an empty job if that is settled or unknown.
 func (t *table) job(seq int64) (protocol.Job, error) {
 	fields, err := decodeParts(seqKey(seq), t.jobs.Get)
 	if err == nil && fields == nil {
@@ -232,9 +233,9 @@ func (t *table) job(seq int64) (protocol.Job, error) {
 	return job, nil
 }
 
-// flushBatch is a part of a memtable that one transaction writes.
+// flushBatch is the part of a memtable that one transaction writes.
 type flushBatch struct {
-	ids         []*row // their ids are added to the index, or removed if they are gone
+	ids         []*row // their ids are added to the index, or removed for deleted rows
 	rows        []*row
 	attachments []attachment
 }
@@ -249,7 +250,7 @@ func (p *flushBatch) cut(n int) (head, rest flushBatch) {
 	return flushBatch{p.ids[:ids], p.rows[:rows], p.attachments[:n]}, flushBatch{p.ids[ids:], p.rows[rows:], p.attachments[n:]}
 }
 
-// write brings the tree to what a piece says, whatever it knew before.
+// write applies a batch to the tree, replacing earlier versions of its rows.
 func (t *table) write(p flushBatch, cursor int64) error {
 	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the memtable
 	t.put(t.meta, keyState, encodeState(keyState, t.state))
@@ -270,7 +271,7 @@ func (t *table) write(p flushBatch, cursor int64) error {
 	return t.writeAttachments(p.attachments)
 }
 
-// writeEntry writes one row but for its id.
+// writeEntry writes one row, without updating the id index.
 func (t *table) writeEntry(r *row) (err error) {
 	var known bool
 	key := t.seqKey(r.StoreSeq)
@@ -307,8 +308,8 @@ func (t *table) writeEntry(r *row) (err error) {
 	return nil
 }
 
-// putEntry writes an entry with its details, unless it is gone. attached says that the tree may have
-// details of it in an attachment.
+// putEntry writes an entry with its details, unless it is deleted. attached says that the tree may
+// have details of it in an attachment.
 func (t *table) putEntry(key []byte, r *row, attached bool) {
 	own := r.Entry
 	if own.Details != nil && t.format < FormatJobFeatures && !r.ended() {
@@ -328,8 +329,8 @@ func (t *table) putParts(b *bolt.Bucket, prefix, fields []byte) {
 	}
 }
 
-// deleteParts deletes the parts of a value. Within leastBytes it goes on behind a part that a damaged
-// value lacks.
+// deleteParts deletes the parts of a value. Within the first minBytes it continues past missing
+// parts, so that a damaged value is removed too.
 func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, minBytes int) {
 	for part := 0; ; part++ {
 		key := partKey(prefix, part)
@@ -344,7 +345,7 @@ func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, minBytes int) {
 	}
 }
 
-// writeMetadata writes what else a memtable holds.
+// writeMetadata writes a memtable's audit lines, secret, workers and state.
 func (t *table) writeMetadata(l *memtable) error {
 	for _, line := range l.audit {
 		key := binary.BigEndian.AppendUint64(nil, line.Number)
@@ -363,7 +364,7 @@ func (t *table) writeMetadata(l *memtable) error {
 	return t.failure
 }
 
-// finishFlush writes the end of a memtable, with which the tree is at a mark of the journal.
+// finishFlush writes a memtable's metadata and advances the journal mark.
 func (t *table) finishFlush(l *memtable, layout journalLayout, mark journalMark) error {
 	t.put(t.meta, keyJournal, encodeJournal(keyJournal, layout, mark))
 	return t.writeMetadata(l)

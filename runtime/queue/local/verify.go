@@ -14,9 +14,10 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// verifyPages checks every page in use before the engine reads any. The engine trusts its pages: a damaged length leads it to memory that is
-// not the file's, and its own check, which it makes when it opens a file for writing, runs in a goroutine where damage ends the process.
-// So all that the engine would object to is found here. The caller is guarded.
+// verifyPages checks every page in use before bbolt reads any. bbolt trusts its pages: a damaged
+// length makes it read outside the file. Its own check, when it opens a file for writing, runs in a
+// goroutine whose panic cannot be recovered, so this must find everything that bbolt would reject.
+// Call it within catchCorruption.
 func verifyPages(tx *bolt.Tx, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -43,15 +44,15 @@ func verifyPages(tx *bolt.Tx, path string) error {
 	return nil
 }
 
-// pageVerifier is a walk over the pages of a file.
+// pageVerifier walks the pages of a file.
 type pageVerifier struct {
 	data      []byte
 	pageBytes uint64
-	seen      []bool // by number; no page belongs to two, so the walk ends
+	seen      []bool // by page number; detects shared pages and cycles
 	visited   int
 }
 
-// tree checks a page and all below it, and returns the last key there. The first is the one by which its branch knows it; nil for a root.
+// tree checks a subtree and returns its last key. first is its key in the parent, or nil for a root.
 func (v *pageVerifier) tree(number uint64, first []byte) (last []byte, err error) {
 	p, err := v.visit(number)
 	if err == nil {
@@ -63,7 +64,7 @@ func (v *pageVerifier) tree(number uint64, first []byte) (last []byte, err error
 	return last, nil
 }
 
-// visit returns a page that is whole in itself and was not met before.
+// visit returns a page if it is well-formed and was not visited before.
 func (v *pageVerifier) visit(number uint64) (page, error) {
 	pages := uint64(len(v.seen))
 	if number >= pages {
@@ -110,7 +111,7 @@ func (v *pageVerifier) elements(p page, first []byte) (last []byte, err error) {
 	return last, nil
 }
 
-// bucket checks the tree that a value names, or the leaf that it holds.
+// bucket checks a bucket's subtree or inline leaf.
 func (v *pageVerifier) bucket(value []byte) error {
 	if len(value) < bucketHeadBytes {
 		return errors.New("a bucket is cut off")

@@ -9,20 +9,20 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// view is the queue at one moment: the memtables that are not in the tree yet, the newest first, and the tree.
+// view is the queue at one moment: the memtables, newest first, on top of the tree.
 type view struct {
 	memtables  []*memtable
 	tree       func() (*table, error)
-	lockedTree *table // what tree returns, in the view of look
+	lockedTree *table // set by readView: the tree, without releasing the read lock
 }
 
-// locked returns a view of look that can go back to the memtables after reading the tree. It keeps the
-// writer waiting meanwhile, so it is for reading a few small records.
+// locked returns a view that keeps readView's lock, so it can use the memtables after the tree.
+// That blocks the writer, so use it only for a few small records.
 func (v *view) locked() *view {
 	return &view{memtables: v.memtables, tree: func() (*table, error) { return v.lockedTree, nil }}
 }
 
-// row is the newest that the memtables say about a sequence, or nil.
+// row returns the newest row of a sequence in the memtables, or nil.
 func (v *view) row(seq int64) *row {
 	for _, l := range v.memtables {
 		if r := l.rows.get(seq); r != nil {
@@ -58,7 +58,7 @@ func (v *view) BySequence(seq int64) (ledger.Entry, bool, error) {
 	return t.entry(seqKey(seq))
 }
 
-// jobs are those of some sequences; one without id means that there is none.
+// jobs returns the jobs of the sequences. A settled or unknown sequence yields an empty job.
 func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 	held, inTree := make([][]byte, len(seqs)), make([]bool, len(seqs))
 	checkpoints := map[int][]byte{}
@@ -86,13 +86,14 @@ func (v *view) jobs(seqs []int64) ([]protocol.Job, error) {
 		if checkpoint, ok := checkpoints[i]; ok && jobs[i].MessageID != "" {
 			jobs[i].Checkpoint = checkpoint
 		} else if jobs[i].MessageID != "" {
-			jobs[i].Checkpoint, _ = t.attachment(kindCheckpoint.key(seq)) // without a damaged one, the job starts again
+			jobs[i].Checkpoint, _ = t.attachment(kindCheckpoint.key(seq)) // if it is damaged, the job starts over
 		}
 	}
 	return jobs, nil
 }
 
-// job is what the memtables hold of a job: its bytes, or nothing if it is over, or is elsewhere: in the tree if anywhere.
+// job returns the encoded job from the memtables, or nil if it has ended. inTree means that the
+// caller has to look in the tree.
 func (v *view) job(seq int64) (job []byte, inTree bool) {
 	for _, l := range v.memtables {
 		if r := l.rows.get(seq); r != nil && (r.job != nil || r.ended()) {
@@ -102,10 +103,11 @@ func (v *view) job(seq int64) (job []byte, inTree bool) {
 	return nil, true
 }
 
-// changed are copies of the rows of all memtables, the newest of each sequence, ascending.
+// changed returns a copy of the newest row of each sequence in the memtables, ascending.
 func (v *view) changed() []row { return v.selectRows(math.MaxInt, func(*row) bool { return true }) }
 
-// changedFor are those of them that say something about one bucket: a row that came with a memtable is in no other bucket of the tree.
+// changedFor returns the changed rows that can affect a scan of b. A fresh row affects only its own
+// bucket, because the tree has no older version of it.
 func (v *view) changedFor(b bucket) []row {
 	return v.selectRows(math.MaxInt, func(r *row) bool { return !r.fresh || bucketOf(r.Status) == b })
 }
@@ -130,8 +132,8 @@ func (v *view) selectRows(limit int, matters func(*row) bool) []row {
 
 func bySeq(r row, seq int64) int { return cmp.Compare(r.StoreSeq, seq) }
 
-// scan visits the entries of one bucket above a sequence, ascending, until told to stop: those of the tree, but for what the changed
-// rows say otherwise. From the start it also meets keys that no sequence can have.
+// scan visits a bucket's entries after a sequence, ascending, until visit returns false. changed
+// overrides the tree. A scan from 0 starts at the first key, so that it detects invalid keys too.
 func (v *view) scan(b bucket, changed []row, after int64, visit func(ledger.Entry) (more bool, err error)) error {
 	if after == math.MaxInt64 {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// Apply implements queue.WorkQueue. The jobs are encoded here, in the caller's time, so that the commit owns its bytes.
+// Apply implements queue.WorkQueue. It encodes the jobs first, so that the commit does not use the
+// caller's memory.
 func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	checked, err := ledger.Check(batch)
 	if err != nil {
@@ -101,8 +102,9 @@ func (q *Queue) applyAudited(
 	return change, nil
 }
 
-// Compact implements queue.WorkQueue. Ids lie anywhere in their index, so on a full volume many of them may need more pages than
-// there are free; a few then make room for more. It also starts to give unused space back to the volume.
+// Compact implements queue.WorkQueue. Ids are scattered over their index, so on a full volume
+// deleting many can need more pages than are free; it then retries with fewer. It also starts to
+// return unused space to the volume.
 func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int, error) {
 	for {
 		removed := 0

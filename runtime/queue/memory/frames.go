@@ -5,8 +5,8 @@ const perFrame = 1 << frameBits
 
 const frameBits = 7
 
-// handle names a member of a frame in 32 bits without a pointer, so that a garbage collection has nothing to follow where millions of places
-// are kept. Zero is no place.
+// handle packs a frame number and a member index into 32 bits. Unlike pointers, millions of handles
+// cost the garbage collector nothing. Zero means none.
 type handle uint32
 
 func (h handle) frame() uint32 { return uint32(h >> frameBits) }
@@ -15,7 +15,7 @@ func (h handle) member() int { return int(h & (perFrame - 1)) }
 
 func newHandle(frame uint32, member int) handle { return handle(frame<<frameBits) | handle(member) }
 
-// frames numbers things from 1, and uses the numbers of those that are gone again.
+// frames is a table of frames (pages or tombstone blocks), numbered from 1, with a free list.
 type frames[T any] struct {
 	all  []*T
 	free []uint32

@@ -1,14 +1,15 @@
 package memory
 
-// index finds the places of ids by the hashes of the ids. It knows no ids: what it finds is to be verified, so that two ids of one hash
-// are two ids. It holds no pointers, and is split by the first bits of the hash, so that growing never takes long.
+// index is a hash table from ids to handles. It stores only hashes, so the caller compares the ids.
+// It is sharded by the top bits of the hash to keep each resize short, and its slots hold no
+// pointers.
 type index struct {
 	shards [1 << shardBits]shard
 }
 
 const shardBits = 6
 
-// shard is an open-addressed table with linear probing. A place of 0 marks a free slot; there is always one.
+// shard is an open-addressed table with linear probing. Handle 0 marks a free slot; there is always one.
 type shard struct {
 	slots []slot
 	used  int
@@ -23,7 +24,7 @@ const minSlots = 8
 
 func (x *index) shard(hash uint32) *shard { return &x.shards[hash>>(32-shardBits)] }
 
-// find returns the place under hash that match knows, or 0.
+// find returns the handle with this hash for which match is true, or 0.
 func (x *index) find(hash uint32, match func(handle) bool) handle {
 	s := x.shard(hash)
 	if len(s.slots) == 0 {
@@ -37,7 +38,7 @@ func (x *index) find(hash uint32, match func(handle) bool) handle {
 	return 0
 }
 
-// add puts a place that is not there.
+// add inserts a handle, which must not be present.
 func (x *index) add(hash uint32, at handle) {
 	s := x.shard(hash)
 	if s.used+1 > len(s.slots)*3/4 {
@@ -47,7 +48,8 @@ func (x *index) add(hash uint32, at handle) {
 	s.used++
 }
 
-// remove takes out a place that is there. Those behind it close the gap, so that no search ends early and none passes what is gone.
+// remove deletes a handle, which must be present. It shifts later slots back into the gap, so that
+// probe sequences stay intact without deletion markers.
 func (x *index) remove(hash uint32, at handle) {
 	s := x.shard(hash)
 	gap := s.home(hash)
@@ -96,7 +98,7 @@ func (s *shard) next(i int) int {
 	return i
 }
 
-// distance is how many slots lie from one to another that comes after it.
+// distance returns the number of probes from one slot to another, wrapping around.
 func (s *shard) distance(from, to int) int {
 	if to < from {
 		to += len(s.slots)

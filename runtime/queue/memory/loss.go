@@ -10,8 +10,8 @@ import (
 	"os"
 )
 
-// lossFile keeps two counters in a fixed record: how many jobs are unsettled now, and how many were lost in all earlier
-// processes. The unsettled of a process that ended are the lost of the next. A nil lossFile counts nothing.
+// lossFile persists two counters: the jobs that are unsettled now, and the jobs lost by all earlier
+// processes. The next process adds the first to the second. A nil lossFile counts nothing.
 type lossFile struct {
 	file      *os.File
 	unsettled int
@@ -33,8 +33,8 @@ func openLossFile(path string) (*lossFile, error) {
 	return l, nil
 }
 
-// inherit takes over the counters of the process before. A record that cannot be read counts as no record: better no figure
-// than a wrong one.
+// inherit reads the previous process's counters. It ignores a damaged record rather than report a
+// wrong count.
 func (l *lossFile) inherit() error {
 	var b [lossBytes]byte
 	n, err := l.file.ReadAt(b[:], 0)

@@ -102,7 +102,7 @@ func (q *Queue) Load(ctx context.Context, _ string, visit func(queue.Row) error)
 	}
 	defer q.unlock()
 	var deadKeys []queue.DeadKey
-	for r := range q.rows.records(0) { // who changes them waits for the semaphore, and who reads them need not wait for us
+	for r := range q.rows.records(0) { // the semaphore excludes writers without blocking readers
 		if key, ok := r.DeadKey(); ok {
 			deadKeys = append(deadKeys, key)
 		}

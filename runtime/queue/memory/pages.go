@@ -6,25 +6,25 @@ import (
 	"slices"
 )
 
-// pages find a job by its sequence. Sequences rise by one, so that neighbours share a page; a page goes with its last job. One that is
-// held for a single old job costs as much as a few jobs.
+// pages is a page table from sequences to jobs. Consecutive sequences share a page, which is freed
+// with its last job. A page kept alive by one old job costs as much as a few jobs.
 type pages struct {
 	frames frames[page]
-	byHead map[int64]uint32 // the frame of a page, by its sequences without their last bits
+	byHead map[int64]uint32 // frame numbers by head, which is seq >> frameBits
 }
 
 // page has either a record or a tombstone, or neither, for each of its sequences.
 type page struct {
 	records     *[perFrame]*record // nil if there is none, so that a page of tombstones alone has no pointers
-	tombs       [perFrame]handle   // places in the tombstone log
+	tombs       [perFrame]handle   // in the tombstone log
 	head        int64
 	used        int32 // records and tombstones
-	recordCount int32 // records
+	recordCount int32
 }
 
 func newPages() pages { return pages{byHead: map[int64]uint32{}} }
 
-// add makes room for a new sequence and returns its place for good.
+// add allocates the slot of a new sequence and returns its handle, which never changes.
 func (p *pages) add(seq int64) handle {
 	head := seq >> frameBits
 	number, ok := p.byHead[head]
@@ -36,7 +36,7 @@ func (p *pages) add(seq int64) handle {
 	return newHandle(number, int(seq&(perFrame-1)))
 }
 
-// find returns the page of a sequence, nil if there is none, and the member.
+// find returns the page of a sequence, or nil, and its index in the page.
 func (p *pages) find(seq int64) (*page, int) {
 	number, ok := p.byHead[seq>>frameBits]
 	if !ok {
@@ -45,14 +45,14 @@ func (p *pages) find(seq int64) (*page, int) {
 	return p.frames.at(number), int(seq & (perFrame - 1))
 }
 
-// handle is that of a sequence which is there.
+// handleOf returns the handle of a sequence, which must be present.
 func (p *pages) handleOf(seq int64) handle {
 	return newHandle(p.byHead[seq>>frameBits], int(seq&(perFrame-1)))
 }
 
 func (p *pages) at(at handle) (*page, int) { return p.frames.at(at.frame()), at.member() }
 
-// remove forgets a sequence.
+// remove frees a slot, and its page if that is then empty.
 func (p *pages) remove(at handle) {
 	page, i := p.at(at)
 	page.tombs[i] = 0
@@ -73,7 +73,7 @@ func (p *pages) from(seq int64) iter.Seq[*page] {
 	}
 }
 
-// records are those with a sequence above after, ascending.
+// records yields the records with a sequence above after, ascending.
 func (p *pages) records(after int64) iter.Seq[*record] {
 	return func(yield func(*record) bool) {
 		for page := range p.from(after) {
@@ -106,7 +106,7 @@ func (p *page) setRecord(i int, r *record) {
 	p.recordCount++
 }
 
-// takeRecord leaves the sequence to a tombstone.
+// takeRecord removes and returns a record. Its slot stays allocated for the tombstone.
 func (p *page) takeRecord(i int) *record {
 	r := p.records[i]
 	p.records[i] = nil

@@ -61,8 +61,8 @@ func (q *Queue) ListAudit(ctx context.Context, after uint64, limit int) ([]queue
 	return lines, err
 }
 
-// list finds the first limit matching entries above after, ascending, among those that are no tombstones. It may look at all of them:
-// nobody calls it for a job.
+// list returns the first limit matching records with a sequence above after. It may scan all
+// records, so it is not for the delivery path.
 func (q *Queue) list(ctx context.Context, after int64, limit int, match func(*ledger.Entry) bool) ([]ledger.Entry, error) {
 	var entries []ledger.Entry
 	err := q.read(ctx, func() {

@@ -14,13 +14,13 @@ type record struct {
 	payload []byte
 }
 
-// maxSpare records of jobs that are over are kept for new ones, each with the memory of at most maxSpareBytes of payload.
+// Up to maxSpare released records are reused, each with a payload buffer of up to maxSpareBytes.
 const (
 	maxSpare      = 1024
 	maxSpareBytes = 4096
 )
 
-// newRecord returns an empty one.
+// newRecord returns an empty record, reusing a spare one if possible.
 func (t *table) newRecord() *record {
 	n := len(t.spare)
 	if n == 0 {
@@ -31,7 +31,7 @@ func (t *table) newRecord() *record {
 	return r
 }
 
-// release takes a record that nothing refers to any more.
+// release keeps an unreferenced record for reuse.
 func (t *table) release(r *record) {
 	if len(t.spare) < maxSpare && cap(r.payload) <= maxSpareBytes {
 		clear(r.headers)
@@ -40,7 +40,8 @@ func (t *table) release(r *record) {
 	}
 }
 
-// setJob copies the bytes of a job into an empty record. Memory of a much larger job is not used for it: the small one may wait for long.
+// setJob copies a job into an empty record. It drops oversized buffers, which a small job could
+// otherwise pin for a long time.
 func (r *record) setJob(job *protocol.Job) {
 	if cap(r.payload) > 2*len(job.Payload) {
 		r.payload = nil
@@ -54,10 +55,10 @@ func (r *record) setJob(job *protocol.Job) {
 	}
 }
 
-// clearJob gives up the bytes of the job.
+// clearJob frees the headers and the payload.
 func (r *record) clearJob() { r.headers, r.payload = nil, nil }
 
-// job copies the bytes.
+// job returns a copy of the job.
 func (r *record) job() protocol.Job {
 	job := protocol.Job{MessageID: r.MessageID, Payload: bytes.Clone(r.payload)}
 	if len(r.headers) > 0 {

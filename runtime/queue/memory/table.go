@@ -21,7 +21,7 @@ type table struct {
 	checkpoints blobs
 	spare       []*record
 	seed        maphash.Seed
-	hashMask    uint32 // the bits of a hash that are used: all, but in a test of what happens when ids share them
+	hashMask    uint32 // all ones, except in tests that force collisions
 	stored      int
 	dead        int
 	prefetched  int // never read; it keeps the compiler from dropping the loads of prefetch
@@ -65,7 +65,7 @@ func (t *table) entry(p *page, i int) (ledger.Entry, bool, error) {
 	return t.tombstones.at(p.tombs[i]).entry(p.seq(i)), true, nil
 }
 
-// handle finds an id, 0 if there is none.
+// findID returns the handle of an id, or 0.
 func (t *table) findID(id string) handle {
 	return t.ids.find(t.hash(maphash.String(t.seed, id)), func(at handle) bool {
 		p, i := t.pages.at(at)
@@ -114,7 +114,7 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	}
 }
 
-// unsettled finds the record of a job that is not over, nil if there is none.
+// unsettled returns the record of an unsettled job, or nil.
 func (t *table) unsettled(seq int64) *record {
 	p, i := t.pages.find(seq)
 	if r := p.record(i); r != nil && !r.Settled() {
@@ -123,10 +123,10 @@ func (t *table) unsettled(seq int64) *record {
 	return nil
 }
 
-// records are the entries that are no tombstones yet and have a sequence above after, ascending.
+// records yields the records, but no tombstones, with a sequence above after, ascending.
 func (t *table) records(after int64) iter.Seq[*record] { return t.pages.records(after) }
 
-// entries are all that have a sequence above after, ascending.
+// entries yields the records and tombstones with a sequence above after, ascending.
 func (t *table) entries(after int64) iter.Seq[ledger.Entry] {
 	return func(yield func(ledger.Entry) bool) {
 		for p := range t.pages.from(after) {
@@ -139,7 +139,7 @@ func (t *table) entries(after int64) iter.Seq[ledger.Entry] {
 	}
 }
 
-// expireTombstones removes the oldest tombstones whose windows are over, at most limit of them, and returns how many.
+// expireTombstones deletes up to limit expired tombstones, oldest first, and returns how many.
 func (t *table) expireTombstones(now time.Time, window time.Duration, limit int) int {
 	removed := 0
 	for ; removed < limit; removed++ {

@@ -10,14 +10,15 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
 
-// tombstoneLog keeps the tombstones whose windows run, in the order in which these started. It is most of what a long-lived queue holds: a
-// tombstone is a few dozen bytes within a block of many, and a block one thing without pointers to a garbage collection.
+// tombstoneLog is a FIFO of tombstones, ordered by the start of their deduplication windows. They
+// dominate a long-lived queue's memory, so each is packed into a few dozen bytes of a block, which
+// the garbage collector does not scan.
 type tombstoneLog struct {
 	blocks  frames[block]
 	oldest  uint32 // the block of the oldest tombstone, 0 if there is none
 	newest  uint32
-	removed int    // how many of the oldest block are gone
-	buffer  []byte // the memory in which each block is filled, before it is copied to as much as it needs
+	removed int    // tombstones removed from the oldest block
+	buffer  []byte // reused to fill each block; a full block is copied to its exact size
 }
 
 type block struct {
@@ -52,7 +53,7 @@ const (
 	fullBlock = 56 << 10
 )
 
-// add adds a tombstone for the entry, whose job has the place.
+// add appends a tombstone for e and returns its handle. job is e's handle in the page table.
 func (l *tombstoneLog) add(e *ledger.Entry, job handle) handle {
 	if l.newest == 0 || l.blocks.at(l.newest).closed {
 		l.addBlock()

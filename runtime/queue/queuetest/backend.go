@@ -10,13 +10,14 @@ import (
 
 // Backend is one implementation under test.
 type Backend struct {
-	// New makes an empty place for one test. The place's resources end with t.
+	// New creates empty storage for one test, and releases it when t ends.
 	New func(t testing.TB, options Options) Place
-	// Volatile says that Close forgets everything. Where the suite reopens a durable queue, it then loads the same one again.
+	// Volatile means that Close loses all data. The suite then loads the queue again instead of
+	// reopening it.
 	Volatile bool
 }
 
-// Options is what a test wants of its queue.
+// Options configure the queue of one test.
 type Options struct {
 	DeduplicationWindow time.Duration
 	Clock               func() time.Time
@@ -26,8 +27,8 @@ type Options struct {
 type Place struct {
 	// Open opens the queue of a flow, new or as it was closed. Different flows are independent. Required.
 	Open func(flow string) (queue.WorkQueue, error)
-	// Damage spoils the stored state of a flow whose queue is closed and holds the jobs d-1…d-3 with sequences 1…3, all unsettled;
-	// false if the storage cannot be damaged in that way. Nil if it cannot be damaged at all.
+	// Damage corrupts the closed queue of a flow, which holds the unsettled jobs d-1…d-3 with
+	// sequences 1…3. It returns false if the storage cannot have that kind of damage. Optional.
 	Damage func(flow string, damage Damage) bool
 	// Hang makes every later commit of the queue hang until release is called. Optional.
 	Hang func(q queue.WorkQueue) (release func())
@@ -36,7 +37,7 @@ type Place struct {
 // Damage is one way in which stored state may contradict itself (B-054).
 type Damage string
 
-// The ways of B-054. A store whose keys make one impossible says so.
+// The inconsistencies of B-054. Place.Damage returns false for those that a schema rules out.
 const (
 	DuplicateID         Damage = "two rows with one id"
 	SequenceZero        Damage = "a row with sequence 0"
@@ -54,7 +55,7 @@ const (
 
 var damages = []Damage{DuplicateID, SequenceZero, SequenceAboveCursor, EmptyPayload, FlippedBit, MissingRow}
 
-// Clock is a wall clock that moves only when told.
+// Clock is a fake wall clock that only Advance moves.
 type Clock struct {
 	mu  sync.Mutex
 	now time.Time

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Fill takes what is left of the volume of a directory, until release gives it back.
+// Fill uses up the free space of dir's volume until release is called.
 func Fill(t testing.TB, dir string) (release func()) {
 	t.Helper()
 	path := filepath.Join(dir, "filler")

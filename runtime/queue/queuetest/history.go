@@ -21,7 +21,7 @@ type Call struct {
 	Ref   queue.JobRef // of redrive and drop; its id also of lookup
 }
 
-// Answer is what a Call came to.
+// Answer is the outcome of a Call.
 type Answer struct {
 	// Unknown means that the operation may have happened, at any moment since its call, or may yet happen, or never.
 	Unknown bool
@@ -46,12 +46,13 @@ type Workload struct {
 	Seed    uint64
 	Clients int
 	Steps   int // of each client
-	// Impatient is how many of a hundred calls get a deadline of some milliseconds, which makes many of them end unknown.
+	// Impatient is the percentage of calls with a deadline of a few milliseconds. Many of those have
+	// an unknown outcome.
 	Impatient int
 }
 
-// Run lets the clients loose on the handles of one queue, in turns, and records what they see, until all steps are done or the
-// context ends. The first thing that anybody does is a load. Record is called by one goroutine at a time.
+// Run runs the clients, spread over the handles of one queue, until all steps are done or ctx ends.
+// The workload starts with a Load. Calls of record are serialized.
 func (w Workload) Run(ctx context.Context, handles []queue.WorkQueue, record func(Event)) {
 	c := &clients{workload: w, handles: handles, record: record}
 	c.step(ctx, 0, rand.New(rand.NewPCG(w.Seed, 0)), Call{Op: "load"})
@@ -137,7 +138,7 @@ func (c *clients) step(ctx context.Context, client int, random *rand.Rand, call 
 	}
 	answer := call.do(ctx, c.handles[number%len(c.handles)])
 	if answer.Unknown {
-		<-time.After(10 * time.Millisecond) // whoever gets no answer waits a moment before he asks again
+		<-time.After(10 * time.Millisecond) // back off after an unknown outcome
 	}
 
 	c.mu.Lock()
@@ -200,7 +201,7 @@ func (call Call) do(ctx context.Context, q queue.WorkQueue) (a Answer) {
 
 var refusals = map[string]error{"fenced": queue.ErrFenced, "conflict": queue.ErrConflict, "not found": queue.ErrNotFound}
 
-// String is a line for people.
+// String formats the event as one line.
 func (e Event) String() string {
 	if e.Answer == nil {
 		return fmt.Sprintf("%3d client %d: %s epoch %d %v %+v", e.Number, e.Client, e.Call.Op, e.Call.Epoch, e.Call.Ref, e.Call.brief())

@@ -17,11 +17,11 @@ import (
 // ErrUndecided: the checker gave up; the history is too concurrent for it.
 var ErrUndecided = errors.New("the checker came to no verdict")
 
-// CheckHistory returns an error unless a history of a queue that was empty at its start is linearizable: there is one order of its
-// operations that keeps the order in time of those that did not overlap, and in which the contract gives every answer.
+// CheckHistory returns an error unless the history of an initially empty queue is linearizable:
+// some order of its operations respects real time and yields every answer under the contract.
 //
-// An operation whose answer is unknown, or that has none because its process ended, counts as open until the end of the history. One
-// that never happened then has its place behind everything that could have seen it.
+// An operation with an unknown or missing answer stays open until the end of the history. If it
+// never happened, it can then be ordered after everything that could have observed it.
 func CheckHistory(history []Event) error {
 	var events, open []porcupine.Event
 	answered := map[int]bool{}
@@ -60,7 +60,7 @@ func CheckHistory(history []Event) error {
 	return fmt.Errorf("the history is not linearizable:\n%s", text.String())
 }
 
-// modelState is the state of the model: that of model, and who may write.
+// modelState is the model together with the current epoch.
 type modelState struct {
 	model
 	epoch queue.Epoch
@@ -81,7 +81,7 @@ var contract = porcupine.Model{
 	Equal: reflect.DeepEqual,
 }
 
-// step is one operation: the world after it and the answer.
+// step applies one call, and returns the next state and the expected answer.
 func (w modelState) step(call Call) (modelState, Answer) {
 	next := modelState{epoch: w.epoch, model: model{cursor: w.cursor, jobs: maps.Clone(w.jobs)}}
 	if next.jobs == nil {
@@ -144,7 +144,7 @@ func Unknown(history []Event) int {
 	return n
 }
 
-// Renumber lets a history go on where another ended: of another process, or after a restart.
+// Renumber appends more, the events of another process or of a restart, to history under new numbers.
 func Renumber(history []Event, more []Event) []Event {
 	last := 0
 	for _, e := range history {

@@ -147,7 +147,7 @@ func (w *walk) drop(rt *rapid.T) {
 	}
 }
 
-// compact takes over from the store which of several equally old ids went, and checks that no younger one did.
+// compact lets the store choose among equally old ids, and checks that it removed no younger one.
 func (w *walk) compact(rt *rapid.T) {
 	limit := rapid.IntRange(0, 4).Draw(rt, "limit")
 	n, err := w.q.Compact(w.Context(), w.epoch, limit)

@@ -67,7 +67,7 @@ var settlements = []scenario{
 			f.equal("rows", sequences(f.reopen()), []int64{2})
 		}
 	}},
-	// An accept may wait in the lane for as long as the store is away, and its id be forgotten and stored anew before it.
+	// An accept can stay queued throughout an outage, while its id is compacted and stored again.
 	{"a pair whose id was forgotten and stored anew is a no-op (B-049, G-X07)", func(f *fixture) {
 		old := f.store("a")[0]
 		f.accept(old)

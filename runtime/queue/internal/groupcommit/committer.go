@@ -1,10 +1,10 @@
-// Package groupcommit gathers the writes of a queue's callers into groups and commits one group at
-// a time: the slower the medium is, the larger the groups.
+// Package groupcommit batches concurrent writes into groups and commits one group at a time. Slower
+// storage leads to larger groups.
 //
 // Invariants:
-//   - Operations run in the order in which they came.
-//   - A caller leaves at the end of its context, whatever the medium does. What it asked for may still happen.
-//   - While somebody holds the committer, no group runs.
+//   - Operations run in arrival order.
+//   - A call returns when its context ends, even if the storage hangs. Its write may still happen.
+//   - No group runs between Hold and Release.
 package groupcommit
 
 import (
@@ -17,7 +17,7 @@ import (
 // maxGroupBytes bounds the payloads of one group; a single larger operation is a group of its own.
 const maxGroupBytes = 16 << 20
 
-// Operation is one write that waits for its place in a group. Nothing in it belongs to the caller.
+// Operation is one queued write. It must not refer to memory that the caller may reuse.
 type Operation[B any] struct {
 	// Ctx is the caller's.
 	Ctx context.Context
@@ -35,14 +35,15 @@ type Operation[B any] struct {
 
 // Backend commits groups.
 type Backend[B any] struct {
-	// Transact does a group of at least one in one transaction, with Each. The first result holds an error for each operation; the second
-	// voids them all.
+	// Transact runs a non-empty group in one transaction, using Each. It returns an error for each
+	// operation, and the transaction's error, which overrides them.
 	Transact func(group []*Operation[B]) ([]error, error)
-	// Apart says after a failure of several that each may pass by itself, so that one does not take the others down with it.
+	// Apart reports whether the operations of a failed group should be retried one by one, so that one
+	// operation cannot fail the others.
 	Apart func(failure error) bool
 }
 
-// Each does the operations of a group, and returns how each ended: one whose caller has left does not happen.
+// Each runs a group's operations and returns their errors. It skips those whose context has ended.
 func Each[B any](group []*Operation[B], do func(*Operation[B]) error) []error {
 	errs := make([]error, len(group))
 	for i, op := range group {
@@ -66,13 +67,13 @@ type Committer[B any] struct {
 	flusher sync.WaitGroup
 }
 
-// New returns a Committer. ended is what operations of a closed committer get.
+// New returns a Committer. After Close, its operations fail with errClosed.
 func New[B any](errClosed error, backend Backend[B]) *Committer[B] {
 	return &Committer[B]{backend: backend, errClosed: errClosed, holder: make(chan struct{}, 1)}
 }
 
-// Do hands an operation to the next group and waits for its end or its context's. After the context's end it may still happen, so what
-// it finds out may be read only if Do returns nil.
+// Do queues op and waits until it is committed or its context ends. In the latter case op may still
+// run, so its outputs may be read only if Do returns nil.
 func (c *Committer[B]) Do(op *Operation[B]) error {
 	if err := op.Ctx.Err(); err != nil {
 		return err
@@ -103,7 +104,7 @@ func (c *Committer[B]) enqueue(op *Operation[B]) error {
 	return nil
 }
 
-// flush runs what is pending, group by group, until nothing is.
+// flush commits groups until no operation is pending.
 func (c *Committer[B]) flush() {
 	for {
 		c.holder <- struct{}{}
@@ -118,8 +119,8 @@ func (c *Committer[B]) flush() {
 	}
 }
 
-// run commits a group and answers its callers. If that fails, nothing that was said inside it counts, not even a refusal: it may have
-// rested on a neighbour that did not happen after all.
+// run commits a group and answers its callers. A failed transaction overrides even the operations'
+// own errors, which may have depended on a write that was rolled back.
 func (c *Committer[B]) run(group []*Operation[B]) {
 	errs, failure := c.backend.Transact(group)
 	if failure != nil && len(group) > 1 && c.backend.Apart(failure) {
@@ -137,7 +138,7 @@ func (c *Committer[B]) run(group []*Operation[B]) {
 	}
 }
 
-// takeGroup takes the head of the line; with nothing in it, it ends the flusher.
+// takeGroup dequeues the next group. If there is none, it marks the flusher as stopped.
 func (c *Committer[B]) takeGroup() []*Operation[B] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -184,8 +185,8 @@ func (c *Committer[B]) Waiting() int {
 	return len(c.pending)
 }
 
-// Close waits for a group that runs and for who holds the committer; what waits behind it ends with an error. It returns false where the committer
-// was closed before.
+// Close waits for the running group or Hold, and fails the queued operations. It returns false if
+// the committer was already closed.
 func (c *Committer[B]) Close() bool {
 	c.mu.Lock()
 	before := c.closed

@@ -10,12 +10,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Batch is a checked queue.Batch without the jobs' bytes. One of Check shares no memory with the caller's, so a store may work on it
-// after the caller gave up waiting.
+// Batch is a validated queue.Batch without the payloads. A Batch from Check shares no memory with
+// the caller, so a store may use it after the caller has stopped waiting.
 type Batch struct {
 	cursor      int64
 	copied      []submission
-	borrowed    []queue.StoreRequest // in the place of copied
+	borrowed    []queue.StoreRequest // set by Borrow instead of copied
 	accepts     []queue.JobRef
 	attempts    []queue.AttemptRecord
 	deadLetters []queue.DeadLetterRequest
@@ -37,7 +37,8 @@ type submission struct {
 	submitter    string
 }
 
-// Check takes over a batch, or returns an error that wraps protocol.ErrInvalid if one of its jobs breaks a limit (G-134).
+// Check validates and copies a batch. The error wraps protocol.ErrInvalid if a job exceeds a limit
+// (G-134).
 func Check(b queue.Batch) (Batch, error) {
 	checked, err := Borrow(b)
 	if err != nil {
@@ -160,7 +161,7 @@ func checkWorkers(given []protocol.Incarnation) ([]protocol.Incarnation, error) 
 	return slices.Compact(workers), nil
 }
 
-// checkJob refuses what the protocol would never have let in; the store is the last door.
+// checkJob enforces the protocol's limits once more, as the last check before a job is stored.
 func checkJob(job *protocol.Job) error {
 	if err := protocol.CheckID("message id", job.MessageID); err != nil {
 		return err

@@ -82,7 +82,7 @@ func scheduleOf(s protocol.Schedule) protocol.Schedule {
 // The lowest number of nanoseconds stands for the zero time in stored data.
 var earliest, latest = time.Unix(0, math.MinInt64+1).UTC(), time.Unix(0, math.MaxInt64).UTC()
 
-// clamp is stamp for a caller's time, which may be zero or outside of what a store can hold.
+// clamp is normalizeTime for a caller's time, which may be zero or outside the storable range.
 func clamp(t time.Time) time.Time {
 	switch {
 	case t.IsZero():

@@ -10,8 +10,8 @@ import (
 // Status says where a job stands. The values are part of the on-disk format of queue/local: never renumber them.
 type Status uint8
 
-// The life of an entry: Stored, then DeadLettered and back by a redrive, then for good one of Confirmed, Dropped and
-// Cancelled.
+// An entry starts as Stored, and may move to DeadLettered and back by a redrive. Confirmed, Dropped
+// and Cancelled are final.
 const (
 	Stored       Status = 1
 	DeadLettered Status = 2
@@ -66,7 +66,7 @@ type Entry struct {
 	Details *Details
 }
 
-// Settled tells whether the job is over for good: what remains is a tombstone without payload.
+// Settled reports whether the job has a final status, and so is a tombstone without payload.
 func (e Entry) Settled() bool { return e.Status >= Confirmed }
 
 // Aging tells whether the deduplication window of the entry runs, so that Compact will remove it one day.
@@ -145,7 +145,7 @@ func (e Entry) verdict(digest queue.Digest) protocol.StoreVerdict {
 	return protocol.AlreadyDeadLettered
 }
 
-// accept records that the producer has forgotten the job; it reports whether that was news.
+// accept records the submitter's acknowledgement, and reports whether the entry changed.
 func (e *Entry) accept(now time.Time) bool {
 	if e.Accepted {
 		return false
@@ -157,7 +157,7 @@ func (e *Entry) accept(now time.Time) bool {
 	return true
 }
 
-// settle turns the entry into a tombstone; it reports whether that was news.
+// settle turns the entry into a tombstone, and reports whether it changed.
 func (e *Entry) settle(as Status, now time.Time) bool {
 	if e.Settled() {
 		return false
@@ -185,7 +185,7 @@ func (e *Entry) attempt(r queue.AttemptRecord) bool {
 	return true
 }
 
-// markDeadLetter moves a stored entry to the dead letters; it reports whether that was news.
+// markDeadLetter turns a stored entry into a dead letter, and reports whether it changed.
 func (e *Entry) markDeadLetter(r queue.DeadLetterRequest, now time.Time) bool {
 	if e.Status != Stored {
 		return false

@@ -51,7 +51,7 @@ func (c *Change) Growth() (stored, dead int64) {
 	return is(&c.After, Stored) - is(&c.Before, Stored), is(&c.After, DeadLettered) - is(&c.Before, DeadLettered)
 }
 
-// Plan says what a legal batch does: one Change an entry, ascending in the order of first touch.
+// Plan is the effect of a valid batch: one Change per entry, in the order of first access.
 type Plan struct {
 	Changes []Change
 	Result  queue.Result
@@ -74,7 +74,7 @@ type Plan struct {
 	planner *planner
 }
 
-// Release gives the memory of Changes to the next plan. Nothing may refer to them afterwards; a plan that is not released costs its memory.
+// Release recycles the memory of Changes, which must not be used afterwards. Calling it is optional.
 func (p Plan) Release() {
 	if p.planner != nil && cap(p.planner.touched) <= maxPooledChanges {
 		clear(p.planner.touched)
@@ -84,7 +84,7 @@ func (p Plan) Release() {
 	}
 }
 
-// planners are those of released plans, each with room for at most maxPooledChanges entries.
+// planners pools the planners of released plans, up to a capacity of maxPooledChanges each.
 var planners = sync.Pool{New: func() any { return &planner{submitters: submitters{}} }}
 
 const maxPooledChanges = 4096
@@ -179,21 +179,21 @@ func alter(view View, ref queue.JobRef, operation func(*Entry) bool) (Change, er
 // normalizeTime drops the monotonic reading and the zone, so that a time equals itself after a restart.
 func normalizeTime(now time.Time) time.Time { return now.UTC().Round(0) }
 
-// planner carries the working copies of one batch. Nearly every batch touches each of its jobs once, so that the copies of all are made
-// room for at once, and those that were altered are the plan.
+// planner holds working copies of the entries that one batch touches; the altered ones become the
+// plan. Most batches touch each job once, so the copies are allocated together.
 type planner struct {
 	view    View
 	now     time.Time
 	start   int64 // the cursor before the batch
 	cursor  int64
 	touched []Change
-	altered []bool  // of touched
-	slots   []int32 // an open-addressed table of the ids in touched: one more than the index there, 0 is free
+	altered []bool  // parallel to touched
+	slots   []int32 // open-addressed hash table by id: the index in touched plus one, or 0 if free
 
 	submitters submitters
 }
 
-// seed keeps whoever chooses ids from choosing such that share slots. No plan depends on it.
+// seed prevents submitters from choosing ids that collide. No plan depends on it.
 var seed = maphash.MakeSeed()
 
 func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
@@ -208,7 +208,7 @@ func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 	return p
 }
 
-// notFound is the index of what is not there.
+// notFound is the index that find returns for an unknown id.
 const notFound = -1
 
 func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) {
@@ -255,8 +255,9 @@ func (p *planner) append(job int, s submission) int64 {
 	return p.cursor
 }
 
-// update applies an operation to the entry that ref names. A pair that is gone is a repeat after compaction and a no-op, also when its id
-// was stored anew since; a pair that the store can prove never to have issued is a conflict (G-128, G-129, G-X07).
+// update applies an operation to the entry that ref names. It is a no-op for a compacted job, even
+// if the id was stored again. A ref that was provably never issued is a conflict (G-128, G-129,
+// G-X07).
 func (p *planner) update(what string, ref queue.JobRef, operation func(*Entry) bool) error {
 	n, err := p.find(ref)
 	if err != nil {
@@ -318,14 +319,14 @@ func (p *planner) slot(id string) *int32 {
 	}
 }
 
-// touch adds an empty working copy, whose id is to have the slot.
+// touch appends an empty working copy and points slot to it.
 func (p *planner) touch(slot *int32) *Change {
 	p.touched, p.altered = append(p.touched, Change{}), append(p.altered, false)
 	*slot = int32(len(p.touched))
 	return &p.touched[len(p.touched)-1]
 }
 
-// sequenceExists tells whether an entry has the sequence. It is asked about repeats alone.
+// sequenceExists reports whether any entry has the sequence. Only repeated operations need it.
 func (p *planner) sequenceExists(seq int64) (bool, error) {
 	if seq > p.start && seq <= p.cursor { // issued by this batch
 		return true, nil
@@ -334,7 +335,7 @@ func (p *planner) sequenceExists(seq int64) (bool, error) {
 	return ok, err
 }
 
-// changes moves those that were altered together.
+// changes compacts touched to the altered entries and returns them.
 func (p *planner) changes() []Change {
 	n := 0
 	for i := range p.touched {
