@@ -16,11 +16,7 @@ import (
 // checkFiles returns the format of a tree if the tree, its journal and the caller's flow belong
 // together. It writes nothing.
 func checkFiles(tx *bolt.Tx, options Options) (uint64, error) {
-	var id string
-	if meta := tx.Bucket(bucketMeta); meta != nil {
-		id = string(meta.Get(keyFlow))
-	}
-	format, err := checkFormat(tx, id)
+	format, err := checkFormat(tx)
 	if err != nil {
 		return 0, err
 	}
@@ -41,6 +37,7 @@ func checkFiles(tx *bolt.Tx, options Options) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	id := string(t.meta.Get(keyFlow))
 	if id != options.FlowUID || !flow.IsZero() && !options.Flow.IsZero() && flow != options.Flow {
 		return 0, fmt.Errorf("%w: %w", ErrOtherFlow, &queue.ForeignError{
 			Summary: queue.Summary{QueueID: id, Jobs: latest.stored, DeadLetters: latest.dead}, Flow: flow,

@@ -243,7 +243,10 @@ func (j *journal) read(at int64, generation uint64) (claim journalMark, record [
 	if _, err := j.file.ReadAt(record, at); err != nil {
 		return claim, nil, err
 	}
-	return claim, j.record(record, generation), nil
+	if binary.BigEndian.Uint32(record[4:]) != j.checksum(record) {
+		return claim, nil, nil
+	}
+	return claim, record, nil
 }
 
 // resyncLast makes the last replayed record durable: its writer may have crashed before the sync,
@@ -258,16 +261,4 @@ func (j *journal) resyncLast() error {
 		return err
 	}
 	return j.file.Sync()
-}
-
-// record returns the valid record of the generation at the start of blocks, or nil.
-func (j *journal) record(blocks []byte, generation uint64) []byte {
-	if binary.BigEndian.Uint32(blocks) != journalMagic || binary.BigEndian.Uint64(blocks[8:]) != generation {
-		return nil
-	}
-	length := int64(binary.BigEndian.Uint32(blocks[24:])) + journalHeader
-	if length > int64(len(blocks)) || binary.BigEndian.Uint32(blocks[4:]) != j.checksum(blocks[:length]) {
-		return nil
-	}
-	return blocks[:length:length]
 }

@@ -4,9 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -24,8 +22,6 @@ var errRecord = errors.New("malformed record")
 type reader struct{ codec.Reader }
 
 func newReader(fields []byte) reader { return reader{codec.Reader{Rest: fields}} }
-
-const noTime = math.MinInt64 // the zero time.Time
 
 // seal appends the checksum.
 func seal(key, fields []byte) []byte {
@@ -79,8 +75,8 @@ func appendEntry(b []byte, e *ledger.Entry) []byte {
 		flags |= flagAccepted
 	}
 	b = append(b, byte(e.Status), flags)
-	b = appendTime(b, e.StoredAt)
-	b = appendTime(b, e.Since)
+	b = codec.AppendTime(b, e.StoredAt)
+	b = codec.AppendTime(b, e.Since)
 	b = binary.AppendUvarint(b, uint64(e.Attempts))
 	b = binary.AppendUvarint(b, uint64(e.Uncounted))
 	b = binary.AppendUvarint(b, uint64(e.PayloadBytes))
@@ -113,7 +109,7 @@ func (r *reader) entry() ledger.Entry {
 	e := ledger.Entry{Status: ledger.Status(r.Byte())}
 	flags := r.Byte()
 	e.Accepted = flags&flagAccepted != 0
-	e.StoredAt, e.Since = r.time(), r.time()
+	e.StoredAt, e.Since = r.Time(), r.Time()
 	e.Attempts, e.Uncounted, e.PayloadBytes = r.Count(), r.Count(), r.Count()
 	copy(e.Digest[:], r.Bytes(len(e.Digest)))
 	e.MessageID, e.Reason = r.Text(), r.Text()
@@ -261,7 +257,7 @@ func encodeAudit(key []byte, line queue.AuditLine) []byte { return seal(key, app
 
 // appendAudit encodes all of a line but its number.
 func appendAudit(b []byte, line queue.AuditLine) []byte {
-	b = appendTime(b, line.At)
+	b = codec.AppendTime(b, line.At)
 	b = binary.BigEndian.AppendUint64(b, uint64(line.StoreSeq))
 	for _, text := range [...]string{line.Action, line.MessageID, line.Text} {
 		b = codec.AppendText(b, text)
@@ -270,7 +266,7 @@ func appendAudit(b []byte, line queue.AuditLine) []byte {
 }
 
 func (r *reader) audit() queue.AuditLine {
-	line := queue.AuditLine{At: r.time(), JobRef: queue.JobRef{StoreSeq: r.Int64()}}
+	line := queue.AuditLine{At: r.Time(), JobRef: queue.JobRef{StoreSeq: r.Int64()}}
 	line.Action, line.MessageID, line.Text = r.Text(), r.Text(), r.Text()
 	return line
 }
@@ -287,21 +283,6 @@ func decodeAudit(key, record []byte) (queue.AuditLine, error) {
 	}
 	line.Number = binary.BigEndian.Uint64(key)
 	return line, nil
-}
-
-func appendTime(b []byte, t time.Time) []byte {
-	nanos := int64(noTime)
-	if !t.IsZero() {
-		nanos = t.UnixNano()
-	}
-	return binary.BigEndian.AppendUint64(b, uint64(nanos))
-}
-
-func (r *reader) time() time.Time {
-	if nanos := r.Int64(); nanos != noTime && !r.Failed {
-		return time.Unix(0, nanos).UTC()
-	}
-	return time.Time{}
 }
 
 // encodeJournal encodes the journal's layout and the mark up to which it is flushed.

@@ -96,7 +96,7 @@ func upgrade(tx *bolt.Tx, layout journalLayout) error {
 }
 
 // checkFormat returns the tree's format. It refuses an unknown format or an incomplete tree.
-func checkFormat(tx *bolt.Tx, flow string) (uint64, error) {
+func checkFormat(tx *bolt.Tx) (uint64, error) {
 	meta := tx.Bucket(bucketMeta)
 	if meta == nil || len(meta.Get(keyFormat)) != 8 {
 		return 0, fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
@@ -105,9 +105,6 @@ func checkFormat(tx *bolt.Tx, flow string) (uint64, error) {
 	if format < oldestFormat || format > FormatJobFeatures {
 		return 0, fmt.Errorf("%w: the data have format %d, this build reads %d to %d; use the newer build again",
 			queue.ErrUnsupportedFormat, format, oldestFormat, FormatJobFeatures)
-	}
-	if owner := meta.Get(keyFlow); string(owner) != flow {
-		return 0, fmt.Errorf("%w: it holds the jobs of %q, not of %q", ErrOtherFlow, owner, flow)
 	}
 	t, err := openTable(tx)
 	if err != nil || format < Format {

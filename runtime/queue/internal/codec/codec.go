@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"time"
 )
 
 // Castagnoli is the table of CRC-32C, the checksum of everything that is stored.
@@ -24,6 +25,18 @@ func Checksum(head, tail []byte) uint32 {
 // AppendText appends s with its length in front, as a uvarint.
 func AppendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// zeroTime encodes the zero time.Time.
+const zeroTime = math.MinInt64
+
+// AppendTime appends t as Unix nanoseconds in eight bytes, big endian.
+func AppendTime(b []byte, t time.Time) []byte {
+	nanos := int64(zeroTime)
+	if !t.IsZero() {
+		nanos = t.UnixNano()
+	}
+	return binary.BigEndian.AppendUint64(b, uint64(nanos))
 }
 
 // HeadersSize bounds what AppendHeaders appends for headers within the protocol's limits.
@@ -94,6 +107,14 @@ func (r *Reader) Count() int {
 
 // Text reads what AppendText wrote.
 func (r *Reader) Text() string { return string(r.Bytes(r.Count())) }
+
+// Time reads what AppendTime wrote.
+func (r *Reader) Time() time.Time {
+	if nanos := r.Int64(); nanos != zeroTime && !r.Failed {
+		return time.Unix(0, nanos).UTC()
+	}
+	return time.Time{}
+}
 
 // Header reads one of the pairs that AppendHeaders wrote into headers.
 func (r *Reader) Header(headers map[string]string) {

@@ -3,7 +3,6 @@ package ledger
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -36,11 +35,11 @@ func AppendDetails(b []byte, d *Details) []byte {
 	}
 	if t := d.Schedule.NotBefore; !t.IsZero() {
 		b[flags] |= flagNotBefore
-		b = appendTime(b, t)
+		b = codec.AppendTime(b, t)
 	}
 	if t := d.Schedule.Expires; !t.IsZero() {
 		b[flags] |= flagExpires
-		b = appendTime(b, t)
+		b = codec.AppendTime(b, t)
 	}
 	return b
 }
@@ -55,10 +54,10 @@ func DecodeDetails(b []byte) (*Details, error) {
 		flags := r.Byte()
 		d.Schedule.Priority, d.CancelRequested = protocol.Priority(flags&priorityBits), flags&flagCancel != 0
 		if flags&flagNotBefore != 0 {
-			d.Schedule.NotBefore = r.time()
+			d.Schedule.NotBefore = r.Time()
 		}
 		if flags&flagExpires != 0 {
-			d.Schedule.Expires = r.time()
+			d.Schedule.Expires = r.Time()
 		}
 		r.Failed = r.Failed || flags >= flagExpires<<1 || d.Schedule.Priority > protocol.PriorityLow
 		return NewDetails(d)
@@ -67,7 +66,7 @@ func DecodeDetails(b []byte) (*Details, error) {
 
 // AppendAttempt appends one attempt. Attempts in a row are a history.
 func AppendAttempt(b []byte, a queue.Attempt) []byte {
-	b = appendTime(binary.AppendUvarint(b, uint64(a.Number)), a.StartedAt)
+	b = codec.AppendTime(binary.AppendUvarint(b, uint64(a.Number)), a.StartedAt)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(a.Duration)), uint64(a.Outcome))
 	return appendOutput(codec.AppendText(codec.AppendText(b, a.Worker), a.Reason), a.Output)
 }
@@ -85,7 +84,7 @@ func DecodeHistory(b []byte) ([]queue.Attempt, error) {
 	return decode("history", b, func(r *reader) (history []queue.Attempt) {
 		for len(r.Rest) > 0 && len(history) < queue.MaxHistory {
 			history = append(history, queue.Attempt{
-				Number: r.Count(), StartedAt: r.time(), Duration: time.Duration(r.Count()), Outcome: protocol.Outcome(r.Count()),
+				Number: r.Count(), StartedAt: r.Time(), Duration: time.Duration(r.Count()), Outcome: protocol.Outcome(r.Count()),
 				Worker: r.Text(), Reason: r.Text(), Output: r.output(),
 			})
 		}
@@ -95,14 +94,14 @@ func DecodeHistory(b []byte) ([]queue.Attempt, error) {
 
 // AppendResult appends all of a result. Its body comes last.
 func AppendResult(b []byte, r *queue.StoredResult) []byte {
-	b = appendTime(appendRef(b, r.JobRef), r.StoredAt)
+	b = codec.AppendTime(appendRef(b, r.JobRef), r.StoredAt)
 	return appendOutput(codec.AppendText(codec.AppendText(b, r.Submitter), string(r.Omitted)), r.Output)
 }
 
 // DecodeResult is the inverse of AppendResult.
 func DecodeResult(b []byte) (queue.StoredResult, error) {
 	return decode("result", b, func(r *reader) (result queue.StoredResult) {
-		result.JobRef, result.StoredAt, result.Submitter = r.ref(), r.time(), r.Text()
+		result.JobRef, result.StoredAt, result.Submitter = r.ref(), r.Time(), r.Text()
 		result.Omitted, result.Output = queue.Omission(r.Text()), r.output()
 		return result
 	})
@@ -110,7 +109,7 @@ func DecodeResult(b []byte) (queue.StoredResult, error) {
 
 // AppendCallback appends all of a callback.
 func AppendCallback(b []byte, c *queue.Callback) []byte {
-	b = appendTime(appendRef(binary.AppendUvarint(b, uint64(c.Number)), c.JobRef), c.At)
+	b = codec.AppendTime(appendRef(binary.AppendUvarint(b, uint64(c.Number)), c.JobRef), c.At)
 	b = binary.AppendUvarint(codec.AppendText(b, c.Status), uint64(c.Attempts))
 	return codec.AppendText(codec.AppendText(b, c.Reason), c.Key)
 }
@@ -119,7 +118,7 @@ func AppendCallback(b []byte, c *queue.Callback) []byte {
 func DecodeCallback(b []byte) (queue.Callback, error) {
 	return decode("callback", b, func(r *reader) queue.Callback {
 		return queue.Callback{
-			Number: int64(r.Count()), JobRef: r.ref(), At: r.time(), Status: r.Text(), Attempts: r.Count(), Reason: r.Text(), Key: r.Text(),
+			Number: int64(r.Count()), JobRef: r.ref(), At: r.Time(), Status: r.Text(), Attempts: r.Count(), Reason: r.Text(), Key: r.Text(),
 		}
 	})
 }
@@ -132,21 +131,6 @@ func decode[T any](what string, b []byte, read func(*reader) T) (none T, _ error
 		return value, nil
 	}
 	return none, fmt.Errorf("%w: malformed %s", queue.ErrConflict, what)
-}
-
-func appendTime(b []byte, t time.Time) []byte {
-	nanos := int64(math.MinInt64)
-	if !t.IsZero() {
-		nanos = t.UnixNano()
-	}
-	return binary.BigEndian.AppendUint64(b, uint64(nanos))
-}
-
-func (r *reader) time() time.Time {
-	if nanos := r.Int64(); nanos != math.MinInt64 {
-		return time.Unix(0, nanos).UTC()
-	}
-	return time.Time{}
 }
 
 func appendRef(b []byte, ref queue.JobRef) []byte {
