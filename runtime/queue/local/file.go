@@ -39,18 +39,7 @@ func openFile(path string, options Options, makeJournal func() (journalLayout, e
 	if format >= Format {
 		return openTree(path)
 	}
-	layout, err := makeJournal()
-	if err != nil {
-		return nil, fmt.Errorf("creating the journal: %w", err)
-	}
-	db, err := openTree(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := db.Update(func(tx *bolt.Tx) error { return upgrade(tx, layout) }); err != nil {
-		return nil, errors.Join(fmt.Errorf("making the data those of format %d: %w", Format, err), db.Close())
-	}
-	return db, nil
+	return openAndUpgrade(path, makeJournal)
 }
 
 // create makes the journal and then an empty tree. The tree is renamed into place, so a crash

@@ -42,8 +42,6 @@ const (
 	// FormatJobFeatures is the format of a queue that has stored a job with options, a cancellation, a
 	// checkpoint, a result or a callback, and the newest that this build reads.
 	FormatJobFeatures = 4
-	// oldestFormat had no journal. Open upgrades it to Format.
-	oldestFormat = 1
 
 	// DefaultLockWait is how long Open waits for the directory where Options.LockWait is zero.
 	DefaultLockWait = 10 * time.Second

@@ -84,17 +84,6 @@ func initialise(tx *bolt.Tx, flow string, layout journalLayout) error {
 		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
 }
 
-// upgrade converts a tree of format 1, which had no journal, to Format.
-func upgrade(tx *bolt.Tx, layout journalLayout) error {
-	if _, err := tx.CreateBucketIfNotExists(bucketWorkers); err != nil {
-		return err
-	}
-	meta := tx.Bucket(bucketMeta)
-	return errors.Join(
-		meta.Put(keyFormat, binary.BigEndian.AppendUint64(nil, Format)),
-		meta.Put(keyJournal, encodeJournal(keyJournal, layout, journalMark{})))
-}
-
 // checkFormat returns the tree's format. It refuses an unknown format or an incomplete tree.
 func checkFormat(tx *bolt.Tx) (uint64, error) {
 	meta := tx.Bucket(bucketMeta)
