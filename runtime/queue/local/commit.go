@@ -41,7 +41,8 @@ func (q *Queue) commit(group []*operation) (errs []error, failure error) {
 			continue
 		}
 		again, failure := q.tryCommit(group[i:i+1], true)
-		if errs[i] = failure; failure == nil {
+		errs[i] = failure
+		if failure == nil {
 			errs[i] = again[0]
 		}
 	}
@@ -129,11 +130,13 @@ const (
 )
 
 func (q *Queue) reuseBuffers(rows []row, record []byte) {
-	if q.rowBuffer = nil; cap(rows) <= maxReusedRows {
+	q.rowBuffer = nil
+	if cap(rows) <= maxReusedRows {
 		clear(rows)
 		q.rowBuffer = rows
 	}
-	if q.recordBuffer = nil; int64(cap(record)) <= min(maxReusedBytes, q.memory/8) {
+	q.recordBuffer = nil
+	if int64(cap(record)) <= min(maxReusedBytes, q.memory/8) {
 		q.recordBuffer = record
 	}
 }

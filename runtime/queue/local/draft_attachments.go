@@ -13,7 +13,8 @@ func (d *draft) atomically(change func() error) error {
 	n, before := len(d.attachments), d.state.outcomes
 	d.memtables = slices.Concat([]*memtable{{}}, d.memtables)
 	err := change()
-	if d.memtables = d.memtables[1:]; err != nil {
+	d.memtables = d.memtables[1:]
+	if err != nil {
 		d.attachments, d.state.outcomes = d.attachments[:n], before
 		return err
 	}

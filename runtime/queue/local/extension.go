@@ -80,7 +80,8 @@ func (c *changes) takeExtension() (ok bool) {
 	}
 	for len(r.Rest) > 0 {
 		var a attachment
-		if a.attachmentKey, ok = parseAttachmentKey(r.Bytes(r.Count())); !ok {
+		a.attachmentKey, ok = parseAttachmentKey(r.Bytes(r.Count()))
+		if !ok {
 			return false
 		}
 		if value := r.Bytes(r.Count()); len(value) > 0 {

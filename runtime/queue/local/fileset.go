@@ -123,7 +123,8 @@ type journalEnd struct {
 func (j *journal) findEnd() (end journalEnd, err error) {
 	for at := int64(0); at < 2*j.half; at += journalBlock {
 		mark, record, err := j.read(at, 0) // no generation is 0, so this reads only the header
-		if end.claimed = max(end.claimed, mark.number); mark.number > end.number {
+		end.claimed = max(end.claimed, mark.number)
+		if mark.number > end.number {
 			_, record, err = j.read(at, mark.generation)
 		}
 		if err != nil {

@@ -126,7 +126,8 @@ func (q *Queue) writeBatches(work *flushTask) error {
 		}
 		q.mu.Lock()
 		work.memtable.cost -= work.memtable.cost * int64(n-len(head.ids)) / int64(max(work.rest.len()-len(work.rest.ids), 1))
-		if work.rest = rest; last {
+		work.rest = rest
+		if last {
 			q.frozen = nil
 		}
 		q.mu.Unlock()

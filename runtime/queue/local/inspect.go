@@ -90,14 +90,16 @@ func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) ([]queue.JobIn
 		defer entries.stop()
 		for examined, last := 0, scan.After; err == nil; examined++ {
 			var e ledger.Entry
-			if e, err = entries.next(); e.StoreSeq == 0 || e.StoreSeq > horizon {
+			e, err = entries.next()
+			if e.StoreSeq == 0 || e.StoreSeq > horizon {
 				break
 			}
 			if examined == queue.MaxScan || len(jobs) >= scan.Limit {
 				next = last
 				break
 			}
-			if last = e.StoreSeq; e.Matches(scan) {
+			last = e.StoreSeq
+			if e.Matches(scan) {
 				jobs = append(jobs, e.Info())
 			}
 		}

@@ -74,7 +74,8 @@ const (
 // createJournal creates an empty journal with halves of the given size. Zero means a share of the
 // volume, or less if space is short. It overwrites any file at path.
 func createJournal(path string, half int64, random io.Reader) (layout journalLayout, err error) {
-	if layout.half = half; half == 0 {
+	layout.half = half
+	if half == 0 {
 		volume, err := volumeBytes(filepath.Dir(path))
 		if err != nil {
 			return layout, err

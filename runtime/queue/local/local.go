@@ -148,7 +148,8 @@ func Open(ctx context.Context, options Options) (*Queue, error) {
 	q := &Queue{clock: options.Clock, random: options.Random, maxRows: cmp.Or(options.maxRows, maxMemtableRows), bytesPerID: initialRowBytes, bytesPerRow: initialRowBytes}
 	q.guard = options.Guard
 	q.committer = groupcommit.New(errClosed, groupcommit.Backend[operationBody]{Transact: q.commit, Apart: func(error) bool { return true }})
-	if q.memory = options.MemoryBytes; q.memory <= 0 {
+	q.memory = options.MemoryBytes
+	if q.memory <= 0 {
 		q.memory = math.MaxInt64
 	}
 	if q.clock == nil {

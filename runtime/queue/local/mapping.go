@@ -38,7 +38,8 @@ type pageBudget int
 
 func (b *pageBudget) spend(tx *bolt.Tx, bytes int) {
 	const recordBytes, limit = 512, 256 << 10 // low, because the kernel maps far more than is read
-	if *b += pageBudget(recordBytes + bytes); *b >= limit {
+	*b += pageBudget(recordBytes + bytes)
+	if *b >= limit {
 		*b = 0
 		releaseTreePages(tx)
 	}

@@ -75,7 +75,8 @@ func (v *view) nextNumber(k kind, o *outcomes, after int64) (int64, error) {
 	for n := max(min(after, s.last), s.floor) + 1; n <= s.last; n++ {
 		found := int64(0)
 		if n <= lastInTree {
-			if found = t.nextAttachment(k, n); found == 0 || found > lastInTree {
+			found = t.nextAttachment(k, n)
+			if found == 0 || found > lastInTree {
 				n = lastInTree
 				continue
 			}
@@ -226,7 +227,8 @@ func (d *draft) removeResult(n int64, head resultHead) error {
 	d.attach(attachment{attachmentKey: kindResult.key(n)}, attachment{attachmentKey: kindResultBody.key(n)})
 	o := &d.state.outcomes
 	o.resultBytes = max(o.resultBytes-queue.ResultOverhead-int64(head.bodyBytes), 0)
-	if o.results.count = max(o.results.count-1, 0); o.results.count == 0 {
+	o.results.count = max(o.results.count-1, 0)
+	if o.results.count == 0 {
 		o.resultBytes = 0 // in case damage has hidden a size
 	}
 	return nil
@@ -239,7 +241,8 @@ func (q *Queue) ListCallbacks(ctx context.Context, after int64, limit int) ([]qu
 		v = v.locked()
 		o := &v.memtables[0].state.outcomes
 		for pending = o.callbacks.count; len(callbacks) < limit; {
-			if after, err = v.nextNumber(kindCallback, o, after); after == 0 {
+			after, err = v.nextNumber(kindCallback, o, after)
+			if after == 0 {
 				break
 			}
 			callback, err := attachmentReader(v.attachment).callback(after)
@@ -276,7 +279,8 @@ func (d *draft) removeCallbacks(numbers []int64) error {
 		}
 	}
 	oldest, err := d.nextNumber(kindCallback, o, 0)
-	if o.callbacks.floor = o.callbacks.last; oldest > 0 {
+	o.callbacks.floor = o.callbacks.last
+	if oldest > 0 {
 		o.callbacks.floor = oldest - 1
 	}
 	return err

@@ -59,7 +59,8 @@ func (p page) check() (used uint64, err error) {
 	if len(p) < pageHeadBytes || p.kind() != leafPage && (p.kind() != branchPage || p.count() == 0) {
 		return 0, errors.New("it is neither a leaf nor a branch")
 	}
-	if used = pageHeadBytes + p.count()*elementBytes; used > uint64(len(p)) {
+	used = pageHeadBytes + p.count()*elementBytes
+	if used > uint64(len(p)) {
 		return 0, fmt.Errorf("it has no room for %d elements", p.count())
 	}
 	for i := range p.count() {

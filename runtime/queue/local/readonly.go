@@ -99,7 +99,8 @@ func (t *table) checkIndexes(ctx context.Context, memtables []*memtable) error {
 	for _, b := range [...]bucket{rows, tombs, dead} {
 		if err := t.bucket(b).ForEach(func(key, record []byte) error {
 			e, err := t.decode(b, key, record)
-			if balance += hash(e.MessageID, key); e.Aging() {
+			balance += hash(e.MessageID, key)
+			if e.Aging() {
 				balance += hash(string(agingKey(e)), nil)
 			}
 			return cmp.Or(err, ctx.Err())

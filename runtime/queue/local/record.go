@@ -61,7 +61,8 @@ func entryBytes(e *ledger.Entry) int { return 68 + len(e.MessageID) + len(e.Reas
 
 // sealEntry encodes the record of an entry into an empty buffer.
 func sealEntry(b, key []byte, e *ledger.Entry) []byte {
-	if b = appendEntry(b, e); e.Details != nil {
+	b = appendEntry(b, e)
+	if e.Details != nil {
 		b[1] |= flagDetails
 		b = appendDetails(b, e.Details)
 	}
@@ -188,7 +189,8 @@ func decodeParts(prefix []byte, get func(key []byte) []byte) (fields []byte, err
 		if part == 0 {
 			r := newReader(chunk)
 			count = r.Count()
-			if chunk = r.Rest; count < 1 || count > maxParts {
+			chunk = r.Rest
+			if count < 1 || count > maxParts {
 				return nil, fmt.Errorf("%w: %d parts", errRecord, count)
 			}
 			fields = make([]byte, 0, count*len(chunk))

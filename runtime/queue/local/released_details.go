@@ -72,7 +72,8 @@ func decodeSlots(value []byte) []detailsSlot {
 		if i&sameSlot == 0 {
 			last = detailsSlot{attempts: r.Count(), uncounted: r.Count(), details: r.details()}
 		}
-		if i &^= sameSlot; r.Failed || i >= blockJobs {
+		i &^= sameSlot
+		if r.Failed || i >= blockJobs {
 			return nil
 		}
 		slots[i] = last
@@ -93,10 +94,12 @@ func (b *detailsBlock) complete(e *ledger.Entry, read attachmentReader) {
 		return
 	}
 	number, i := blockOf(e.StoreSeq)
-	if b.load(number, read); b.slots == nil {
+	b.load(number, read)
+	if b.slots == nil {
 		return
 	}
-	if e.Details = b.slots[i].details; slotOf(e) != b.slots[i] {
+	e.Details = b.slots[i].details
+	if slotOf(e) != b.slots[i] {
 		d := e.Details.Value()
 		d.Schedule.NotBefore = time.Time{}
 		e.Details = ledger.NewDetails(d)

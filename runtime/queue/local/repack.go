@@ -48,7 +48,8 @@ func (q *Queue) repack() {
 			r.pause, r.urgent = q.space.used(), min(repackUrgent, q.space.room()/2)
 			return
 		}
-		if r.key = next; next == nil {
+		r.key = next
+		if next == nil {
 			r.bucket = (r.bucket + 1) % len(repackedBuckets)
 			ended++
 		}

@@ -316,8 +316,10 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 			e, job := s.entries[seq], protocol.Job{}
 			if !e.Settled() {
 				unfinished++
-				if job = s.jobOf(e); job.MessageID == "" {
-					if damaged++; damaged <= maxNamedJobs {
+				job = s.jobOf(e)
+				if job.MessageID == "" {
+					damaged++
+					if damaged <= maxNamedJobs {
 						s.reportf("Job %d (id %q) has lost its payload, and is a dead letter.", seq, e.MessageID)
 					}
 				}

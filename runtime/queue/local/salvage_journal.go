@@ -48,7 +48,8 @@ func commonSeed(groups []journalGroup) (seed uint32, votes int) {
 	counts := map[uint32]int{}
 	for _, g := range groups {
 		if g.changes != nil {
-			if counts[g.seed]++; counts[g.seed] > votes {
+			counts[g.seed]++
+			if counts[g.seed] > votes {
 				seed, votes = g.seed, counts[g.seed]
 			}
 		}

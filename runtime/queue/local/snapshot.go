@@ -140,7 +140,8 @@ func (s *snapshot) nextResult(result *queue.StoredResult) (bool, error) {
 		if err := errors.Join(headErr, err); err != nil {
 			return false, err
 		}
-		if s.pages.spend(s.tx, head.bodyBytes); indexed == n {
+		s.pages.spend(s.tx, head.bodyBytes)
+		if indexed == n {
 			*result, err = read.result(n, head)
 			return true, err
 		}

@@ -180,7 +180,8 @@ func (s *space) punch(from, to int64) error {
 	s.growing.Lock()
 	defer s.growing.Unlock()
 	end, _ := s.extent()
-	if from = max(from, end); from >= to {
+	from = max(from, end)
+	if from >= to {
 		return nil
 	}
 	return punchHole(s.file, from, to-from)

@@ -129,7 +129,8 @@ type table struct {
 func openTable(tx *bolt.Tx) (*table, error) {
 	t := &table{cursors: map[*bolt.Bucket]*bolt.Cursor{}}
 	for i, b := range [...]**bolt.Bucket{&t.meta, &t.ids, &t.rows, &t.dead, &t.tombs, &t.jobs, &t.aging, &t.audit} {
-		if *b = tx.Bucket(buckets[i]); *b == nil {
+		*b = tx.Bucket(buckets[i])
+		if *b == nil {
 			return nil, fmt.Errorf("%w: bucket %s is missing", queue.ErrConflict, buckets[i])
 		}
 		(*b).FillPercent = appendFill

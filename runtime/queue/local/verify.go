@@ -70,7 +70,8 @@ func (v *pageVerifier) visit(number uint64) (page, error) {
 	if number >= pages {
 		return nil, errors.New("it lies beyond the file")
 	}
-	if v.visited++; v.visited%256 == 0 { // see releaseTreePages
+	v.visited++
+	if v.visited%256 == 0 { // see releaseTreePages
 		posix.ReleasePages(uintptr(unsafe.Pointer(&v.data[0])), uintptr(len(v.data)))
 	}
 	p := page(v.data[number*v.pageBytes:])

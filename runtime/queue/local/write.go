@@ -116,7 +116,8 @@ func (q *Queue) Compact(ctx context.Context, epoch queue.Epoch, limit int) (int,
 			q.startReclaim()
 			return removed, nil
 		}
-		if limit /= 8; limit == 0 || !outOfSpace(err) {
+		limit /= 8
+		if limit == 0 || !outOfSpace(err) {
 			return 0, err
 		}
 	}

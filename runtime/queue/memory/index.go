@@ -92,7 +92,8 @@ func (s *shard) home(hash uint32) int {
 }
 
 func (s *shard) next(i int) int {
-	if i++; i == len(s.slots) {
+	i++
+	if i == len(s.slots) {
 		return 0
 	}
 	return i

@@ -11,7 +11,8 @@ import (
 func (q *Queue) Inspect(ctx context.Context, messageID string) (details queue.JobDetails, ok bool, err error) {
 	err = q.read(ctx, func() {
 		var e ledger.Entry
-		if e, ok, _ = q.rows.ByID(messageID); ok { // the table cannot fail
+		e, ok, _ = q.rows.ByID(messageID) // the table cannot fail
+		if ok {
 			details = queue.JobDetails{
 				JobInfo: e.Info(), Submitter: e.Details.Value().Submitter,
 				History: q.rows.histories.get(e.StoreSeq), CheckpointBytes: len(q.rows.checkpoints.bySeq[e.StoreSeq]),
@@ -43,7 +44,8 @@ func (q *Queue) ScanJobs(ctx context.Context, scan queue.JobScan) (jobs []queue.
 				next = last
 				return
 			}
-			if examined, last = examined+1, e.StoreSeq; e.Matches(scan) {
+			examined, last = examined+1, e.StoreSeq
+			if e.Matches(scan) {
 				jobs = append(jobs, e.Info())
 			}
 		}

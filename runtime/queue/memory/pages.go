@@ -56,7 +56,8 @@ func (p *pages) at(at handle) (*page, int) { return p.frames.at(at.frame()), at.
 func (p *pages) remove(at handle) {
 	page, i := p.at(at)
 	page.tombs[i] = 0
-	if page.used--; page.used == 0 {
+	page.used--
+	if page.used == 0 {
 		delete(p.byHead, page.head)
 		p.frames.drop(at.frame())
 	}
@@ -110,7 +111,8 @@ func (p *page) setRecord(i int, r *record) {
 func (p *page) takeRecord(i int) *record {
 	r := p.records[i]
 	p.records[i] = nil
-	if p.recordCount--; p.recordCount == 0 {
+	p.recordCount--
+	if p.recordCount == 0 {
 		p.records = nil
 	}
 	return r

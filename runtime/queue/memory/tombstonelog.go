@@ -73,7 +73,8 @@ func (l *tombstoneLog) add(e *ledger.Entry, job handle) handle {
 	b.bytes = append(b.bytes, e.MessageID...)
 	b.ends[b.count] = uint16(len(b.bytes))
 	at := newHandle(l.newest, int(b.count))
-	if b.count++; b.count == perFrame || len(b.bytes) >= fullBlock {
+	b.count++
+	if b.count == perFrame || len(b.bytes) >= fullBlock {
 		l.buffer, b.bytes, b.closed = b.bytes[:0], bytes.Clone(b.bytes), true
 	}
 	return at

@@ -165,7 +165,8 @@ func importAll[T any](ctx context.Context, values iter.Seq2[T, error], write fun
 		if err != nil {
 			return err
 		}
-		if batch, bytes = append(batch, value), bytes+importEntryBytes+size; bytes >= importBatchBytes {
+		batch, bytes = append(batch, value), bytes+importEntryBytes+size
+		if bytes >= importBatchBytes {
 			if err := write(batch); err != nil {
 				return err
 			}
