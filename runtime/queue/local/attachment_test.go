@@ -286,6 +286,7 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 }
 
 func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	dir := smallVolume(t, 12)
 	v := openVolume(t, filepath.Join(dir, "queue"), random)

@@ -29,7 +29,7 @@ var children = map[string]func(){}
 func childOptions() local.Options {
 	options := local.Options{Dir: os.Getenv(dirVariable), FlowUID: "uid-1", LockWait: time.Minute}
 	if rows, err := strconv.Atoi(os.Getenv(rowsVariable)); err == nil && rows > 0 {
-		options = local.Hasty(options, rows)
+		return local.Hasty(options, rows)
 	}
-	return options
+	return local.WithJournal(options, 4<<20)
 }

@@ -109,11 +109,14 @@ func MakeOld(tx *bolt.Tx) error {
 // JournalName is the journal in the directory.
 const JournalName = journalName
 
-// SmallJournal makes the journal of a new queue an eighth of the usual one, which each opening reads whole.
-func SmallJournal(options Options) Options {
-	options.journalHalf = maxHalfBytes / 8
+// WithJournal sets the size of each half of a new queue's journal.
+func WithJournal(options Options, halfBytes int64) Options {
+	options.journalHalf = halfBytes
 	return options
 }
+
+// SmallJournal speeds up Open, which scans the whole journal.
+func SmallJournal(options Options) Options { return WithJournal(options, 2*minHalfBytes) }
 
 // Hasty makes the journal of a new queue small and its memtables of so many rows, so that they are written to the tree all the time.
 func Hasty(options Options, rows int) Options {

@@ -92,6 +92,7 @@ func replayed(t *testing.T, j *journal, mark journalMark) (bodies [][]byte) {
 // Whatever fails and whenever the power goes: what was synced is there, once and in order, and nothing else, but perhaps the one group that
 // was under way; and that is gone for good when another is written.
 func TestJournalOnAnUnreliableDisk(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 1))
 	losses, failed, turns, kept := 0, 0, 0, 0
 	for range 60 {

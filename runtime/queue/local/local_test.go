@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -21,10 +22,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
 )
 
+// Tests that measure memory must not be parallel. Nor must those that start a process, which briefly
+// inherits the locks and open files of the others.
 func TestMain(m *testing.M) {
 	if runChild() {
 		return
 	}
+	debug.SetGCPercent(400) // the tests allocate many pages and keep few
 	goleak.VerifyTestMain(m)
 }
 
@@ -55,9 +59,15 @@ func TestContract(t *testing.T) { queuetest.Run(t, backend) }
 
 func TestContractInTheTree(t *testing.T) { queuetest.Run(t, hasty) }
 
-func TestFlow(t *testing.T) { flowtest.Run(t, backend) }
+func TestFlow(t *testing.T) {
+	t.Parallel()
+	flowtest.Run(t, backend)
+}
 
-func TestFlowInTheTree(t *testing.T) { flowtest.Run(t, hasty) }
+func TestFlowInTheTree(t *testing.T) {
+	t.Parallel()
+	flowtest.Run(t, hasty)
+}
 
 // spoil damages the second of three rows.
 func spoil(t testing.TB, dir string, damage queuetest.Damage) bool {
@@ -149,7 +159,8 @@ func store(t testing.TB, q queue.WorkQueue, epoch queue.Epoch, cursor int64, ids
 func filled(t testing.TB) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "new", "volume")
-	q := open(t, dir)
+	q, err := local.Open(t.Context(), local.SmallJournal(local.Options{Dir: dir, FlowUID: "uid-1"}))
+	must(t, err)
 	_, _, epoch := load(t, q)
 	store(t, q, epoch, 0, "a", "b")
 	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Cursor: 2, Stores: []queue.StoreRequest{request("c", make([]byte, 100<<10))}}); err != nil {
@@ -162,6 +173,7 @@ func filled(t testing.TB) (dir string) {
 }
 
 func TestOpenRefuses(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		name  string
 		flow  string
@@ -275,6 +287,7 @@ func TestOpenAfterCrashedCreation(t *testing.T) {
 
 // Bytes that are damaged where no Load looks are found when they are read, and the rest still is.
 func TestDamagedJob(t *testing.T) {
+	t.Parallel()
 	for name, spoil := range map[string]func([]byte) []byte{
 		"flipped": func(b []byte) []byte { b[len(b)-5] ^= 1; return b },
 		"cut":     func(b []byte) []byte { return b[:len(b)-1] },

@@ -181,7 +181,7 @@ func BenchmarkSpace(b *testing.B) {
 // A job takes about 565 bytes of pages and 96 of the reserve. BenchmarkSpace measures a large queue.
 func TestSpaceForEachFurtherJob(t *testing.T) {
 	const jobs, most = 20_000, 750
-	f := newSpaceFlow(t, local.SmallJournal(local.Options{Dir: t.TempDir()}))
+	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
 	f.must(f.store(jobs, 256))
 	f.must(f.q.Close())
 	f.open()
@@ -197,8 +197,9 @@ func TestSpaceForEachFurtherJob(t *testing.T) {
 
 // Space comes back while the flow is idle, although some jobs and all tombstones stay.
 func TestSpaceIsGivenBackAfterADrain(t *testing.T) {
+	t.Parallel()
 	const jobs, size = 1000, 30_000
-	f := newSpaceFlow(t, local.SmallJournal(local.Options{Dir: t.TempDir()}))
+	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
 	f.must(f.store(jobs, size))
 	f.idle(0)
 	f.expectTree("before the drain", jobs*size, 2*jobs*size)
@@ -230,8 +231,9 @@ func skipWithoutHoles(t *testing.T, q *local.Queue) {
 }
 
 func TestAnExportKeepsItsPages(t *testing.T) {
+	t.Parallel()
 	const jobs, size = 250, 100_000
-	f := newSpaceFlow(t, local.SmallJournal(local.Options{Dir: t.TempDir()}))
+	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
 	skipWithoutHoles(t, f.q)
 	f.must(f.store(jobs, size))
 	f.must(f.q.Export(t.Context(), func(s queue.Snapshot) error {
@@ -264,6 +266,7 @@ func TestWithoutHolesFreePagesStayInUse(t *testing.T) {
 
 // Holes are no room: a volume that others fill after the queue has shrunk still drains.
 func TestFullVolumeAfterSpaceWasGivenBack(t *testing.T) {
+	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart ", restart), func(t *testing.T) {
 			const size = 20_000
@@ -340,7 +343,7 @@ func TestLargeFullVolumeDrains(t *testing.T) {
 // This pins what repack relies on: how bbolt merges and splits pages.
 func TestRepackingFillsPages(t *testing.T) {
 	const jobs = 3000
-	f := newSpaceFlow(t, local.SmallJournal(local.Options{Dir: t.TempDir()}))
+	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
 	f.must(f.store(jobs, 256))
 	f.must(local.Drain(f.q))
 	for _, order := range [][]int{every(jobs, 6)[:jobs/6], every(jobs, 6)[jobs/6 : jobs/3]} {
@@ -358,7 +361,7 @@ func TestRepackingFillsPages(t *testing.T) {
 
 func TestLayersStayWithinTheirMemory(t *testing.T) {
 	const memory, size = 3 * mib, 50_000
-	f := newSpaceFlow(t, local.SmallJournal(local.Options{Dir: t.TempDir(), MemoryBytes: memory}))
+	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir(), MemoryBytes: memory}, 4*mib))
 	for range 120 {
 		f.must(f.store(1, size))
 		if held := local.LayeredBytes(f.q); held > memory*2/3+2*size {

@@ -76,7 +76,7 @@ func salvageAndExport(t *testing.T, set fileSet) (r salvageResult) {
 // are only in the journal, each in a group of its own.
 func crashedQueue(t testing.TB) fileSet {
 	dir := t.TempDir()
-	q, err := local.Open(t.Context(), local.SmallJournal(local.Options{Dir: dir, FlowUID: "uid-1"}))
+	q, err := local.Open(t.Context(), local.WithJournal(local.Options{Dir: dir, FlowUID: "uid-1"}, 256<<10))
 	must(t, err)
 	defer q.Close()
 	_, _, epoch := load(t, q)
@@ -167,7 +167,7 @@ func TestSalvageSaysWhatIsLost(t *testing.T) {
 
 func TestSalvageKeepsTheIntactJobsOfADamagedWrite(t *testing.T) {
 	dir := t.TempDir()
-	q, err := local.Open(t.Context(), local.SmallJournal(local.Options{Dir: dir, FlowUID: "uid-1"}))
+	q, err := local.Open(t.Context(), local.WithJournal(local.Options{Dir: dir, FlowUID: "uid-1"}, 256<<10))
 	must(t, err)
 	defer q.Close()
 	_, _, epoch := load(t, q)
@@ -203,6 +203,7 @@ func checkSalvage(t *testing.T, want map[string]string, set fileSet) (lost int) 
 }
 
 func TestSalvageLosesOnlyThePayloadsOnADamagedPage(t *testing.T) {
+	t.Parallel()
 	set, size, random := crashedQueue(t), os.Getpagesize(), rand.New(rand.NewPCG(1, 2))
 	want := pendingJobs(salvageAndExport(t, set).exported)
 	for at := 0; at < len(set.tree); at += size {

@@ -22,6 +22,7 @@ import (
 // A new file on a volume that is full before the first job is settled has no free page but those of its reserve: everything that
 // stores no job passes all the same, whatever the size of the jobs and the order in which they end (B-022).
 func TestFullVolumeIsWorkedOff(t *testing.T) {
+	t.Parallel()
 	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 2))
 	orders := []struct {
@@ -202,6 +203,7 @@ func (v *volume) storeAgain(size int) {
 
 // A queue opens on a volume that is full already, and is worked off there.
 func TestOpenOnAFullVolume(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	dir := smallVolume(t, 24)
 	v := openVolume(t, filepath.Join(dir, "queue"), random)
@@ -309,6 +311,7 @@ func TestReserveOfAnOlderFile(t *testing.T) {
 
 // A volume that stays full for long, and whose file falls to pieces as jobs of all sizes come and go, takes confirms all the time.
 func TestFullVolumeInPieces(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 6))
 	dir := smallVolume(t, 12)
 	v := openVolume(t, filepath.Join(dir, "queue"), random)

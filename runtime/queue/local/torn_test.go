@@ -21,6 +21,7 @@ import (
 // A page that the disk lost, tore or filled with something else leads to the right jobs or to a clear error: never to wrong or
 // missing ones, and never to the end of the process.
 func TestDamagedPages(t *testing.T) {
+	t.Parallel()
 	const pageBytes, jobs, rounds = 4096, 300, 75
 	source := t.TempDir()
 	q := hastyQueue(t, source, 1000)
@@ -79,10 +80,11 @@ func TestDamagedPages(t *testing.T) {
 
 // A page that speaks of a key beyond the end of the file is met with an error.
 func TestAKeyOfImpossibleLength(t *testing.T) {
+	t.Parallel()
 	const pageBytes, headBytes, branch, leaf = 4096, 16, 1, 2
 	lengthAt := map[uint16]int{branch: 4, leaf: 8}
 	source := t.TempDir()
-	q := open(t, source)
+	q := hastyQueue(t, source, 1000)
 	_, _, epoch := load(t, q)
 	for i := range int64(300) {
 		id := fmt.Sprintf("job-%d", i+1)
@@ -123,6 +125,7 @@ func TestAKeyOfImpossibleLength(t *testing.T) {
 // A journal that is damaged anywhere leads to the right jobs or to a clear error, but for one case: a damaged last group looks as one that
 // a crash cut off.
 func TestDamagedJournal(t *testing.T) {
+	t.Parallel()
 	const jobs, rounds, blockBytes = 40, 60, 4096
 	source := t.TempDir()
 	q := hastyQueue(t, source, 1000)

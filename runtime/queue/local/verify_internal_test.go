@@ -20,6 +20,7 @@ import (
 // Whichever bit of a page turns, the file is refused before the engine scans it, or the engine finds no fault and as many records as before.
 // Under the race detector this also shows that nobody reads beyond a small bucket, which the engine copies to the heap.
 func TestEveryBitOfEachKindOfPage(t *testing.T) {
+	t.Parallel()
 	const filler = 0xff
 	path := treePath(t)
 	var root, branch, pageBytes int

@@ -24,6 +24,7 @@ func TestContract(t *testing.T) { queuetest.Run(t, backend) }
 
 // The contract does not depend on what the hashes of ids are.
 func TestContractWhenIDsShareOneHash(t *testing.T) {
+	t.Setenv("QUEUETEST_ROWS", "2000") // with one hash, storing takes quadratic time
 	queuetest.Run(t, queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
 		return queuetest.Place{Open: func(string) (queue.WorkQueue, error) {
 			q, err := memory.New(memory.Options{DeduplicationWindow: options.DeduplicationWindow, Clock: options.Clock})

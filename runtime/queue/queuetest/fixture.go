@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -225,6 +226,9 @@ func (f *fixture) letters() []queue.DeadLetter {
 
 func (f *fixture) equal(what string, got, want any) {
 	f.Helper()
+	if reflect.DeepEqual(want, got) { // much faster than cmp on large payloads
+		return
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		f.Errorf("%s: (-want +got)\n%s", what, diff)
 	}
