@@ -10,7 +10,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
 )
 
-// journalGroup is a record of a journal, found without knowing the journal's shape.
+// journalGroup is a record of a journal, found without knowing the journal's layout.
 type journalGroup struct {
 	number uint64
 	// changes is nil if the record does not decode.
