@@ -10,7 +10,7 @@ func liveWith(depth int64, finished uint64) *Live {
 }
 
 func TestTheDiagnosisCountsMessagesAtBrokers(t *testing.T) {
-	o := observation{report: &report{Live: *liveWith(1900, 0)}}
+	o := observation{report: &report{Sources: liveWith(1900, 0).Sources}}
 	for want, d := range map[string]Diagnosis{
 		"Jobs are moving, and 1900 messages wait at the broker":     {Health: HealthOK, Cause: "Jobs are moving"},
 		"The flow has no job, and 1900 messages wait at the broker": {Health: HealthOK, Reason: reasonIdle, Cause: "No job is waiting"},

@@ -14,18 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
-
-// DeadLetter is a job that failed permanently and waits for a person.
-type DeadLetter struct {
-	ID           string    `json:"id"`
-	Sequence     int64     `json:"sequence"`
-	PayloadBytes int       `json:"payloadBytes"`
-	Attempts     int       `json:"attempts"`
-	Reason       string    `json:"reason"`
-	Since        time.Time `json:"since"`
-}
 
 // DeadLetterFilter selects dead letters. A zero field matches all of them.
 type DeadLetterFilter struct {
@@ -62,7 +53,7 @@ type DeadLetterGroup struct {
 	Latest DeadLetter `json:"latest"`
 }
 
-func (l DeadLetter) group() string { return protocol.WithoutResponse(l.Reason) }
+func groupOf(l DeadLetter) string { return protocol.WithoutResponse(l.Reason) }
 
 // DeadLetters returns one page of dead letters. Its after and limit are those of Jobs.
 func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (Page[DeadLetter], error) {
@@ -74,7 +65,7 @@ func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after i
 		return Page[DeadLetter]{Items: []DeadLetter{letter}}, nil
 	}
 	page, err := fetch[Page[DeadLetter]](ctx, f, request{role: access.Viewer, path: "dead-letters", query: paged(filter.query(), after, limit)})
-	page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return filter.Group != "" && l.group() != filter.Group })
+	page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return filter.Group != "" && groupOf(l) != filter.Group })
 	return page, err
 }
 
@@ -114,10 +105,10 @@ func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([
 	index := map[string]int{}
 	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
 		for _, letter := range letters {
-			i, known := index[letter.group()]
+			i, known := index[groupOf(letter)]
 			if !known {
-				i, index[letter.group()] = len(groups), len(groups)
-				groups = append(groups, DeadLetterGroup{Reason: letter.group()})
+				i, index[groupOf(letter)] = len(groups), len(groups)
+				groups = append(groups, DeadLetterGroup{Reason: groupOf(letter)})
 			}
 			if groups[i].Count++; !letter.Since.Before(groups[i].Latest.Since) {
 				groups[i].Latest = letter
@@ -150,11 +141,9 @@ func (f *Flow) decide(ctx context.Context, filter DeadLetterFilter, operation st
 		bulk.query.Set("all", "true")
 	}
 	for done := 0; ; {
-		page, err := fetch[struct {
-			Done int   `json:"done"`
-			Next int64 `json:"next"`
-		}](ctx, f, bulk)
-		if done += page.Done; err != nil || page.Next == 0 {
+		page, err := fetch[jobjson.BulkDecision](ctx, f, bulk)
+		done += int(page.Done)
+		if err != nil || page.Next == 0 {
 			return done, err
 		}
 		paged(bulk.query, page.Next, 0)

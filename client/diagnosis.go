@@ -64,10 +64,10 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 
 // withBrokers adds the messages that are not jobs yet, which are often most of the backlog.
 func (o observation) withBrokers(d Diagnosis) Diagnosis {
-	if o.report == nil || o.report.AtBrokers() == 0 {
+	if o.report == nil || o.report.live().AtBrokers() == 0 {
 		return d
 	}
-	messages := flowstate.Count(o.report.AtBrokers(), "message waits", "messages wait") + " at the broker"
+	messages := flowstate.Count(o.report.live().AtBrokers(), "message waits", "messages wait") + " at the broker"
 	switch {
 	case d.Reason == reasonIdle:
 		d.Cause = "The flow has no job, and " + messages

@@ -24,7 +24,7 @@ func healthy() observation {
 	pool.Name, pool.Spec.Replicas, pool.Status.Ready = "p", ptr.To[int32](1), ptr.To[int32](1)
 	return observation{
 		namespace: "shop", name: "f", flow: flow, pools: []*v1alpha1.WorkerPool{pool},
-		report: &report{State: "Running", Counts: &Counts{}, Live: Live{Workers: []Worker{{Name: "p-1"}}}},
+		report: &report{State: "Running", Counts: &Counts{}, Workers: []Worker{{Name: "p-1"}}},
 	}
 }
 

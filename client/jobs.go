@@ -11,87 +11,13 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
-
-// Job describes a job without its payload.
-type Job struct {
-	ID       string `json:"id"`
-	Sequence int64  `json:"sequence"`
-	// State is stored until the job is confirmed, cancelled, dead-lettered or dropped. The Phase of a
-	// stored job is scheduled, blocked, runnable or running.
-	State     string `json:"state"`
-	Phase     string `json:"phase,omitempty"`
-	BlockedBy string `json:"blockedBy,omitempty"`
-	// Attempts counts the failed attempts.
-	Attempts    int     `json:"attempts"`
-	LastFailure Failure `json:"lastFailure,omitzero"`
-	// Reason says why the job is a dead letter.
-	Reason          string    `json:"reason,omitempty"`
-	Worker          string    `json:"worker,omitempty"`
-	CancelRequested bool      `json:"cancelRequested,omitempty"`
-	Key             string    `json:"key,omitempty"`
-	Priority        string    `json:"priority,omitempty"`
-	NotBefore       time.Time `json:"notBefore,omitzero"`
-	Expires         time.Time `json:"expires,omitzero"`
-	StoredAt        time.Time `json:"storedAt,omitzero"`
-	PayloadBytes    int       `json:"payloadBytes,omitempty"`
-
-	// The other fields are not set in a list. NextTry is when the job's back-off ends.
-	NextTry         time.Time `json:"nextTry,omitzero"`
-	Progress        Progress  `json:"progress,omitzero"`
-	CheckpointBytes int       `json:"checkpointBytes,omitempty"`
-	// History has the last ten attempts, oldest first.
-	History []Attempt `json:"history,omitempty"`
-}
-
-// Failure is a job's last failed attempt.
-type Failure struct {
-	Reason string    `json:"reason"`
-	Worker string    `json:"worker,omitempty"`
-	At     time.Time `json:"at,omitzero"`
-}
-
-// Progress is what a running handler last reported.
-type Progress struct {
-	Percent float64   `json:"percent"`
-	Message string    `json:"message,omitempty"`
-	At      time.Time `json:"at,omitzero"`
-}
-
-// Attempt is one finished run of a job.
-type Attempt struct {
-	Number          int       `json:"number"`
-	StartedAt       time.Time `json:"startedAt"`
-	DurationSeconds float64   `json:"durationSeconds"`
-	Worker          string    `json:"worker,omitempty"`
-	// Outcome is confirmed, nacked, rejected, delayed, abandoned or handed-back.
-	Outcome string `json:"outcome"`
-	Reason  string `json:"reason,omitempty"`
-	// Output is nil unless the caller may read payloads.
-	Output *Output `json:"output,omitempty"`
-}
-
-// Output is the first KiB of a failed attempt's answer.
-type Output struct {
-	ContentType string `json:"contentType,omitempty"`
-	// Size is the length of the whole answer.
-	Size int64  `json:"size"`
-	Text string `json:"text"`
-}
 
 // Content is a payload or a result.
 type Content struct {
 	ContentType string
 	Body        []byte
-}
-
-// Key counts the unfinished jobs of one key.
-type Key struct {
-	Key     string `json:"key"`
-	Waiting int    `json:"waiting"`
-	Running int    `json:"running"`
-	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
-	DeadLetter int64 `json:"deadLetter,omitempty"`
 }
 
 // JobFilter selects jobs. A zero field matches every job.
@@ -103,18 +29,13 @@ type JobFilter struct {
 
 func (f JobFilter) query() url.Values { return queryOf("state", f.State, "key", f.Key) }
 
-// Page is a part of a list, oldest first.
-type Page[T any] struct {
-	Items []T `json:"items"`
-	// Next is the after of the following page, or 0 at the end. An empty page can have a successor.
-	Next int64 `json:"next,omitempty"`
-}
-
 // Cancellation counts the jobs of a request to cancel.
 type Cancellation struct {
 	// Cancelled jobs are over. Requested ones still run, and may succeed.
 	Cancelled int `json:"cancelled"`
 	Requested int `json:"requested"`
+	// HandlerNotTold is set if the job's worker does not support cancelling. Only Cancel reports it.
+	HandlerNotTold bool `json:"handlerNotTold,omitempty"`
 }
 
 // Jobs returns one page of the jobs with a sequence above after. A limit of 0 means 100, and a page
@@ -180,12 +101,12 @@ func (f *Flow) Result(ctx context.Context, id string) (Content, error) {
 // Cancel cancels a job, and returns ErrConflict if it has finished in another way. Here and in the
 // other methods, reason is optional and goes into the audit trail with the caller's name.
 func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
-	job, err := decode[Job](f.onOwnJob(ctx, id, request{method: http.MethodDelete, reason: &reason}))
+	job, err := decode[jobjson.Cancellation](f.onOwnJob(ctx, id, request{method: http.MethodDelete, reason: &reason}))
 	switch {
 	case err != nil:
 		return Cancellation{}, err
 	case job.CancelRequested:
-		return Cancellation{Requested: 1}, nil
+		return Cancellation{Requested: 1, HandlerNotTold: job.HandlerNotTold}, nil
 	}
 	return Cancellation{Cancelled: 1}, nil
 }
@@ -195,10 +116,9 @@ func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, err
 func (f *Flow) CancelJobs(ctx context.Context, filter JobFilter, reason string) (Cancellation, error) {
 	var total Cancellation
 	for after := int64(0); ; {
-		page, err := fetch[struct {
-			Cancellation
-			Next int64 `json:"next"`
-		}](ctx, f, request{role: access.Admin, method: http.MethodPost, path: "jobs/cancel", query: paged(filter.query(), after, 0), reason: &reason})
+		page, err := fetch[jobjson.BulkCancellation](ctx, f, request{
+			role: access.Admin, method: http.MethodPost, path: "jobs/cancel", query: paged(filter.query(), after, 0), reason: &reason,
+		})
 		total.Cancelled += page.Cancelled
 		total.Requested += page.Requested
 		if after = page.Next; err != nil || after == 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -28,19 +29,13 @@ const (
 )
 
 // report is the answer of a producer's status route.
-type report struct {
-	Live
-	State  string  `json:"state"`
-	Counts *Counts `json:"counts"`
-	// Problems is nil from the release f4f183ce, which has only the fields below.
-	Problems []flowstate.Problem `json:"problems"`
+type report jobjson.Status
 
-	Failure          string `json:"failure"`
-	QueueProblem     string `json:"queueProblem"`
-	QueueLacksMemory bool   `json:"queueLacksMemory"`
-	QueueFull        bool   `json:"queueFull"`
-	Stall            string `json:"stall"`
-	CallbackFailure  string `json:"callbackFailure"`
+func (r *report) live() *Live {
+	return &Live{
+		Session: r.Session, Totals: r.Totals, WaitSeconds: r.WaitSeconds, BacklogFull: r.BacklogFull, BlockedKeys: r.BlockedKeys,
+		PendingCallbacks: r.PendingCallbacks, KeepsResults: r.KeepsResults, Workers: r.Workers, Sources: r.Sources, LoweredLimits: r.LoweredLimits,
+	}
 }
 
 // Flows returns the status of every flow by name, and of each missing flow that a pool names. In a
@@ -139,7 +134,7 @@ func (o observation) status() Status {
 		}
 	}
 	if o.report != nil {
-		status.Live = &o.report.Live
+		status.Live = o.report.live()
 	}
 	for _, pool := range o.pools {
 		status.Pools = append(status.Pools, o.poolStatus(pool))

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -67,8 +68,8 @@ func FuzzPage(f *testing.F) {
 	f.Add("after=+1", "9223372036854775807")
 	f.Fuzz(func(t *testing.T, query, sequence string) {
 		request := &http.Request{URL: &url.URL{RawQuery: query}}
-		after, limit, err := pageOf(request)
-		if err == nil && (after < 0 || after > protocol.MaxSequence || limit < 0 || limit > maxPage) {
+		after, limit, err := pageOf(request, jobs.DefaultPage, jobs.MaxPage)
+		if err == nil && (after < 0 || after > protocol.MaxSequence || limit < 0 || limit > jobs.MaxPage) {
 			t.Errorf("%q is the page of %d after %d", query, limit, after)
 		}
 		if err != nil && !errors.Is(err, protocol.ErrInvalid) {

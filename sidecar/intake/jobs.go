@@ -2,13 +2,17 @@ package intake
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -22,30 +26,39 @@ type ProducerSource interface {
 	Producer() *endpoint.Producer
 }
 
-// service returns the operations on jobs for a caller.
-func (i *Intake) service(by jobs.Caller) (jobs.Service, error) {
-	s := jobs.Service{Caller: by, Log: i.options.Log}
+// producer returns the flow's producer, or why there is none.
+func (i *Intake) producer() (*endpoint.Producer, error) {
 	switch flow := i.options.Flow.(type) {
 	case *endpoint.Producer:
-		s.Producer = flow
+		return flow, nil
 	case ProducerSource:
-		if s.Producer = flow.Producer(); s.Producer == nil {
-			return s, endpoint.ErrUnavailable
+		if producer := flow.Producer(); producer != nil {
+			return producer, nil
 		}
-	default:
-		return s, kindUnsupported.problem()
+		return nil, endpoint.ErrUnavailable
 	}
-	return s, nil
+	return nil, kindUnsupported.problem()
 }
 
-// onJobs makes an action of an operation on jobs.
-func (i *Intake) onJobs(do func(http.ResponseWriter, *http.Request, jobs.Service) error) action {
+// operation handles a request with the job service of its caller.
+type operation func(http.ResponseWriter, *http.Request, jobs.Service) error
+
+// onFlow makes an action of an operation that every Flow supports, with or without a producer.
+func (i *Intake) onFlow(do operation) action {
 	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-		service, err := i.service(by)
+		producer, _ := i.producer()
+		return do(w, r, jobs.Service{Flow: adapt(i.options.Flow, producer), Caller: by, Log: i.options.Log})
+	}
+}
+
+// onJobs makes an action of an operation that needs the producer.
+func (i *Intake) onJobs(do operation) action {
+	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
+		producer, err := i.producer()
 		if err != nil {
 			return err
 		}
-		return do(w, r, service)
+		return do(w, r, jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log})
 	}
 }
 
@@ -58,6 +71,30 @@ func (i *Intake) onJob(do func(http.ResponseWriter, *http.Request, jobs.Service,
 		}
 		return do(w, r, s, ids)
 	})
+}
+
+// lookUp describes a job. With ?wait=confirmed it first waits for the job to finish, up to a timeout.
+func lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	wait, err := waitOf(r.URL.Query())
+	if err != nil {
+		return err
+	}
+	ids, err := candidateIDs(r.PathValue("id"), r.URL.Query(), s.Caller.Submitter)
+	if err != nil {
+		return err
+	}
+	if wait > 0 {
+		extendDeadline(w, wait+writeTimeout)
+	}
+	job, err := s.LookUp(r.Context(), wait, ids...)
+	if errors.Is(err, endpoint.ErrNotFound) {
+		return kindNotFound.because(kindNotFound.Help +
+			" An Idempotency-Key is found only by the account that submitted it, and the id of a CloudEvent only with ?source=.")
+	} else if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, detail(job))
+	return nil
 }
 
 func showCapabilities(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
@@ -98,7 +135,7 @@ func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) 
 }
 
 func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, defaultPage, maxPage, "state", "key", "after", "limit")
+	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "after", "limit")
 	if err != nil {
 		return err
 	}
@@ -106,24 +143,12 @@ func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if err != nil {
 		return err
 	}
-	out := page[jobView]{Items: make([]jobView, len(list.Jobs)), Next: list.Next}
-	for n, job := range list.Jobs {
-		out.Items[n] = summarize(job)
-	}
-	writeJSON(w, http.StatusOK, typeJSON, out)
+	writePage(w, list.Jobs, list.Next, summarize)
 	return nil
 }
 
-// keyView is an endpoint.KeySummary.
-type keyView struct {
-	Key        string `json:"key"`
-	Waiting    int    `json:"waiting"`
-	Running    int    `json:"running"`
-	DeadLetter int64  `json:"deadLetter,omitempty"`
-}
-
 func listKeys(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, defaultPage, maxPage, "limit")
+	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "limit")
 	if err != nil {
 		return err
 	}
@@ -131,11 +156,7 @@ func listKeys(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if err != nil {
 		return err
 	}
-	out := page[keyView]{Items: make([]keyView, len(keys))}
-	for n, key := range keys {
-		out.Items[n] = keyView(key)
-	}
-	writeJSON(w, http.StatusOK, typeJSON, out)
+	writePage(w, keys, 0, func(key endpoint.KeySummary) jobjson.Key { return jobjson.Key(key) })
 	return nil
 }
 
@@ -162,6 +183,16 @@ func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	return i.whileHeld(result.Body, func() { download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body) })
 }
 
+// writePayload answers with a job as it was submitted, as a CloudEvent in binary mode.
+func writePayload(w http.ResponseWriter, job protocol.Job, filename string) {
+	for name, value := range job.Headers {
+		if strings.HasPrefix(name, protocol.HeaderCloudEvent) {
+			w.Header().Set(name, cloudevents.EncodeAttribute(value))
+		}
+	}
+	download(w, job.Headers[protocol.HeaderContentType], filename, job.Data())
+}
+
 // download answers with a submitter's or handler's bytes, which a browser must not display or run.
 func download(w http.ResponseWriter, contentType, name string, body []byte) {
 	header := w.Header()
@@ -173,15 +204,6 @@ func download(w http.ResponseWriter, contentType, name string, body []byte) {
 	header.Set("Cache-Control", "no-store")
 	w.WriteHeader(http.StatusOK)
 	_, _ = w.Write(body)
-}
-
-// cancellationView is the answer to a cancellation. Its fields are named like those of jobView.
-type cancellationView struct {
-	ID              string `json:"id"`
-	Sequence        int64  `json:"sequence"`
-	State           string `json:"state"`
-	CancelRequested bool   `json:"cancelRequested,omitempty"`
-	HandlerNotTold  bool   `json:"handlerNotTold,omitempty"`
 }
 
 func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
@@ -198,19 +220,14 @@ func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Servic
 	if pending {
 		status = http.StatusAccepted
 	}
-	writeJSON(w, status, typeJSON, cancellationView{ref.MessageID, ref.StoreSeq, done.Status, pending, done.HandlerNotTold})
+	writeJSON(w, status, typeJSON, jobjson.Cancellation{
+		ID: ref.MessageID, Sequence: ref.StoreSeq, State: done.Status, CancelRequested: pending, HandlerNotTold: done.HandlerNotTold,
+	})
 	return nil
 }
 
-// bulkCancellationView is an endpoint.BulkCancellation.
-type bulkCancellationView struct {
-	Cancelled int   `json:"cancelled"`
-	Requested int   `json:"requested"`
-	Next      int64 `json:"next,omitempty"`
-}
-
 func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, maxScan, maxScan, "state", "key", "all", "after", "limit")
+	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "all", "after", "limit")
 	if err != nil {
 		return err
 	}
@@ -229,7 +246,7 @@ func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, typeJSON, bulkCancellationView(done))
+	writeJSON(w, http.StatusOK, typeJSON, jobjson.BulkCancellation(done))
 	return nil
 }
 

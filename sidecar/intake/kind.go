@@ -78,7 +78,7 @@ var (
 	kindNotConfirmed = kind(http.StatusGatewayTimeout, "not-confirmed-yet", "The job is stored, but not confirmed yet",
 		"It will be processed without a repeat of this request. Look it up: its path is the instance.")
 	kindDamaged = kind(http.StatusGone, "damaged", "The stored job is damaged",
-		"Its payload cannot be read. Drop the dead letter and submit the job again under a new id.")
+		jobs.DamagedAdvice)
 	kindNotFound = kind(http.StatusNotFound, "not-found", "No such job",
 		"It was never stored under this id, was settled longer ago than the flow's deduplication window, or was lost in a store regression.")
 )

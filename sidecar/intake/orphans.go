@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
-	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -17,44 +16,38 @@ type orphanView struct {
 	StoredAt time.Time `json:"storedAt"`
 }
 
-func (i *Intake) listOrphans(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
-	after, limit, err := pageOf(r)
+func listOrphans(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	after, limit, err := pageOf(r, jobs.DefaultPage, jobs.MaxPage)
 	if err != nil {
 		return err
 	}
-	orphans, err := i.options.Flow.ListOrphans(r.Context(), after, limit)
+	orphans, err := s.Flow.ListOrphans(r.Context(), after, limit)
 	if err != nil {
 		return err
 	}
-	out := page[orphanView]{Items: make([]orphanView, 0, len(orphans))}
-	for _, o := range orphans {
-		out.Items = append(out.Items, orphanView{ID: o.MessageID, Sequence: o.StoreSeq, State: o.Status, StoredAt: o.StoredAt})
-	}
+	var next int64
 	if len(orphans) == limit && limit > 0 {
-		out.Next = orphans[len(orphans)-1].StoreSeq
+		next = orphans[limit-1].StoreSeq
 	}
-	writeJSON(w, http.StatusOK, typeJSON, out)
+	writePage(w, orphans, next, func(o queue.Orphan) orphanView {
+		return orphanView{ID: o.MessageID, Sequence: o.StoreSeq, State: o.Status, StoredAt: o.StoredAt}
+	})
 	return nil
 }
 
-func (i *Intake) acceptOrphan(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-	return i.decide(w, r, by, queue.AuditAcceptOrphan, i.orphan, i.options.Flow.AcceptOrphan)
-}
-
-// orphan finds the orphan that the path names by its sequence.
-func (i *Intake) orphan(r *http.Request) (queue.JobRef, error) {
+func acceptOrphan(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	seq, err := sequenceOf(r)
 	if err != nil {
-		return queue.JobRef{}, err
+		return err
 	}
-	orphans, err := i.options.Flow.ListOrphans(r.Context(), seq-1, 1)
+	ref, err := s.Orphan(r.Context(), seq)
 	if err != nil {
-		return queue.JobRef{}, err
+		return err
 	}
-	if len(orphans) == 0 || orphans[0].StoreSeq != seq {
-		return queue.JobRef{}, endpoint.ErrNotFound
+	if err := checkIdentity(r, ref); err != nil {
+		return err
 	}
-	return orphans[0].JobRef, checkIdentity(r, orphans[0].JobRef)
+	return decide(w, r, s, jobs.AcceptOrphan, ref)
 }
 
 // auditView is one operation of an administrator.
@@ -67,24 +60,21 @@ type auditView struct {
 	Text     string    `json:"text"`
 }
 
-func (i *Intake) listAudit(w http.ResponseWriter, r *http.Request, _ jobs.Caller) error {
-	after, limit, err := pageOf(r)
+func listAudit(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	after, limit, err := pageOf(r, jobs.DefaultPage, jobs.MaxPage)
 	if err != nil {
 		return err
 	}
-	lines, err := i.options.Flow.ListAudit(r.Context(), uint64(after), limit)
+	lines, err := s.Flow.ListAudit(r.Context(), uint64(after), limit)
 	if err != nil {
 		return err
 	}
-	out := page[auditView]{Items: make([]auditView, 0, len(lines))}
-	for _, l := range lines {
-		out.Items = append(out.Items, auditView{
-			Number: l.Number, At: l.At, Action: l.Action, ID: l.MessageID, Sequence: l.StoreSeq, Text: l.Text,
-		})
-	}
+	var next int64
 	if len(lines) == limit && limit > 0 {
-		out.Next = int64(lines[len(lines)-1].Number)
+		next = int64(lines[limit-1].Number)
 	}
-	writeJSON(w, http.StatusOK, typeJSON, out)
+	writePage(w, lines, next, func(l queue.AuditLine) auditView {
+		return auditView{Number: l.Number, At: l.At, Action: l.Action, ID: l.MessageID, Sequence: l.StoreSeq, Text: l.Text}
+	})
 	return nil
 }

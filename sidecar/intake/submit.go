@@ -324,7 +324,7 @@ func (i *Intake) plainOutcome(a *answer) outcome {
 		out.Sequence, out.New = a.stored.StoreSeq, a.stored.Verdict == protocol.StoredNew
 	}
 	if a.state == queue.StatusConfirmed {
-		if s, err := i.service(jobs.Caller{}); err == nil && s.Producer.KeepsResults() {
+		if producer, err := i.producer(); err == nil && producer.KeepsResults() {
 			out.Result = i.location(a.id) + "/result"
 		}
 	}

@@ -19,6 +19,14 @@ var (
 	ToCancel          = Rights{transport.VerbCreate, transport.VerbCancel}
 	ToCancelMany      = Rights{transport.VerbCancel}
 	ToRun             = Rights{transport.VerbRun}
+
+	ToListDeadLetters = Rights{transport.VerbList}
+	ToReadDeadLetter  = Rights{transport.VerbRead}
+	ToRedrive         = Rights{transport.VerbUpdate}
+	ToDrop            = Rights{transport.VerbDelete}
+	ToListOrphans     = Rights{transport.VerbList}
+	ToAcceptOrphan    = Rights{transport.VerbUpdate}
+	ToListAudit       = Rights{transport.VerbList}
 )
 
 // Identify returns the sender of one request if it has a verb, and otherwise a *transport.Refusal.
@@ -66,12 +74,12 @@ func (c Caller) check(verb string) error {
 
 func (c Caller) owns(submitter string) bool { return submitter != "" && submitter == c.Owner() }
 
-// Audit returns the text of an audit line: who decided, and why.
-func Audit(by transport.Submitter, reason string) string {
+// audit returns the text of an audit line: who decided, and why.
+func (c Caller) audit(reason string) string {
 	if reason == "" {
-		return "by " + by.Subject
+		return "by " + c.Subject
 	}
-	return "by " + by.Subject + ": " + protocol.ClipReason(reason)
+	return "by " + c.Subject + ": " + protocol.ClipReason(reason)
 }
 
 // Tokenless reports whether a caller without a token can have a verb. Such a caller is the app in a

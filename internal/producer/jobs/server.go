@@ -35,7 +35,7 @@ func (s *Server) admit(ctx context.Context, rights Rights) (Service, error) {
 		return Service{}, endpoint.ErrUnavailable
 	}
 	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return s.Access(ctx, verb) })
-	return Service{Producer: producer, Caller: caller, Log: s.Log}, err
+	return Service{Flow: producer, Producer: producer, Caller: caller, Log: s.Log}, err
 }
 
 // GetCapabilities implements pb.JobsServer.
@@ -54,7 +54,7 @@ func (s *Server) GetJob(ctx context.Context, r *pb.GetJobRequest) (*pb.JobStatus
 	if err != nil {
 		return nil, err
 	}
-	job, err := service.LookUp(ctx, r.GetMessageId())
+	job, err := service.LookUp(ctx, 0, r.GetMessageId())
 	status := statusOf(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
 	status.CheckpointBytes = int64(job.CheckpointBytes)
 	if reported := job.Reported; !reported.At.IsZero() {

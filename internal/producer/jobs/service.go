@@ -1,10 +1,10 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -18,11 +18,29 @@ import (
 // MaxWait is the longest that one request waits for a job.
 const MaxWait = 5 * time.Minute
 
+// Flow is the part of an *endpoint.Producer that serves look-ups, dead letters, orphans and the audit
+// trail. It is an interface because users of sidecar/intake can supply their own.
+type Flow interface {
+	Inspect(ctx context.Context, messageID string) (endpoint.JobDetails, error)
+	Lookup(ctx context.Context, messageID string) (queue.JobState, error)
+	Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error)
+	Wait(ctx context.Context, ref queue.JobRef) (endpoint.Settled, error)
+	ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error)
+	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
+	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
+	Drop(ctx context.Context, ref queue.JobRef, audit string) error
+	ListOrphans(ctx context.Context, after int64, limit int) ([]queue.Orphan, error)
+	AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error
+	ListAudit(ctx context.Context, after uint64, limit int) ([]queue.AuditLine, error)
+}
+
 // Service carries out the operations for one admitted caller. Where a method takes several ids, they
 // are the readings of one name, and the first that names a job counts.
 //
 // Errors are an *Error, a *transport.Refusal, or those of the endpoint.Producer.
 type Service struct {
+	Flow Flow
+	// Producer may be nil for the operations that Flow serves.
 	Producer *endpoint.Producer
 	Caller   Caller
 	Log      logr.Logger
@@ -32,26 +50,6 @@ type Service struct {
 func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
 	return capabilities.Names(), err
-}
-
-// LookUp describes a job. The answers of failed attempts need the right to read payloads.
-func (s Service) LookUp(ctx context.Context, id string) (endpoint.JobDetails, error) {
-	job, err := s.inspect(ctx, id)
-	hasOutput := func(a queue.Attempt) bool { return len(a.Output.Body) > 0 }
-	if slices.ContainsFunc(job.History, hasOutput) && s.Caller.check(transport.VerbReadPayload) != nil {
-		job.History = slices.Clone(job.History)
-		for i := range job.History {
-			job.History[i].Output = protocol.Output{}
-		}
-	}
-	return job, err
-}
-
-func (s Service) inspect(ctx context.Context, id string) (endpoint.JobDetails, error) {
-	if err := protocol.CheckID("message id", id); err != nil {
-		return endpoint.JobDetails{}, err
-	}
-	return s.Producer.Inspect(ctx, id)
 }
 
 // Payload returns an unfinished job or a dead letter as it was submitted, and logs who read it.
@@ -107,7 +105,7 @@ func (s Service) Cancel(ctx context.Context, reason string, ids ...string) (endp
 	job, err := s.find(ctx, transport.VerbCancel, ids)
 	done := endpoint.Cancellation{Status: job.Status}
 	if err == nil && job.Status == queue.StatusStored {
-		if done, err = s.Producer.Cancel(ctx, job.JobRef, Audit(s.Caller.Submitter, reason)); err == nil {
+		if done, err = s.Producer.Cancel(ctx, job.JobRef, s.Caller.audit(reason)); err == nil {
 			s.logDecision("A job's cancellation was requested", reason, "messageID", job.MessageID, "sequence", job.StoreSeq, "state", done.Status)
 		}
 	}
@@ -123,7 +121,7 @@ func (s Service) CancelMany(ctx context.Context, q endpoint.JobQuery, reason str
 		return endpoint.BulkCancellation{}, fmt.Errorf(
 			"%w: choose the jobs by state or key; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
 	}
-	done, err := s.Producer.CancelJobs(ctx, q, Audit(s.Caller.Submitter, reason))
+	done, err := s.Producer.CancelJobs(ctx, q, s.Caller.audit(reason))
 	if err == nil {
 		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "cancelled", done.Cancelled, "requested", done.Requested)
 	}
@@ -139,13 +137,22 @@ func (s Service) RunNow(ctx context.Context, reason string, ids ...string) error
 	if job.Status != queue.StatusStored {
 		return finished(job.JobRef, job.Status)
 	}
-	switch err = s.Producer.RunNow(ctx, job.JobRef, Audit(s.Caller.Submitter, reason)); {
+	switch err = s.Producer.RunNow(ctx, job.JobRef, s.Caller.audit(reason)); {
 	case errors.Is(err, endpoint.ErrNotFound):
 		return &Error{AlreadyFinished, "the job has just finished", job.JobRef}
 	case err == nil:
 		s.logDecision("A job was made due", reason, "messageID", job.MessageID, "sequence", job.StoreSeq)
 	}
 	return err
+}
+
+// Orphan returns the orphan with a sequence.
+func (s Service) Orphan(ctx context.Context, seq int64) (queue.JobRef, error) {
+	orphans, err := s.Flow.ListOrphans(ctx, seq-1, 1)
+	if err != nil || len(orphans) == 0 || orphans[0].StoreSeq != seq {
+		return queue.JobRef{}, cmp.Or(err, endpoint.ErrNotFound)
+	}
+	return orphans[0].JobRef, nil
 }
 
 func (s Service) logDecision(message, reason string, values ...any) {
@@ -199,7 +206,10 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (found, er
 
 // read returns the job with an id. A result outlives the id, and keeps the job's submitter.
 func (s Service) read(ctx context.Context, id string) (found, error) {
-	details, err := s.inspect(ctx, id)
+	if err := protocol.CheckID("message id", id); err != nil {
+		return found{}, err
+	}
+	details, err := s.Producer.Inspect(ctx, id)
 	job := found{JobDetails: details.JobDetails, forgotten: errors.Is(err, endpoint.ErrNotFound)}
 	if !job.forgotten && (err != nil || job.Status != queue.StatusConfirmed) {
 		return job, err

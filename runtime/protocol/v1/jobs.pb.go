@@ -1384,6 +1384,289 @@ func (*RunJobResponse) Descriptor() ([]byte, []int) {
 	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
+type ListDeadLettersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// after is the next of the previous page.
+	After int64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	// limit is 100 by default and at most 1,000.
+	Limit         int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeadLettersRequest) Reset() {
+	*x = ListDeadLettersRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeadLettersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeadLettersRequest) ProtoMessage() {}
+
+func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
+func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ListDeadLettersRequest) GetAfter() int64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *ListDeadLettersRequest) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+type ListDeadLettersResponse struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	DeadLetters []*DeadLetter          `protobuf:"bytes,1,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// next is 0 on the last page.
+	Next          int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeadLettersResponse) Reset() {
+	*x = ListDeadLettersResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeadLettersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeadLettersResponse) ProtoMessage() {}
+
+func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
+func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
+func (x *ListDeadLettersResponse) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+// DeadLetter is a job that failed permanently, without its payload.
+type DeadLetter struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	MessageId    string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	Sequence     int64                  `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	PayloadBytes int64                  `protobuf:"varint,3,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	Attempts     int32                  `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Reason       string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// since is when the job became a dead letter.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadLetter) Reset() {
+	*x = DeadLetter{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadLetter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadLetter) ProtoMessage() {}
+
+func (x *DeadLetter) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
+func (*DeadLetter) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *DeadLetter) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetSequence() int64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetPayloadBytes() int64 {
+	if x != nil {
+		return x.PayloadBytes
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetAttempts() int32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *DeadLetter) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+type DeadLetterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// message_id names a dead letter. A job in any other state is NOT_FOUND.
+	MessageId string `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	// reason is for the audit trail.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadLetterRequest) Reset() {
+	*x = DeadLetterRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadLetterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadLetterRequest) ProtoMessage() {}
+
+func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadLetterRequest.ProtoReflect.Descriptor instead.
+func (*DeadLetterRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DeadLetterRequest) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *DeadLetterRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type DeadLetterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeadLetterResponse) Reset() {
+	*x = DeadLetterResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeadLetterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeadLetterResponse) ProtoMessage() {}
+
+func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeadLetterResponse.ProtoReflect.Descriptor instead.
+func (*DeadLetterResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{27}
+}
+
 var File_protocol_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_jobs_proto_rawDesc = "" +
@@ -1489,7 +1772,27 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x10\n" +
-	"\x0eRunJobResponse2\xf3\x05\n" +
+	"\x0eRunJobResponse\"D\n" +
+	"\x16ListDeadLettersRequest\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x03R\x05after\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\x05R\x05limit\"l\n" +
+	"\x17ListDeadLettersResponse\x12=\n" +
+	"\fdead_letters\x18\x01 \x03(\v2\x1a.workpulling.v1.DeadLetterR\vdeadLetters\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next\"\xd2\x01\n" +
+	"\n" +
+	"DeadLetter\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x03R\bsequence\x12#\n" +
+	"\rpayload_bytes\x18\x03 \x01(\x03R\fpayloadBytes\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\x05R\battempts\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x120\n" +
+	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"J\n" +
+	"\x11DeadLetterRequest\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x14\n" +
+	"\x12DeadLetterResponse2\xf3\x05\n" +
 	"\x04Jobs\x12b\n" +
 	"\x0fGetCapabilities\x12&.workpulling.v1.GetCapabilitiesRequest\x1a'.workpulling.v1.GetCapabilitiesResponse\x12B\n" +
 	"\x06GetJob\x12\x1d.workpulling.v1.GetJobRequest\x1a\x19.workpulling.v1.JobStatus\x12M\n" +
@@ -1500,7 +1803,11 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\tGetResult\x12 .workpulling.v1.GetResultRequest\x1a\x19.workpulling.v1.JobOutput\x12P\n" +
 	"\tCancelJob\x12 .workpulling.v1.CancelJobRequest\x1a!.workpulling.v1.CancelJobResponse\x12k\n" +
 	"\x12CancelMatchingJobs\x12).workpulling.v1.CancelMatchingJobsRequest\x1a*.workpulling.v1.CancelMatchingJobsResponse\x12G\n" +
-	"\x06RunJob\x12\x1d.workpulling.v1.RunJobRequest\x1a\x1e.workpulling.v1.RunJobResponseBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
+	"\x06RunJob\x12\x1d.workpulling.v1.RunJobRequest\x1a\x1e.workpulling.v1.RunJobResponse2\xa6\x02\n" +
+	"\vDeadLetters\x12b\n" +
+	"\x0fListDeadLetters\x12&.workpulling.v1.ListDeadLettersRequest\x1a'.workpulling.v1.ListDeadLettersResponse\x12Z\n" +
+	"\x11RedriveDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponse\x12W\n" +
+	"\x0eDropDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponseBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
 var (
 	file_protocol_v1_jobs_proto_rawDescOnce sync.Once
@@ -1514,7 +1821,7 @@ func file_protocol_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_jobs_proto_rawDescData
 }
 
-var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*JobProblem)(nil),                 // 0: workpulling.v1.JobProblem
 	(*GetCapabilitiesRequest)(nil),     // 1: workpulling.v1.GetCapabilitiesRequest
@@ -1539,49 +1846,62 @@ var file_protocol_v1_jobs_proto_goTypes = []any{
 	(*CancelMatchingJobsResponse)(nil), // 20: workpulling.v1.CancelMatchingJobsResponse
 	(*RunJobRequest)(nil),              // 21: workpulling.v1.RunJobRequest
 	(*RunJobResponse)(nil),             // 22: workpulling.v1.RunJobResponse
-	nil,                                // 23: workpulling.v1.GetPayloadResponse.HeadersEntry
-	(*timestamppb.Timestamp)(nil),      // 24: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 25: google.protobuf.Duration
+	(*ListDeadLettersRequest)(nil),     // 23: workpulling.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 24: workpulling.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 25: workpulling.v1.DeadLetter
+	(*DeadLetterRequest)(nil),          // 26: workpulling.v1.DeadLetterRequest
+	(*DeadLetterResponse)(nil),         // 27: workpulling.v1.DeadLetterResponse
+	nil,                                // 28: workpulling.v1.GetPayloadResponse.HeadersEntry
+	(*timestamppb.Timestamp)(nil),      // 29: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 30: google.protobuf.Duration
 }
 var file_protocol_v1_jobs_proto_depIdxs = []int32{
-	24, // 0: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
-	24, // 1: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
-	24, // 2: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
+	29, // 0: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
+	29, // 1: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
+	29, // 2: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
 	5,  // 3: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
 	6,  // 4: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	24, // 5: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	24, // 6: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	25, // 7: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	29, // 5: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	29, // 6: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	30, // 7: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
 	7,  // 8: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
 	8,  // 9: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
 	4,  // 10: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
 	13, // 11: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	23, // 12: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	25, // 13: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	28, // 12: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	30, // 13: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
 	8,  // 14: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	1,  // 15: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	3,  // 16: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	9,  // 17: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	11, // 18: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	14, // 19: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	16, // 20: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	17, // 21: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	19, // 22: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	21, // 23: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	2,  // 24: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	4,  // 25: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	10, // 26: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	12, // 27: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	15, // 28: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	7,  // 29: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	18, // 30: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	20, // 31: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	22, // 32: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	24, // [24:33] is the sub-list for method output_type
-	15, // [15:24] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	25, // 15: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	29, // 16: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	1,  // 17: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	3,  // 18: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	9,  // 19: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	11, // 20: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	14, // 21: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	16, // 22: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	17, // 23: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	19, // 24: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	21, // 25: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	23, // 26: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	26, // 27: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	26, // 28: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	2,  // 29: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	4,  // 30: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	10, // 31: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	12, // 32: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	15, // 33: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	7,  // 34: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	18, // 35: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	20, // 36: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	22, // 37: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	24, // 38: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	27, // 39: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	27, // 40: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	29, // [29:41] is the sub-list for method output_type
+	17, // [17:29] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }
@@ -1595,9 +1915,9 @@ func file_protocol_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_jobs_proto_rawDesc), len(file_protocol_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   29,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_protocol_v1_jobs_proto_goTypes,
 		DependencyIndexes: file_protocol_v1_jobs_proto_depIdxs,

@@ -449,3 +449,193 @@ var Jobs_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "protocol/v1/jobs.proto",
 }
+
+const (
+	DeadLetters_ListDeadLetters_FullMethodName   = "/workpulling.v1.DeadLetters/ListDeadLetters"
+	DeadLetters_RedriveDeadLetter_FullMethodName = "/workpulling.v1.DeadLetters/RedriveDeadLetter"
+	DeadLetters_DropDeadLetter_FullMethodName    = "/workpulling.v1.DeadLetters/DropDeadLetter"
+)
+
+// DeadLettersClient is the client API for DeadLetters service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// DeadLetters is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED. It is a
+// service of its own because new methods would break implementations of the Go interface JobsClient.
+type DeadLettersClient interface {
+	// ListDeadLetters needs list.
+	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
+	// RedriveDeadLetter needs update. It gives the job new attempts.
+	RedriveDeadLetter(ctx context.Context, in *DeadLetterRequest, opts ...grpc.CallOption) (*DeadLetterResponse, error)
+	// DropDeadLetter needs delete. It deletes the job permanently.
+	DropDeadLetter(ctx context.Context, in *DeadLetterRequest, opts ...grpc.CallOption) (*DeadLetterResponse, error)
+}
+
+type deadLettersClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDeadLettersClient(cc grpc.ClientConnInterface) DeadLettersClient {
+	return &deadLettersClient{cc}
+}
+
+func (c *deadLettersClient) ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDeadLettersResponse)
+	err := c.cc.Invoke(ctx, DeadLetters_ListDeadLetters_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *deadLettersClient) RedriveDeadLetter(ctx context.Context, in *DeadLetterRequest, opts ...grpc.CallOption) (*DeadLetterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeadLetterResponse)
+	err := c.cc.Invoke(ctx, DeadLetters_RedriveDeadLetter_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *deadLettersClient) DropDeadLetter(ctx context.Context, in *DeadLetterRequest, opts ...grpc.CallOption) (*DeadLetterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeadLetterResponse)
+	err := c.cc.Invoke(ctx, DeadLetters_DropDeadLetter_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DeadLettersServer is the server API for DeadLetters service.
+// All implementations must embed UnimplementedDeadLettersServer
+// for forward compatibility.
+//
+// DeadLetters is served like Jobs. Producers up to the release f4f183ce answer UNIMPLEMENTED. It is a
+// service of its own because new methods would break implementations of the Go interface JobsClient.
+type DeadLettersServer interface {
+	// ListDeadLetters needs list.
+	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
+	// RedriveDeadLetter needs update. It gives the job new attempts.
+	RedriveDeadLetter(context.Context, *DeadLetterRequest) (*DeadLetterResponse, error)
+	// DropDeadLetter needs delete. It deletes the job permanently.
+	DropDeadLetter(context.Context, *DeadLetterRequest) (*DeadLetterResponse, error)
+	mustEmbedUnimplementedDeadLettersServer()
+}
+
+// UnimplementedDeadLettersServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDeadLettersServer struct{}
+
+func (UnimplementedDeadLettersServer) ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDeadLetters not implemented")
+}
+func (UnimplementedDeadLettersServer) RedriveDeadLetter(context.Context, *DeadLetterRequest) (*DeadLetterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RedriveDeadLetter not implemented")
+}
+func (UnimplementedDeadLettersServer) DropDeadLetter(context.Context, *DeadLetterRequest) (*DeadLetterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropDeadLetter not implemented")
+}
+func (UnimplementedDeadLettersServer) mustEmbedUnimplementedDeadLettersServer() {}
+func (UnimplementedDeadLettersServer) testEmbeddedByValue()                     {}
+
+// UnsafeDeadLettersServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DeadLettersServer will
+// result in compilation errors.
+type UnsafeDeadLettersServer interface {
+	mustEmbedUnimplementedDeadLettersServer()
+}
+
+func RegisterDeadLettersServer(s grpc.ServiceRegistrar, srv DeadLettersServer) {
+	// If the following call panics, it indicates UnimplementedDeadLettersServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&DeadLetters_ServiceDesc, srv)
+}
+
+func _DeadLetters_ListDeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDeadLettersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeadLettersServer).ListDeadLetters(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeadLetters_ListDeadLetters_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeadLettersServer).ListDeadLetters(ctx, req.(*ListDeadLettersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DeadLetters_RedriveDeadLetter_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeadLetterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeadLettersServer).RedriveDeadLetter(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeadLetters_RedriveDeadLetter_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeadLettersServer).RedriveDeadLetter(ctx, req.(*DeadLetterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _DeadLetters_DropDeadLetter_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeadLetterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeadLettersServer).DropDeadLetter(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DeadLetters_DropDeadLetter_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeadLettersServer).DropDeadLetter(ctx, req.(*DeadLetterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// DeadLetters_ServiceDesc is the grpc.ServiceDesc for DeadLetters service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var DeadLetters_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "workpulling.v1.DeadLetters",
+	HandlerType: (*DeadLettersServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ListDeadLetters",
+			Handler:    _DeadLetters_ListDeadLetters_Handler,
+		},
+		{
+			MethodName: "RedriveDeadLetter",
+			Handler:    _DeadLetters_RedriveDeadLetter_Handler,
+		},
+		{
+			MethodName: "DropDeadLetter",
+			Handler:    _DeadLetters_DropDeadLetter_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "protocol/v1/jobs.proto",
+}

@@ -1,0 +1,34 @@
+package client
+
+import "github.com/workpulling/workpulling/internal/producer/jobjson"
+
+// The types of a producer's answers.
+type (
+	// Job describes a job without its payload.
+	Job = jobjson.Job
+	// Failure is a job's last failed attempt.
+	Failure = jobjson.Failure
+	// Progress is what a running handler last reported.
+	Progress = jobjson.Progress
+	// Attempt is one finished run of a job.
+	Attempt = jobjson.Attempt
+	// Output is the first KiB of a failed attempt's answer.
+	Output = jobjson.Output
+	// Key counts the unfinished jobs of one key.
+	Key = jobjson.Key
+	// DeadLetter is a job that failed permanently and waits for a person.
+	DeadLetter = jobjson.DeadLetter
+	// Counts count each unfinished job and dead letter once.
+	Counts = jobjson.Counts
+	// Totals count events since the start of a session.
+	Totals = jobjson.Totals
+	// Worker is a worker that is bound to the flow.
+	Worker = jobjson.Worker
+	// RunningJob is a job that a worker runs.
+	RunningJob = jobjson.RunningJob
+	// Source is a job source, as it last reported to the producer.
+	Source = jobjson.Source
+	// Page is a part of a list: Items, oldest first, and Next, the after of the following page or 0 at
+	// the end. An empty page can have a successor.
+	Page[T any] jobjson.Page[T]
+)

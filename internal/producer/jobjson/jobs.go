@@ -1,0 +1,126 @@
+// Package jobjson holds the JSON types of the HTTP API, which sidecar/intake writes and package client
+// reads. That package exports most of them as aliases, so their fields and methods are public API.
+package jobjson
+
+import "time"
+
+// Job describes a job without its payload.
+type Job struct {
+	ID       string `json:"id"`
+	Sequence int64  `json:"sequence"`
+	// State is stored until the job is confirmed, cancelled, dead-lettered or dropped. The Phase of a
+	// stored job is scheduled, blocked, runnable or running.
+	State     string `json:"state"`
+	Phase     string `json:"phase,omitempty"`
+	BlockedBy string `json:"blockedBy,omitempty"`
+	// Attempts counts the failed attempts.
+	Attempts int `json:"attempts"`
+	// Reason says why the job is a dead letter.
+	Reason string `json:"reason,omitempty"`
+	// Worker holds the job at the moment. Running is true once its app has the job.
+	Worker          string    `json:"worker,omitempty"`
+	Running         bool      `json:"running,omitempty"`
+	CancelRequested bool      `json:"cancelRequested,omitempty"`
+	Key             string    `json:"key,omitempty"`
+	Priority        string    `json:"priority,omitempty"`
+	NotBefore       time.Time `json:"notBefore,omitzero"`
+	Expires         time.Time `json:"expires,omitzero"`
+	StoredAt        time.Time `json:"storedAt,omitzero"`
+	PayloadBytes    int       `json:"payloadBytes,omitempty"`
+	LastFailure     Failure   `json:"lastFailure,omitzero"`
+
+	// The other fields are not set in a list. NextTry is when the job's back-off ends.
+	NextTry         time.Time `json:"nextTry,omitzero"`
+	Progress        Progress  `json:"progress,omitzero"`
+	CheckpointBytes int       `json:"checkpointBytes,omitempty"`
+	// History has the last ten attempts, oldest first.
+	History []Attempt `json:"history,omitempty"`
+}
+
+// Failure is a job's last failed attempt. Only its reason survives a restart of the producer.
+type Failure struct {
+	Reason string    `json:"reason"`
+	Worker string    `json:"worker,omitempty"`
+	At     time.Time `json:"at,omitzero"`
+}
+
+// Progress is what a running handler last reported.
+type Progress struct {
+	Percent float64   `json:"percent"`
+	Message string    `json:"message,omitempty"`
+	At      time.Time `json:"at,omitzero"`
+}
+
+// Attempt is one finished run of a job.
+type Attempt struct {
+	Number          int       `json:"number"`
+	StartedAt       time.Time `json:"startedAt"`
+	DurationSeconds float64   `json:"durationSeconds"`
+	Worker          string    `json:"worker,omitempty"`
+	// Outcome is confirmed, nacked, rejected, delayed, abandoned or handed-back.
+	Outcome string `json:"outcome"`
+	Reason  string `json:"reason,omitempty"`
+	// Output is nil unless the caller may read payloads.
+	Output *Output `json:"output,omitempty"`
+}
+
+// Output is the first KiB of a failed attempt's answer.
+type Output struct {
+	ContentType string `json:"contentType,omitempty"`
+	// Size is the length of the whole answer.
+	Size int64 `json:"size"`
+	// Text replaces bytes that are not UTF-8. Base64 then encodes the original bytes.
+	Text   string `json:"text"`
+	Base64 string `json:"base64,omitempty"`
+}
+
+// Key counts the unfinished jobs of one key.
+type Key struct {
+	Key     string `json:"key"`
+	Waiting int    `json:"waiting"`
+	Running int    `json:"running"`
+	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
+	DeadLetter int64 `json:"deadLetter,omitempty"`
+}
+
+// DeadLetter is a job that failed permanently and waits for a person.
+type DeadLetter struct {
+	ID           string    `json:"id"`
+	Sequence     int64     `json:"sequence"`
+	PayloadBytes int       `json:"payloadBytes"`
+	Attempts     int       `json:"attempts"`
+	Reason       string    `json:"reason"`
+	Since        time.Time `json:"since"`
+}
+
+// Page is a part of a list, oldest first.
+type Page[T any] struct {
+	Items []T `json:"items"`
+	// Next is the after of the following page, or 0 at the end. An empty page can have a successor.
+	Next int64 `json:"next,omitempty"`
+}
+
+// Cancellation is the answer to a cancellation. Its fields are named like those of Job.
+type Cancellation struct {
+	ID              string `json:"id"`
+	Sequence        int64  `json:"sequence"`
+	State           string `json:"state"`
+	CancelRequested bool   `json:"cancelRequested,omitempty"`
+	HandlerNotTold  bool   `json:"handlerNotTold,omitempty"`
+}
+
+// BulkCancellation is the answer to the cancellation of one page of jobs.
+type BulkCancellation struct {
+	Cancelled int   `json:"cancelled"`
+	Requested int   `json:"requested"`
+	Next      int64 `json:"next,omitempty"`
+}
+
+// BulkDecision is the answer to a redrive or drop of many dead letters.
+type BulkDecision struct {
+	// Done were decided by this request, and Gone by somebody else in the meantime.
+	Done int64 `json:"done"`
+	Gone int64 `json:"gone"`
+	// Next is the after of the following request, or 0 at the end.
+	Next int64 `json:"next,omitempty"`
+}

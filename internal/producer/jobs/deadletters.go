@@ -1,0 +1,157 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+const (
+	// DefaultPage and MaxPage are the default and the largest number of items on a page.
+	DefaultPage = 100
+	MaxPage     = 1000
+	// MaxScan is how many jobs one request examines.
+	MaxScan = 10_000
+	// concurrentDecisions lets the queue write several decisions in one commit.
+	concurrentDecisions = 16
+)
+
+// DamagedAdvice is the text of the error about a damaged dead letter.
+const DamagedAdvice = "Its payload cannot be read. Drop the dead letter and submit the job again under a new id."
+
+// DeadLetterFilter selects dead letters. A zero field matches all of them.
+type DeadLetterFilter struct {
+	// Reason is a part of the reason. IDPrefix is the start of the id: a source, or a submitter.
+	Reason, IDPrefix string
+	// From and To bound when the job became a dead letter: From <= Since < To.
+	From, To time.Time
+}
+
+func (f DeadLetterFilter) matches(l queue.DeadLetter) bool {
+	return strings.Contains(l.Reason, f.Reason) && strings.HasPrefix(l.MessageID, f.IDPrefix) &&
+		!l.Since.Before(f.From) && (f.To.IsZero() || l.Since.Before(f.To))
+}
+
+// DeadLetters returns at most limit matching dead letters with a sequence above after, in ascending
+// order. next is the after of the following page, or 0 at the end.
+func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (letters []queue.DeadLetter, next int64, err error) {
+	if limit == 0 {
+		return nil, 0, nil
+	}
+	size := MaxPage
+	if filter == (DeadLetterFilter{}) {
+		size = min(limit, MaxPage)
+	}
+	for seen := 0; seen < MaxScan; seen += size {
+		page, err := s.Flow.ListDeadLetters(ctx, after, size)
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, letter := range page {
+			after = letter.StoreSeq
+			if filter.matches(letter) {
+				letters = append(letters, letter)
+			}
+			if len(letters) == limit {
+				return letters, after, nil
+			}
+		}
+		if len(page) < size {
+			return letters, 0, nil
+		}
+	}
+	return letters, after, nil
+}
+
+// DeadLetter returns the dead letter with a sequence.
+func (s Service) DeadLetter(ctx context.Context, seq int64) (queue.DeadLetter, error) {
+	letters, err := s.Flow.ListDeadLetters(ctx, seq-1, 1)
+	if err != nil || len(letters) == 0 || letters[0].StoreSeq != seq {
+		return queue.DeadLetter{}, cmp.Or(err, endpoint.ErrNotFound)
+	}
+	return letters[0], nil
+}
+
+// DeadLetterPayload returns a dead letter as it was submitted, and logs who read it.
+func (s Service) DeadLetterPayload(ctx context.Context, letter queue.DeadLetter) (protocol.Job, error) {
+	job, err := s.Flow.ReadJob(ctx, letter.StoreSeq)
+	switch {
+	case errors.As(err, new(*queue.DamagedError)):
+		return protocol.Job{}, &Error{Damaged, DamagedAdvice, letter.JobRef}
+	case err != nil:
+		return protocol.Job{}, err
+	case job.MessageID != letter.MessageID: // the queue was restored between the two reads
+		return protocol.Job{}, endpoint.ErrNotFound
+	}
+	s.Log.Info("A person read the payload of a dead letter", "by", s.Caller.Subject, "messageID", letter.MessageID, "sequence", letter.StoreSeq)
+	return job, nil
+}
+
+// Decision is what an administrator does with a dead letter or an orphan.
+type Decision struct {
+	name  string
+	write func(flow Flow, ctx context.Context, ref queue.JobRef, audit string) error
+}
+
+// The decisions.
+var (
+	Redrive      = Decision{queue.AuditRedrive, Flow.Redrive}
+	Drop         = Decision{queue.AuditDrop, Flow.Drop}
+	AcceptOrphan = Decision{queue.AuditAcceptOrphan, Flow.AcceptOrphan}
+)
+
+// Decide applies a decision to one job, and records it in the log and the audit trail. It refuses to
+// redrive a damaged job.
+func (s Service) Decide(ctx context.Context, d Decision, ref queue.JobRef, reason string) error {
+	if d.name == queue.AuditRedrive {
+		if _, err := s.Flow.ReadJob(ctx, ref.StoreSeq); errors.As(err, new(*queue.DamagedError)) {
+			return &Error{Damaged, DamagedAdvice, ref}
+		}
+	}
+	err := d.write(s.Flow, ctx, ref, s.Caller.audit(reason))
+	if err == nil {
+		s.logDecision("A person decided about a job", reason, "deed", d.name, "messageID", ref.MessageID, "sequence", ref.StoreSeq)
+	}
+	return err
+}
+
+// DecideMany applies a decision to dead letters, several at a time. It starts no more after timeout or
+// a failure, and Next then says where to continue. The counts are valid even with an error.
+func (s Service) DecideMany(ctx context.Context, d Decision, letters []queue.DeadLetter, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
+	starting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	group, starting := errgroup.WithContext(starting)
+	group.SetLimit(concurrentDecisions)
+	var done, gone atomic.Int64
+	var next int64
+	for i, letter := range letters {
+		if i > 0 && starting.Err() != nil {
+			next = letters[i-1].StoreSeq
+			break
+		}
+		group.Go(func() error {
+			switch err := d.write(s.Flow, ctx, letter.JobRef, s.Caller.audit(reason)); {
+			case err == nil:
+				done.Add(1)
+			case errors.Is(err, endpoint.ErrNotFound):
+				gone.Add(1)
+			default:
+				return err
+			}
+			return nil
+		})
+	}
+	err := group.Wait()
+	s.logDecision("A person decided about many jobs", reason, "deed", d.name, "done", done.Load(), "gone", gone.Load())
+	return jobjson.BulkDecision{Done: done.Load(), Gone: gone.Load(), Next: next}, err
+}

@@ -1,0 +1,123 @@
+package intake
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/base/textenc"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// pageOf reads which page is asked for.
+func pageOf(r *http.Request, defaultLimit, maxLimit int64) (after int64, limit int, err error) {
+	after, err = number("after", r.URL.Query().Get("after"), 0, protocol.MaxSequence)
+	if err != nil {
+		return 0, 0, err
+	}
+	most, err := number("limit", r.URL.Query().Get("limit"), defaultLimit, maxLimit)
+	return after, int(most), err
+}
+
+// number parses a decimal parameter in 0…most.
+func number(name, text string, otherwise, most int64) (int64, error) {
+	if text == "" {
+		return otherwise, nil
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < 0 || n > most {
+		return 0, malformed("the parameter %s must be a number in 0…%d", name, most)
+	}
+	return n, nil
+}
+
+func sequenceOf(r *http.Request) (int64, error) {
+	seq, err := number("sequence", r.PathValue("sequence"), 0, protocol.MaxSequence)
+	if err != nil || seq == 0 {
+		return 0, malformed("the path names a job by its sequence, a positive number")
+	}
+	return seq, nil
+}
+
+// checkIdentity compares the job at a sequence with the optional parameter id. A queue that was
+// restored to an earlier state issues sequences again, so one from an old listing may name another job.
+func checkIdentity(r *http.Request, found queue.JobRef) error {
+	if query := r.URL.Query(); query.Has("id") && query.Get("id") != found.MessageID {
+		return kindNotFound.because("The job at this sequence has another id. Nothing was changed: list the jobs again.")
+	}
+	return nil
+}
+
+// reasonOf reads an optional {"reason": "…"}.
+func reasonOf(w http.ResponseWriter, r *http.Request) (string, error) {
+	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4<<10))
+	if tooLong, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return "", malformed("the body is too long: the limit is %d bytes", tooLong.Limit)
+	} else if err != nil {
+		return "", kindTruncated.problem()
+	}
+	if len(raw) == 0 {
+		return "", nil
+	}
+	var body struct {
+		Reason string `json:"reason"`
+	}
+	if err := json.Unmarshal(textenc.ToUTF8(raw), &body); err != nil {
+		return "", malformed(`the body is not {"reason": "…"}: %v`, err)
+	}
+	return protocol.ClipReason(body.Reason), nil
+}
+
+// candidateIDs returns the message ids that name can stand for, in the order in which to try them.
+func candidateIDs(name string, query url.Values, by transport.Submitter) ([]string, error) {
+	switch {
+	case query.Has("by") && (query.Get("by") != "key" || query.Has("source")):
+		return nil, malformed(`the parameter by can only be "key", and excludes the parameter source`)
+	case query.Has("by"):
+		return []string{keyID(by.Owner(), name)}, nil
+	case query.Has("source"):
+		source, ok := reference(query.Get("source"))
+		if !ok {
+			return nil, malformed("the parameter source %s", coreAttributes[attributeSource].rule)
+		}
+		return []string{eventID(source, name)}, nil
+	}
+	return []string{bounded(name), keyID(by.Owner(), name)}, nil
+}
+
+// choiceOf reads the filter of a query. explicit says that there is one, or that all are meant.
+func choiceOf(query url.Values) (c jobs.DeadLetterFilter, explicit bool, err error) {
+	c = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id")}
+	if c.From, err = instant(query.Get("from")); err == nil {
+		c.To, err = instant(query.Get("to"))
+	}
+	if err != nil {
+		return c, false, err
+	}
+	all := query.Get("all")
+	if all != "" && all != "true" {
+		return c, false, malformed("all is %q; it can be \"true\" or be left out", all)
+	}
+	if all != "" && c != (jobs.DeadLetterFilter{}) {
+		return c, false, malformed("all and a filter exclude each other")
+	}
+	return c, all != "" || c != (jobs.DeadLetterFilter{}), nil
+}
+
+func instant(text string) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	at, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		return time.Time{}, malformed("from and to are RFC 3339 time stamps such as 2026-01-31T12:00:00Z")
+	}
+	return at, nil
+}
