@@ -158,7 +158,11 @@ func (c cancellation) String() string {
 	case c.Requested == 0:
 		return fmt.Sprintf("Cancelled %s.\n", plural(c.Cancelled, "job"))
 	}
-	return unlessZero("Cancelled %d. ", c.Cancelled) + fmt.Sprintf("Asked %s to stop; one that succeeds first is confirmed.\n", plural(c.Requested, "running job"))
+	text := unlessZero("Cancelled %d. ", c.Cancelled) + fmt.Sprintf("Asked %s to stop; one that succeeds first is confirmed.\n", plural(c.Requested, "running job"))
+	if c.HandlerNotTold {
+		text += "A worker does not support cancelling, so its attempt runs to its end.\n"
+	}
+	return text
 }
 
 func cancelCommand(target *targetFlags) *cobra.Command {
@@ -225,6 +229,7 @@ func cancelJobs(ctx context.Context, flow *client.Flow, ids []string, filter cli
 	for _, id := range ids {
 		one, failure := flow.Cancel(ctx, id, note)
 		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
+		total.HandlerNotTold = total.HandlerNotTold || one.HandlerNotTold
 	}
 	return total, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
 func listJobs(jobs []client.Job) table {
@@ -55,7 +56,7 @@ func describeJob(job client.Job) string {
 	for _, a := range job.History {
 		attempts.add(fmt.Sprint(a.Number), age(a.StartedAt)+" ago", span(a.DurationSeconds), a.Worker, a.Outcome, a.Reason)
 		if a.Output != nil && a.Output.Text != "" {
-			text := strings.TrimRight(terminal.Text(a.Output.Text), "\n")
+			text := strings.TrimRight(terminal.Text(jobjson.Readable(a.Output)), "\n")
 			output = fmt.Sprintf("Output of attempt %d (%d bytes):\n  %s\n", a.Number, a.Output.Size, strings.ReplaceAll(text, "\n", "\n  "))
 		}
 	}

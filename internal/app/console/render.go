@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
 //go:embed templates
@@ -24,7 +25,8 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	// Controls are spelled out as in the CLI, so that none can reorder or hide the text around it.
 	"text": terminal.Line, "lines": terminal.Text, "number": formatNumber, "rate": formatRate, "bytes": formatBytes,
 	"seconds": formatSeconds, "plural": plural, "link": link, "problem": problemOf, "slots": slotsOf, "spans": spansOf,
-	"depth": func(n *int64) string { return formatNumber(*n) },
+	"readable": jobjson.Readable,
+	"depth":    func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },
 }).ParseFS(templateFiles, "templates/*.html"))

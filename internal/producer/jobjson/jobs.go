@@ -2,7 +2,12 @@
 // reads. That package exports most of them as aliases, so their fields and methods are public API.
 package jobjson
 
-import "time"
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"strings"
+	"time"
+)
 
 // Job describes a job without its payload.
 type Job struct {
@@ -72,6 +77,16 @@ type Output struct {
 	// Text replaces bytes that are not UTF-8. Base64 then encodes the original bytes.
 	Text   string `json:"text"`
 	Base64 string `json:"base64,omitempty"`
+}
+
+// Readable returns an output's text, or a hex dump if it is binary. A few invalid bytes, as from a
+// character cut at the size limit, do not make it binary.
+func Readable(o *Output) string {
+	raw, _ := base64.StdEncoding.DecodeString(o.Base64)
+	if len(raw) > 0 && (strings.Contains(o.Text, "\x00") || strings.Count(o.Text, "\uFFFD") > len(raw)/10) {
+		return hex.Dump(raw)
+	}
+	return o.Text
 }
 
 // Key counts the unfinished jobs of one key.
