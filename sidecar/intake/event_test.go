@@ -105,6 +105,7 @@ func TestEventsReachTheApp(t *testing.T) {
 }
 
 func TestLargestPayloadReachesTheApp(t *testing.T) {
+	t.Parallel()
 	payload := bytes.Repeat([]byte("x"), protocol.MaxPayloadBytes)
 	event := inJSON(`,"data_base64":"` + base64.StdEncoding.EncodeToString(payload) + `"`)
 	for name, s := range map[string]submission{

@@ -52,6 +52,7 @@ func newWorld(t testing.TB, edit func(*endpoint.ProducerOptions, *intake.Options
 	options := endpoint.ProducerOptions{
 		Config: delivery.DefaultControllerConfig(), Queue: q, Owner: "test", Log: logr.Discard(),
 		Intake: delivery.SetIntake{Open: true, Dispatch: true}, Authenticator: w.tokens, CreditWait: 50 * time.Millisecond,
+		StopGrace: 20 * time.Millisecond, // the workers stop first, so their jobs would use all of it
 	}
 	options.Config.BackoffInitial, options.Config.BackoffMax = time.Millisecond, time.Millisecond
 	w.options = intake.Options{

@@ -159,6 +159,7 @@ func (f *flow) submit(t *testing.T, key string) {
 // From the client's request to the app's answer: whatever breaks on the way, a job that was taken is done, no job is confirmed
 // that the app did not answer for in full, and none runs twice at once.
 func TestNothingIsLostBetweenClientAndApp(t *testing.T) {
+	t.Parallel()
 	const jobs, clients = 600, 12
 	app := &shakyApp{done: map[string]int{}, running: map[string]bool{}}
 	server := httptest.NewUnstartedServer(app)

@@ -460,6 +460,7 @@ func (w *world) overTLS(t *testing.T, two bool) *httptest.Server {
 
 // The time of a line does not run while the flow is what everybody waits for: a queue that stands still, or a job that takes long.
 func TestStreamOutlastsTheFlow(t *testing.T) {
+	t.Parallel()
 	const lineTimeout = 2 * time.Second
 	for _, two := range []bool{false, true} {
 		t.Run(fmt.Sprintf("http2=%v", two), func(t *testing.T) {
