@@ -153,3 +153,12 @@ func callError(ctx context.Context, err error) error {
 	}
 	return translated(err)
 }
+
+// decisionError is callError for Redrive and Drop, where an unknown job may exist in another state.
+func decisionError(ctx context.Context, id string, err error) error {
+	err = callError(ctx, err)
+	if errors.Is(err, ErrUnknown) {
+		return fmt.Errorf("%w: no dead letter has the ID %q", err, id)
+	}
+	return err
+}

@@ -15,7 +15,7 @@ import (
 // errors that each method names, all can return ErrUnavailable, ErrUnsupported, ErrInvalid and, in a
 // Client, ErrForbidden. Those that take an ID can return ErrUnknown.
 type jobClient struct {
-	jobs pb.JobsClient
+	jobs jobs.Client
 	life *lifecycle // nil in a Client
 }
 
@@ -112,4 +112,45 @@ func (c jobClient) RunNow(ctx context.Context, id, reason string) error {
 	defer release()
 	_, err := c.jobs.RunJob(ctx, &pb.RunJobRequest{MessageId: id, Reason: reason})
 	return callError(ctx, err)
+}
+
+// DeadLetter is a job that failed permanently and waits for Redrive or Drop.
+type DeadLetter struct {
+	ID           string
+	Sequence     int64
+	PayloadBytes int
+	Attempts     int
+	// Reason and Since say why and when the job became a dead letter.
+	Reason string
+	Since  time.Time
+}
+
+// ListDeadLetters returns one page of the dead letters with a sequence above after. next is the after
+// of the following page, or 0 at the end. A limit of 0 means 100, and at most 1,000 are returned.
+func (c jobClient) ListDeadLetters(ctx context.Context, after int64, limit int) (page []DeadLetter, next int64, err error) {
+	response, err := c.jobs.ListDeadLetters(ctx, &pb.ListDeadLettersRequest{After: after, Limit: limit32(limit)})
+	for _, l := range response.GetDeadLetters() {
+		page = append(page, DeadLetter{
+			ID: l.GetMessageId(), Sequence: l.GetSequence(), PayloadBytes: int(l.GetPayloadBytes()),
+			Attempts: int(l.GetAttempts()), Reason: l.GetReason(), Since: timeOf(l.GetSince()),
+		})
+	}
+	return page, response.GetNext(), callError(ctx, err)
+}
+
+// Redrive gives a dead letter new attempts, so that it no longer blocks its key. It returns
+// ErrUnknown if the job is not a dead letter, or no longer one. The reason is for the audit trail.
+func (c jobClient) Redrive(ctx context.Context, id, reason string) error {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	_, err := c.jobs.RedriveDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: reason})
+	return decisionError(ctx, id, err)
+}
+
+// Drop deletes a dead letter permanently. It is otherwise like Redrive.
+func (c jobClient) Drop(ctx context.Context, id, reason string) error {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	_, err := c.jobs.DropDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: reason})
+	return decisionError(ctx, id, err)
 }

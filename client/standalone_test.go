@@ -14,8 +14,11 @@ import (
 	"time"
 
 	. "github.com/onsi/gomega"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/workpulling/workpulling/client"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -121,6 +124,24 @@ func TestDeadLettersAreGroupedAndDecided(t *testing.T) {
 	f.Expect(f.flow.Redrive(ctx, client.DeadLetterFilter{ID: "1"}, "")).To(Equal(1))
 	f.Expect(f.flow.Redrive(ctx, client.DeadLetterFilter{}, "")).To(Equal(2))
 	f.eventuallyStatus().Should(And(HaveField("Live.Totals.Confirmed", BeEquivalentTo(3)), HaveField("Diagnosis.Reason", "Idle")))
+}
+
+func TestRunServesDeadLettersOverGRPC(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	f.start("", 1)
+	f.Expect(f.flow.Submit(ctx, texts("reject a", "reject b"), client.SubmitOptions{})).Error().NotTo(HaveOccurred())
+	f.eventuallyStatus().Should(HaveField("Diagnosis.Cause", "2 jobs are dead letters"))
+	f.Expect(os.WriteFile(filepath.Join(f.dir, "fixed"), nil, 0o600)).To(Succeed())
+	conn, err := grpc.NewClient("unix:"+f.dir+"/data/run/flows/words/producer.sock", grpc.WithTransportCredentials(insecure.NewCredentials()))
+	f.Expect(err).NotTo(HaveOccurred())
+	defer conn.Close()
+
+	letters := pb.NewDeadLettersClient(conn)
+	f.Expect(letters.ListDeadLetters(ctx, &pb.ListDeadLettersRequest{})).To(HaveField("DeadLetters", HaveLen(2)))
+	f.Expect(letters.RedriveDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: "local|0"})).NotTo(BeNil())
+	f.Expect(letters.DropDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: "local|1"})).NotTo(BeNil())
+	f.Expect(f.flow.Wait(ctx, "0")).To(HaveField("State", "confirmed"))
+	f.Expect(f.flow.Wait(ctx, "1")).To(HaveField("State", "dropped"))
 }
 
 func TestSuspendAndResume(t *testing.T) {

@@ -80,6 +80,9 @@ var table = []row{
 	{producerStreams, "workpulling.v1.Jobs/CancelJob", forOwnersOverGRPC},
 	{producerStreams, "workpulling.v1.Jobs/CancelMatchingJobs", forJobs},
 	{producerStreams, "workpulling.v1.Jobs/RunJob", forJobs},
+	{producerStreams, "workpulling.v1.DeadLetters/ListDeadLetters", forKeep},
+	{producerStreams, "workpulling.v1.DeadLetters/RedriveDeadLetter", forKeep},
+	{producerStreams, "workpulling.v1.DeadLetters/DropDeadLetter", forKeep},
 	// Which pod this is, and whether it owns the queue, is no secret: a standby asks while the API server is away.
 	{producerStreams, "workpulling.v1.ProducerMember/Look", "served no-tls served served served served served served served served served served served served served served served served served served"},
 
@@ -144,6 +147,9 @@ var table = []row{
 	{producerSocket, "workpulling.v1.Jobs/CancelJob", served},
 	{producerSocket, "workpulling.v1.Jobs/CancelMatchingJobs", "forbidden"},
 	{producerSocket, "workpulling.v1.Jobs/RunJob", "forbidden"},
+	{producerSocket, "workpulling.v1.DeadLetters/ListDeadLetters", "forbidden"},
+	{producerSocket, "workpulling.v1.DeadLetters/RedriveDeadLetter", "forbidden"},
+	{producerSocket, "workpulling.v1.DeadLetters/DropDeadLetter", "forbidden"},
 
 	{workerControl, "workpulling.v1.WorkerControl/GetStatus", forOperator},
 	{workerControl, "workpulling.v1.WorkerControl/CordonIfIdle", forOperator},

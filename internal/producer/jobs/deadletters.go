@@ -82,6 +82,19 @@ func (s Service) DeadLetter(ctx context.Context, seq int64) (queue.DeadLetter, e
 	return letters[0], nil
 }
 
+// DeadLetterByID returns the dead letter with an id. A job in another state counts as unknown,
+// because the caller may lack the right to look it up.
+func (s Service) DeadLetterByID(ctx context.Context, id string) (queue.JobRef, error) {
+	if err := protocol.CheckID("message id", id); err != nil {
+		return queue.JobRef{}, err
+	}
+	job, err := s.storedState(ctx, id)
+	if err == nil && job.Status != queue.StatusDeadLettered {
+		err = endpoint.ErrNotFound
+	}
+	return job.JobRef, err
+}
+
 // DeadLetterPayload returns a dead letter as it was submitted, and logs who read it.
 func (s Service) DeadLetterPayload(ctx context.Context, letter queue.DeadLetter) (protocol.Job, error) {
 	job, err := s.Flow.ReadJob(ctx, letter.StoreSeq)

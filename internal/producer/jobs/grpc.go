@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -66,16 +67,17 @@ func AsAdministrator(subject string) Access {
 	}
 }
 
-// Register serves the service. It relays calls while this process stands by.
+// Register serves both services. It relays calls while this process stands by.
 func (s *Server) Register(registrar grpc.ServiceRegistrar) {
-	service := pb.Jobs_ServiceDesc
-	service.Methods = slices.Clone(service.Methods)
-	for i, method := range service.Methods {
-		service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-			return method.Handler(server, ctx, decode, s.intercept)
+	for _, service := range []grpc.ServiceDesc{pb.Jobs_ServiceDesc, pb.DeadLetters_ServiceDesc} {
+		service.Methods = slices.Clone(service.Methods)
+		for i, method := range service.Methods {
+			service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+				return method.Handler(server, ctx, decode, s.intercept)
+			}
 		}
+		registrar.RegisterService(&service, s)
 	}
-	registrar.RegisterService(&service, s)
 }
 
 func (s *Server) intercept(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
@@ -162,6 +164,10 @@ func errorOf(err error) error {
 		kind = protocol.ErrInvalid
 	case codes.Unimplemented:
 		kind = errors.ErrUnsupported
+		if strings.HasPrefix(answer.Message(), "unknown service "+pb.DeadLetters_ServiceDesc.ServiceName) {
+			return fmt.Errorf("%w: the producer's release is too old to manage dead letters over gRPC; "+
+				"upgrade it, or use the command workpulling dead-letters", kind)
+		}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		kind = ErrRefused
 	default:
@@ -169,18 +175,28 @@ func errorOf(err error) error {
 	return fmt.Errorf("%w: %s", kind, answer.Message())
 }
 
+// Client calls both services.
+type Client struct {
+	pb.JobsClient
+	pb.DeadLettersClient
+}
+
+func newClient(conn unaryConn) Client {
+	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn)}
+}
+
 // Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
 // place of a *transport.Refusal.
-func Dial(peer transport.Peer) pb.JobsClient {
-	return pb.NewJobsClient(unaryConn(func(ctx context.Context, method string, request, response any) error {
+func Dial(peer transport.Peer) Client {
+	return newClient(func(ctx context.Context, method string, request, response any) error {
 		return errorOf(invoke(ctx, peer, method, request, response))
-	}))
+	})
 }
 
 // Client returns a client in this process. Its errors are those of Service.
-func (s *Server) Client() pb.JobsClient {
-	return pb.NewJobsClient(unaryConn(func(ctx context.Context, name string, request, response any) error {
-		methods := pb.Jobs_ServiceDesc.Methods
+func (s *Server) Client() Client {
+	return newClient(func(ctx context.Context, name string, request, response any) error {
+		methods := slices.Concat(pb.Jobs_ServiceDesc.Methods, pb.DeadLetters_ServiceDesc.Methods)
 		method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
 		answer, err := method.Handler(s, ctx, func(into any) error {
 			proto.Merge(into.(proto.Message), request.(proto.Message))
@@ -190,7 +206,7 @@ func (s *Server) Client() pb.JobsClient {
 			proto.Merge(response.(proto.Message), answer.(proto.Message))
 		}
 		return err
-	}))
+	})
 }
 
 // unaryConn is a grpc.ClientConnInterface for a service without streams.

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -15,9 +16,11 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Server is the gRPC service Jobs. Serve it with Register, which translates its errors.
+// Server implements the gRPC services Jobs and DeadLetters. Serve it with Register, which translates
+// its errors.
 type Server struct {
 	pb.UnimplementedJobsServer
+	pb.UnimplementedDeadLettersServer
 	// Producer returns nil while this process stands by.
 	Producer func() *endpoint.Producer
 	// Active returns the producer that a standby relays to. Its Address is empty if none is known.
@@ -149,6 +152,47 @@ func (s *Server) RunJob(ctx context.Context, r *pb.RunJobRequest) (*pb.RunJobRes
 		return nil, err
 	}
 	return &pb.RunJobResponse{}, service.RunNow(ctx, r.GetReason(), r.GetMessageId())
+}
+
+// ListDeadLetters implements pb.DeadLettersServer.
+func (s *Server) ListDeadLetters(ctx context.Context, r *pb.ListDeadLettersRequest) (*pb.ListDeadLettersResponse, error) {
+	service, err := s.admit(ctx, ToListDeadLetters)
+	if err != nil {
+		return nil, err
+	}
+	after := min(max(r.GetAfter(), 0), protocol.MaxSequence)
+	limit := min(cmp.Or(max(r.GetLimit(), 0), DefaultPage), MaxPage)
+	letters, next, err := service.DeadLetters(ctx, DeadLetterFilter{}, after, int(limit))
+	response := &pb.ListDeadLettersResponse{Next: next}
+	for _, l := range letters {
+		response.DeadLetters = append(response.DeadLetters, &pb.DeadLetter{
+			MessageId: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: int64(l.PayloadBytes),
+			Attempts: int32(l.Attempts), Reason: l.Reason, Since: timestamp(l.Since),
+		})
+	}
+	return response, err
+}
+
+// RedriveDeadLetter implements pb.DeadLettersServer.
+func (s *Server) RedriveDeadLetter(ctx context.Context, r *pb.DeadLetterRequest) (*pb.DeadLetterResponse, error) {
+	return &pb.DeadLetterResponse{}, s.decide(ctx, ToRedrive, Redrive, r)
+}
+
+// DropDeadLetter implements pb.DeadLettersServer.
+func (s *Server) DropDeadLetter(ctx context.Context, r *pb.DeadLetterRequest) (*pb.DeadLetterResponse, error) {
+	return &pb.DeadLetterResponse{}, s.decide(ctx, ToDrop, Drop, r)
+}
+
+func (s *Server) decide(ctx context.Context, rights Rights, decision Decision, r *pb.DeadLetterRequest) error {
+	service, err := s.admit(ctx, rights)
+	if err != nil {
+		return err
+	}
+	ref, err := service.DeadLetterByID(ctx, r.GetMessageId())
+	if err != nil {
+		return err
+	}
+	return service.Decide(ctx, decision, ref, r.GetReason())
 }
 
 func queryOf(f *pb.JobFilter) endpoint.JobQuery {

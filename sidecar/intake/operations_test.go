@@ -1,0 +1,339 @@
+package intake_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	. "github.com/onsi/gomega"
+	"google.golang.org/grpc"
+
+	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/client"
+	jobservice "github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/runtime/transport"
+	"github.com/workpulling/workpulling/runtime/transport/transporttest"
+	"github.com/workpulling/workpulling/sidecar/intake"
+)
+
+// grants gives the token "tester" the verbs that were last stored, and any other token every verb.
+type grants struct {
+	transporttest.Tokens
+	verbs atomic.Pointer[[]string]
+}
+
+func (g *grants) AuthenticateSubmitter(ctx context.Context, token, verb string) (transport.Submitter, error) {
+	if token != "tester" {
+		return transport.Submitter{Subject: token}, nil
+	}
+	return roles{token: *g.verbs.Load()}.AuthenticateSubmitter(ctx, token, verb)
+}
+
+// apis reach one producer as "tester".
+type apis struct {
+	*world
+	grants grants
+	active transport.Peer
+	http   http.Handler
+	grpc   jobservice.Client
+	root   *workpulling.Client
+	flow   *client.Flow
+}
+
+// newAPIs stores the jobs that the operations act on. The first two are dead letters that block a key.
+func newAPIs(t *testing.T, throughStandby bool) *apis {
+	a := &apis{}
+	a.world = newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
+		p.Config.MaxResultBytes, p.Results = 100, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}
+		p.Config.StrictKeys, o.Authorizer = true, &a.grants
+	})
+	var fixed atomic.Bool
+	a.work(func(context.Context, protocol.Delivery) endpoint.Result {
+		result := endpoint.Result{Outcome: protocol.Confirmed}
+		result.Output = &protocol.Output{Body: []byte("answer\xff"), Size: 7}
+		if !fixed.Load() {
+			result.Outcome, result.Reason = protocol.Rejected, "broken"
+		}
+		return result
+	})
+	handler := a.server.Config.Handler
+	play(t, handler, step{"u", awaits + "redrive Workpulling-Key:r x", 409, ""}, step{"u", awaits + "drop Workpulling-Key:d x", 409, ""})
+	fixed.Store(true)
+	play(t, handler, []step{
+		{"u", "POST jobs Idempotency-Key:behind-r Workpulling-Key:r x", 201, ""},
+		{"u", "POST jobs Idempotency-Key:behind-d Workpulling-Key:d x", 201, ""},
+		{"u", awaits + "done x", 201, ""},
+		{"u", later + "one invoice", 201, ""},
+		{"u", later + "many Workpulling-Key:tenant x", 201, ""},
+		{"u", later + "run x", 201, ""},
+	}...)
+	a.http = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("Authorization", "Bearer tester")
+		handler.ServeHTTP(w, r)
+	})
+	a.flow = serveSocket(t, a.http)
+	server := &jobservice.Server{Producer: func() *endpoint.Producer { return a.producer }, Access: jobservice.ByToken(&a.grants)}
+	a.active, a.root = serveGRPC(t, server.Register)
+	peer := a.active
+	if throughStandby {
+		relayed := a.active
+		relayed.Token = nil
+		peer, a.root = serveGRPC(t, standbyOf(relayed).Register)
+	}
+	a.grpc = jobservice.Dial(peer)
+	return a
+}
+
+func standbyOf(active transport.Peer) *jobservice.Server {
+	return &jobservice.Server{Producer: func() *endpoint.Producer { return nil }, Active: func() transport.Peer { return active }}
+}
+
+func serveGRPC(t *testing.T, register func(grpc.ServiceRegistrar)) (transport.Peer, *workpulling.Client) {
+	g, authority := NewWithT(t), transporttest.NewAuthority(t)
+	certificate, err := transport.NewCertificate(authority.Issue(t, "flow"))
+	g.Expect(err).NotTo(HaveOccurred())
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	g.Expect(err).NotTo(HaveOccurred())
+	server := transport.NewServer(transport.ServerTLS(certificate))
+	register(server)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	peer := transport.Peer{
+		Address: listener.Addr().String(), TLS: transport.ClientTLS(authority.CAFile(), "flow"),
+		Token: func(context.Context) (string, error) { return "tester", nil },
+	}
+	root, err := workpulling.Dial(workpulling.Flow{Address: peer.Address, ServerName: "flow"},
+		workpulling.ClientOptions{Identity: workpulling.Identity{CAFile: authority.CAFile(), Token: peer.Token}})
+	g.Expect(err).NotTo(HaveOccurred())
+	return peer, root
+}
+
+// serveSocket serves handler where package client expects a standalone run.
+func serveSocket(t *testing.T, handler http.Handler) *client.Flow {
+	g := NewWithT(t)
+	dir, err := os.MkdirTemp("", "wp") //nolint:usetesting // the path of a socket must be short
+	g.Expect(err).NotTo(HaveOccurred())
+	g.Expect(os.Mkdir(filepath.Join(dir, "run"), 0o700)).To(Succeed())
+	listener, err := net.Listen("unix", filepath.Join(dir, "run", "intake.sock"))
+	g.Expect(err).NotTo(HaveOccurred())
+	server, c := &http.Server{Handler: handler}, client.ForDataDirectory(dir)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() {
+		c.Close()
+		g.Expect(errors.Join(server.Close(), os.RemoveAll(dir))).To(Succeed())
+	})
+	return c.Flow("orders")
+}
+
+type call func() (any, error)
+
+var errHTTPForbidden = errors.New("status 403")
+
+func (a *apis) request(method, path string) call {
+	return func() (any, error) {
+		answer := httptest.NewRecorder()
+		a.http.ServeHTTP(answer, httptest.NewRequest(method, "/v1/flows/orders/"+path, http.NoBody))
+		switch {
+		case answer.Code == http.StatusForbidden:
+			return nil, errHTTPForbidden
+		case answer.Code/100 != 2:
+			return nil, errors.New(answer.Body.String())
+		}
+		return answer.Body, nil
+	}
+}
+
+func items[T any](page []T, _ int64, err error) (any, error) { return page, err }
+
+// jobOperation is one operation in each API.
+type jobOperation struct {
+	name, verb string
+	// shows is a part of the answer. Afterwards, each job in ends reaches its state.
+	shows string
+	ends  map[string]string
+	// calls use HTTP, gRPC, the root package and package client.
+	calls [4]call
+}
+
+func (a *apis) operations(ctx context.Context) []jobOperation {
+	return []jobOperation{
+		{"look up", "get", "scheduled", nil, [...]call{
+			a.request("GET", "jobs/|u|one"),
+			func() (any, error) { return a.grpc.GetJob(ctx, &pb.GetJobRequest{MessageId: "|u|one"}) },
+			func() (any, error) { return a.root.Lookup(ctx, "|u|one") },
+			func() (any, error) { return a.flow.Job(ctx, "|u|one") },
+		}},
+		{"list jobs", "browse", "blocked", nil, [...]call{
+			a.request("GET", "jobs"),
+			func() (any, error) { return a.grpc.ListJobs(ctx, &pb.ListJobsRequest{}) },
+			func() (any, error) { return items(a.root.ListJobs(ctx, workpulling.JobFilter{})) },
+			func() (any, error) { return a.flow.Jobs(ctx, client.JobFilter{}, 0, 0) },
+		}},
+		{"list keys", "browse", "tenant", nil, [...]call{
+			a.request("GET", "keys"),
+			func() (any, error) { return a.grpc.ListKeys(ctx, &pb.ListKeysRequest{}) },
+			func() (any, error) { return a.root.ListKeys(ctx, 0) },
+			func() (any, error) { return a.flow.Keys(ctx, 0) },
+		}},
+		{"read a payload", "read-payload", "invoice", nil, [...]call{
+			a.request("GET", "jobs/|u|one/payload"),
+			func() (any, error) { return a.grpc.GetPayload(ctx, &pb.GetPayloadRequest{MessageId: "|u|one"}) },
+			func() (any, error) { return a.root.ReadJob(ctx, "|u|one") },
+			func() (any, error) { return a.flow.Payload(ctx, "|u|one") },
+		}},
+		{"read a result", "read-result", "answer", nil, [...]call{
+			a.request("GET", "jobs/|u|done/result"),
+			func() (any, error) { return a.grpc.GetResult(ctx, &pb.GetResultRequest{MessageId: "|u|done"}) },
+			func() (any, error) { return a.root.Result(ctx, "|u|done") },
+			func() (any, error) { return a.flow.Result(ctx, "|u|done") },
+		}},
+		{"cancel", "cancel", "", map[string]string{"one": "cancelled"}, [...]call{
+			a.request("DELETE", "jobs/|u|one"),
+			func() (any, error) { return a.grpc.CancelJob(ctx, &pb.CancelJobRequest{MessageId: "|u|one"}) },
+			func() (any, error) { return a.root.Cancel(ctx, "|u|one", "") },
+			func() (any, error) { return a.flow.Cancel(ctx, "|u|one", "") },
+		}},
+		{"cancel many", "cancel", "", map[string]string{"many": "cancelled"}, [...]call{
+			a.request("POST", "jobs/cancel?key=tenant"),
+			func() (any, error) {
+				return a.grpc.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: &pb.JobFilter{Key: "tenant"}})
+			},
+			func() (any, error) { return a.root.CancelJobs(ctx, workpulling.JobFilter{Key: "tenant"}, "") },
+			func() (any, error) { return a.flow.CancelJobs(ctx, client.JobFilter{Key: "tenant"}, "") },
+		}},
+		{"run now", "run", "", map[string]string{"run": "confirmed"}, [...]call{
+			a.request("POST", "jobs/|u|run/run"),
+			func() (any, error) { return a.grpc.RunJob(ctx, &pb.RunJobRequest{MessageId: "|u|run"}) },
+			func() (any, error) { return nil, a.root.RunNow(ctx, "|u|run", "") },
+			func() (any, error) { return nil, a.flow.RunNow(ctx, "|u|run", "") },
+		}},
+		{"list dead letters", "list", "|u|drop", nil, [...]call{
+			a.request("GET", "dead-letters?after=1&limit=1"),
+			func() (any, error) { return a.grpc.ListDeadLetters(ctx, &pb.ListDeadLettersRequest{}) },
+			func() (any, error) { return items(a.root.ListDeadLetters(ctx, 1, 1)) },
+			func() (any, error) { return a.flow.DeadLetters(ctx, client.DeadLetterFilter{}, 1, 1) },
+		}},
+		{"redrive", "update", "", map[string]string{"redrive": "confirmed", "behind-r": "confirmed"}, [...]call{
+			a.request("POST", "dead-letters/1/redrive"),
+			func() (any, error) {
+				return a.grpc.RedriveDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: "|u|redrive"})
+			},
+			func() (any, error) { return nil, a.root.Redrive(ctx, "|u|redrive", "") },
+			func() (any, error) { return a.flow.Redrive(ctx, client.DeadLetterFilter{IDPrefix: "|u|redrive"}, "") },
+		}},
+		{"drop", "delete", "", map[string]string{"drop": "dropped", "behind-d": "confirmed"}, [...]call{
+			a.request("DELETE", "dead-letters/2"),
+			func() (any, error) { return a.grpc.DropDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: "|u|drop"}) },
+			func() (any, error) { return nil, a.root.Drop(ctx, "|u|drop", "") },
+			func() (any, error) { return a.flow.Drop(ctx, client.DeadLetterFilter{IDPrefix: "|u|drop"}, "") },
+		}},
+	}
+}
+
+// Each operation is refused with all verbs but its own, and succeeds with that verb alone.
+func TestEveryAPIHasTheSameOperationsAndRights(t *testing.T) {
+	for name, api := range map[string]struct {
+		call           int
+		forbidden      error
+		throughStandby bool
+	}{
+		"HTTP":                           {0, errHTTPForbidden, false},
+		"gRPC":                           {1, jobservice.ErrRefused, false},
+		"root package":                   {2, workpulling.ErrForbidden, false},
+		"root package through a standby": {2, workpulling.ErrForbidden, true},
+		"package client":                 {3, client.ErrForbidden, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, a := NewWithT(t), newAPIs(t, api.throughStandby)
+			for _, op := range a.operations(t.Context()) {
+				others := slices.DeleteFunc(transport.Verbs(), func(verb string) bool { return verb == op.verb })
+				a.grants.verbs.Store(&others)
+				_, err := op.calls[api.call]()
+				g.Expect(err).To(MatchError(api.forbidden), op.name)
+
+				a.grants.verbs.Store(&[]string{op.verb})
+				answer, err := op.calls[api.call]()
+				g.Expect(fmt.Sprintf("%s", answer), err).To(ContainSubstring(op.shows), op.name)
+				for id, want := range op.ends {
+					a.until(id+" is "+want, func() bool {
+						state, _ := a.producer.Lookup(t.Context(), "|u|"+id)
+						return state.Status == want
+					})
+				}
+			}
+		})
+	}
+}
+
+func TestDeadLetterErrorsOverGRPC(t *testing.T) {
+	g, a, ctx := NewWithT(t), newAPIs(t, false), t.Context()
+	a.grants.verbs.Store(new(transport.Verbs()))
+	g.Expect(a.root.Drop(ctx, "|u|one", "")).To(MatchError(workpulling.ErrUnknown), "a stored job")
+	g.Expect(a.root.Drop(ctx, "", "")).To(MatchError(workpulling.ErrInvalid))
+
+	// This standby relays under its own token, as for the app in its pod.
+	_, tokenless := serveGRPC(t, standbyOf(a.active).Register)
+	_, older := serveGRPC(t, func(r grpc.ServiceRegistrar) { pb.RegisterJobsServer(r, pb.UnimplementedJobsServer{}) })
+	for c, want := range map[*workpulling.Client]OmegaMatcher{
+		tokenless: And(MatchError(workpulling.ErrForbidden), MatchError(ContainSubstring("needs a token"))),
+		older:     And(MatchError(workpulling.ErrUnsupported), MatchError(MatchRegexp("too old.*upgrade"))),
+	} {
+		_, _, err := c.ListDeadLetters(ctx, 0, 0)
+		g.Expect([]error{err, c.Redrive(ctx, "|u|drop", ""), c.Drop(ctx, "|u|drop", "")}).To(HaveEach(want))
+	}
+}
+
+func TestClientKeepsBinaryOutputAndHandlerNotTold(t *testing.T) {
+	g, a := NewWithT(t), newAPIs(t, false)
+	a.grants.verbs.Store(new(transport.Verbs()))
+	g.Expect(a.flow.Job(t.Context(), "|u|drop")).To(HaveField("History", ConsistOf(HaveField("Output.Base64", "YW5zd2Vy/w=="))))
+
+	flow := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"cancelRequested":true,"handlerNotTold":true}`)
+	}))
+	g.Expect(flow.Cancel(t.Context(), "id", "")).To(Equal(client.Cancellation{Requested: 1, HandlerNotTold: true}))
+}
+
+// countingQueue counts the reads of a job by its id.
+type countingQueue struct {
+	*memory.Queue
+	reads atomic.Int32
+}
+
+func (q *countingQueue) Lookup(ctx context.Context, id string) (queue.JobState, bool, error) {
+	q.reads.Add(1)
+	return q.Queue.Lookup(ctx, id)
+}
+
+func (q *countingQueue) Inspect(ctx context.Context, id string) (queue.JobDetails, bool, error) {
+	q.reads.Add(1)
+	return q.Queue.Inspect(ctx, id)
+}
+
+func TestLookUpReadsTheQueueOnce(t *testing.T) {
+	q := &countingQueue{}
+	w := newWorld(t, func(p *endpoint.ProducerOptions, _ *intake.Options) { q.Queue, p.Queue = p.Queue.(*memory.Queue), q })
+	w.send("POST", jobs, "x", "Idempotency-Key", "k")
+	for name, flow := range map[string]intake.Flow{"a producer": w.producer, "a user's Flow": struct{ intake.Flow }{w.producer}} {
+		w.options.Flow = flow
+		q.reads.Store(0)
+		play(t, intake.New(w.options).Handler(), step{"user:alice", "GET jobs/|alice|k", 200, `"state":"stored"`})
+		if reads := q.reads.Load(); reads != 1 {
+			t.Errorf("with %s, a look-up read the queue %d times", name, reads)
+		}
+	}
+}
