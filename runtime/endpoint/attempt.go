@@ -14,13 +14,13 @@ import (
 // memory and a lock that all handlers share, and many handlers never use it. So it is created on
 // first use.
 type attempt struct {
-	worker context.Context //nolint:containedctx // what the real one comes from
-	host   *Worker
-	run    delivery.RunID
-	onEnd  func() // from a Starter; belongs to the loop
+	workerCtx context.Context //nolint:containedctx // what the real one comes from
+	host      *Worker
+	run       delivery.RunID
+	onEnd     func() // from a Starter; belongs to the loop
 
 	mu    sync.Mutex
-	real  context.Context //nolint:containedctx // nil until somebody asks
+	inner context.Context //nolint:containedctx // nil until somebody asks
 	stop  context.CancelCauseFunc
 	ended bool
 	cause error
@@ -33,7 +33,7 @@ type attempt struct {
 type attemptKey struct{}
 
 // Deadline implements context.Context.
-func (a *attempt) Deadline() (time.Time, bool) { return a.worker.Deadline() }
+func (a *attempt) Deadline() (time.Time, bool) { return a.workerCtx.Deadline() }
 
 // Done implements context.Context.
 func (a *attempt) Done() <-chan struct{} { return a.cancelable().Done() }
@@ -51,24 +51,24 @@ func (a *attempt) Err() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case a.real != nil:
-		return a.real.Err()
+	case a.inner != nil:
+		return a.inner.Err()
 	case a.ended:
 		return context.Canceled
 	}
-	return a.worker.Err()
+	return a.workerCtx.Err()
 }
 
 func (a *attempt) cancelable() context.Context {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.real == nil {
-		a.real, a.stop = context.WithCancelCause(a.worker)
+	if a.inner == nil {
+		a.inner, a.stop = context.WithCancelCause(a.workerCtx)
 		if a.ended {
 			a.stop(a.cause)
 		}
 	}
-	return a.real
+	return a.inner
 }
 
 // end ends the context; the first cause stands, and nil is context.Canceled.
@@ -108,7 +108,7 @@ func (a *attempt) cancel() {
 	if a.ended {
 		return
 	}
-	a.ended, a.cause, a.afterCancel = true, ErrCancelRequested, &attempt{worker: a.worker}
+	a.ended, a.cause, a.afterCancel = true, ErrCancelRequested, &attempt{workerCtx: a.workerCtx}
 	if a.stop != nil {
 		a.stop(a.cause)
 	}

@@ -98,7 +98,7 @@ func (t Attempt) SaveCheckpoint(ctx context.Context, data []byte) error {
 		return checkpointError(code)
 	case <-w.loop.done:
 	case <-ctx.Done():
-		if t.a.worker.Err() == nil {
+		if t.a.workerCtx.Err() == nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -30,7 +30,7 @@ func TestAttemptEndsLikeAnyContext(t *testing.T) {
 			t.Run(ending+"/"+looking, func(t *testing.T) {
 				worker, stop := context.WithCancelCause(t.Context())
 				defer stop(nil)
-				a := &attempt{worker: worker}
+				a := &attempt{workerCtx: worker}
 				look(a)
 				if err := a.Err(); err != nil {
 					t.Fatal("it began ended:", err)
@@ -55,7 +55,7 @@ func TestAttemptEndsLikeAnyContext(t *testing.T) {
 // A context made from the attempt's ends with it, also one that was there before the end, and none of them needs a goroutine.
 func TestAttemptPassesItsEndOn(t *testing.T) {
 	type key struct{}
-	a := &attempt{worker: context.WithValue(t.Context(), key{}, "of the worker")}
+	a := &attempt{workerCtx: context.WithValue(t.Context(), key{}, "of the worker")}
 	child, cancel := context.WithTimeout(a, time.Hour)
 	defer cancel()
 	if child.Value(key{}) != "of the worker" {

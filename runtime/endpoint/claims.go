@@ -9,7 +9,7 @@ import (
 )
 
 // triedLetter identifies a confirmation within one epoch. The load counts those of older epochs.
-type triedLetter struct {
+type confirmationKey struct {
 	epoch queue.Epoch
 	ref   queue.JobRef
 }
@@ -47,7 +47,7 @@ func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.Clai
 			if a.Results != nil {
 				results = append(results, a.Results[i])
 			}
-		case d.tried[triedLetter{a.Epoch, ref}] && (!known || state.Status == queue.StatusConfirmed):
+		case d.uncertain[confirmationKey{a.Epoch, ref}] && (!known || state.Status == queue.StatusConfirmed):
 			event.Confirmed, event.Ended = append(event.Confirmed, ref), append(event.Ended, ref)
 		case !known || state.Status != queue.StatusStored:
 			event.Ended = append(event.Ended, ref)
@@ -70,13 +70,13 @@ func (d *deadLetters) resolveOnce(a delivery.ResolveClaims) (event delivery.Clai
 			event.Confirmed, event.Ended = append(event.Confirmed, found...), append(event.Ended, found...)
 		case !queue.Terminal(err):
 			for _, ref := range found {
-				d.tried[triedLetter{a.Epoch, ref}] = true
+				d.uncertain[confirmationKey{a.Epoch, ref}] = true
 			}
 			return event, false
 		}
 	}
 	for _, ref := range a.Refs {
-		delete(d.tried, triedLetter{a.Epoch, ref})
+		delete(d.uncertain, confirmationKey{a.Epoch, ref})
 	}
 	for _, result := range a.Results {
 		if result.Omitted != "" && slices.Contains(event.Confirmed, result.JobRef) {

@@ -130,7 +130,7 @@ func (c *Client) Run(ctx context.Context) error {
 	c.loop.run(ctx, c, c.stopped)
 	select { // the last acknowledgements are on their way
 	case <-connected:
-	case <-c.options.Clock.After(closingTime):
+	case <-c.options.Clock.After(flushTimeout):
 	}
 	stop()
 	<-connected
@@ -157,17 +157,17 @@ func (c *Client) stopped() bool {
 
 func (c *Client) deadline() (delivery.Now, bool) { return c.submitter.nextDeadline() }
 func (c *Client) tick()                          { c.submitter.expire() }
-func (c *Client) rest()                          {}
+func (c *Client) flush()                         {}
 func (c *Client) paused(time.Duration)           {}
 
 // heartbeat paces the looks of the loop; nothing of the client depends on a pause.
-func (c *Client) heartbeat() time.Duration { return clientBeat }
+func (c *Client) pauseThreshold() time.Duration { return clientPollInterval }
 
 // closingTime is how long a producer may take to read what a client has sent last.
-const closingTime = 2 * time.Second
+const flushTimeout = 2 * time.Second
 
 // clientBeat bounds how late the end of StopGrace is noticed.
-const clientBeat = 200 * time.Millisecond
+const clientPollInterval = 200 * time.Millisecond
 
 // connect keeps one stream open until ctx ends.
 func (c *Client) connect(ctx context.Context) {
@@ -224,7 +224,7 @@ func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
 	}
 	c.loop.post(func() {
 		c.out = nil
-		c.submitter.renew("") // its credit ended with the stream
+		c.submitter.startSession("") // its credit ended with the stream
 	})
 	return granted, err
 }

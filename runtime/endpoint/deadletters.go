@@ -29,7 +29,7 @@ type deadLetters struct {
 	mu sync.Mutex
 	// tried has the confirmations whose write may have succeeded. Whoever later finds the job
 	// confirmed reports that.
-	tried map[triedLetter]bool
+	uncertain map[confirmationKey]bool
 }
 
 func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit string) error {
@@ -130,8 +130,8 @@ func (d *deadLetters) retryDecision(ref queue.JobRef, becomes string, decide fun
 		case !again:
 			return true
 		}
-		state, found, lookErr := d.queue.Lookup(d.executor.base, ref.MessageID)
-		if lookErr != nil {
+		state, found, lookupErr := d.queue.Lookup(d.executor.base, ref.MessageID)
+		if lookupErr != nil {
 			return false
 		}
 		found = found && state.StoreSeq == ref.StoreSeq

@@ -38,7 +38,7 @@ func (x *queueExecutor) end() {
 
 // operate runs one operation on a goroutine of its own. On the loop it then calls the
 // function that the operation returned, if any, and gives its event to the Controller.
-func (p *Producer) operate(write bool, operation func(context.Context) (delivery.Event, func())) {
+func (p *Producer) startQueueOperation(write bool, operation func(context.Context) (delivery.Event, func())) {
 	if write {
 		p.executor.writes.Add(1)
 	}
@@ -64,11 +64,11 @@ func (p *Producer) operate(write bool, operation func(context.Context) (delivery
 var errStalled = errors.New("the queue gives no more rows")
 
 // loadPart is how many rows renew a load's deadline: a large backlog takes long even at full speed.
-const loadPart = 1000
+const rowsPerLoadTimeout = 1000
 
 func (p *Producer) load(a delivery.LoadQueue) {
 	rows := p.controller.NewPackedRows()
-	p.operate(true, func(ctx context.Context) (delivery.Event, func()) {
+	p.startQueueOperation(true, func(ctx context.Context) (delivery.Event, func()) {
 		timeout := 10 * p.queue.Timeout()
 		ctx, cancel := context.WithCancelCause(ctx)
 		stall := time.AfterFunc(timeout, func() { cancel(errStalled) })
@@ -80,7 +80,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 			rows.Add(row)
 			stored.add(row.StoreSeq, row.StoredAt)
 			visited++
-			if visited%loadPart == 0 {
+			if visited%rowsPerLoadTimeout == 0 {
 				stall.Reset(timeout)
 			}
 			return ctx.Err()
@@ -107,7 +107,7 @@ func (p *Producer) apply(a delivery.ApplyBatch) {
 		p.unwritten = &a
 		return
 	}
-	p.operate(true, func(ctx context.Context) (delivery.Event, func()) {
+	p.startQueueOperation(true, func(ctx context.Context) (delivery.Event, func()) {
 		ctx, cancel := p.queue.WithTimeout(ctx)
 		defer cancel()
 		result, err := p.queue.applyBatch(ctx, a.Epoch, a.Batch)
@@ -165,12 +165,12 @@ func (p *Producer) noteAges(result queue.Result) {
 }
 
 func (p *Producer) read(a delivery.ReadJobs) {
-	p.operate(false, func(ctx context.Context) (delivery.Event, func()) {
+	p.startQueueOperation(false, func(ctx context.Context) (delivery.Event, func()) {
 		jobs, err := p.queue.ReadJobs(ctx, a.Seqs)
 		return delivery.JobsRead{Op: a.Op, Jobs: jobs, Err: err}, nil
 	})
 }
 
 func (p *Producer) resolve(a delivery.ResolveClaims) {
-	p.operate(true, func(context.Context) (delivery.Event, func()) { return p.deadLetters.resolve(a), nil })
+	p.startQueueOperation(true, func(context.Context) (delivery.Event, func()) { return p.deadLetters.resolve(a), nil })
 }

@@ -27,10 +27,10 @@ type machine interface {
 	deadline() (delivery.Now, bool)
 	tick()
 	// rest is called when nothing is queued, for what is better done for many events at once.
-	rest()
+	flush()
 	// paused tells of a pause of this process that was longer than heartbeat.
 	paused(time.Duration)
-	heartbeat() time.Duration
+	pauseThreshold() time.Duration
 }
 
 // pauseThreshold returns the gap above which a process counts as paused. A pause restarts all
@@ -80,7 +80,7 @@ func (l *loop) do(f func()) bool { return l.put(nil, f, true) }
 // doUnless is do for a caller that gives up when stop is closed, which also returns false.
 func (l *loop) doUnless(stop <-chan struct{}, f func()) bool { return l.put(stop, f, true) }
 
-func (l *loop) put(stop <-chan struct{}, f func(), here bool) bool {
+func (l *loop) put(stop <-chan struct{}, f func(), inline bool) bool {
 	l.mu.Lock()
 	for !l.ended && len(l.queue) >= inboxDepth {
 		if l.room == nil {
@@ -103,7 +103,7 @@ func (l *loop) put(stop <-chan struct{}, f func(), here bool) bool {
 	l.queue = append(l.queue, f)
 	switch {
 	case l.driven: // who drives runs it
-	case here && !l.stopping:
+	case inline && !l.stopping:
 		l.driven = true
 		l.mu.Unlock()
 		l.drive()
@@ -156,7 +156,7 @@ func (l *loop) run(ctx context.Context, m machine, stop func() bool) {
 		select {
 		case <-ended:
 			ended = nil
-			l.endSoon()
+			l.markStopping()
 		case <-l.wake:
 		case <-l.timer.C():
 			l.timerFired()
@@ -177,7 +177,7 @@ func (l *loop) begin(m machine) {
 	l.m, l.last, l.timer = m, l.now(), l.clock.NewTimer(0)
 }
 
-func (l *loop) endSoon() {
+func (l *loop) markStopping() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopping = true
@@ -217,7 +217,7 @@ func (l *loop) finish(stop func() bool) bool {
 
 // drive runs what is queued and due, and lets go of the machine. What is queued after a burst it leaves to the loop.
 func (l *loop) drive() {
-	defer l.crash()
+	defer l.crashOnPanic()
 	for ran := 0; ran < burst; {
 		l.advanceClock()
 		taken := l.take()
@@ -226,8 +226,8 @@ func (l *loop) drive() {
 			taken[i] = nil
 		}
 		ran += len(taken)
-		l.m.rest()
-		if l.release(l.sleep()) {
+		l.m.flush()
+		if l.release(l.runTimers()) {
 			return
 		}
 	}
@@ -239,7 +239,7 @@ func (l *loop) drive() {
 
 // crash ends the process after a panic in the machine, even if the caller would recover, as an HTTP
 // server does. A machine must not continue after half a step.
-func (l *loop) crash() {
+func (l *loop) crashOnPanic() {
 	if cause := recover(); cause != nil {
 		go panic(fmt.Sprintf("%v\n%s", cause, debug.Stack()))
 		select {}
@@ -283,18 +283,18 @@ func (l *loop) advanceClock() {
 	now := l.now()
 	gap := now - l.last
 	l.last = now
-	if gap > l.m.heartbeat() {
+	if gap > l.m.pauseThreshold() {
 		l.m.paused(gap)
 	}
 }
 
 // sleep runs what is due and returns how long there is nothing to do, at most half a heartbeat, so that a pause is noticed.
-func (l *loop) sleep() time.Duration {
-	longest := max(l.m.heartbeat()/2, minSleep)
+func (l *loop) runTimers() time.Duration {
+	longest := max(l.m.pauseThreshold()/2, minSleep)
 	at, ok := l.m.deadline()
 	if ok && at <= l.last {
 		l.m.tick()
-		l.m.rest()
+		l.m.flush()
 		at, ok = l.m.deadline()
 	}
 	if !ok {

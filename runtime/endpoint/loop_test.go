@@ -17,9 +17,9 @@ type idleMachine struct{ rests int }
 
 func (*idleMachine) deadline() (delivery.Now, bool) { return 0, false }
 func (*idleMachine) tick()                          {}
-func (m *idleMachine) rest()                        { m.rests++ }
+func (m *idleMachine) flush()                       { m.rests++ }
 func (*idleMachine) paused(time.Duration)           {}
-func (*idleMachine) heartbeat() time.Duration       { return time.Second }
+func (*idleMachine) pauseThreshold() time.Duration  { return time.Second }
 
 func startLoop(t *testing.T) (l *loop, m *idleMachine, stop func()) {
 	t.Helper()
@@ -100,8 +100,8 @@ type restless struct {
 
 func (m *restless) deadline() (delivery.Now, bool) { return 0, !m.ticked }
 func (m *restless) tick()                          { m.ticked = true }
-func (m *restless) heartbeat() time.Duration       { return time.Hour }
-func (m *restless) rest() {
+func (m *restless) pauseThreshold() time.Duration  { return time.Hour }
+func (m *restless) flush() {
 	if m.ticked && m.rested != nil {
 		close(m.rested)
 		m.rested = nil

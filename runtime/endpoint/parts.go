@@ -42,6 +42,6 @@ func (p *Producer) buildParts() {
 	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
 	p.deadLetters = deadLetters{
 		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes,
-		deciding: map[queue.JobRef]bool{}, tried: map[triedLetter]bool{},
+		deciding: map[queue.JobRef]bool{}, uncertain: map[confirmationKey]bool{},
 	}
 }

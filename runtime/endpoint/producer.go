@@ -193,7 +193,7 @@ func (p *Producer) Run(ctx context.Context) error {
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
-	p.loop.post(p.begin)
+	p.loop.post(p.startController)
 	p.loop.run(ctx, p, p.stopped)
 	p.end()
 	return nil
@@ -204,7 +204,7 @@ func (p *Producer) stopped() bool {
 	now := p.options.Clock.Now()
 	if !p.stopping {
 		p.submitter.takeInbox() // those that were posted just before the stop
-		p.rest()
+		p.flush()
 		p.stopping = true
 		p.stopBy = now.Add(p.options.StopGrace)
 		p.submitter.refuseWaiting(ErrUnavailable)
@@ -214,7 +214,7 @@ func (p *Producer) stopped() bool {
 		return true
 	}
 	stats := p.controller.Stats()
-	return p.executor.idle() && (stats.InFlight == 0 || p.options.HandOver) && stats.DirtyConfirms == 0 && p.submitter.quiet()
+	return p.executor.idle() && (stats.InFlight == 0 || p.options.HandOver) && stats.DirtyConfirms == 0 && p.submitter.holdsNoTokens()
 }
 
 // forClient corrects the refusal of a Controller whose intake is closed only because of the stop.
@@ -283,7 +283,7 @@ func (p *Producer) QueueAnswers() {
 	p.loop.post(func() { p.step(delivery.QueueAnswers{}) })
 }
 
-func (p *Producer) heartbeat() time.Duration {
+func (p *Producer) pauseThreshold() time.Duration {
 	return pauseThreshold(p.config.Heartbeat, p.config.Deadline)
 }
 
@@ -305,7 +305,7 @@ func (p *Producer) tick() {
 
 // rest does the work that is cheaper for many events at once: the submitter's messages become one
 // step, and on an immediate queue the writes of the last steps become one batch.
-func (p *Producer) rest() {
+func (p *Producer) flush() {
 	p.checkClock()
 	for p.unwritten != nil || !p.submitted.empty() {
 		if !p.submitted.empty() {
@@ -353,7 +353,7 @@ type streamMessage struct {
 }
 
 // stepTogether is step for the messages of a frame.
-func (p *Producer) stepTogether(conn delivery.ConnID, owner string, messages []streamMessage) {
+func (p *Producer) stepFrame(conn delivery.ConnID, owner string, messages []streamMessage) {
 	if p.controller == nil {
 		return
 	}
@@ -400,7 +400,7 @@ func (p *Producer) executeAll(todo *delivery.Todo) {
 	for _, action := range todo.Actions {
 		switch action.(type) {
 		case delivery.TellStored:
-			p.tellStored(&stored[0])
+			p.sendStored(&stored[0])
 			stored = stored[1:]
 		case delivery.TellSettled:
 			p.waiters.settle(settled[0])
@@ -411,7 +411,7 @@ func (p *Producer) executeAll(todo *delivery.Todo) {
 	}
 }
 
-func (p *Producer) tellStored(to *delivery.StoredTo) {
+func (p *Producer) sendStored(to *delivery.StoredTo) {
 	if to.Conn == p.submitterConn {
 		p.submitter.stored(&to.Stored)
 	} else if out, ok := p.producers[to.Conn]; ok {

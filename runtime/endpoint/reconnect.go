@@ -21,10 +21,10 @@ type link struct {
 	source Source
 
 	// Owned by the worker's loop. out and close are nil while no stream is open.
-	conn  delivery.ConnID
-	out   *transport.Outbox[protocol.FromWorker]
-	close func()
-	beat  time.Duration
+	conn       delivery.ConnID
+	out        *transport.Outbox[protocol.FromWorker]
+	close      func()
+	pauseLimit time.Duration
 
 	refusalLog logLimiter // of lines about refused deliveries
 
@@ -49,18 +49,18 @@ func (l *link) connect(ctx context.Context) {
 	delays := backoff.Exponential{Initial: w.options.ReconnectMin, Max: w.options.ReconnectMax}
 	var failures logLimiter
 	for ctx.Err() == nil {
-		visit, err := l.serveStream(ctx, delivery.ConnID(w.conns.Add(1)))
+		result, err := l.serveStream(ctx, delivery.ConnID(w.conns.Add(1)))
 		if ctx.Err() != nil {
 			return
 		}
-		if visit.bound {
+		if result.bound {
 			delays.Reset()
 			failures = logLimiter{}
 		}
 		if failures.due(w.options.Clock.Now()) {
 			w.log.Info("no stream to the producer, trying again", "flow", l.source.Flow, "cause", err.Error())
 		}
-		sleep(ctx, w.options.Clock, jitter(max(delays.Next(), visit.retryAfter), w.options.Random))
+		sleep(ctx, w.options.Clock, jitter(max(delays.Next(), result.retryAfter), w.options.Random))
 	}
 }
 
@@ -150,8 +150,8 @@ func (l *link) refused(a delivery.DeliveryRefused) {
 
 func (l *link) received(id delivery.ConnID, message protocol.ToWorker) {
 	if ack, ok := message.(protocol.RegistrationAck); ok && ack.Heartbeat > 0 {
-		l.beat = pauseThreshold(ack.Heartbeat, ack.Deadline)
-		l.worker.beat = l.worker.shortestBeat()
+		l.pauseLimit = pauseThreshold(ack.Heartbeat, ack.Deadline)
+		l.worker.pauseLimit = l.worker.minPauseLimit()
 	}
 	l.worker.step(delivery.FromController{Conn: id, Message: message})
 }

@@ -24,7 +24,7 @@ func (p *Producer) Recover() {
 		}
 		p.log.Info("starting anew after a terminal failure", "stage", p.failure.Stage)
 		p.failure = nil
-		p.begin()
+		p.startController()
 	})
 }
 
@@ -34,13 +34,13 @@ func (p *Producer) Recover() {
 func (p *Producer) Reload(ctx context.Context) error {
 	return p.loop.call(ctx, func() {
 		if p.incarnation > 0 && p.failure == nil && !p.stopping {
-			p.begin()
+			p.startController()
 		}
 	})
 }
 
 // begin starts a new Controller. Results of the previous one's operations are ignored.
-func (p *Producer) begin() {
+func (p *Producer) startController() {
 	p.incarnation++
 	p.forgetUnwritten()
 	p.submitted.clear()

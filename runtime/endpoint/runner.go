@@ -26,7 +26,7 @@ type runner struct {
 	start    delivery.StartHandler
 	handler  Handler
 	result   Result
-	gone     bool // the handler has ended the goroutine
+	exited   bool // the handler has ended the goroutine
 	serving  bool // the goroutine was started; a Starter needs none
 
 	attempt *attempt     // set for a Starter
@@ -35,7 +35,7 @@ type runner struct {
 
 // invoke runs one handler.
 func (w *Worker) invoke(start *delivery.StartHandler) {
-	a := &attempt{worker: w.runCtx, host: w, run: start.Run}
+	a := &attempt{workerCtx: w.runCtx, host: w, run: start.Run}
 	w.runs[start.Run] = a
 	r := w.runner()
 	r.start, r.handler = *start, w.links[start.Flow].source.Handler
@@ -92,13 +92,13 @@ func (w *Worker) serve(r *runner) {
 
 // run runs one handler; false means that the worker has ended.
 func (w *Worker) run(a *attempt, r *runner) (again bool) {
-	r.result, r.gone = Result{Outcome: protocol.Nacked, Reason: "the handler ended its goroutine"}, true
+	r.result, r.exited = Result{Outcome: protocol.Nacked, Reason: "the handler ended its goroutine"}, true
 	defer func() { // also where the handler calls runtime.Goexit
 		a.end(nil)
 		again = w.report(r)
 	}()
 	r.result = w.handle(a, r.handler, &r.start.Delivery)
-	r.gone = false
+	r.exited = false
 	r.result.Output = a.outputOr(r.result.Output)
 	return true
 }
@@ -117,7 +117,7 @@ func (w *Worker) takeResults() {
 	for _, r := range w.results.take() {
 		w.handled(r)
 		r.start, r.result, r.attempt = delivery.StartHandler{}, Result{}, nil // it may wait for long
-		if !r.gone {
+		if !r.exited {
 			w.idle = append(w.idle, r)
 		}
 	}

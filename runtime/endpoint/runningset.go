@@ -36,11 +36,11 @@ func (forgetful) End(string)                         {}
 func (forgetful) Check() error                       { return nil }
 
 // checkAgain is how long a worker waits after its running set could not be written.
-const checkAgain = time.Second
+const runningSetRetryDelay = time.Second
 
 // holdLeft tells the machine of what an earlier process left behind, before anything else. What belongs to a flow that this worker does
 // not pull from has nobody to be claimed at, and holds its slot like the others.
-func (w *Worker) holdLeft() {
+func (w *Worker) holdLeftoverRuns() {
 	byFlow := map[string][]protocol.Claim{}
 	for _, left := range w.options.Left {
 		flow, claim := left.Flow, left.Claim
@@ -61,7 +61,7 @@ func (w *Worker) holdLeft() {
 func (w *Worker) AppReplaced() { w.loop.post(func() { w.step(delivery.OrphansGone{}) }) }
 
 // begin records a run. If that fails, its job goes back and no other is taken before the running set can be written again.
-func (w *Worker) begin(start *delivery.StartHandler) bool {
+func (w *Worker) recordRun(start *delivery.StartHandler) bool {
 	d := &start.Delivery
 	err := w.options.Running.Begin(start.Flow, protocol.Claim{
 		MessageID: d.Job.MessageID, StoreSeq: d.StoreSeq, Attempt: d.Attempt, Ticket: d.Ticket, State: protocol.ClaimLost,
@@ -81,7 +81,7 @@ func (w *Worker) begin(start *delivery.StartHandler) bool {
 
 // checkRunningSet tries until the set can be written again.
 func (w *Worker) checkRunningSet() {
-	for sleep(w.runCtx, w.options.Clock, checkAgain) {
+	for sleep(w.runCtx, w.options.Clock, runningSetRetryDelay) {
 		if w.options.Running.Check() == nil {
 			w.loop.post(func() {
 				w.log.Info("the running set can be written again")

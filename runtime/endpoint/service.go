@@ -364,7 +364,7 @@ func (p *Producer) fromProducer(
 		}
 		checked = append(checked, c)
 	}
-	if !p.loop.do(func() { p.stepTogether(conn, owner, checked) }) {
+	if !p.loop.do(func() { p.stepFrame(conn, owner, checked) }) {
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	return nil

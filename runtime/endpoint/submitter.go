@@ -55,12 +55,12 @@ type submission struct {
 	token    uint64
 	answered bool // the caller has its answer
 	// acknowledged: the caller said that its answer was delivered, or went away.
-	acknowledged bool
-	withdrawn    bool         // given up while waiting
-	expires      delivery.Now // when it has waited for credit for too long
-	overdue      delivery.Now // when it has waited for its answer for too long
-	storedIn     string       // the session that reported it stored; empty before
-	receipt      Receipt      // the caller's, with the answer: nothing here touches it afterwards
+	acknowledged   bool
+	withdrawn      bool         // given up while waiting
+	creditDeadline delivery.Now // when it has waited for credit for too long
+	answerDeadline delivery.Now // when it has waited for its answer for too long
+	storedIn       string       // the session that reported it stored; empty before
+	receipt        Receipt      // the caller's, with the answer: nothing here touches it afterwards
 }
 
 func newSubmitter(host submitterHost) *submitter {
@@ -90,7 +90,7 @@ func (sb *submitter) submit(submissions []*submission) {
 	expires := sb.host.now() + sb.host.creditWait()
 	overdue := expires + sb.host.answerWait()
 	for _, s := range submissions {
-		s.expires, s.overdue = expires, overdue
+		s.creditDeadline, s.answerDeadline = expires, overdue
 	}
 	sb.waiting = append(sb.waiting, submissions...)
 	sb.unanswered = append(sb.unanswered, submissions...)
@@ -121,11 +121,11 @@ func (s *submission) reply(a Answer) {
 func (sb *submitter) nextDeadline() (at delivery.Now, waits bool) {
 	sb.forgetAnswered()
 	if len(sb.unanswered) > 0 {
-		at, waits = sb.unanswered[0].overdue, true
+		at, waits = sb.unanswered[0].answerDeadline, true
 	}
 	for _, s := range sb.waiting {
 		if s.token == 0 && !s.withdrawn {
-			return min(s.expires, at), true // at is set: s is also in unanswered
+			return min(s.creditDeadline, at), true // at is set: s is also in unanswered
 		}
 	}
 	return at, waits
@@ -143,14 +143,14 @@ func (sb *submitter) forgetAnswered() {
 // has no deadline for credit, only for its answer.
 func (sb *submitter) expire() {
 	now := sb.host.now()
-	for sb.forgetAnswered(); len(sb.unanswered) > 0 && sb.unanswered[0].overdue <= now; sb.forgetAnswered() {
+	for sb.forgetAnswered(); len(sb.unanswered) > 0 && sb.unanswered[0].answerDeadline <= now; sb.forgetAnswered() {
 		sb.unanswered[0].undecided()
 	}
 	for _, s := range sb.waiting {
 		if s.token != 0 || s.withdrawn {
 			continue
 		}
-		if s.expires > now {
+		if s.creditDeadline > now {
 			return
 		}
 		sb.giveUp(s)
@@ -218,7 +218,7 @@ func (sb *submitter) receive(message protocol.ToProducer) {
 	switch m := message.(type) {
 	case protocol.RequestNext:
 		if m.Session != sb.session {
-			sb.renew(m.Session)
+			sb.startSession(m.Session)
 		}
 		sb.upTo = max(sb.upTo, m.UpTo)
 		sb.capabilities |= m.Capabilities // only the first grant of a stream is sure to carry them
@@ -234,7 +234,7 @@ func (sb *submitter) receive(message protocol.ToProducer) {
 
 // renew starts a new session: what was not acknowledged in the old one is submitted again, oldest first. The first write of
 // a MessageID stands, so that this stores nothing twice.
-func (sb *submitter) renew(session string) {
+func (sb *submitter) startSession(session string) {
 	again := make([]*submission, 0, len(sb.open)+len(sb.waiting))
 	for _, s := range sb.open {
 		again = append(again, s)
@@ -365,4 +365,4 @@ func (sb *submitter) refuseAll(err error) {
 func (sb *submitter) idle() bool { return len(sb.open)+len(sb.waiting) == 0 }
 
 // quiet reports whether no submission holds a token.
-func (sb *submitter) quiet() bool { return len(sb.open) == 0 }
+func (sb *submitter) holdsNoTokens() bool { return len(sb.open) == 0 }

@@ -46,11 +46,11 @@ func TestRefusedSubmissionsLeaveNothingInLine(t *testing.T) {
 func TestReceiptKeepsWhatItSaid(t *testing.T) {
 	p := NewProducer(ProducerOptions{Config: delivery.DefaultControllerConfig(), Log: logr.Discard(), Intake: delivery.SetIntake{Open: true}})
 	s := &submission{entry: Submission{Job: protocol.Job{MessageID: "id", Payload: []byte("payload")}, Reply: alone()}, token: 1}
-	p.submitter.renew("one")
+	p.submitter.startSession("one")
 	p.submitter.open[1] = s
 	p.submitter.stored(&protocol.Stored{Session: "one", Token: 1, MessageID: "id", StoreSeq: 5, Verdict: protocol.StoredNew})
 	receipt := answerTo(s).Receipt
-	p.submitter.renew("two")
+	p.submitter.startSession("two")
 	p.submitter.waiting, s.token = nil, 2
 	p.submitter.open[2] = s
 	p.submitter.stored(&protocol.Stored{Session: "two", Token: 2, MessageID: "id", StoreSeq: 5, Verdict: protocol.AlreadyStored})
@@ -116,7 +116,7 @@ func TestClientChecksCapabilitiesOnEveryStream(t *testing.T) {
 	if sent.token == 0 {
 		t.Fatal("the job was not sent to a producer that schedules")
 	}
-	sb.renew("")
+	sb.startSession("")
 	sb.receive(protocol.RequestNext{Session: "old", UpTo: 1})
 	if !unsupported(sent) || !errors.Is(answerTo(sent).Err, ErrUnavailable) {
 		t.Error("the job that may be stored is not both unsupported and unavailable")

@@ -115,7 +115,7 @@ type Worker struct {
 	links       map[string]*link // by flow
 	runs        map[delivery.RunID]*attempt
 	checkpoints map[delivery.RunID][]chan<- protocol.RefusalCode // callers of SaveCheckpoint
-	beat        time.Duration                                    // the shortest heartbeat of all flows
+	pauseLimit  time.Duration                                    // the shortest heartbeat of all flows
 	appReady    bool                                             // the app's own word
 	queued      []delivery.ConsumerEvent                         // raised by the actions of a step, for after it
 	idle        []*runner                                        // that wait for a handler to run
@@ -163,11 +163,11 @@ func NewWorker(options WorkerOptions) *Worker {
 		if tracer := tracing.New(options.TracerProvider, source.Flow); tracer != nil {
 			source.Handler = tracedHandler{tracer, source.Handler}
 		}
-		w.links[source.Flow] = &link{worker: w, source: source, beat: 2 * time.Second}
+		w.links[source.Flow] = &link{worker: w, source: source, pauseLimit: 2 * time.Second}
 	}
-	w.take, w.beat = w.takeResults, w.shortestBeat()
+	w.take, w.pauseLimit = w.takeResults, w.minPauseLimit()
 	w.group = delivery.NewConsumerGroup(options.Config, options.Incarnation, options.Random, flows...)
-	w.holdLeft()
+	w.holdLeftoverRuns()
 	return w
 }
 
@@ -272,16 +272,16 @@ func (w *Worker) Reconfigure(config delivery.ConsumerConfig) {
 
 func (w *Worker) deadline() (delivery.Now, bool) { return w.group.NextDeadline() }
 func (w *Worker) tick()                          { w.step(delivery.ConsumerTick{}) }
-func (w *Worker) rest()                          { w.wakeResultWaiters() }
+func (w *Worker) flush()                         { w.wakeResultWaiters() }
 
 // heartbeat is the shortest of all flows: a pause longer than it may have cost one of them its binding.
-func (w *Worker) heartbeat() time.Duration { return w.beat }
+func (w *Worker) pauseThreshold() time.Duration { return w.pauseLimit }
 
-func (w *Worker) shortestBeat() time.Duration {
+func (w *Worker) minPauseLimit() time.Duration {
 	var shortest time.Duration
 	for _, l := range w.links {
-		if shortest == 0 || l.beat < shortest {
-			shortest = l.beat
+		if shortest == 0 || l.pauseLimit < shortest {
+			shortest = l.pauseLimit
 		}
 	}
 	return shortest
@@ -319,7 +319,7 @@ func (w *Worker) execute(todo *delivery.ConsumerTodo) {
 		case delivery.StartNext:
 			start := &starts[0]
 			starts = starts[1:]
-			if w.begin(start) {
+			if w.recordRun(start) {
 				w.invoke(start)
 			}
 		case delivery.ToController:

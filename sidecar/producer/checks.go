@@ -13,13 +13,13 @@ import (
 )
 
 // probeLimit bounds how long a probe waits for the controller.
-const probeLimit = 5 * time.Second
+const probeTimeout = 5 * time.Second
 
 // checks: ready means that the queue is loaded and jobs can be taken or are refused for a reason that a person chose. A member of a
 // shared queue that stands by is ready when it can read the queue: then it knows whom to pass jobs on to, and could take over.
 func (s *sidecar) checks() health.Checks {
-	look := func() (endpoint.ProducerStats, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), probeLimit)
+	readStats := func() (endpoint.ProducerStats, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 		defer cancel()
 		return s.member.stats(ctx)
 	}
@@ -31,7 +31,7 @@ func (s *sidecar) checks() health.Checks {
 			return nil
 		},
 		Readiness: func() error {
-			stats, err := look()
+			stats, err := readStats()
 			switch {
 			case errors.Is(err, errStandby):
 				return s.member.canTakeOver()
@@ -47,7 +47,7 @@ func (s *sidecar) checks() health.Checks {
 			return nil
 		},
 		Liveness: func() error {
-			if _, err := look(); !errors.Is(err, errStandby) {
+			if _, err := readStats(); !errors.Is(err, errStandby) {
 				return err
 			}
 			return nil
@@ -57,8 +57,8 @@ func (s *sidecar) checks() health.Checks {
 
 // canTakeOver says why this member, which has not loaded the queue, could not.
 func (m *member) canTakeOver() error {
-	if trouble := m.view.Load().readError; trouble != "" {
-		return fmt.Errorf("the queue cannot be read: %s", trouble)
+	if readError := m.view.Load().readError; readError != "" {
+		return fmt.Errorf("the queue cannot be read: %s", readError)
 	}
 	return nil
 }

@@ -25,13 +25,13 @@ func (f *fencedTerms) add(epoch uint64, failure *delivery.Failed, cause string) 
 	if epoch == 0 {
 		return
 	}
-	turn := &protocolv1.FencedIncarnation{Epoch: epoch, Reason: cause}
+	term := &protocolv1.FencedIncarnation{Epoch: epoch, Reason: cause}
 	if failure != nil {
-		turn.Stage, turn.Reason = string(failure.Stage), protocol.ClipReason(failure.Cause.Error())
+		term.Stage, term.Reason = string(failure.Stage), protocol.ClipReason(failure.Cause.Error())
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.terms = append(f.terms, turn)
+	f.terms = append(f.terms, term)
 	f.terms = f.terms[max(0, len(f.terms)-maxFenced):]
 }
 

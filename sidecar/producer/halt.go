@@ -36,8 +36,8 @@ func haltedBy(file, annotation string, document runtimeconfig.Producer) (*delive
 	if document.Halted != nil {
 		return haltRecord{Halt: *document.Halted}.failure(), nil
 	}
-	if left, err := decodeHalt([]byte(annotation)); err == nil && left.RecoverNonce == document.RecoverNonce {
-		return left.failure(), nil
+	if published, err := decodeHalt([]byte(annotation)); err == nil && published.RecoverNonce == document.RecoverNonce {
+		return published.failure(), nil
 	}
 	record, err := readHalt(file)
 	switch {

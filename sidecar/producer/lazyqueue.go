@@ -54,12 +54,12 @@ type lazyQueue struct {
 	closed      bool
 	openVersion string // the version that is open
 	loadedOwner string // the owner argument of the last Load that succeeded
-	refused     refusal
+	failedOpen  openFailure
 	absent      *queue.RegressedError // set while the database lacks the queue that the guard expects
 }
 
 // refusal records a version that failed to open while the previous one stays in use.
-type refusal struct {
+type openFailure struct {
 	version string
 	cause   error
 	at      time.Time
@@ -97,7 +97,7 @@ func queueFor(o Options, document runtimeconfig.Producer) (*lazyQueue, error) {
 		q.lockedOut = &lockedOut{log: o.Log.WithName("volume"), now: time.Now} //nolint:forbidigo // pacing of the log
 		q.open = func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
 			back, err := open(ctx, window)
-			q.lockedOut.opened(err)
+			q.lockedOut.noteOpen(err)
 			return back, err
 		}
 	case queueMemory:
@@ -133,7 +133,7 @@ func holder(o Options) string {
 }
 
 // locked says that another process has the volume.
-func (q *lazyQueue) locked() bool { return q.lockedOut != nil && q.lockedOut.holds() }
+func (q *lazyQueue) locked() bool { return q.lockedOut != nil && q.lockedOut.isLocked() }
 
 // current returns the open back-end.
 func (q *lazyQueue) current() (queue.WorkQueue, error) {
@@ -170,14 +170,14 @@ func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 	}
 	former, err := q.current()
 	if err == nil && version == q.openVersion && !q.stale.Load() || errors.Is(err, errClosed) {
-		q.refuse(refusal{})
+		q.setFailedOpen(openFailure{})
 		return former, err
 	}
 	q.mu.Lock()
-	window, refused, replaced := q.window, q.refused, q.back
+	window, failed, replaced := q.window, q.failedOpen, q.back
 	q.mu.Unlock()
 	now := time.Now() //nolint:forbidigo // pacing of attempts
-	if former != nil && refused.version == version && now.Sub(refused.at) < reopenDelay {
+	if former != nil && failed.version == version && now.Sub(failed.at) < reopenDelay {
 		return former, nil
 	}
 	back, err := q.open(ctx, window)
@@ -189,7 +189,7 @@ func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 	}
 	if err != nil && former != nil && !q.stale.Load() {
 		if ctx.Err() == nil {
-			q.refuse(refusal{version: version, cause: err, at: now})
+			q.setFailedOpen(openFailure{version: version, cause: err, at: now})
 		}
 		return former, nil // what worked so far may go on working
 	}
@@ -219,25 +219,25 @@ func (q *lazyQueue) replaceBackend(back queue.WorkQueue, version string, window 
 	if q.window != window {
 		store.From(back).SetDeduplicationWindow(q.window)
 	}
-	q.back, q.openVersion, q.refused, q.absent = back, version, refusal{}, nil
+	q.back, q.openVersion, q.failedOpen, q.absent = back, version, openFailure{}, nil
 	q.stale.Store(false)
 	return true
 }
 
-func (q *lazyQueue) refuse(r refusal) {
+func (q *lazyQueue) setFailedOpen(r openFailure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.refused = r
+	q.failedOpen = r
 }
 
 // connectionWarning says why the newest version is not the one in use. Empty means that it is.
 func (q *lazyQueue) connectionWarning() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.refused.cause == nil {
+	if q.failedOpen.cause == nil {
 		return ""
 	}
-	return "the changed connection does not work, and the one before is still in use: " + q.refused.cause.Error()
+	return "the changed connection does not work, and the one before is still in use: " + q.failedOpen.cause.Error()
 }
 
 // Load implements queue.WorkQueue.

@@ -24,7 +24,7 @@ type lockedOut struct {
 const lockLogInterval = time.Minute
 
 // opened takes in what came of an attempt to open the volume.
-func (l *lockedOut) opened(err error) {
+func (l *lockedOut) noteOpen(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
@@ -46,7 +46,7 @@ func (l *lockedOut) opened(err error) {
 }
 
 // holds says whether another process keeps this one out.
-func (l *lockedOut) holds() bool {
+func (l *lockedOut) isLocked() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.since.IsZero()

@@ -35,9 +35,9 @@ func TestALockIsToldOnceAMinute(t *testing.T) {
 		{time.Second, locked, true, 5},
 	} {
 		now = now.Add(step.after)
-		l.opened(step.err)
-		if l.holds() != step.holds || lines != step.lines {
-			t.Errorf("step %d: holds %v after %d lines, want %v after %d", i, l.holds(), lines, step.holds, step.lines)
+		l.noteOpen(step.err)
+		if l.isLocked() != step.holds || lines != step.lines {
+			t.Errorf("step %d: holds %v after %d lines, want %v after %d", i, l.isLocked(), lines, step.holds, step.lines)
 		}
 	}
 }

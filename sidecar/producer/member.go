@@ -25,7 +25,7 @@ type Lease interface {
 	Read(ctx context.Context) (fencing.LeaseRecord, error)
 	Hold(ctx context.Context, holder string, duration time.Duration, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
 	Release(ctx context.Context, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
-	Halt(ctx context.Context, word string, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
+	Halt(ctx context.Context, annotation string, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
 }
 
 // member is this process among the producers of its flow: it stands by, or it leads and owns the queue.
@@ -56,11 +56,11 @@ type member struct {
 	// verification tells how tokens are verified; nil where the API server has no part in it.
 	verification func() fencing.Verification
 	// times are the silence after which an owner is given up, and the pace of looking.
-	times func() (silence, beat time.Duration)
+	times func() (silence, interval time.Duration)
 
 	began       time.Time
 	candidate   *fencing.Candidate // belongs to run
-	turn        int64
+	termNumber  int64
 	loaded      queue.Epoch // the highest epoch of an ended term
 	watermark   watermarkFile
 	deletedPods chan string // UIDs of deleted pods
@@ -109,7 +109,7 @@ type view struct {
 	// alive says that the owner answered when it was last asked.
 	alive bool
 	// unasked says that nothing is known yet, and so nothing is to be told.
-	unasked bool
+	notPolled bool
 	// readError is why the queue cannot be read; unreadableSince is when that began.
 	readError       string
 	cause           error
@@ -154,7 +154,7 @@ func (v *view) failedForMemory() bool {
 var ErrTakenOver = errors.New("another process has taken the queue over")
 
 // errUnasked says that this member stands by and does not know yet how the queue is.
-var errUnasked = errors.New("this producer has not asked the queue yet")
+var errNotPolled = errors.New("this producer has not asked the queue yet")
 
 // errStandby says that there are no figures: this member does not have the queue.
 var errStandby = errors.New("this producer stands by")
@@ -164,7 +164,7 @@ func (m *member) init(config fencing.CandidateConfig) {
 	m.deletedPods = make(chan string, 64)
 	m.waiting = make(chan struct{}, 1)
 	m.candidate = fencing.NewCandidate(config)
-	m.view.Store(&view{unasked: true, readError: "the queue has not been asked yet"})
+	m.view.Store(&view{notPolled: true, readError: "the queue has not been asked yet"})
 }
 
 func (m *member) now() fencing.Now { return time.Since(m.began) } //nolint:forbidigo // a monotonic clock
@@ -208,7 +208,7 @@ func (m *member) standBy(ctx context.Context) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		if decision.Act == fencing.Acquire && m.acquire(ctx) {
+		if decision.Act == fencing.Acquire && m.acquireLease(ctx) {
 			decision = m.candidate.Decide(m.now())
 		}
 		if decision.Act == fencing.Load {
@@ -233,7 +233,7 @@ func (m *member) standBy(ctx context.Context) bool {
 const redialDelay = 200 * time.Millisecond
 
 // acquire gets the Lease, and looks whether the queue has not changed its owner meanwhile.
-func (m *member) acquire(ctx context.Context) bool {
+func (m *member) acquireLease(ctx context.Context) bool {
 	silence, _ := m.times()
 	seen, ok := m.candidate.Lease()
 	if !ok {
@@ -257,24 +257,24 @@ func (m *member) pollInterval() time.Duration {
 
 // poll reads the queue's owner and, on a standby, probes that member.
 func (m *member) poll(ctx context.Context) {
-	silence, beat := m.times()
-	m.candidate.Reconfigure(silence, beat)
+	silence, interval := m.times()
+	m.candidate.Reconfigure(silence, interval)
 	m.applyDeletedPods()
 	known, _, _, ok := m.candidate.Owner()
-	limited, cancel := context.WithTimeout(ctx, max(beat, time.Second))
+	limited, cancel := context.WithTimeout(ctx, max(interval, time.Second))
 	defer cancel()
-	var looks sync.WaitGroup
+	var probing sync.WaitGroup
 	var answer fencing.Answer
-	ask := ok && known.Streams != "" && m.term.Load() == nil
-	if ask {
-		looks.Go(func() { answer = m.probe(limited, known.Streams) })
+	shouldProbe := ok && known.Streams != "" && m.term.Load() == nil
+	if shouldProbe {
+		probing.Go(func() { answer = m.probe(limited, known.Streams) })
 	}
 	m.readOwner(ctx)
-	looks.Wait()
+	probing.Wait()
 	if ctx.Err() != nil {
 		return // what was broken off says nothing
 	}
-	if ask {
+	if shouldProbe {
 		m.candidate.Asked(m.now(), known, answer)
 	}
 	m.publishView()
@@ -308,7 +308,7 @@ func (m *member) readOwner(ctx context.Context) {
 	}
 	m.candidate.OwnerRead(m.now(), owner, err)
 	last := *m.view.Load()
-	last.unasked = false
+	last.notPolled = false
 	if err == nil {
 		started := cmp.Or(m.queue.ServerStart(), last.serverStart)
 		if term != nil && (last.cause != nil || !started.Equal(last.serverStart) || term.loadMissingFrom(owner)) {

@@ -176,15 +176,15 @@ func (l *loweredSizes) list() []string {
 // fit lowers the sizes in a document that the memory cannot hold, and logs each.
 func (s *sidecar) fit(document *runtimeconfig.Producer) {
 	lower := func(field string, value *int64, configured, share int64) (why string) {
-		most := s.memory.Share(share)
-		if most == 0 || configured <= most {
+		limit := s.memory.Share(share)
+		if limit == 0 || configured <= limit {
 			return ""
 		}
-		*value = most
+		*value = limit
 		s.Log.Info("The memory limit lowers a setting; to use all of it, "+heap.Remedy,
-			"field", field, "configured", configured, "effective", most)
+			"field", field, "configured", configured, "effective", limit)
 		return fmt.Sprintf("the producer's memory limit lowers %s to %d bytes; %s, with spec.runtime.updatePolicy Rolling to apply it at once",
-			field, most, heap.Remedy)
+			field, limit, heap.Remedy)
 	}
 	s.lowered.Store(&loweredSizes{
 		payload: lower("spec.payload.maxBytes", &document.PayloadMaxBytes, int64(maxPayload(*document)), jobShare),
@@ -208,7 +208,7 @@ func (m memoryBounds) controllerConfig(document runtimeconfig.Producer) delivery
 // throttled returns the counts of workpulling_memory_throttled_total.
 func (s *sidecar) throttled() map[string]uint64 {
 	counts := s.memory.Throttled()
-	ctx, cancel := context.WithTimeout(context.Background(), probeLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	if stats, err := s.member.stats(ctx); err == nil {
 		t := stats.Throttled

@@ -43,7 +43,7 @@ type reporter struct {
 // run reports until ctx ends.
 func (r *reporter) run(ctx context.Context) {
 	retry := backoff.Exponential{Initial: reportRetryFirst, Max: reportRetryLast}
-	complained := false
+	logged := false
 	for ctx.Err() == nil {
 		began := time.Now() //nolint:forbidigo // pacing of reports
 		err := r.session(ctx)
@@ -52,10 +52,10 @@ func (r *reporter) run(ctx context.Context) {
 		}
 		if time.Since(began) > reportRetryLast { //nolint:forbidigo // pacing of reports
 			retry.Reset()
-			complained = false
+			logged = false
 		}
-		if err != nil && !complained {
-			complained = true
+		if err != nil && !logged {
+			logged = true
 			r.log.Info("The operator gets no reports; jobs are not affected", "cause", err.Error())
 		}
 		backoff.Sleep(ctx, time.Duration(float64(retry.Next())*(0.75+rand.Float64()/2)))

@@ -162,11 +162,11 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	}
 	subject := ownSubject(s.APIDir, document.Namespace)
 	if s.ProducerSocket != "" {
-		beside := &services{member: s.member, memory: s.memory, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
+		local := &services{member: s.member, memory: s.memory, peer: s.ownPeer, subject: subject, access: jobs.AsApp(subject)}
 		if s.SocketAdministrator != "" {
-			beside.subject, beside.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
+			local.subject, local.access = s.SocketAdministrator, jobs.AsAdministrator(s.SocketAdministrator)
 		}
-		if s.appSocket, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, beside.registerForApp); err != nil {
+		if s.appSocket, err = socket.Serve(s.ProducerSocket, wire.MaxMessageBytes, local.registerForApp); err != nil {
 			return err
 		}
 	}
@@ -255,11 +255,11 @@ func (s *sidecar) openIntake(
 		s.intakeServers = append(s.intakeServers, s.memory.boundConnections(secure))
 	}
 	if s.IntakeSocket != "" {
-		beside, err := intake.ListenUnix(s.IntakeSocket, s.intake.LocalHandler(subject))
+		local, err := intake.ListenUnix(s.IntakeSocket, s.intake.LocalHandler(subject))
 		if err != nil {
 			return err
 		}
-		s.intakeServers = append(s.intakeServers, s.memory.boundConnections(beside))
+		s.intakeServers = append(s.intakeServers, s.memory.boundConnections(local))
 	}
 	return nil
 }
@@ -293,7 +293,7 @@ func (s *sidecar) run(ctx context.Context) error {
 	})
 	parts.Go(func() error { return s.streams.run(base) })
 	if s.appSocket != nil {
-		parts.Go(func() error { return s.appSocket.Run(base, closingTime) })
+		parts.Go(func() error { return s.appSocket.Run(base, flushTimeout) })
 	}
 	if s.HealthAddress != "" {
 		parts.Go(func() error { return health.Serve(base, s.HealthAddress, s.checks()) })
@@ -402,13 +402,13 @@ func listenStreams(address string, certificate *transport.Certificate, services 
 }
 
 // closingTime is how long streams get to send what is queued.
-const closingTime = 2 * time.Second
+const flushTimeout = 2 * time.Second
 
 func (s *streams) run(ctx context.Context) error {
 	finished := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(finished)
-		timer := time.AfterFunc(closingTime, s.server.Stop)
+		timer := time.AfterFunc(flushTimeout, s.server.Stop)
 		defer timer.Stop()
 		s.server.GracefulStop()
 	})

@@ -64,7 +64,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 		if s.Host == "" {
 			return nil, errors.New("the environment variable " + runtimeconfig.EnvPodIP + " is missing: the operator sets it when it builds the pod")
 		}
-		m.self.Intake, m.self.Streams = reachedAt(s.Host, s.IntakeAddress), reachedAt(s.Host, s.TransportAddress)
+		m.self.Intake, m.self.Streams = advertisedAddress(s.Host, s.IntakeAddress), advertisedAddress(s.Host, s.TransportAddress)
 		m.lease = s.Lease
 		if s.Options.Authenticator == nil {
 			lease, err := fencing.NewLeaseFromFiles(s.APIDir, document.Namespace, runtimeconfig.ProducerName(document.Flow))
@@ -74,9 +74,9 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			m.lease = lease
 		}
 	}
-	silence, beat := s.times()
+	silence, interval := s.times()
 	m.init(fencing.CandidateConfig{
-		Self: m.self, Silence: silence, Beat: beat, Patience: ownerTimeout, Random: endpoint.CryptoRandom{}.Float64,
+		Self: m.self, Silence: silence, Beat: interval, Patience: ownerTimeout, Random: endpoint.CryptoRandom{}.Float64,
 	})
 	return m, nil
 }
@@ -89,7 +89,7 @@ const (
 
 // times returns how long a leader may be silent, which is spec.liveness.deadlineSeconds as for
 // workers, and the interval at which members poll.
-func (s *sidecar) times() (silence, beat time.Duration) {
+func (s *sidecar) times() (silence, interval time.Duration) {
 	liveness := controllerConfig(s.wanted.Load().Value)
 	return liveness.Deadline, min(max(liveness.Heartbeat/4, minPollInterval), maxPollInterval)
 }
@@ -126,7 +126,7 @@ func (s *sidecar) ownPeer(address string) transport.Peer {
 }
 
 // reachedAt is where others find what listens on address.
-func reachedAt(host, address string) string {
+func advertisedAddress(host, address string) string {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return ""

@@ -50,7 +50,7 @@ func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 }
 
 // of is the service of the leader's producer.
-func (s *services) of(p *endpoint.Producer) protocolv1.WorkPullingServer {
+func (s *services) serviceOf(p *endpoint.Producer) protocolv1.WorkPullingServer {
 	if s.subject != "" {
 		return p.LocalService(s.subject)
 	}
@@ -60,7 +60,7 @@ func (s *services) of(p *endpoint.Producer) protocolv1.WorkPullingServer {
 // Pull serves a worker, or tells it where the active producer is.
 func (s *services) Pull(stream protocolv1.WorkPulling_PullServer) error {
 	if p := s.member.producer(); p != nil {
-		return serveWithin(s.memory.workers, stream, s.of(p).Pull)
+		return serveWithin(s.memory.workers, stream, s.serviceOf(p).Pull)
 	}
 	return transport.RefuseAsStandby(stream, s.active())
 }
@@ -69,7 +69,7 @@ func (s *services) Pull(stream protocolv1.WorkPulling_PullServer) error {
 func (s *services) Produce(stream protocolv1.WorkPulling_ProduceServer) error {
 	return serveWithin(s.memory.submitters, stream, func(stream protocolv1.WorkPulling_ProduceServer) error {
 		if p := s.member.producer(); p != nil {
-			return s.of(p).Produce(stream)
+			return s.serviceOf(p).Produce(stream)
 		}
 		return transport.RelayProduce(stream, s.peer(s.active()))
 	})

@@ -18,9 +18,9 @@ import (
 func (m *member) lead(ctx context.Context) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	m.turn++
+	m.termNumber++
 	term := &leaderTerm{self: m.self}
-	term.self.Turn = m.turn
+	term.self.Turn = m.termNumber
 	failed := make(chan struct{}, 1)
 	lease, _ := m.candidate.Lease()
 	var nonce int64
@@ -73,14 +73,14 @@ func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-c
 	for {
 		m.poll(ctx)
 		silence, _ := m.times()
-		if now := m.now(); now-renewed >= silence/4 && m.renew(ctx, silence) {
+		if now := m.now(); now-renewed >= silence/4 && m.renewLease(ctx, silence) {
 			renewed = now
 		}
-		left := term.halt.Load()
+		halt := term.halt.Load()
 		if stats, err := term.producer.Stats(ctx); err == nil {
 			term.epoch.Store(uint64(stats.Epoch))
 			if stats.Failure == nil {
-				term.halt.CompareAndSwap(left, nil) // recovered from: it is not said again, also where the nonce is changed back
+				term.halt.CompareAndSwap(halt, nil) // recovered from: it is not said again, also where the nonce is changed back
 			}
 			if over := m.termIsOver(term, stats, began, silence); over {
 				return true
@@ -92,7 +92,7 @@ func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-c
 			if stats, err := term.producer.Stats(ctx); err == nil { // it may have loaded and failed within one beat
 				term.epoch.Store(uint64(stats.Epoch))
 			}
-			return m.fencedOut(term, "a write was refused")
+			return m.markFenced(term, "a write was refused")
 		}
 		if ctx.Err() != nil {
 			return false
@@ -114,7 +114,7 @@ func (m *member) termIsOver(term *leaderTerm, stats endpoint.ProducerStats, bega
 	case stats.Epoch == 0:
 		return false
 	case epoch > stats.Epoch && owner != term.self:
-		return m.fencedOut(term, "member "+owner.Pod+" has loaded it")
+		return m.markFenced(term, "member "+owner.Pod+" has loaded it")
 	case term.loadTook == 0:
 		term.loadTook = m.now() - began
 	case m.now()-began > 5*silence:
@@ -124,7 +124,7 @@ func (m *member) termIsOver(term *leaderTerm, stats endpoint.ProducerStats, bega
 }
 
 // fencedOut ends the turn: this member stands by again, and the flow goes on elsewhere.
-func (m *member) fencedOut(term *leaderTerm, cause string) bool {
+func (m *member) markFenced(term *leaderTerm, cause string) bool {
 	term.fencedOut.Store(true)
 	m.fenced.Add(1)
 	m.fencedTerms.add(term.epoch.Load(), term.fencedBy.Load(), cause)
@@ -133,7 +133,7 @@ func (m *member) fencedOut(term *leaderTerm, cause string) bool {
 }
 
 // renew keeps the Lease, or gets it back if nobody is behind it. Without it the term goes on all the same (B-253).
-func (m *member) renew(ctx context.Context, silence time.Duration) bool {
+func (m *member) renewLease(ctx context.Context, silence time.Duration) bool {
 	if m.lease == nil {
 		return false
 	}
