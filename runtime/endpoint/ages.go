@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
-// maxAges bounds the samples; beyond it every second one of the older half goes, which coarsens old ages only.
+// maxAges bounds the samples. At the limit, every second sample of the older half is dropped, so
+// only old ages lose precision.
 const maxAges = 4096
 
-// ages tells roughly when a store sequence was stored: it remembers the first sequence of each second. Wall-clock, for people.
+// ages estimates when a store sequence was stored, from the first sequence of each second. It uses
+// the wall clock and serves only statistics.
 type ages struct{ samples []ageSample }
 
 type ageSample struct {
@@ -41,7 +43,7 @@ func (a *ages) thin() {
 	a.samples = slices.Clip(kept)
 }
 
-// of returns how long ago seq was stored; 0 for 0, no jobs.
+// of returns how long ago seq was stored. It returns 0 for sequence 0, which means no job.
 func (a *ages) of(seq int64, now time.Time) time.Duration {
 	if seq == 0 || len(a.samples) == 0 {
 		return 0

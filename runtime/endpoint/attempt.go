@@ -14,17 +14,17 @@ import (
 // memory and a lock that all handlers share, and many handlers never use it. So it is created on
 // first use.
 type attempt struct {
-	workerCtx context.Context //nolint:containedctx // what the real one comes from
+	workerCtx context.Context //nolint:containedctx // the parent of inner
 	host      *Worker
 	run       delivery.RunID
 	onEnd     func() // from a Starter; belongs to the loop
 
 	mu    sync.Mutex
-	inner context.Context //nolint:containedctx // nil until somebody asks
+	inner context.Context //nolint:containedctx // nil until first use
 	stop  context.CancelCauseFunc
 	ended bool
 	cause error
-	// afterCancel is the context of what follows a cancellation, and nil until then.
+	// afterCancel is the context that AfterCancel returns. It is nil until the job is cancelled.
 	afterCancel *attempt
 	output      *protocol.Output
 }
@@ -38,7 +38,7 @@ func (a *attempt) Deadline() (time.Time, bool) { return a.workerCtx.Deadline() }
 // Done implements context.Context.
 func (a *attempt) Done() <-chan struct{} { return a.cancelable().Done() }
 
-// Value implements context.Context. It is also how context finds the real one, and with it the cause.
+// Value implements context.Context. context.Cause also uses it to find the inner context.
 func (a *attempt) Value(key any) any {
 	if key == (attemptKey{}) {
 		return a
@@ -71,7 +71,7 @@ func (a *attempt) cancelable() context.Context {
 	return a.inner
 }
 
-// end ends the context; the first cause stands, and nil is context.Canceled.
+// end cancels the context. The first cause wins, and nil means context.Canceled.
 func (a *attempt) end(cause error) {
 	a.mu.Lock()
 	if !a.ended {

@@ -15,8 +15,8 @@ import (
 // The handler's outcome still counts, so a success stands.
 var ErrCancelRequested = errors.New("endpoint: the job was cancelled")
 
-// Attempt lets a handler speak about the attempt that it runs. Its methods are safe for concurrent
-// use. They do nothing on the zero value or after the handler has returned.
+// Attempt lets a handler report on and control the attempt that it runs. Its methods are safe for
+// concurrent use. They do nothing on the zero value or after the handler has returned.
 type Attempt struct{ a *attempt }
 
 // AttemptOf returns the attempt of a handler's context, or the zero value for any other context.

@@ -27,7 +27,7 @@ func newBatch(size int) *batch {
 	return b
 }
 
-// Answered implements Reply. What is answered to nobody counts as delivered.
+// Answered implements Reply. It acknowledges the answer itself if the caller has stopped waiting.
 func (p *batchReply) Answered(answer Answer) (acknowledge bool) {
 	b := p.batch
 	b.mu.Lock()

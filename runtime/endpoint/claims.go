@@ -8,7 +8,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// triedLetter identifies a confirmation within one epoch. The load counts those of older epochs.
+// confirmationKey identifies a confirmation within one epoch. The load counts those of older epochs.
 type confirmationKey struct {
 	epoch queue.Epoch
 	ref   queue.JobRef

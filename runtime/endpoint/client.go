@@ -19,28 +19,31 @@ import (
 // ProducerStream is a producer endpoint's stream to a Producer elsewhere, such as *transport.ProducerStream. Recv and Send are used by one
 // goroutine each; Close unblocks both.
 type ProducerStream interface {
-	// Send writes messages in order, and keeps none.
+	// Send writes messages in order and does not retain them.
 	Send(...protocol.FromProducer) error
 	// Recv returns the messages of one frame, in order.
 	Recv() ([]protocol.ToProducer, error)
-	// CloseSend says that nothing more comes; Recv fails once the other side has read what came before.
+	// CloseSend closes the sending side. Recv fails once the peer has read all earlier messages.
 	CloseSend() error
 	Close()
 }
 
 // ClientOptions configure a Client. Dial is required; the other zero values mean the defaults stated.
 type ClientOptions struct {
-	// Dial opens one stream; ctx bounds its life. It has to fail within seconds where nobody answers.
+	// Dial opens one stream, which ends with ctx. It must fail within seconds if the producer is
+	// unreachable.
 	Dial func(ctx context.Context) (ProducerStream, error)
 	Log  logr.Logger
 	// CreditWait is how long a submission waits for a stream and for credit before it is refused (30 s).
 	CreditWait time.Duration
-	// AnswerWait is how long a submission waits beyond that for its answer before it is ErrUnavailable, whatever becomes of streams (1 min).
+	// AnswerWait is how much longer a submission waits for its answer, across reconnects, before it
+	// fails with ErrUnavailable (1 min).
 	AnswerWait time.Duration
-	// StopGrace is how long Run goes on after its context ended, at most, to submit what it has taken (5 s).
+	// StopGrace bounds how long Run keeps sending pending submissions after its context ends (5 s).
 	StopGrace time.Duration
-	// OnConfirmed, where it is set, is told that a job of the flow is confirmed, whoever submitted it: best effort, and only where the flow
-	// has deliveryConfirmation. It is called between two events of the client and must be quick.
+	// OnConfirmed, if set, is called when any job of the flow is confirmed, whoever submitted it. It
+	// is best effort and needs the flow's deliveryConfirmation. It runs on the client's event loop
+	// and must not block.
 	OnConfirmed func(protocol.DeliveryConfirmed)
 	// ReconnectMin and ReconnectMax bound the jittered wait between attempts to connect (100 ms, 1 s).
 	ReconnectMin, ReconnectMax time.Duration
@@ -48,8 +51,8 @@ type ClientOptions struct {
 	Clock                      clock.Clock
 }
 
-// Client is a producer endpoint at the other end of a stream. What has no answer when a stream breaks is submitted again over the next one,
-// under the same MessageID, so that it is stored once.
+// Client submits jobs to a remote Producer. When a stream breaks, it resends the unanswered
+// submissions on the next one under the same MessageID, so each job is stored once.
 type Client struct {
 	options ClientOptions
 	loop    *loop
@@ -79,7 +82,8 @@ func NewClient(options ClientOptions) *Client {
 	return c
 }
 
-// DialProducerPeer makes a Dial of a peer; peer is asked for every attempt, so that a changed address is followed.
+// DialProducerPeer returns a ClientOptions.Dial. It calls peer for every attempt, to pick up a
+// changed address.
 func DialProducerPeer(peer func() transport.Peer) func(context.Context) (ProducerStream, error) {
 	return func(ctx context.Context) (ProducerStream, error) {
 		stream, err := peer().DialProducer(ctx)
@@ -117,8 +121,8 @@ func checkRemote(s *submission) error {
 	return s.entry.Job.Validate(0)
 }
 
-// Run connects and works until ctx ends. Then it takes nothing more, submits what it has taken for up to StopGrace, and answers
-// ErrUnavailable to the rest. It returns nil.
+// Run connects and submits until ctx ends. It then refuses new submissions, sends the pending ones
+// for up to StopGrace, and fails the rest with ErrUnavailable. It returns nil.
 func (c *Client) Run(ctx context.Context) error {
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -160,13 +164,13 @@ func (c *Client) tick()                          { c.submitter.expire() }
 func (c *Client) flush()                         {}
 func (c *Client) paused(time.Duration)           {}
 
-// heartbeat paces the looks of the loop; nothing of the client depends on a pause.
+// pauseThreshold only sets how often the loop wakes up, because a Client ignores pauses.
 func (c *Client) pauseThreshold() time.Duration { return clientPollInterval }
 
-// closingTime is how long a producer may take to read what a client has sent last.
+// flushTimeout is how long a producer may take to read what a client has sent last.
 const flushTimeout = 2 * time.Second
 
-// clientBeat bounds how late the end of StopGrace is noticed.
+// clientPollInterval bounds how late the end of StopGrace is noticed.
 const clientPollInterval = 200 * time.Millisecond
 
 // connect keeps one stream open until ctx ends.
@@ -195,7 +199,8 @@ func (c *Client) connect(ctx context.Context) {
 	}
 }
 
-// serveStream opens one stream and serves it until it ends, which is always an error. granted says that it has given credit.
+// serveStream opens one stream and serves it until it ends. err is never nil. granted reports
+// whether the producer granted credit on it.
 func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
 	stream, err := c.options.Dial(ctx)
 	if err != nil {
@@ -235,7 +240,7 @@ func (c *Client) receive(stream ProducerStream) (granted bool, err error) {
 		messages, err := stream.Recv()
 		switch {
 		case errors.Is(err, protocol.ErrInvalid):
-			continue // a frame that nobody can read; what it answered is repeated
+			continue // skip a malformed frame; the producer repeats its answers
 		case errors.Is(err, io.EOF):
 			return granted, errors.New("the producer ended the stream")
 		case err != nil:

@@ -17,7 +17,7 @@ type compactor struct {
 	onRegressed func()
 }
 
-// run forgets tombstones that are old enough, until ctx ends.
+// run removes expired tombstones until ctx ends.
 func (c *compactor) run(ctx context.Context) {
 	wait := c.interval
 	for sleep(ctx, c.clock, wait) {
@@ -32,7 +32,7 @@ func (c *compactor) run(ctx context.Context) {
 			c.onRegressed() // makes an idle Controller write, and so find the regression too
 		}
 		if err != nil {
-			// Not worth more than a debug line: what matters also shows in the next write.
+			// A debug line is enough: a serious error also fails the next write.
 			c.log.V(1).Info("compacting the queue failed", "cause", err.Error())
 			continue
 		}
@@ -40,8 +40,8 @@ func (c *compactor) run(ctx context.Context) {
 	}
 }
 
-// compactPause is how long to wait after a round. While there is more to forget, rounds and what they hold up share the time evenly, so that
-// forgetting keeps up with any rate at which jobs end.
+// compactPause returns the wait after a round. While expired tombstones remain, compaction gets
+// half of the time and writes the other half, so it keeps up with any rate of jobs.
 func compactPause(removed int, took, every time.Duration) time.Duration {
 	if removed < compactLimit {
 		return every

@@ -27,8 +27,8 @@ type deadLetters struct {
 	// mu serializes confirmations and drops. Otherwise neither could tell which of them settled a
 	// dead letter.
 	mu sync.Mutex
-	// tried has the confirmations whose write may have succeeded. Whoever later finds the job
-	// confirmed reports that.
+	// uncertain has the confirmations whose write returned an error but may have succeeded. The next
+	// call that finds the job confirmed reports it to the Controller.
 	uncertain map[confirmationKey]bool
 }
 
@@ -59,8 +59,9 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 	})
 }
 
-// decide writes a person's decision and tells the controller. It goes on after its caller was told that the outcome is not
-// known: a decision that may have happened must reach the controller, or the job would wait for the next load.
+// decide writes a redrive or drop and reports it to the Controller. The write continues after the
+// caller has timed out: if it succeeds and the Controller does not learn of it, the job waits until
+// the next load.
 func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string, write func(queue.Epoch) (delivery.Event, error)) error {
 	ctx, cancel := d.queue.WithTimeout(ctx)
 	defer cancel()

@@ -12,9 +12,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Digest tells whether a repeated MessageID came with the same job: it covers the payload and the headers, without those that
-// legitimately differ from one try to the next (trace context, the time stamp that client libraries renew, and the options that
-// hold a time).
+// Digest hashes a job's payload and headers, to detect a MessageID that is reused for another job.
+// It skips the headers that may differ between retries: the trace context, the CloudEvents time
+// that client libraries renew, and the options that hold a time.
 func Digest(job protocol.Job) queue.Digest { return digestWithout(job, isTimeOption) }
 
 // Repeats reports whether a job is the one that was stored with a digest. The first release knew no
@@ -56,7 +56,7 @@ func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
 	return queue.Digest(d.text)
 }
 
-// digester is what the digest of one job needs, to be used again for the next.
+// digester holds the reusable buffers for hashing one job.
 type digester struct {
 	sum  hash.Hash
 	keys []string

@@ -9,8 +9,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Direct makes the Dial of a worker in the same process: messages go from one loop to the other, without a wire form. The caller vouches
-// for worker, whose PodUID is that of the Worker's incarnation. Payloads and headers are shared, so that nobody may change them.
+// Direct returns a Source.Dial for a worker in the same process. Messages are not serialized, so
+// payloads and headers are shared and must not be modified. worker is not authenticated; its PodUID
+// must be that of the Worker's incarnation.
 func (p *Producer) Direct(worker delivery.Worker) func(context.Context) (Stream, error) {
 	return func(ctx context.Context) (Stream, error) {
 		s := &directStream{
@@ -33,7 +34,7 @@ type directStream struct {
 	closed   sync.Once
 }
 
-// Send gives messages to the producer, and waits while that has too much to do.
+// Send passes messages to the producer's loop. It blocks while the loop's queue is full.
 func (s *directStream) Send(messages ...protocol.FromWorker) error {
 	for _, message := range messages {
 		if !s.producer.loop.doUnless(s.out.Aborted(), func() { s.producer.fromWorker(s.conn, message) }) {
@@ -50,7 +51,8 @@ func (s *directStream) Recv() (protocol.ToWorker, error) { return s.out.Next(s.c
 func (s *directStream) Close() {
 	s.closed.Do(func() {
 		s.out.Abort(context.Canceled)
-		// Not here: the producer's loop may wait for a worker's, which is what calls this.
+		// Posting synchronously could deadlock: the caller is a worker's loop, for which the producer's
+		// loop may be waiting.
 		go s.producer.loop.post(func() { s.producer.detachWorker(s.conn, s.podUID) })
 	})
 }

@@ -11,19 +11,19 @@ import (
 )
 
 var (
-	// ErrUnavailable: the answer cannot be had now (loading, failed, stopping, queue down). What was submitted may or may not
-	// be stored; repeating it under the same MessageID is safe.
+	// ErrUnavailable means that the endpoint is loading, failed or stopping, or its queue is down. A
+	// submitted job may or may not be stored; retrying under the same MessageID is safe.
 	ErrUnavailable = errors.New("endpoint: unavailable")
 	// ErrHalted is the ErrUnavailable of a submission to a flow that has already failed. Nothing
 	// was stored.
 	ErrHalted = fmt.Errorf("%w: the flow is halted", ErrUnavailable)
-	// ErrSuspended: the flow takes no new jobs.
+	// ErrSuspended means that the flow takes no new jobs.
 	ErrSuspended = errors.New("endpoint: the flow is suspended")
 	// ErrAbandoned is the cause of a handler's context that ended because the attempt ran past its timeout: its outcome does not count any
 	// more, but its slot is taken until the handler returns. Any other cause means that the worker stops.
 	// It also matches context.DeadlineExceeded.
 	ErrAbandoned error = abandonedError{}
-	// ErrNotFound: no job is known under this id.
+	// ErrNotFound means that no job has this id.
 	ErrNotFound = errors.New("endpoint: not found")
 )
 
@@ -42,9 +42,10 @@ func (e *NoCreditError) Error() string {
 	return fmt.Sprintf("endpoint: no credit, retry after %s", e.RetryAfter)
 }
 
-// QueueFullError refuses a submission that the queue has no room for. Nothing was stored, and what was stored before goes on.
+// QueueFullError refuses a submission that the queue has no room for. The job was not stored.
+// Stored jobs keep running.
 type QueueFullError struct {
-	// Reason is what the queue says, for people.
+	// Reason is the queue's human-readable explanation.
 	Reason string
 	// RetryAfter is when to try again.
 	RetryAfter time.Duration
@@ -52,10 +53,10 @@ type QueueFullError struct {
 
 func (e *QueueFullError) Error() string { return "endpoint: " + e.Reason }
 
-// Unwrap says that it is ErrUnavailable too.
+// Unwrap returns ErrUnavailable.
 func (e *QueueFullError) Unwrap() error { return ErrUnavailable }
 
-// RefusedError is a submission that the controller refused for good. Nothing was stored.
+// RefusedError is a permanent refusal of a submission. Nothing was stored.
 type RefusedError struct {
 	Code   protocol.RefusalCode
 	Reason string

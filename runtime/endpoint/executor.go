@@ -36,7 +36,7 @@ func (x *queueExecutor) end() {
 	x.running.Wait()
 }
 
-// operate runs one operation on a goroutine of its own. On the loop it then calls the
+// startQueueOperation runs one operation on a goroutine of its own. On the loop it then calls the
 // function that the operation returned, if any, and gives its event to the Controller.
 func (p *Producer) startQueueOperation(write bool, operation func(context.Context) (delivery.Event, func())) {
 	if write {
@@ -63,7 +63,7 @@ func (p *Producer) startQueueOperation(write bool, operation func(context.Contex
 // errStalled is the error of a load that has stopped returning rows.
 var errStalled = errors.New("the queue gives no more rows")
 
-// loadPart is how many rows renew a load's deadline: a large backlog takes long even at full speed.
+// rowsPerLoadTimeout is how many rows renew a load's deadline: a large backlog takes long even at full speed.
 const rowsPerLoadTimeout = 1000
 
 func (p *Producer) load(a delivery.LoadQueue) {
@@ -139,7 +139,8 @@ func (p *Producer) noteWrite(batch *queue.Batch, result queue.Result) {
 	p.queueChanged.raise()
 }
 
-// noteOutcomes takes note of the results and callbacks of a batch that may have been written.
+// noteOutcomes counts the results of a batch that may have been written, and wakes the callback
+// sender if the batch has callbacks.
 func (p *Producer) noteOutcomes(batch *queue.Batch) {
 	if len(batch.Results) > 0 {
 		p.results.add(batch.Results)

@@ -60,7 +60,8 @@ func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgre
 	return progress, nil
 }
 
-// addHeldAttempts shows an interrupted attempt at once, although its record waits for the cause.
+// addHeldAttempts adds to the history the interrupted attempts that the Controller has not written
+// yet, because it is waiting to learn their cause.
 func (jq *jobQueries) addHeldAttempts(ctx context.Context, job *queue.JobDetails) error {
 	var held []queue.Attempt
 	if err := jq.loop.call(ctx, func() {

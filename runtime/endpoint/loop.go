@@ -13,22 +13,23 @@ import (
 )
 
 const (
-	// inboxDepth is how many closures may wait for the machine; beyond that streams and callers wait, which is back-pressure.
+	// inboxDepth bounds the queued closures. At the limit, streams and callers block, which provides
+	// back-pressure.
 	inboxDepth = 1024
-	// burst is how many of them run before the goroutine that drives looks after its own affairs.
+	// burst is how many closures a goroutine runs before it returns to its own work.
 	burst = 64
 	// minSleep keeps a machine that is always due from spinning.
 	minSleep = time.Millisecond
 )
 
-// machine is what a loop drives.
+// machine is the state machine that a loop drives.
 type machine interface {
-	// deadline is when tick wants to be called.
+	// deadline returns when tick is next due.
 	deadline() (delivery.Now, bool)
 	tick()
-	// rest is called when nothing is queued, for what is better done for many events at once.
+	// flush is called after each batch of closures, for work that is cheaper in bulk.
 	flush()
-	// paused tells of a pause of this process that was longer than heartbeat.
+	// paused reports that this process was paused for longer than pauseThreshold.
 	paused(time.Duration)
 	pauseThreshold() time.Duration
 }
@@ -46,18 +47,18 @@ type loop struct {
 	clock clock.Clock
 	start time.Time
 	done  chan struct{} // closed when the loop has ended
-	wake  chan struct{} // holds a token while the loop has to look at the queue
+	wake  chan struct{} // signals run to check the queue
 
-	// Owned by whoever drives.
+	// Owned by the driver, which is the goroutine that currently runs the closures.
 	last delivery.Now
 	m    machine
 
 	mu       sync.Mutex // guards all below
 	queue    []func()
 	spare    []func()
-	driven   bool // somebody drives the machine, and runs what is queued; true before run and after its end, when nobody may
+	driven   bool // there is a driver; also true before and after run, to keep drivers out
 	ended    bool
-	stopping bool          // the loop is about to end: it drives alone
+	stopping bool          // the loop is about to end, and only run may drive
 	room     chan struct{} // closed when there is room in the queue; nil while nobody waits for it
 	timer    clock.Timer
 	firesAt  delivery.Now // when timer fires, 0 if it is not armed
@@ -67,14 +68,15 @@ func newLoop(c clock.Clock) *loop {
 	return &loop{clock: c, start: c.Now(), done: make(chan struct{}), wake: make(chan struct{}, 1), driven: true}
 }
 
-// now is monotonic: the clock's readings carry it.
+// now returns the monotonic time since the loop was created.
 func (l *loop) now() delivery.Now { return l.clock.Since(l.start) }
 
 // post hands a closure to the loop; false means that the loop has ended and the closure will not run.
 func (l *loop) post(f func()) bool { return l.put(nil, f, false) }
 
-// do is post for a goroutine that may as well run the closure itself: one that would wait for it, or for the next message of a stream.
-// It must hold no lock that the machine's actions take.
+// do is like post, but runs the closure on the calling goroutine if the loop is idle. It suits
+// callers that would block next anyway. The caller must hold no lock that the machine's actions
+// take.
 func (l *loop) do(f func()) bool { return l.put(nil, f, true) }
 
 // doUnless is do for a caller that gives up when stop is closed, which also returns false.
@@ -102,7 +104,7 @@ func (l *loop) put(stop <-chan struct{}, f func(), inline bool) bool {
 	}
 	l.queue = append(l.queue, f)
 	switch {
-	case l.driven: // who drives runs it
+	case l.driven: // the current driver runs it
 	case inline && !l.stopping:
 		l.driven = true
 		l.mu.Unlock()
@@ -115,7 +117,7 @@ func (l *loop) put(stop <-chan struct{}, f func(), inline bool) bool {
 	return true
 }
 
-// wakeUp makes the loop look at the queue.
+// wakeUp makes run check the queue.
 func (l *loop) wakeUp() {
 	select {
 	case l.wake <- struct{}{}:
@@ -145,7 +147,8 @@ func (l *loop) call(ctx context.Context, f func()) error {
 	}
 }
 
-// run drives m until stop returns true; stop is asked after every wake-up, and ctx only wakes the loop.
+// run drives m until ctx has ended and stop returns true. Once ctx has ended, it calls stop after
+// every wake-up.
 func (l *loop) run(ctx context.Context, m machine, stop func() bool) {
 	defer close(l.done)
 	l.begin(m)
@@ -200,7 +203,7 @@ func (l *loop) claim() bool {
 	return true
 }
 
-// finish asks stop; after true nobody drives any more.
+// finish ends the loop if it has no driver and stop returns true, and reports whether it did.
 func (l *loop) finish(stop func() bool) bool {
 	if !l.claim() {
 		return false
@@ -215,7 +218,8 @@ func (l *loop) finish(stop func() bool) bool {
 	return true
 }
 
-// drive runs what is queued and due, and lets go of the machine. What is queued after a burst it leaves to the loop.
+// drive runs the queued closures and due timers, and then releases the machine. After a burst it
+// leaves the remaining closures to run.
 func (l *loop) drive() {
 	defer l.crashOnPanic()
 	for ran := 0; ran < burst; {
@@ -237,7 +241,7 @@ func (l *loop) drive() {
 	l.wakeUp()
 }
 
-// crash ends the process after a panic in the machine, even if the caller would recover, as an HTTP
+// crashOnPanic ends the process after a panic in the machine, even if the caller would recover, as an HTTP
 // server does. A machine must not continue after half a step.
 func (l *loop) crashOnPanic() {
 	if cause := recover(); cause != nil {
@@ -246,7 +250,7 @@ func (l *loop) crashOnPanic() {
 	}
 }
 
-// take empties the queue. What it returns is the driver's until the next take.
+// take empties the queue. The returned slice is valid until the next take.
 func (l *loop) take() []func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -288,7 +292,8 @@ func (l *loop) advanceClock() {
 	}
 }
 
-// sleep runs what is due and returns how long there is nothing to do, at most half a heartbeat, so that a pause is noticed.
+// runTimers calls tick if it is due, and returns how long the loop may sleep. That is at most half
+// the pause threshold, so that a pause can be distinguished from sleep.
 func (l *loop) runTimers() time.Duration {
 	longest := max(l.m.pauseThreshold()/2, minSleep)
 	at, ok := l.m.deadline()

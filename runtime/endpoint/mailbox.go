@@ -2,7 +2,7 @@ package endpoint
 
 import "sync"
 
-// mailbox gathers what many goroutines have for one loop, so that the loop is woken once for all of it.
+// mailbox collects items from many goroutines, so that the loop is woken once for all of them.
 type mailbox[T any] struct {
 	mu     sync.Mutex
 	items  []T
@@ -10,8 +10,8 @@ type mailbox[T any] struct {
 	closed bool
 }
 
-// put adds an item. first says that the box was empty: its caller tells the loop. open is false once the box is closed, and then the item
-// is not in it.
+// put adds items. If first is true, the mailbox was empty and the caller must wake the loop. If
+// open is false, the mailbox is closed and nothing was added.
 func (b *mailbox[T]) put(items ...T) (first, open bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -23,7 +23,7 @@ func (b *mailbox[T]) put(items ...T) (first, open bool) {
 	return first, true
 }
 
-// take empties the box. What it returns is the taker's until the next take.
+// take empties the mailbox. The returned slice is valid until the next take.
 func (b *mailbox[T]) take() []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -33,7 +33,7 @@ func (b *mailbox[T]) take() []T {
 	return taken
 }
 
-// close takes what is left, and lets nothing in any more.
+// close returns the remaining items and makes later puts fail.
 func (b *mailbox[T]) close() []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()

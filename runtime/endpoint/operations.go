@@ -9,7 +9,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Capabilities returns those of the queue; ErrUnavailable until it has been loaded.
+// Capabilities returns the queue's capabilities, or ErrUnavailable until it has been loaded.
 func (p *Producer) Capabilities(context.Context) (protocol.Capabilities, error) {
 	return p.queue.currentCapabilities()
 }
@@ -79,12 +79,14 @@ func (p *Producer) ListDeadLetters(ctx context.Context, after int64, limit int) 
 	return letters, queueError("listing dead letters", err)
 }
 
-// Redrive puts a dead letter back among the stored jobs, its attempts reset. audit says who and why. ErrNotFound if it is none.
+// Redrive makes a dead letter a stored job again and resets its attempts. audit records who did it
+// and why. It returns ErrNotFound if the job is not a dead letter.
 func (p *Producer) Redrive(ctx context.Context, ref queue.JobRef, audit string) error {
 	return p.deadLetters.redrive(ctx, ref, audit)
 }
 
-// Drop settles a dead letter permanently. audit says who and why. ErrNotFound if it is none.
+// Drop settles a dead letter permanently. audit records who did it and why. It returns ErrNotFound
+// if the job is not a dead letter.
 func (p *Producer) Drop(ctx context.Context, ref queue.JobRef, audit string) error {
 	return p.deadLetters.drop(ctx, ref, audit)
 }
@@ -94,8 +96,9 @@ func (p *Producer) ListOrphans(ctx context.Context, after int64, limit int) ([]q
 	return p.orphans.list(ctx, after, limit)
 }
 
-// AcceptOrphan records that the producer has forgotten the job. An unsettled one runs on; a settled one may be forgotten
-// after the deduplication window. audit says who and why. ErrNotFound if it is none.
+// AcceptOrphan acknowledges a job in place of its submitter. An unsettled job still runs, and a
+// settled one may be removed after the deduplication window. audit records who did it and why. It
+// returns ErrNotFound if the job is not an orphan.
 func (p *Producer) AcceptOrphan(ctx context.Context, ref queue.JobRef, audit string) error {
 	return p.orphans.accept(ctx, ref, audit)
 }

@@ -19,12 +19,12 @@ type orphanTracker struct {
 }
 
 const (
-	// orphanPage and maxOrphans bound one count of them.
+	// A count reads orphanPage orphans at a time and stops at maxOrphans.
 	orphanPage = 1000
 	maxOrphans = 100_000
 )
 
-// errNoOrphans: a queue that keeps no record of accepts has none.
+// errNoOrphans is returned for a queue that does not track acknowledgements.
 var errNoOrphans = errors.New("this queue does not list orphans")
 
 func (o *orphanTracker) list(ctx context.Context, after int64, limit int) ([]queue.Orphan, error) {
@@ -49,7 +49,7 @@ func (o *orphanTracker) accept(ctx context.Context, ref queue.JobRef, audit stri
 	return queueError("accepting an orphan", err)
 }
 
-// run counts orphans once in a while, until ctx ends. A count that fails leaves the one before.
+// run counts the orphans periodically until ctx ends. After an error it keeps the previous count.
 func (o *orphanTracker) run(ctx context.Context) {
 	for wait := o.interval; sleep(ctx, o.clock, wait); wait = o.countEvery {
 		if n, err := o.count(ctx); err == nil {

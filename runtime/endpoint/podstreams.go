@@ -14,7 +14,8 @@ const maxPodStreams = 8
 
 var errTooManyStreams = errors.New("the pod has opened newer streams than this one, more than it needs")
 
-// podStreams are the streams of each pod by its UID, oldest first: no pod may use up the memory of the producer with them (I-12).
+// podStreams lists each pod's streams by pod UID, oldest first. It limits them so that one pod
+// cannot exhaust the producer's memory (I-12).
 type podStreams map[string][]podStream
 
 type podStream struct {
@@ -22,7 +23,8 @@ type podStream struct {
 	out  *transport.Outbox[protocol.ToWorker]
 }
 
-// add ends the oldest stream of a pod that has too many. What waits in it is lost, for its peer may not be reading.
+// add registers a stream, and aborts the pod's oldest one if there are too many. That stream's
+// unsent messages are dropped, because its peer may not be reading.
 func (s podStreams) add(podUID string, opened podStream) {
 	s[podUID] = append(s[podUID], opened)
 	if streams := s[podUID]; len(streams) > maxPodStreams {

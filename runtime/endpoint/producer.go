@@ -22,34 +22,37 @@ import (
 type ProducerOptions struct {
 	Config delivery.ControllerConfig
 	Queue  queue.WorkQueue
-	// Owner is recorded with the epoch, for people and forwarding.
+	// Owner identifies this process. It is stored with the epoch, for diagnosis and so that standbys
+	// can forward requests.
 	Owner string
 	Log   logr.Logger
 	// OperationTimeout bounds each operation of the queue (10 s); a load may take ten times that for
 	// each thousand of its rows.
 	OperationTimeout time.Duration
-	// Intake is what the flow does at first; the zero value neither accepts nor dispatches.
+	// Intake is the initial state of SetIntake. The zero value neither accepts nor dispatches jobs.
 	Intake delivery.SetIntake
-	// Credits is the most unanswered submissions of this process (4,096), StreamCredits that of one gRPC producer stream (64).
+	// Credits limits the unanswered submissions of this process (4,096), and StreamCredits those of
+	// one gRPC producer stream (64).
 	Credits, StreamCredits int
 	// CreditWait is how long a submission waits for credit before it is refused (250 ms).
 	CreditWait time.Duration
-	// CompactEvery is how often tombstones are looked after (5 s).
+	// CompactEvery is how often expired tombstones are removed (5 s).
 	CompactEvery time.Duration
 	// StopGrace is how long Run goes on after its context ended, at most, to let short jobs in flight finish and to make
 	// settlements durable (5 s). What is not settled by then runs again.
 	StopGrace time.Duration
-	// OrphanAge is how old a stored, never accepted job is when it counts as an orphan (1 h).
+	// OrphanAge is the age at which a stored but unacknowledged job counts as an orphan (1 h).
 	OrphanAge time.Duration
 	// OrphansEvery is how often orphans are counted (5 min).
 	OrphansEvery time.Duration
-	// Halted is a terminal failure of an earlier process that nobody has recovered from: nothing is loaded before Recover.
+	// Halted is an unresolved terminal failure of an earlier process. If it is set, the queue is not
+	// loaded until Recover is called.
 	Halted *delivery.Failed
 	// Watermark is the last one of an earlier Producer of this flow. The first load is checked
 	// against it; see delivery.WatermarkSeen.
 	Watermark string
-	// HandOver: another process takes the jobs in flight over, so that Run does not wait for them when its context ends, only for
-	// what is being written.
+	// HandOver means that another process takes over the jobs in flight. When its context ends, Run
+	// then waits only for pending writes.
 	HandOver bool
 	// OnFailed is called once for each terminal failure, on a goroutine of its own.
 	OnFailed func(delivery.Failed)
@@ -63,7 +66,7 @@ type ProducerOptions struct {
 	OnCallbacks func()
 	// Results bound the stored results. The zero value keeps none, and removes those that are stored.
 	Results queue.ResultBounds
-	// Authenticator decides about the peers of Register'ed services.
+	// Authenticator authenticates the callers of the gRPC service; see Register.
 	Authenticator transport.Authenticator
 	Random        delivery.Random
 	Clock         clock.Clock
@@ -126,15 +129,15 @@ type Producer struct {
 	// Owned by the loop.
 	config     delivery.ControllerConfig
 	intake     delivery.SetIntake
-	events     []delivery.Event // raised by the actions of a step, for after it
+	events     []delivery.Event // raised during a step, processed after it
 	stepping   bool
 	submitted  localMessages
-	waiting    bool // jobs waited at the last rest
+	waiting    bool // jobs were waiting for a worker at the last flush
 	stopping   bool
 	stopBy     time.Time
 	failures   map[delivery.Stage]uint64
 	failureLog failureLog
-	// incarnation counts Controllers: a result for an earlier one is of no use.
+	// incarnation counts the Controllers, so that results for a replaced one can be ignored.
 	incarnation   uint64
 	began         time.Time
 	lost          int64 // jobs that a volatile queue forgot at earlier restarts
@@ -147,7 +150,7 @@ type Producer struct {
 	ages          ages
 	wall          wallClock
 	submitterConn delivery.ConnID
-	unwritten     *delivery.ApplyBatch // to be applied at the next rest
+	unwritten     *delivery.ApplyBatch // to be applied at the next flush
 
 	lastWatermark string // set when Run ends
 }
@@ -208,7 +211,7 @@ func (p *Producer) stopped() bool {
 		p.stopping = true
 		p.stopBy = now.Add(p.options.StopGrace)
 		p.submitter.refuseWaiting(ErrUnavailable)
-		p.step(delivery.SetIntake{}) // what is not dispatched any more cannot run twice
+		p.step(delivery.SetIntake{}) // stop dispatching: a job that starts now might run twice
 	}
 	if !p.live() || !now.Before(p.stopBy) {
 		return true
@@ -247,7 +250,7 @@ func (p *Producer) Reconfigure(config delivery.ControllerConfig) {
 	})
 }
 
-// SetIntake opens or closes the door for new jobs, and the dispatch of stored ones.
+// SetIntake sets whether new jobs are taken and whether stored jobs are dispatched.
 func (p *Producer) SetIntake(intake delivery.SetIntake) {
 	p.loop.post(func() {
 		p.intake = intake
@@ -264,21 +267,22 @@ func (p *Producer) SetOperationTimeout(d time.Duration) {
 	p.queue.SetTimeout(d)
 }
 
-// SetStreamTimeout ends producer streams that are silent for longer, and with them the credit they hold; 0, the default, never.
-// It counts from the next message of each stream on.
+// SetStreamTimeout closes producer streams that are silent for longer than d, which frees their
+// credit. The default of 0 disables it. It applies from each stream's next message.
 func (p *Producer) SetStreamTimeout(d time.Duration) { p.streamTimeout.Store(int64(d)) }
 
-// WorkerGone reports positive evidence that a pod is over, such as the deletion of its object.
+// WorkerGone reports proof that a pod has terminated, such as the deletion of its object.
 func (p *Producer) WorkerGone(podUID, reason string) {
 	p.loop.post(func() { p.step(delivery.WorkerGone{PodUID: podUID, Reason: reason}) })
 }
 
-// IncarnationOver reports positive evidence that one process of a pod is over, such as another one that holds its Lease.
+// IncarnationOver reports proof that one process of a pod has ended, such as another process
+// holding its Lease.
 func (p *Producer) IncarnationOver(podUID, bootNonce, reason string) {
 	p.loop.post(func() { p.step(delivery.WorkerGone{PodUID: podUID, BootNonce: bootNonce, Reason: reason}) })
 }
 
-// QueueAnswers reports that the queue answers again after an outage, so that what waits to be tried again is tried now.
+// QueueAnswers reports that the queue is reachable after an outage, so pending retries run at once.
 func (p *Producer) QueueAnswers() {
 	p.loop.post(func() { p.step(delivery.QueueAnswers{}) })
 }
@@ -303,7 +307,7 @@ func (p *Producer) tick() {
 	p.step(delivery.Tick{})
 }
 
-// rest does the work that is cheaper for many events at once: the submitter's messages become one
+// flush does the work that is cheaper for many events at once: the submitter's messages become one
 // step, and on an immediate queue the writes of the last steps become one batch.
 func (p *Producer) flush() {
 	p.checkClock()
@@ -318,7 +322,8 @@ func (p *Producer) flush() {
 	p.noteWaiting()
 }
 
-// noteWaiting tells that jobs begin to wait. One that a worker takes at once never does.
+// noteWaiting calls OnWaiting when jobs begin to wait for a worker. A job that is dispatched at
+// once does not count.
 func (p *Producer) noteWaiting() {
 	waited := p.waiting
 	p.waiting = p.controller != nil && p.controller.WantsWorker()
@@ -352,7 +357,7 @@ type streamMessage struct {
 	digest   queue.Digest
 }
 
-// stepTogether is step for the messages of a frame.
+// stepFrame is step for the messages of a frame.
 func (p *Producer) stepFrame(conn delivery.ConnID, owner string, messages []streamMessage) {
 	if p.controller == nil {
 		return
@@ -369,7 +374,7 @@ func (p *Producer) stepFrame(conn delivery.ConnID, owner string, messages []stre
 	p.act()
 }
 
-// act does what the events taken lead to.
+// act executes the Controller's pending actions, and processes the events that they raise.
 func (p *Producer) act() {
 	if p.controller == nil {
 		return

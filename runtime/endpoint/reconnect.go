@@ -28,7 +28,7 @@ type link struct {
 
 	refusalLog logLimiter // of lines about refused deliveries
 
-	malformedLog logLimiter // of lines about malformed frames; of the goroutine that receives
+	malformedLog logLimiter // of lines about malformed frames; owned by the receiving goroutine
 }
 
 // logLimiter lets a line into the log once in logEvery.
@@ -42,8 +42,9 @@ func (p *logLimiter) due(now time.Time) bool {
 	return due
 }
 
-// connect keeps one stream open until ctx ends. The wait between attempts is jittered, grows to ReconnectMax and starts anew
-// after a stream that got a binding; a refusal with a later retry time is respected.
+// connect keeps one stream open until ctx ends. It retries with jittered back-off up to
+// ReconnectMax, which resets after a stream that got a binding. It honours a refusal's longer
+// RetryAfter.
 func (l *link) connect(ctx context.Context) {
 	w := l.worker
 	delays := backoff.Exponential{Initial: w.options.ReconnectMin, Max: w.options.ReconnectMax}
@@ -64,7 +65,7 @@ func (l *link) connect(ctx context.Context) {
 	}
 }
 
-// streamResult is what became of one stream.
+// streamResult records whether a stream got a binding, and the delay that the producer asked for.
 type streamResult struct {
 	bound      bool
 	retryAfter time.Duration
@@ -131,7 +132,8 @@ func (l *link) receive(id delivery.ConnID, stream Stream) (ended streamResult, e
 	}
 }
 
-// malformed counts a frame that nobody can read, and says so at most once in a while: who sends them must not fill the log.
+// malformed counts an undecodable frame. Logging is rate-limited, so that the sender cannot flood
+// the log.
 func (l *link) malformed(id delivery.ConnID, err error) {
 	w := l.worker
 	if l.malformedLog.due(w.options.Clock.Now()) {
@@ -140,7 +142,7 @@ func (l *link) malformed(id delivery.ConnID, err error) {
 	w.loop.post(func() { w.step(delivery.Malformed{Conn: id}) })
 }
 
-// refused says that a delivery was not admissible, at most once in a while, for the same reason.
+// refused logs an inadmissible delivery, rate-limited like malformed.
 func (l *link) refused(a delivery.DeliveryRefused) {
 	w := l.worker
 	if l.refusalLog.due(w.options.Clock.Now()) {

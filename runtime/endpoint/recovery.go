@@ -10,12 +10,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Recover begins anew after a terminal failure, with a fresh Controller that loads under the next epoch: the explicit respawn (G-163,
-// B-237). Streams of producers go on, workers come back by themselves. It does nothing while the flow has not failed. Before Run it answers
-// ProducerOptions.Halted.
+// Recover restarts a flow after a terminal failure, with a new Controller that loads the queue
+// under the next epoch (G-163, B-237). Producer streams stay open, and workers reconnect. It does
+// nothing unless the flow has failed. Before Run, it clears ProducerOptions.Halted.
 func (p *Producer) Recover() {
 	p.loop.post(func() {
-		if p.incarnation == 0 { // what Run does first is still to come
+		if p.incarnation == 0 { // Run has not started a Controller yet
 			p.options.Halted = nil
 			return
 		}
@@ -39,7 +39,7 @@ func (p *Producer) Reload(ctx context.Context) error {
 	})
 }
 
-// begin starts a new Controller. Results of the previous one's operations are ignored.
+// startController starts a new Controller. Results of the previous one's operations are ignored.
 func (p *Producer) startController() {
 	p.incarnation++
 	p.forgetUnwritten()
@@ -50,7 +50,7 @@ func (p *Producer) startController() {
 		p.halt(*p.options.Halted)
 		return
 	}
-	for conn, out := range p.workers { // they have met nobody but the failure
+	for conn, out := range p.workers { // they must reconnect to the new Controller
 		out.Close()
 		delete(p.workers, conn)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// ErrResultsOff is the answer about a result in a flow that keeps none.
+// ErrResultsOff is returned when a result is requested from a flow that keeps none.
 var ErrResultsOff = errors.New("endpoint: the flow keeps no results")
 
 // resultKeeper reads the stored results and keeps them within their bounds.

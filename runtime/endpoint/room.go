@@ -21,7 +21,8 @@ type recentFullness struct {
 	cause  error
 	full   bool
 	roomAt delivery.Now
-	// sized is the latest refusal until its job would fit, which can be long after smaller ones do.
+	// sized is the latest refusal. It is kept until the refused job would fit, which can be long
+	// after smaller jobs do.
 	sized sizedRefusal
 }
 
@@ -109,7 +110,8 @@ func (w *roomWatcher) recheckRefusal(ctx context.Context, epoch queue.Epoch, jus
 	}
 }
 
-// fullness is how long ago the queue turned the latest new job away, and why; nil while it has room.
+// fullness returns how long ago the queue last refused a job, and why. reason is nil while the
+// queue has room.
 func (w *roomWatcher) fullness(ctx context.Context) (ago time.Duration, reason error) {
 	_ = w.loop.call(ctx, func() {
 		if !w.live() {

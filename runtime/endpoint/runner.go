@@ -19,8 +19,9 @@ type Starter interface {
 	Start(ctx context.Context, d *protocol.Delivery, finish func(Result)) (ended func())
 }
 
-// runner is a goroutine that runs one handler after the other, so that its stack grows once. A worker has as many as it had handlers at a
-// time. It belongs to the loop while it waits, and to its goroutine from an assignment to the report.
+// runner is a reusable goroutine for handlers, which avoids growing a new stack for each job. A
+// worker keeps as many as its peak concurrency. The loop owns an idle runner; the runner's
+// goroutine owns it from the assignment until it reports the result.
 type runner struct {
 	assigned chan *attempt
 	start    delivery.StartHandler
@@ -52,10 +53,10 @@ func (w *Worker) invoke(start *delivery.StartHandler) {
 		r.serving = true
 		w.handlers.Go(func() { w.serve(r) })
 	}
-	r.assigned <- a // it waits for it
+	r.assigned <- a // never blocks: the runner is idle
 }
 
-// runner takes one that waits, or makes another.
+// runner returns an idle runner, or a new one.
 func (w *Worker) runner() *runner {
 	if n := len(w.idle); n > 0 {
 		r := w.idle[n-1]
@@ -81,7 +82,7 @@ func (w *Worker) finish(r *runner, result Result) {
 	}
 }
 
-// serve runs what it is given until the worker ends.
+// serve runs the attempts assigned to r until the worker ends.
 func (w *Worker) serve(r *runner) {
 	for a := range r.assigned {
 		if !w.run(a, r) {
@@ -103,8 +104,8 @@ func (w *Worker) run(a *attempt, r *runner) (again bool) {
 	return true
 }
 
-// report tells of a result; false means that the worker has ended. Where nobody else drives the machine this goroutine does, so that it gives
-// itself its next assignment.
+// report passes a result to the loop, and returns false if the worker has ended. If the loop is
+// idle, this goroutine drives it and so can assign itself the next job.
 func (w *Worker) report(r *runner) bool {
 	first, open := w.results.put(r)
 	if first {
@@ -116,7 +117,7 @@ func (w *Worker) report(r *runner) bool {
 func (w *Worker) takeResults() {
 	for _, r := range w.results.take() {
 		w.handled(r)
-		r.start, r.result, r.attempt = delivery.StartHandler{}, Result{}, nil // it may wait for long
+		r.start, r.result, r.attempt = delivery.StartHandler{}, Result{}, nil // an idle runner must not retain the job
 		if !r.exited {
 			w.idle = append(w.idle, r)
 		}
@@ -127,7 +128,7 @@ func (w *Worker) takeResults() {
 // stopRunners ends the runners, once the loop has ended; those that still run a handler end with it.
 func (w *Worker) stopRunners() {
 	for _, r := range w.results.close() {
-		if r.result.Outcome == protocol.Confirmed { // the loop ended before it heard; what else the end has broken off stays in the running set
+		if r.result.Outcome == protocol.Confirmed { // other runs may have been interrupted, so they stay in the set
 			w.options.Running.End(r.start.Delivery.Job.MessageID)
 		}
 		close(r.assigned)

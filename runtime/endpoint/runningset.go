@@ -7,8 +7,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// RunningSet remembers the handlers in progress beyond the end of this process. Its methods are quick: they are called
-// between two events of the machine.
+// RunningSet records the running handlers so that the record survives a restart of this process.
+// Its methods run on the worker's event loop and must be quick.
 type RunningSet interface {
 	// Begin records a run before its handler is invoked. After an error the handler is not invoked: the job is handed back, and the worker
 	// takes no jobs until Check succeeds.
@@ -19,14 +19,14 @@ type RunningSet interface {
 	Check() error
 }
 
-// LeftRun is a handler that an earlier process of this pod began, as its RunningSet has kept it.
+// LeftRun is a run that an earlier process of this pod left in its RunningSet.
 type LeftRun struct {
 	Flow string
 	// Claim is in state ClaimLost. Without a ticket it cannot be claimed, and holds its slot all the same.
 	Claim protocol.Claim
 }
 
-// Forgetful remembers nothing: a new process knows of no handler of this one.
+// Forgetful is a RunningSet that records nothing.
 var Forgetful RunningSet = forgetful{}
 
 type forgetful struct{}
@@ -35,11 +35,11 @@ func (forgetful) Begin(string, protocol.Claim) error { return nil }
 func (forgetful) End(string)                         {}
 func (forgetful) Check() error                       { return nil }
 
-// checkAgain is how long a worker waits after its running set could not be written.
+// runningSetRetryDelay is how long a worker waits after its running set could not be written.
 const runningSetRetryDelay = time.Second
 
-// holdLeft tells the machine of what an earlier process left behind, before anything else. What belongs to a flow that this worker does
-// not pull from has nobody to be claimed at, and holds its slot like the others.
+// holdLeftoverRuns reserves slots for the runs of an earlier process, before any other event. A run
+// of a flow that this worker no longer pulls from cannot be claimed, but still holds a slot.
 func (w *Worker) holdLeftoverRuns() {
 	byFlow := map[string][]protocol.Claim{}
 	for _, left := range w.options.Left {
@@ -57,10 +57,11 @@ func (w *Worker) holdLeftoverRuns() {
 	}
 }
 
-// AppReplaced tells that the app process is gone that ran what an earlier process left behind.
+// AppReplaced reports that the app process which ran the jobs of WorkerOptions.Left has ended.
 func (w *Worker) AppReplaced() { w.loop.post(func() { w.step(delivery.OrphansGone{}) }) }
 
-// begin records a run. If that fails, its job goes back and no other is taken before the running set can be written again.
+// recordRun adds a run to the running set. If that fails, it hands the job back, and the worker
+// takes no jobs until the set is writable again.
 func (w *Worker) recordRun(start *delivery.StartHandler) bool {
 	d := &start.Delivery
 	err := w.options.Running.Begin(start.Flow, protocol.Claim{

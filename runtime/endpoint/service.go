@@ -27,16 +27,17 @@ func (p *Producer) Register(server grpc.ServiceRegistrar) {
 	pb.RegisterWorkPullingServer(server, p.Service())
 }
 
-// Service is what Register serves, for a host whose producer is not always the same one.
+// Service returns the service that Register registers, for a server that switches between
+// Producers.
 func (p *Producer) Service() pb.WorkPullingServer { return service{producer: p} }
 
-// LocalService is Service for callers that need not present a token, because nobody else reaches it: they act as subject. It serves
-// producer endpoints alone.
+// LocalService is Service without authentication, for a listener that only trusted callers can
+// reach. They all act as subject. It serves producer streams and refuses workers.
 func (p *Producer) LocalService(subject string) pb.WorkPullingServer {
 	return service{producer: p, subject: subject}
 }
 
-// service is the gRPC face of a Producer.
+// service implements the gRPC service of a Producer.
 type service struct {
 	pb.UnimplementedWorkPullingServer
 	producer *Producer
@@ -82,7 +83,8 @@ func (s service) worker(ctx context.Context) (delivery.Worker, error) {
 	return worker, nil
 }
 
-// refuseWorker answers the registration, which echoes a nonce, and ends the stream.
+// refuseWorker waits for the registration, because the refusal must echo its nonce. It then sends
+// the refusal and ends the stream.
 func (s service) refuseWorker(stream pb.WorkPulling_PullServer, refusal *transport.Refusal) error {
 	p := s.producer
 	p.NoteRefusal(refusal)
@@ -109,8 +111,8 @@ func (s service) refuseWorker(stream pb.WorkPulling_PullServer, refusal *transpo
 	return refusal.Status()
 }
 
-// NoteRefusal counts a refusal, and logs it at most once a minute for each label. Those outside of this package, such as in the HTTP intake,
-// are told here too.
+// NoteRefusal counts a refusal, and logs it at most once a minute for each label. Other packages,
+// such as the HTTP intake, report their refusals here too.
 func (p *Producer) NoteRefusal(refusal *transport.Refusal) {
 	p.refused.Note(p.log, refusal, p.options.Clock.Now())
 }
@@ -147,7 +149,8 @@ func (s service) receiveWorker(stream pb.WorkPulling_PullServer, conn delivery.C
 	}
 }
 
-// admit decides which process of the pod behind a stream may register on it. What is wrong with the stream ends it.
+// admit checks that a process of the authenticated pod may register. hangUp is true if the
+// registration names another pod, in which case the stream must be closed.
 func (s service) admit(ctx context.Context, worker delivery.Worker, who protocol.Incarnation) (refusal *transport.Refusal, hangUp bool) {
 	if who.PodUID != worker.PodUID {
 		return &transport.Refusal{
@@ -167,7 +170,8 @@ func (s service) admit(ctx context.Context, worker delivery.Worker, who protocol
 	return nil, false
 }
 
-// refuseRegistration answers one registration. A binding that the stream has goes on: only evidence ends it.
+// refuseRegistration refuses one registration. An existing binding on the stream stays, because a
+// refusal is no evidence that its worker is gone.
 func (p *Producer) refuseRegistration(conn delivery.ConnID, nonce string, refusal *transport.Refusal, hangUp bool) {
 	out, ok := p.workers[conn]
 	if !ok {
@@ -212,7 +216,8 @@ func (p *Producer) detachWorker(conn delivery.ConnID, podUID string) {
 	p.step(delivery.WorkerDisconnected{Conn: conn})
 }
 
-// fromWorker steps the controller; a failed one cannot answer any more, so this does.
+// fromWorker passes a worker's message to the Controller. If the flow has failed, it refuses
+// registrations itself.
 func (p *Producer) fromWorker(conn delivery.ConnID, message protocol.FromWorker) {
 	out, ok := p.workers[conn]
 	if !ok {
@@ -250,7 +255,7 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 	})
 	spans := newStreamSpans(stream.Context(), p.tracer)
 	defer spans.close()
-	var batches atomic.Bool // the endpoint has sent one, and so takes them
+	var batches atomic.Bool // the client has sent a batch, so it can also receive them
 	return serve(stream.Context(), out,
 		func(messages ...protocol.ToProducer) error {
 			spans.answer(messages)
@@ -332,7 +337,8 @@ func (p *Producer) attachProducer(conn delivery.ConnID, out *transport.Outbox[pr
 	p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: credits, Notify: true})
 }
 
-// fromProducer hands the messages of a frame to the loop. What breaks a limit is refused alone; an error ends the stream.
+// fromProducer passes the messages of a frame to the loop. Invalid submissions are refused
+// individually. A returned error ends the stream.
 func (p *Producer) fromProducer(
 	conn delivery.ConnID, owner string, out *transport.Outbox[protocol.ToProducer], frame *pb.ProducerFrame,
 	budget *transport.Budget, spans *streamSpans,

@@ -15,7 +15,7 @@ import (
 // ProducerStats is a snapshot of a Producer.
 type ProducerStats struct {
 	delivery.Stats
-	// Intake is what the flow does with new and stored jobs.
+	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
 	Failure *delivery.Failed
@@ -28,7 +28,7 @@ type ProducerStats struct {
 	// On a Local queue it lasts until the largest refused job would fit.
 	// It keeps conditions and alerts steady. Admission goes by QueueFull.
 	RecentlyFull error
-	// BacklogFull: no more jobs are taken until workers have demand or the backlog shrinks.
+	// BacklogFull means that no jobs are taken until workers have demand or the backlog shrinks.
 	BacklogFull bool
 	// LostVolatile counts the jobs that a volatile queue forgot at earlier restarts.
 	LostVolatile int64
@@ -76,8 +76,8 @@ func (p *Producer) snapshot() ProducerStats {
 	return stats
 }
 
-// backlogFull says whether the bounds leave no room for another job (G-050). A bound of 0 is none where the other is set; without both
-// only free demand makes room.
+// backlogFull reports whether the backlog limits leave no room for another job (G-050). If only one
+// limit is 0, it is ignored. If both are 0, only free worker demand makes room.
 func backlogFull(config delivery.ControllerConfig, s delivery.Stats) bool {
 	jobs, bytes := config.BacklogJobs, config.BacklogBytes
 	if bytes > 0 && s.BacklogBytes >= bytes {

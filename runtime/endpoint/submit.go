@@ -20,8 +20,8 @@ type Submission struct {
 
 // Reply takes the answer to one Submission.
 type Reply interface {
-	// Answered is called once, between two events of the endpoint: it must be quick and not call the endpoint. What it returns says whether
-	// the answer counts as delivered; if not, the Receipt has to be acknowledged.
+	// Answered is called once, on the endpoint's event loop. It must not block or call the endpoint.
+	// Returning true acknowledges the Receipt; otherwise the caller must acknowledge it later.
 	Answered(answer Answer) (acknowledge bool)
 }
 
@@ -39,8 +39,9 @@ type Receipt struct {
 	submission *submission
 }
 
-// Acknowledge says that the submitter was told; from then on the flow may forget the id once the job is settled and the
-// deduplication window is over. Call it exactly once for every receipt, also when telling the submitter failed.
+// Acknowledge records that the submitter has received the answer. The flow may then forget the id
+// once the job is settled and the deduplication window has passed. Call it exactly once for every
+// receipt, even if sending the answer failed.
 func (r *Receipt) Acknowledge() {
 	r.submitter.host.post(func() { r.submitter.acknowledge(r.submission) })
 }
@@ -62,23 +63,25 @@ func AcknowledgeAll(receipts []*Receipt) {
 	}
 }
 
-// Post hands a job over and returns at once; its Reply gets the answer. What arrives together is written together. A submission that gets no
-// credit within CreditWait is refused; one that got it waits for the queue.
+// Post submits a job without waiting for the answer, which goes to its Reply. Concurrent
+// submissions are written in one batch. A submission is refused if it gets no credit within
+// CreditWait; with credit, it waits for the queue.
 func (p *Producer) Post(entry Submission) {
 	if s := entry.valid(p.check); s != nil {
 		p.submitter.enqueue([]*submission{s}, p.loop.post)
 	}
 }
 
-// Push is Post for a caller that waits for the answer next: where the flow is idle it does the work itself, which saves handing it over. It
-// must hold no lock that a Reply takes.
+// Push is Post for a caller that waits for the answer next. If the event loop is idle, the caller's
+// goroutine runs it, which saves a goroutine switch. The caller must hold no lock that a Reply
+// takes.
 func (p *Producer) Push(entry Submission) {
 	if s := entry.valid(p.check); s != nil {
 		p.submitter.enqueue([]*submission{s}, p.loop.do)
 	}
 }
 
-// PushAll is Push for several jobs, which get their answers in an order of their own.
+// PushAll is Push for several jobs. Their answers may arrive in any order.
 func (p *Producer) PushAll(entries []Submission) {
 	p.submitter.enqueue(allValid(entries, p.check), p.loop.do)
 }
@@ -138,9 +141,10 @@ func (p *Producer) Submit(ctx context.Context, job protocol.Job, digest queue.Di
 	return answer.Receipt, answer.Err
 }
 
-// SubmitBatch stores jobs, each on its own merits, and answers in the order of entries. What arrives together is written
-// together. A submission that gets no credit within CreditWait is refused; one that got it waits for the queue until ctx ends,
-// and is then ErrUnavailable: it may or may not be stored.
+// SubmitBatch stores jobs and returns their answers in the order of entries. Each job succeeds or
+// fails independently, and concurrent submissions are written in one batch. A submission is refused
+// if it gets no credit within CreditWait. If ctx ends first, it fails with ErrUnavailable and may
+// or may not be stored.
 func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answer {
 	b := newBatch(len(entries))
 	submissions := make([]submission, len(entries))
@@ -167,7 +171,8 @@ func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answ
 	return b.answers
 }
 
-// abandon answers what is open, and leaves it to be acknowledged by itself: nobody waits any more.
+// abandon fails the unanswered submissions of a caller that has stopped waiting. Those without a
+// token are withdrawn; the others are acknowledged automatically.
 func (p *Producer) abandon(b *batch, pending []*submission, err error) {
 	b.abandon(err)
 	p.loop.post(func() {

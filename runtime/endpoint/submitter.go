@@ -49,18 +49,19 @@ type submitter struct {
 // submission is one job between its caller and the controller.
 type submission struct {
 	entry Submission
-	// schedule is set in a Producer, and needs in a Client.
+	// A Producer sets schedule, the job's parsed options. A Client sets needs, the capabilities that
+	// those options require.
 	schedule *protocol.Schedule
 	needs    protocol.Capabilities
 	token    uint64
 	answered bool // the caller has its answer
-	// acknowledged: the caller said that its answer was delivered, or went away.
+	// acknowledged is true once the caller has acknowledged the answer or stopped waiting.
 	acknowledged   bool
-	withdrawn      bool         // given up while waiting
-	creditDeadline delivery.Now // when it has waited for credit for too long
-	answerDeadline delivery.Now // when it has waited for its answer for too long
-	storedIn       string       // the session that reported it stored; empty before
-	receipt        Receipt      // the caller's, with the answer: nothing here touches it afterwards
+	withdrawn      bool // given up while waiting
+	creditDeadline delivery.Now
+	answerDeadline delivery.Now
+	storedIn       string  // the session that reported it stored; empty before
+	receipt        Receipt // owned by the caller once answered
 }
 
 func newSubmitter(host submitterHost) *submitter {
@@ -81,7 +82,7 @@ func (sb *submitter) enqueue(pending []*submission, wake func(func()) bool) {
 	}
 }
 
-// submit queues submissions and uses what is granted.
+// submit queues submissions, and sends as many as there is credit for.
 func (sb *submitter) submit(submissions []*submission) {
 	if err := sb.host.refusal(); err != nil {
 		refuse(submissions, err)
@@ -232,8 +233,8 @@ func (sb *submitter) receive(message protocol.ToProducer) {
 	}
 }
 
-// renew starts a new session: what was not acknowledged in the old one is submitted again, oldest first. The first write of
-// a MessageID stands, so that this stores nothing twice.
+// startSession switches to a new session and queues the unacknowledged submissions again, oldest
+// first. The queue deduplicates by MessageID, so nothing is stored twice.
 func (sb *submitter) startSession(session string) {
 	again := make([]*submission, 0, len(sb.open)+len(sb.waiting))
 	for _, s := range sb.open {
@@ -255,7 +256,7 @@ func (sb *submitter) stored(m *protocol.Stored) {
 	}
 	s, ok := sb.open[m.Token]
 	if !ok {
-		// Acknowledged before, and the acknowledgement crossed this repeat.
+		// The Controller repeated Stored before the acknowledgement reached it.
 		sb.host.acknowledge(protocol.StoredAck{Session: m.Session, Token: m.Token, MessageID: m.MessageID})
 		return
 	}
@@ -364,5 +365,5 @@ func (sb *submitter) refuseAll(err error) {
 // idle reports whether there is no submission at all.
 func (sb *submitter) idle() bool { return len(sb.open)+len(sb.waiting) == 0 }
 
-// quiet reports whether no submission holds a token.
+// holdsNoTokens reports whether no submission holds a token.
 func (sb *submitter) holdsNoTokens() bool { return len(sb.open) == 0 }

@@ -15,8 +15,8 @@ type Settled struct {
 	Cancelled    bool
 }
 
-// waiters are the callers of Wait by job; a sequence alone can be issued twice. Each receives at
-// most one verdict: how its job ended, or that this producer will never know.
+// waiters holds the callers of Wait by JobRef, because a sequence alone can be issued twice. Each
+// receives at most one result: the job's outcome, or an error if this producer stops or fails.
 type waiters map[queue.JobRef][]chan waitResult
 
 // waitResult is what one call of Wait returns.
@@ -54,16 +54,16 @@ func (w waiters) remove(ref queue.JobRef, waiter chan waitResult) {
 	w[ref] = left
 }
 
-// Wait returns when the job is confirmed, cancelled or a dead letter, and that is durable. ErrNotFound: the job is not known,
-// or settled so long ago that it is forgotten. ErrUnavailable: this producer stopped or failed before that, so that it will
-// never know; the job is stored all the same.
+// Wait blocks until the job is durably confirmed, cancelled or dead-lettered. It returns
+// ErrNotFound if the job is unknown or already compacted. It returns ErrUnavailable if this
+// producer stops or fails first; the job remains stored.
 func (p *Producer) Wait(ctx context.Context, ref queue.JobRef) (Settled, error) {
 	waiter := make(chan waitResult, 1)
 	if err := p.loop.call(ctx, func() { p.addWaiter(ref, waiter) }); err != nil {
 		return Settled{}, err
 	}
 	defer p.loop.post(func() { p.waiters.remove(ref, waiter) })
-	// It may have happened before: look once, now that nothing can be missed.
+	// The job may have ended already. Checking after registering the waiter leaves no gap.
 	state, err := p.Lookup(ctx, ref.MessageID)
 	switch {
 	case err != nil:

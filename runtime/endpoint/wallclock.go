@@ -9,7 +9,7 @@ import (
 const (
 	// clockCheckEvery bounds how often a busy loop compares the wall clock with its own.
 	clockCheckEvery = 20 * time.Millisecond
-	// clockTolerance is how far the two may move apart before the Controller is told.
+	// clockTolerance is how far the two clocks may drift before the Controller is updated.
 	clockTolerance = time.Millisecond
 )
 
@@ -38,5 +38,5 @@ func (p *Producer) setClock() {
 	p.step(delivery.ClockSet{Wall: p.wall.start.Add(p.loop.last)})
 }
 
-// wallStart returns the loop's time 0 by today's wall clock.
+// wallStart returns the loop's time 0 according to the current wall clock.
 func (l *loop) wallStart() time.Time { return l.clock.Now().Round(0).Add(-l.now()) }

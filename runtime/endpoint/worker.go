@@ -35,9 +35,9 @@ func (f HandlerFunc) Handle(ctx context.Context, d protocol.Delivery) Result { r
 // reached at all. Anything else counts as Nacked.
 type Result struct {
 	Outcome protocol.Outcome
-	// Reason is a short text for people; never a payload.
+	// Reason is a short human-readable text. It must not contain a payload.
 	Reason string
-	// RetryAfter is the handler's wish with Delayed.
+	// RetryAfter is the delay that the handler requests with Delayed.
 	RetryAfter time.Duration
 	// Interrupted qualifies Nacked: the app gave no complete answer and may have crashed.
 	Interrupted bool
@@ -50,16 +50,18 @@ type Result struct {
 // Stream is a worker's connection to a producer, such as *transport.WorkerStream. Recv and Send are used by one goroutine each;
 // Close unblocks both.
 type Stream interface {
-	// Send writes messages in order, and keeps none.
+	// Send writes messages in order and does not retain them.
 	Send(...protocol.FromWorker) error
 	Recv() (protocol.ToWorker, error)
 	Close()
 }
 
-// Source is one flow that a worker pulls from. All fields are required, but the name where there is one flow only.
+// Source is one flow that a worker pulls from. All fields are required, except that Flow may be
+// empty if the worker has only one.
 type Source struct {
 	Flow string
-	// Dial opens one stream to the flow's producer; ctx bounds the stream's life. It has to fail within seconds where nobody answers.
+	// Dial opens one stream to the flow's producer, which ends with ctx. It must fail within seconds
+	// if the producer is unreachable.
 	Dial func(ctx context.Context) (Stream, error)
 	// Handler takes the flow's deliveries. Whatever the flow, Concurrency bounds all handlers of the worker together, and no two run
 	// at once for one MessageID.
@@ -70,13 +72,14 @@ type Source struct {
 type WorkerOptions struct {
 	Config      delivery.ConsumerConfig
 	Incarnation protocol.Incarnation
-	// Flows are at least one, with distinct names.
+	// Flows must have at least one entry, and distinct names.
 	Flows []Source
 	Log   logr.Logger
 	// Random and Clock default to the system's.
 	Random delivery.Random
 	Clock  clock.Clock
-	// Running is where handlers in progress are remembered (nowhere), and Left what an earlier process of this pod left there.
+	// Running records the running handlers (Forgetful by default). Left lists the runs that an
+	// earlier process of this pod left in it.
 	Running RunningSet
 	Left    []LeftRun
 	// Drain holds what the worker's host knows about a drain; it may be nil. StartDrain applies it.
@@ -88,8 +91,8 @@ type WorkerOptions struct {
 	TracerProvider trace.TracerProvider
 }
 
-// DialPeer makes a Dial of a peer; peer is asked for every attempt, so that a changed address is followed. A producer that stands by
-// says where the active one is, and the next attempt goes there.
+// DialPeer returns a Source.Dial. It calls peer for every attempt, to pick up a changed address. If
+// a standby redirects it, the next attempt goes to the active producer.
 func DialPeer(peer func() transport.Peer) func(context.Context) (Stream, error) {
 	route := new(transport.Route)
 	return func(ctx context.Context) (Stream, error) {
@@ -115,20 +118,20 @@ type Worker struct {
 	links       map[string]*link // by flow
 	runs        map[delivery.RunID]*attempt
 	checkpoints map[delivery.RunID][]chan<- protocol.RefusalCode // callers of SaveCheckpoint
-	pauseLimit  time.Duration                                    // the shortest heartbeat of all flows
-	appReady    bool                                             // the app's own word
-	queued      []delivery.ConsumerEvent                         // raised by the actions of a step, for after it
-	idle        []*runner                                        // that wait for a handler to run
+	pauseLimit  time.Duration                                    // the shortest pause threshold of all flows
+	appReady    bool                                             // as set by SetAppReady
+	queued      []delivery.ConsumerEvent                         // raised during a step, processed after it
+	idle        []*runner
 	runCtx      context.Context
 	handlers    sync.WaitGroup
-	results     mailbox[*runner] // that have run a handler; not of the loop alone
+	results     mailbox[*runner] // finished runners; safe for concurrent use
 	take        func()           // takeResults
 	unstored    resultWaiters
 
 	mu         sync.Mutex
 	drained    chan struct{}
 	unwritable error                   // the running set cannot be written; set by the loop alone
-	status     delivery.ConsumerStatus // the last one, for after the end
+	status     delivery.ConsumerStatus // returned by Status after Run has ended
 }
 
 // NewWorker returns a worker that does nothing until Run. AppReady starts false: call SetAppReady.
@@ -217,8 +220,8 @@ func (w *Worker) CordonIfIdle(ctx context.Context) (bool, delivery.ConsumerStatu
 	return err == nil && status.Cordoned, status
 }
 
-// StartDrain stops demand, hands unstarted jobs back and lets running ones finish. Drained tells the end. A worker that is
-// drained already stays so: the operator's drain is over when prestop asks for the same one again.
+// StartDrain stops demand, hands unstarted jobs back and lets running ones finish. Drained signals
+// the end. A drained worker stays drained, because the preStop hook repeats the operator's drain.
 func (w *Worker) StartDrain() {
 	w.loop.post(func() {
 		if !w.group.Status(w.loop.last).Drained {
@@ -239,7 +242,8 @@ func (w *Worker) Uncordon() {
 	})
 }
 
-// Drained is closed when the drain that is going on, or comes next, has ended: nothing runs, and every settlement was taken over.
+// Drained returns a channel that is closed when the current or next drain has ended: no handler
+// runs, and the producers have acknowledged every settlement.
 func (w *Worker) Drained() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -274,7 +278,8 @@ func (w *Worker) deadline() (delivery.Now, bool) { return w.group.NextDeadline()
 func (w *Worker) tick()                          { w.step(delivery.ConsumerTick{}) }
 func (w *Worker) flush()                         { w.wakeResultWaiters() }
 
-// heartbeat is the shortest of all flows: a pause longer than it may have cost one of them its binding.
+// pauseThreshold returns the shortest threshold of all flows. A longer pause may have cost one of
+// them its binding.
 func (w *Worker) pauseThreshold() time.Duration { return w.pauseLimit }
 
 func (w *Worker) minPauseLimit() time.Duration {
@@ -298,7 +303,7 @@ func (w *Worker) step(event delivery.ConsumerEvent) {
 	w.act()
 }
 
-// act does what the events taken lead to.
+// act executes the group's pending actions, and processes the events that they raise.
 func (w *Worker) act() {
 	w.execute(w.group.Act(w.loop.last))
 	for len(w.queued) > 0 {
@@ -309,7 +314,7 @@ func (w *Worker) act() {
 	}
 }
 
-// post queues an event for after the step that goes on.
+// post queues an event for after the current step.
 func (w *Worker) post(event delivery.ConsumerEvent) { w.queued = append(w.queued, event) }
 
 func (w *Worker) execute(todo *delivery.ConsumerTodo) {

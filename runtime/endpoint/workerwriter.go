@@ -9,7 +9,8 @@ import (
 // workerWriter writes to one worker's stream. It belongs to the goroutine that sends.
 type workerWriter struct {
 	stream pb.WorkPulling_PullServer
-	// window is that of the binding, delivered the highest sequence sent, and acknowledged up to where the worker knows that all is taken over.
+	// window is the binding's window, delivered the highest sequence sent, and acknowledged the
+	// highest sequence covered by a SettledAck.
 	window, delivered, acknowledged int64
 }
 

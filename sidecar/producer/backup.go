@@ -24,7 +24,7 @@ func (b queueBackup) Export(ctx context.Context, read func(queue.Snapshot) error
 	if err != nil {
 		return err
 	}
-	stats, _ := b.sidecar.member.stats(ctx) // without them nothing is known against the snapshot
+	stats, _ := b.sidecar.member.stats(ctx) // on an error, the regression checks below pass
 	if stats.Failure != nil && jobs.FailureCode(*stats.Failure) == runtimeconfig.FailureRegressed {
 		return refuseExport(stats.Failure.Cause)
 	}

@@ -28,7 +28,7 @@ type boundedQueue struct {
 	restart  func() // of the sidecar
 }
 
-// bound returns q within the memory.
+// bound wraps q in a boundedQueue if there is a memory limit.
 func (m memoryBounds) bound(q *lazyQueue, document runtimeconfig.Producer, restart func()) store.Store {
 	if m.Budget == nil {
 		return q

@@ -12,11 +12,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )
 
-// probeLimit bounds how long a probe waits for the controller.
+// probeTimeout bounds how long a probe waits for the controller.
 const probeTimeout = 5 * time.Second
 
-// checks: ready means that the queue is loaded and jobs can be taken or are refused for a reason that a person chose. A member of a
-// shared queue that stands by is ready when it can read the queue: then it knows whom to pass jobs on to, and could take over.
+// checks returns the health probes. A leader is ready once its queue is loaded, even if the flow is
+// suspended or draining. A standby is ready when it can read the shared queue, because it can then
+// forward jobs to the leader and take over.
 func (s *sidecar) checks() health.Checks {
 	readStats := func() (endpoint.ProducerStats, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
@@ -40,7 +41,7 @@ func (s *sidecar) checks() health.Checks {
 			case stats.Failure != nil:
 				return fmt.Errorf("reliable delivery failed at stage %s", stats.Failure.Stage)
 			case stats.Phase != delivery.PhaseRunning && s.member.shared && stats.Epoch == 0:
-				return s.member.canTakeOver() // as when it stood by, which it does again if the load fails
+				return s.member.canTakeOver() // still counts as a standby until the load succeeds
 			case stats.Phase != delivery.PhaseRunning:
 				return fmt.Errorf("the queue is being loaded: %s", cmp.Or(stats.QueueMessage, "no error so far"))
 			}
@@ -55,7 +56,7 @@ func (s *sidecar) checks() health.Checks {
 	}
 }
 
-// canTakeOver says why this member, which has not loaded the queue, could not.
+// canTakeOver returns an error if this member cannot read the queue, and so could not take over.
 func (m *member) canTakeOver() error {
 	if readError := m.view.Load().readError; readError != "" {
 		return fmt.Errorf("the queue cannot be read: %s", readError)

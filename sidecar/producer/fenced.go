@@ -9,7 +9,7 @@ import (
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// maxFenced bounds how many ends of this process are reported. The operator takes each in within seconds.
+// maxFenced bounds the fenced terms in a report. The operator records each within seconds.
 const maxFenced = 8
 
 // fencedTerms lists the leader terms that another member ended, oldest first. Each load has its own
@@ -35,7 +35,7 @@ func (f *fencedTerms) add(epoch uint64, failure *delivery.Failed, cause string) 
 	f.terms = f.terms[max(0, len(f.terms)-maxFenced):]
 }
 
-// list is what is reported of them.
+// list returns a copy of the terms for a report.
 func (f *fencedTerms) list() []*protocolv1.FencedIncarnation {
 	f.mu.Lock()
 	defer f.mu.Unlock()

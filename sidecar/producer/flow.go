@@ -14,7 +14,8 @@ import (
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
-// flow is the intake's view of a member: the leader takes jobs.
+// flow implements intake.Flow by forwarding to the member's producer. On a standby, job operations
+// return endpoint.ErrUnavailable.
 type flow struct{ member *member }
 
 var _ interface {

@@ -15,9 +15,10 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// A terminal failure is not healed by a restart: nothing is loaded before a person has changed spec.recoverNonce. The pod
-// remembers it in a file, for its own next process, which may start before the operator knows; the flow's Lease says it to a member that
-// takes the queue over before the operator has told it; the operator remembers it in the flow's status and tells every pod.
+// haltRecord describes a terminal failure. The queue is not loaded again, even after a restart,
+// until a user changes spec.recoverNonce. The operator keeps the failure in the flow's status and
+// passes it to every pod. Because that takes time, this record is also written to a file, for the
+// pod's next process, and to an annotation of the Lease, for a member that takes over.
 
 // haltRecord is the file, and the annotation of the Lease.
 type haltRecord struct {
@@ -52,7 +53,8 @@ func haltedBy(file, annotation string, document runtimeconfig.Producer) (*delive
 	return record.failure(), nil
 }
 
-// forgetHalt removes the record of a failure that a person has answered, so that it does not come back where the nonce is changed back.
+// forgetHalt removes the halt file after a recovery, so that reverting the nonce does not bring the
+// failure back.
 func forgetHalt(file string) error {
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("removing the record of a failure: %w", err)
@@ -92,7 +94,7 @@ func haltOf(document runtimeconfig.Producer, f delivery.Failed) (record haltReco
 	return record, ok
 }
 
-// encode is the record as text.
+// encode returns the record as JSON.
 func (r haltRecord) encode() string {
 	raw, err := json.Marshal(r)
 	if err != nil { // impossible for strings and a number
@@ -101,7 +103,7 @@ func (r haltRecord) encode() string {
 	return string(raw)
 }
 
-// recordHalt writes a terminal failure down.
+// recordHalt writes a terminal failure to the halt file, unless haltOf excludes it.
 func recordHalt(file string, document runtimeconfig.Producer, f delivery.Failed) error {
 	record, ok := haltOf(document, f)
 	if !ok {
@@ -113,7 +115,8 @@ func recordHalt(file string, document runtimeconfig.Producer, f delivery.Failed)
 	return nil
 }
 
-// pastFailure is the cause of a failure of an earlier process. It is an error of the queue as far as its code tells.
+// pastFailure is the cause of an earlier process's failure. It unwraps to the queue error that
+// matches the recorded code, if there is one.
 type pastFailure struct {
 	reason string
 	kind   error

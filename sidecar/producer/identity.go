@@ -102,7 +102,7 @@ func (q *queueIdentity) setStranded(found []queue.Summary) {
 	}
 }
 
-// addTo completes a report.
+// addTo adds the queue's id and any foreign or stranded queues to a report.
 func (q *queueIdentity) addTo(out *protocolv1.FlowStats) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

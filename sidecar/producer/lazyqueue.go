@@ -18,23 +18,25 @@ import (
 	"github.com/workpulling/workpulling/sidecar/producer/internal/sourcejobs"
 )
 
-// errClosed and errNotOpen are retriable, as everything is that is not one of the queue's own errors.
+// errClosed and errNotOpen are retriable, like every error that package queue does not define.
 var (
 	errClosed  = errors.New("the queue is closed")
 	errNotOpen = errors.New("the queue is not open yet")
 )
 
-// lazyQueue is a WorkQueue that opens its back-end with the first Load and tries again with each: a missing or locked volume is
-// then a load that fails and recovers, visible in the flow's status, and no crash loop.
+// lazyQueue is a WorkQueue that opens its back-end on Load. A missing or locked volume therefore
+// causes a failed load, which is retried and shown in the flow's status, instead of a crash loop.
 type lazyQueue struct {
 	*store.Adapter // forwards to the open back-end
 
 	open openFunc
-	// version tells what open would open; another one than before is opened anew. nil: it is always the same.
+	// version returns a fingerprint of the connection settings. The back-end is reopened when it
+	// changes. It is nil if the settings cannot change.
 	version func() string
 	// shared says that other processes can open it too.
 	shared bool
-	// lockedOut knows whether another process has the volume; nil where none can.
+	// lockedOut tracks whether another process has locked the volume. It is nil except for a Local
+	// queue.
 	lockedOut *lockedOut
 	identity  queueIdentity
 	guard     position.Guard
@@ -47,7 +49,7 @@ type lazyQueue struct {
 	tally    atomic.Pointer[sourcejobs.Tally]
 	isSource func(name string) bool
 
-	loading     sync.Mutex // one opens at a time
+	loading     sync.Mutex // serializes opening the back-end
 	mu          sync.Mutex
 	back        queue.WorkQueue
 	window      time.Duration
@@ -58,14 +60,15 @@ type lazyQueue struct {
 	absent      *queue.RegressedError // set while the database lacks the queue that the guard expects
 }
 
-// refusal records a version that failed to open while the previous one stays in use.
+// openFailure records a version that failed to open while the previous one stays in use.
 type openFailure struct {
 	version string
 	cause   error
 	at      time.Time
 }
 
-// reopenDelay is how long a refused version is not tried again: it may be a password, and too many wrong ones lock a user out.
+// reopenDelay is the wait before retrying a version that failed to open. Its password may be wrong,
+// and too many failed logins lock the database user out.
 const reopenDelay = 10 * time.Second
 
 // openFunc opens a back-end with a deduplication window.
@@ -120,7 +123,8 @@ func queueSpec(o Options, document runtimeconfig.Producer, window time.Duration)
 	}
 }
 
-// holder names this process to one that finds the volume locked. A pod and the one that takes its place have one name and two UIDs.
+// holder describes this process to another one that finds the volume locked. It includes the UID
+// because a replacement pod has the same name.
 func holder(o Options) string {
 	if o.PodName == "" {
 		return ""
@@ -191,7 +195,7 @@ func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 		if ctx.Err() == nil {
 			q.setFailedOpen(openFailure{version: version, cause: err, at: now})
 		}
-		return former, nil // what worked so far may go on working
+		return former, nil // keep using the previous connection
 	}
 	if err := q.identity.noteOpen(err); err != nil {
 		return nil, fmt.Errorf("opening the queue: %w", err)
@@ -200,13 +204,14 @@ func (q *lazyQueue) ensureOpen(ctx context.Context) (queue.WorkQueue, error) {
 		return nil, errors.Join(errClosed, back.Close())
 	}
 	if replaced != nil {
-		// What is under way there fails and is tried again. Its end may take as long as the slowest of it, and holds up nobody else.
+		// Operations in flight on the old back-end fail and are retried. Close may wait for the slowest
+		// of them, but does not block operations on the new back-end.
 		_ = replaced.Close()
 	}
 	return back, nil
 }
 
-// replaceBackend puts a back-end in the place of the one before; false means that the queue is closed.
+// replaceBackend installs a new back-end. It returns false if the queue is closed.
 func (q *lazyQueue) replaceBackend(back queue.WorkQueue, version string, window time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -230,7 +235,7 @@ func (q *lazyQueue) setFailedOpen(r openFailure) {
 	q.failedOpen = r
 }
 
-// connectionWarning says why the newest version is not the one in use. Empty means that it is.
+// connectionWarning returns why the newest connection settings are not in use, or "" if they are.
 func (q *lazyQueue) connectionWarning() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -249,8 +254,8 @@ func (q *lazyQueue) Load(ctx context.Context, owner string, visit func(queue.Row
 	if !q.shared {
 		return q.loadCounting(ctx, back, owner, visit)
 	}
-	// A writer that lost its connection for a while loads again when that is back. Another may have taken over by then, and must not be
-	// fenced by the one that it has replaced.
+	// A leader reloads after it has lost its connection. If another member has taken over in the
+	// meantime, that reload must not fence the new leader.
 	if q.loadedOwner == owner {
 		last, err := q.Owner(ctx)
 		if err != nil {

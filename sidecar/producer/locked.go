@@ -17,13 +17,13 @@ type lockedOut struct {
 	now func() time.Time
 
 	mu              sync.Mutex
-	since, loggedAt time.Time // zero while nobody keeps this process out
+	since, loggedAt time.Time // zero unless another process holds the lock
 }
 
-// lockLogInterval is how often the log is told of a lock that lasts.
+// lockLogInterval is how often a lock that is still held is logged.
 const lockLogInterval = time.Minute
 
-// opened takes in what came of an attempt to open the volume.
+// noteOpen records the result of an attempt to open the volume.
 func (l *lockedOut) noteOpen(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +45,7 @@ func (l *lockedOut) noteOpen(err error) {
 	}
 }
 
-// holds says whether another process keeps this one out.
+// isLocked reports whether another process holds the lock.
 func (l *lockedOut) isLocked() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
-// Lease is the flow's Lease; *fencing.Lease is one.
+// Lease is the flow's Kubernetes Lease. *fencing.Lease implements it.
 type Lease interface {
 	Read(ctx context.Context) (fencing.LeaseRecord, error)
 	Hold(ctx context.Context, holder string, duration time.Duration, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
@@ -28,34 +28,36 @@ type Lease interface {
 	Halt(ctx context.Context, annotation string, seen fencing.LeaseRecord) (fencing.LeaseRecord, error)
 }
 
-// member is this process among the producers of its flow: it stands by, or it leads and owns the queue.
-// With a queue that nobody else can open, it leads until it ends.
+// member runs the leader election for one producer replica. The leader owns the queue, and the
+// others stand by. If the queue is not shared, the member leads for its whole life.
 type member struct {
 	log  logr.Logger
 	self fencing.Member
-	// queue is what the leader owns; shared says that others can open it too.
+	// shared is true if other members can open queue too.
 	queue  *lazyQueue
 	shared bool
 	// exclusive and dataDir are those of Options.
 	dataDir   string
 	exclusive bool
-	lease     Lease // nil where the API server is not reached
-	// probe looks what the process at an address is doing.
+	lease     Lease // nil without an API server
+	// probe requests the status of the member at an address.
 	probe func(ctx context.Context, address string) fencing.Answer
-	// newProducer makes a producer that records owner. halted is what the Lease says of a failure for good. It returns the nonce, too, under which it
-	// looked whether the flow has failed.
+	// newProducer creates the producer of a term, which loads the queue as owner. halted is the
+	// Lease's halt annotation. It also returns the recoverNonce under which it checked for an earlier
+	// failure.
 	newProducer func(owner, halted string, failed func(delivery.Failed)) (*endpoint.Producer, int64)
-	// halt is what the Lease is to say of a failure; ok is false where the failure is none of the flow.
+	// halt returns the record of a failure for the Lease. ok is false if the failure does not halt
+	// the flow.
 	halt func(delivery.Failed) (record haltRecord, ok bool)
-	// nonce is spec.recoverNonce as far as it is known here.
+	// nonce returns the latest known spec.recoverNonce.
 	nonce func() int64
-	// lowered tells which size limits the memory lowers.
+	// lowered returns the size limits that the memory limit has lowered.
 	lowered func() *loweredSizes
-	// configure puts the newest configuration in force.
+	// configure applies the newest configuration to a producer.
 	configure func(*endpoint.Producer)
-	// verification tells how tokens are verified; nil where the API server has no part in it.
+	// verification returns how tokens are verified. It is nil with Options.Authenticator.
 	verification func() fencing.Verification
-	// times are the silence after which an owner is given up, and the pace of looking.
+	// times returns how long a leader may be silent before it is replaced, and the poll interval.
 	times func() (silence, interval time.Duration)
 
 	began       time.Time
@@ -64,15 +66,15 @@ type member struct {
 	loaded      queue.Epoch // the highest epoch of an ended term
 	watermark   watermarkFile
 	deletedPods chan string // UIDs of deleted pods
-	// waiting holds a token when jobs have begun to wait and the operator has not been told.
+	// waiting signals the reporter that jobs have begun to wait for a worker.
 	waiting chan struct{}
 
 	term        atomic.Pointer[leaderTerm]
 	sender      atomic.Pointer[callback.Sender] // of the latest term
 	view        atomic.Pointer[view]
 	fenced      atomic.Uint64
-	fencedTerms fencedTerms // that ended so
-	// refused are the callers that were turned away while standing by.
+	fencedTerms fencedTerms
+	// refused counts the callers that this member refused as a standby.
 	refused transport.Refusals
 	sources sourceRegistry
 }
@@ -81,14 +83,15 @@ type member struct {
 type leaderTerm struct {
 	producer *endpoint.Producer
 	self     fencing.Member
-	// fencedOut says that another member has the queue now; this turn is over.
+	// fencedOut is set when another member has taken the queue, which ends the term.
 	fencedOut atomic.Bool
 	// unavailableSince is when the queue stopped working, in nanoseconds since the process began; 0 while it works.
 	unavailableSince atomic.Int64
-	// epoch is that of the load, 0 before it; fencedBy is what was refused because another member has the queue.
+	// epoch is the epoch of the term's load, or 0 before it. fencedBy is the failure of the operation
+	// that the queue refused after a takeover.
 	epoch    atomic.Uint64
 	fencedBy atomic.Pointer[delivery.Failed]
-	// halt is how this turn failed for good.
+	// halt is the term's terminal failure, or nil.
 	halt atomic.Pointer[haltRecord]
 	// loadTook is how long the load took, once it is over.
 	loadTook time.Duration
@@ -101,14 +104,14 @@ func (term *leaderTerm) loadMissingFrom(owner queue.Owner) bool {
 	return owner.Epoch < loaded || loaded > 0 && owner.Epoch == loaded && owner.Address != term.self.Owner()
 }
 
-// view is what a standby knows.
+// view is an immutable snapshot of the member's latest poll of the queue and its owner.
 type view struct {
-	// owner is who has the queue; it is this process's idea and no authority.
+	// owner is the last known leader. It may be out of date.
 	owner fencing.Member
 	epoch queue.Epoch
-	// alive says that the owner answered when it was last asked.
+	// alive is true if the owner answered the last probe.
 	alive bool
-	// unasked says that nothing is known yet, and so nothing is to be told.
+	// notPolled is true before the first read of the owner, when there is nothing to report.
 	notPolled bool
 	// readError is why the queue cannot be read; unreadableSince is when that began.
 	readError       string
@@ -153,10 +156,10 @@ func (v *view) failedForMemory() bool {
 // ErrTakenOver ends a sidecar with Options.Exclusive whose queue another process has loaded.
 var ErrTakenOver = errors.New("another process has taken the queue over")
 
-// errUnasked says that this member stands by and does not know yet how the queue is.
+// errNotPolled means that this standby has not read the queue's owner yet.
 var errNotPolled = errors.New("this producer has not asked the queue yet")
 
-// errStandby says that there are no figures: this member does not have the queue.
+// errStandby means that this member does not own the queue, and so has no statistics.
 var errStandby = errors.New("this producer stands by")
 
 func (m *member) init(config fencing.CandidateConfig) {
@@ -169,7 +172,7 @@ func (m *member) init(config fencing.CandidateConfig) {
 
 func (m *member) now() fencing.Now { return time.Since(m.began) } //nolint:forbidigo // a monotonic clock
 
-// run takes turns until ctx ends, and then resigns.
+// run alternates between standing by and leading until ctx ends, and then resigns.
 func (m *member) run(ctx context.Context) error {
 	defer m.queue.guard.KeepSaved()()
 	if !m.shared {
@@ -189,14 +192,15 @@ func (m *member) run(ctx context.Context) error {
 	return nil
 }
 
-// follow keeps the view fresh after run has ended, so that requests still find their way, until ctx ends.
+// follow keeps polling after run has returned, so that requests can still be forwarded to the
+// leader. It returns when ctx ends.
 func (m *member) follow(ctx context.Context) {
 	for backoff.Sleep(ctx, m.pollInterval()) {
 		m.poll(ctx)
 	}
 }
 
-// standBy stands by until it is time to try for the queue; false means that ctx ended.
+// standBy polls until this member should load the queue. It returns false if ctx ends first.
 func (m *member) standBy(ctx context.Context) bool {
 	logged := ""
 	for {
@@ -232,7 +236,7 @@ func (m *member) standBy(ctx context.Context) bool {
 // redialDelay is when a refused connection is tried again.
 const redialDelay = 200 * time.Millisecond
 
-// acquire gets the Lease, and looks whether the queue has not changed its owner meanwhile.
+// acquireLease takes the Lease, and then rereads the queue's owner in case it has changed.
 func (m *member) acquireLease(ctx context.Context) bool {
 	silence, _ := m.times()
 	seen, ok := m.candidate.Lease()
@@ -272,7 +276,7 @@ func (m *member) poll(ctx context.Context) {
 	m.readOwner(ctx)
 	probing.Wait()
 	if ctx.Err() != nil {
-		return // what was broken off says nothing
+		return // a cancelled probe is no evidence about the leader
 	}
 	if shouldProbe {
 		m.candidate.Asked(m.now(), known, answer)
@@ -280,7 +284,8 @@ func (m *member) poll(ctx context.Context) {
 	m.publishView()
 }
 
-// readLease asks the API server, which is done only where the answer matters.
+// readLease reads the Lease for the candidate. It costs a request to the API server, so it is
+// called only when a decision depends on it.
 func (m *member) readLease(ctx context.Context) {
 	if m.lease == nil {
 		m.candidate.LeaseRead(m.now(), fencing.LeaseRecord{}, errNoLease)
@@ -336,7 +341,7 @@ func (m *member) publishView() {
 	m.view.Store(&next)
 }
 
-// applyDeletedPods takes in which pods were deleted.
+// applyDeletedPods passes the queued pod deletions to the candidate.
 func (m *member) applyDeletedPods() {
 	for {
 		select {
@@ -348,7 +353,7 @@ func (m *member) applyDeletedPods() {
 	}
 }
 
-// podGone reports positive evidence that a pod is over.
+// podGone reports a deleted pod to the producer and to the election.
 func (m *member) podGone(uid string) {
 	if term := m.term.Load(); term != nil {
 		term.producer.WorkerGone(uid, "the pod was deleted")
@@ -358,18 +363,19 @@ func (m *member) podGone(uid string) {
 	}
 	select {
 	case m.deletedPods <- uid:
-	default: // silence tells the same, later
+	default: // the liveness deadline detects it later
 	}
 }
 
-// incarnationOver reports positive evidence that a process of a worker's pod is over.
+// incarnationOver reports to the producer that a worker process has ended.
 func (m *member) incarnationOver(podUID, bootNonce, reason string) {
 	if term := m.term.Load(); term != nil {
 		term.producer.IncarnationOver(podUID, bootNonce, reason)
 	}
 }
 
-// noteRefusal counts a refusal at the intake. One that stands by refuses callers without a token, and has no figures but the log.
+// noteRefusal counts a refusal at the intake. A standby, which refuses callers without a token, has
+// no statistics, so its refusals appear only in the log.
 func (m *member) noteRefusal(refusal *transport.Refusal) {
 	if p := m.producer(); p != nil {
 		p.NoteRefusal(refusal)
@@ -395,7 +401,7 @@ func (m *member) producer() *endpoint.Producer {
 	return nil
 }
 
-// route says where jobs are taken.
+// route returns where the intake sends jobs: to this process or to the leader.
 func (m *member) route() intake.Route {
 	if m.producer() != nil {
 		return intake.Route{Here: true}
@@ -422,7 +428,7 @@ func (m *member) halted(ctx context.Context) bool {
 	return err == nil && stats.Failure != nil
 }
 
-// stats are the figures of the current term.
+// stats returns the statistics of the current term, or errStandby.
 func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	p := m.producer()
 	if p == nil {

@@ -195,7 +195,8 @@ func (s *sidecar) fit(document *runtimeconfig.Producer) {
 	}
 }
 
-// controllerConfig is the document's configuration within the memory.
+// controllerConfig returns the document's configuration, with its cache reduced to fit the memory
+// limit.
 func (m memoryBounds) controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig {
 	config := controllerConfig(document)
 	if m.Budget != nil {

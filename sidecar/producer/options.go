@@ -17,7 +17,8 @@ import (
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
-// Options says where a producer sidecar finds its world. DefaultOptions gives the paths and ports that the operator builds pods with.
+// Options configures a producer sidecar. DefaultOptions returns the paths and ports that the
+// operator uses in pods.
 type Options struct {
 	Log         logr.Logger
 	Incarnation protocol.Incarnation
@@ -28,33 +29,38 @@ type Options struct {
 	MemoryLimit int64
 
 	ConfigFile, CAFile, TLSDir, TokenFile, APIDir, DataDir string
-	// IntakeSocket is where the app beside submits, ProducerSocket where it opens producer streams; empty for nowhere.
+	// IntakeSocket and ProducerSocket are the Unix sockets on which the app container submits over
+	// HTTP and opens producer streams. An empty path disables the socket.
 	IntakeSocket, ProducerSocket string
-	// SocketAdministrator, unless empty, is whom callers on ProducerSocket act as, with every right.
+	// SocketAdministrator, if set, is the user name of all callers on ProducerSocket, and gives them
+	// every permission.
 	SocketAdministrator string
 	// LossFile counts the jobs of a volatile queue, so that the next process can say how many were lost.
 	LossFile string
 	// HaltFile keeps a terminal failure from being forgotten by a restart. The queue's watermark is
 	// kept in the same directory.
 	HaltFile string
-	// TransportAddress is listened on for workers. The others may be empty for nowhere.
+	// TransportAddress is the listen address for workers. Each of the others may be empty, which
+	// disables its listener.
 	TransportAddress, IntakeAddress, HealthAddress, MetricsAddress string
 
-	// ConfigPoll is how often the configuration is looked at again (2 s).
+	// ConfigPoll is how often the configuration file is reread (2 s).
 	ConfigPoll time.Duration
-	// PodName, and Host, the address that other members find this one at, are those of the pod. Ports are those of TransportAddress and
-	// IntakeAddress. Only a shared queue needs them.
+	// PodName and Host are the pod's name and address. Other members reach it at Host, on the ports
+	// of TransportAddress and IntakeAddress. Only a shared queue needs them.
 	PodName, Host string
-	// NodeName is where the pod runs, for people. Empty: that is not known.
+	// NodeName is the pod's node, used only in messages. It may be empty.
 	NodeName string
 	// QueueDir holds the connection string of a PostgreSQL queue.
 	QueueDir string
 	// SigningFile holds the secret that signs callbacks, if the flow names one.
 	SigningFile string
-	// Authenticator replaces the checks against the API server where there is none, and Lease then the flow's Lease.
+	// Authenticator, if set, replaces authentication by the API server. Lease then replaces the
+	// flow's Kubernetes Lease.
 	Authenticator transport.Authenticator
 	Lease         Lease
-	// Neighbours replaces what the API server tells of the pods of the namespace, where Authenticator replaces the rest. It is given the switch.
+	// Neighbours replaces the API server's lookup of the namespace's pods, for use with
+	// Authenticator. trusted reports whether those pods may currently submit without a token.
 	Neighbours func(trusted func() bool) intake.Neighbours
 	// OnStranded is called once for each queue of the flow's name that has another id and unfinished
 	// jobs, and has to tell the user how to adopt it. It may be nil.
@@ -68,7 +74,7 @@ type Options struct {
 	OpenQueue func(ctx context.Context, window time.Duration) (queue.WorkQueue, error)
 }
 
-// DefaultOptions returns the options of a sidecar in its place, which is a pod.
+// DefaultOptions returns the options of a sidecar in a pod. place resolves paths and addresses.
 func DefaultOptions(log logr.Logger, incarnation protocol.Incarnation, place runtimeconfig.Place) Options {
 	return Options{
 		Log:              log,

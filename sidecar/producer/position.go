@@ -24,7 +24,8 @@ func (m *member) openPosition(o Options, document runtimeconfig.Producer) {
 	m.expect(document.RecoverNonce, delivery.CheckWatermark(watermarkScope(document), m.watermark.latest, 0))
 }
 
-// expect keeps the sequence that a regression names, which perhaps only a worker remembered.
+// expect gives the guard the highest sequence seen before a regression, because a worker may have
+// been the only one to remember it.
 func (m *member) expect(nonce int64, cause error) {
 	if regressed, ok := errors.AsType[*queue.RegressedError](cause); ok {
 		m.queue.guard.Expect(runtimeconfig.QueuePosition{RecoverNonce: nonce, LastSequence: regressed.SeenCursor})

@@ -16,11 +16,11 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// errNoConnection says that the Secret with the connection string is not there, or not the key.
+// errNoConnection means that the Secret with the connection string, or its key, is missing.
 var errNoConnection = errors.New("the connection string of the queue is missing")
 
-// openPostgreSQL opens the database that the user's Secret names. The Secret is read anew when any of its keys has changed: the connection
-// string, or a certificate that it names.
+// openPostgreSQL sets q up to open the database that the user's Secret names. The database is
+// reopened when any key of the Secret changes, such as the connection string or a certificate.
 func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
 	file := filepath.Join(o.QueueDir, cmp.Or(document.QueueKey, "dsn"))
 	q.shared = true
@@ -43,7 +43,8 @@ func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
 	}
 }
 
-// fingerprint tells one content of a directory's files from another. Those that start with ".." are how kubelet replaces all at once.
+// fingerprint hashes the files of a directory. It skips names that start with "..", which the
+// kubelet uses for atomic updates.
 func fingerprint(dir string) string {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -25,13 +25,14 @@ type readAhead struct {
 	limitsKeys bool
 }
 
-// room returns how many more jobs the source may store, or else how many as far as it has credit.
-// rate is jobs finished a second.
+// room returns how many more jobs the source may store. If the backlog is full, withCredit is how
+// many it may still store as credit becomes available. rate is in finished jobs per second.
 func (r readAhead) room(rate float64) (room, withCredit int) {
 	s := r.flow
 	target := max(1, slotsAhead*min(s.Slots, s.SlotLimit), int(rate*timeAhead.Seconds()))
 	waiting := s.Jobs.Scheduled + s.Jobs.Blocked + s.Jobs.Runnable
-	// Jobs from elsewhere must not keep the source's from the scheduler, which alone orders them.
+	// The source gets a share of its own, so that other submitters cannot keep its jobs from reaching
+	// the scheduler, which decides the order.
 	share := max(0, target-r.own.Unfinished)
 	if share == 0 && r.heldBack() == r.own.Unfinished {
 		share = target

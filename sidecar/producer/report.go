@@ -23,7 +23,7 @@ func (s *Sidecar) Report(ctx context.Context) (*protocolv1.FlowStats, error) {
 	return s.parts.member.report(ctx, document.Value, document.Hash)
 }
 
-// report says what this member does for its flow.
+// report builds this member's report to the operator.
 func (m *member) report(ctx context.Context, document runtimeconfig.Producer, hash string) (*protocolv1.FlowStats, error) {
 	stats, err := m.stats(ctx)
 	var out *protocolv1.FlowStats
@@ -82,11 +82,11 @@ func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
 	}
 }
 
-// standbyReport is that of a standby: it knows who leads, and whether it could take over.
+// standbyReport builds a standby's report: the current epoch, and whether it can read the queue.
 func standbyReport(v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.readError == "", QueueMessage: v.readError,
-		Capabilities: protocol.AllCapabilities.Names(), // the runtime's: only a load tells the queue's
+		Capabilities: protocol.AllCapabilities.Names(), // the queue's own are unknown before a load
 	}
 	if errors.Is(v.cause, errNoConnection) {
 		out.QueueCode = runtimeconfig.QueueConnectionMissing

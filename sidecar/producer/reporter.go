@@ -16,8 +16,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Pace of the reports: one a second, on change, another one when jobs begin to wait, and one in a while so that the operator knows that it is
-// not stale (flowstats.FreshFor).
+// A report is sent every reportEvery if it has changed, and at once when jobs begin to wait. An
+// unchanged one is repeated after reportAtLeast, so that the operator does not consider it stale
+// (flowstats.FreshFor).
 const (
 	reportEvery      = time.Second
 	reportAtLeast    = 5 * time.Second
@@ -26,12 +27,13 @@ const (
 	reportRetryLast  = 10 * time.Second
 )
 
-// leaderSearch is how long one session dials for the operator's leader, about once a second. The Service leads to any replica, also to one on
-// a lost node, and only the leader listens: with one dial a session, a flow would be unheard for a minute by bad luck. It is shorter than
-// reportRetryLast, after which a session counts as one that worked.
+// leaderSearch is how long one session redials, about once a second, to reach the operator's
+// leader. The Service routes to any replica, even one on a lost node, but only the leader listens.
+// With one dial per session, a flow could go unreported for a minute. It must be shorter than
+// reportRetryLast, after which a session counts as successful.
 const leaderSearch = 8 * time.Second
 
-// reporter pushes the flow's figures to the operator. Nothing waits for it.
+// reporter sends the flow's statistics to the operator. Job delivery never waits for it.
 type reporter struct {
 	log      logr.Logger
 	document func() (runtimeconfig.Producer, string)
@@ -148,7 +150,7 @@ func (r *reporter) push(ctx context.Context, stream protocolv1.FlowStatsCollecto
 		case <-ticker.C:
 			waiting = r.member.waiting
 		case <-waiting:
-			waiting = nil // until the next tick: a flow with too few workers is no stream of reports
+			waiting = nil // at most one extra report per tick, even if workers stay scarce
 		}
 	}
 }

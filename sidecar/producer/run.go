@@ -81,14 +81,15 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	return err
 }
 
-// Address is where workers find the sidecar: that of Options.TransportAddress, with the port that was given out for port 0.
+// Address returns the listen address for workers, with the actual port if Options.TransportAddress
+// has port 0.
 func (s *Sidecar) Address() string { return s.parts.streams.listener.Addr().String() }
 
 // Intake answers the requests of the HTTPS intake, for a program that has a listener of its own. Such a listener is closed before the
 // context of Run ends.
 func (s *Sidecar) Intake() http.Handler { return s.parts.intake.Handler() }
 
-// Stats are the figures of the flow; an error while there are none, because the sidecar stands by or has stopped.
+// Stats returns the flow's statistics, or an error if the sidecar stands by or has stopped.
 func (s *Sidecar) Stats(ctx context.Context) (endpoint.ProducerStats, error) {
 	return s.parts.member.stats(ctx)
 }
@@ -106,12 +107,13 @@ func (s *Sidecar) SetSuspended(suspended bool) {
 // QueueError returns why a shared queue could not be read at the last try, or nil.
 func (s *Sidecar) QueueError() error { return s.parts.member.view.Load().cause }
 
-// sidecar are the parts.
+// sidecar holds the components of a Sidecar.
 type sidecar struct {
 	Options
 	registry *prometheus.Registry
 	memory   memoryBounds
-	// first is the configuration that the sidecar began with, wanted the newest, document the one in force.
+	// first is the configuration at startup, wanted the newest one, and document the last one that
+	// was fully applied.
 	first            config.Document[runtimeconfig.Producer]
 	wanted, document atomic.Pointer[config.Document[runtimeconfig.Producer]]
 	lowered          atomic.Pointer[loweredSizes]
@@ -173,8 +175,8 @@ func (s *sidecar) build(document runtimeconfig.Producer) error {
 	return s.openIntake(document, certificate, authenticator, subject, telemetry.NewAnswers(s.registry))
 }
 
-// failed remembers a terminal failure for the next process of this pod, under the newest nonce: a recovery can fail before all of its version
-// is in force.
+// failed records a terminal failure for the next process of this pod. It uses the newest nonce,
+// because a recovery can fail before its configuration is fully applied.
 func (s *sidecar) failed(f delivery.Failed) {
 	if err := recordHalt(s.HaltFile, s.wanted.Load().Value, f); err != nil {
 		s.Log.Error(err, "A restart of this container will load the queue again")
@@ -207,7 +209,7 @@ func (s *sidecar) authenticator(document runtimeconfig.Producer) (transport.Auth
 // trustsNamespace says whether pods of the namespace submit without a token.
 func (s *sidecar) trustsNamespace() bool { return s.document.Load().Value.TrustNamespace }
 
-// neighbours knows who may submit without a token; nil where nobody ever may.
+// neighbours returns the lookup of pods that may submit without a token, or nil if there is none.
 func (s *sidecar) neighbours() intake.Neighbours {
 	switch {
 	case s.Options.Neighbours != nil:
@@ -219,7 +221,7 @@ func (s *sidecar) neighbours() intake.Neighbours {
 	return nil
 }
 
-// verification is what the metrics tell of the identity checks.
+// verification returns the metrics of the identity checks.
 func (s *sidecar) verification() telemetry.Verification {
 	v := s.guard.Verification()
 	return telemetry.Verification{
@@ -342,7 +344,7 @@ func (s *sidecar) run(ctx context.Context) error {
 	return nil
 }
 
-// apply puts a new version of the configuration in force.
+// apply applies a new version of the configuration.
 func (s *sidecar) apply(next config.Document[runtimeconfig.Producer]) {
 	s.fit(&next.Value)
 	if id := queueID(next.Value); id != s.queue.identity.id {
@@ -401,7 +403,7 @@ func listenStreams(address string, certificate *transport.Certificate, services 
 	return &streams{listener: listener, server: server}, nil
 }
 
-// closingTime is how long streams get to send what is queued.
+// flushTimeout is how long streams get to send what is queued.
 const flushTimeout = 2 * time.Second
 
 func (s *streams) run(ctx context.Context) error {

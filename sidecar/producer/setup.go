@@ -13,7 +13,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// newMember makes this process's part in the flow.
+// newMember creates the member that runs this process's leader terms.
 func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator transport.Authenticator) (*member, error) {
 	m := &member{
 		log: s.Log.WithName("member"), queue: s.queue, shared: s.queue.shared, exclusive: s.Exclusive, dataDir: s.DataDir,
@@ -81,7 +81,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 	return m, nil
 }
 
-// Bounds of the pace at which members look for each other.
+// Bounds of the interval at which members poll the queue's owner.
 const (
 	maxPollInterval = time.Second
 	minPollInterval = 100 * time.Millisecond
@@ -94,9 +94,9 @@ func (s *sidecar) times() (silence, interval time.Duration) {
 	return liveness.Deadline, min(max(liveness.Heartbeat/4, minPollInterval), maxPollInterval)
 }
 
-// configure puts the tunables of the newest document in force.
+// configure applies the settings of the newest document to p.
 func (s *sidecar) configure(p *endpoint.Producer) {
-	s.configuring.Lock() // a takeover and a new version may come at once, and the older must not be the last word
+	s.configuring.Lock() // a takeover can race with an update, and the newer document must win
 	defer s.configuring.Unlock()
 	document := s.wanted.Load().Value
 	p.SetStreamTimeout(seconds(document.StreamTimeoutSec))
@@ -107,25 +107,25 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	p.SetIntake(intakeOf(document))
 }
 
-// host is the name that every producer of the flow proves.
+// host returns the TLS server name that all producers of the flow share.
 func (s *sidecar) host() string {
 	document := s.document.Load().Value
 	return runtimeconfig.ProducerHost(document.Flow, document.Namespace)
 }
 
-// peer is the member at an address.
+// peer returns the connection settings for the member at address.
 func (s *sidecar) peer(address string) transport.Peer {
 	return transport.Peer{Address: address, TLS: transport.ClientTLS(s.CAFile, s.host())}
 }
 
-// ownPeer is the member at an address, for what the app beside sends there: it goes with this pod's token.
+// ownPeer is peer with this pod's token, for forwarding the app container's requests.
 func (s *sidecar) ownPeer(address string) transport.Peer {
 	peer := s.peer(address)
 	peer.TokenFile = s.TokenFile
 	return peer
 }
 
-// reachedAt is where others find what listens on address.
+// advertisedAddress combines host with the port of a listen address.
 func advertisedAddress(host, address string) string {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -134,10 +134,11 @@ func advertisedAddress(host, address string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// lingerTime is how long a member that has resigned still passes requests on, until the Services have left it out.
+// lingerTime is how long a stopping member keeps forwarding requests, while Kubernetes removes it
+// from the Services' endpoints.
 const lingerTime = 3 * time.Second
 
-// linger passes requests on before the intake closes, where there are others to pass them on to.
+// linger delays closing the intake by lingerTime, if there are other replicas to forward to.
 func (s *sidecar) linger(ctx context.Context) {
 	if s.document.Load().Value.Replicas < 2 {
 		return

@@ -96,7 +96,8 @@ func (r *sourceRegistry) statuses() (statuses []*protocolv1.SourceStatus) {
 	return statuses
 }
 
-// wantedSlots returns the flow's wanted slots with the known depths of the sources that read.
+// wantedSlots returns the flow's wanted slots, plus those for the messages that wait at the brokers
+// of reading sources.
 func (r *sourceRegistry) wantedSlots(stats endpoint.ProducerStats, tally *sourcejobs.Tally) int {
 	wanted := stats.WantedSlots
 	if reason, _ := r.paused(stats); reason != "" || r.document == nil {

@@ -17,17 +17,20 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// services are what a member answers over gRPC, whoever leads: over TLS to workers, producer endpoints and other members, and on the
-// socket of the app beside to producer endpoints.
+// services implements the gRPC services of a member, whether it leads or stands by. One instance
+// serves workers, submitters and other members over TLS. Another serves the app container on a Unix
+// socket.
 type services struct {
 	protocolv1.UnimplementedWorkPullingServer
 	protocolv1.UnimplementedProducerMemberServer
 	protocolv1.UnimplementedSourcesServer
 	member *member
 	memory memoryBounds
-	// peer is the member at an address; on the socket with this pod's own token.
+	// peer returns the connection settings for another member. On the socket they include this pod's
+	// token.
 	peer func(address string) transport.Peer
-	// subject is whom a caller on the socket acts as; empty over TLS, where callers present tokens.
+	// subject is the user name of callers on the socket. It is empty over TLS, where callers present
+	// tokens.
 	subject string
 	// access identifies the callers of the service Jobs.
 	access jobs.Access
@@ -39,7 +42,7 @@ func (s *services) register(server *grpc.Server) {
 	protocolv1.RegisterSourcesServer(server, s)
 }
 
-// registerForApp is register for the socket.
+// registerForApp registers the services that the app container's socket offers.
 func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 	protocolv1.RegisterWorkPullingServer(server, s)
 	operations := &jobs.Server{
@@ -49,7 +52,7 @@ func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 	operations.Register(server)
 }
 
-// of is the service of the leader's producer.
+// serviceOf returns p's gRPC service, without authentication on the socket.
 func (s *services) serviceOf(p *endpoint.Producer) protocolv1.WorkPullingServer {
 	if s.subject != "" {
 		return p.LocalService(s.subject)
@@ -82,7 +85,8 @@ func (s *services) active() string {
 	return ""
 }
 
-// Look tells another member what this process is doing.
+// Look answers another member's probe with this process's identity, its term (Turn), and how long
+// its queue has been unavailable.
 func (s *services) Look(context.Context, *protocolv1.LookRequest) (*protocolv1.MemberStatus, error) {
 	m := s.member
 	status := &protocolv1.MemberStatus{PodUid: m.self.PodUID, BootNonce: m.self.BootNonce}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ownSubject is the user name of this pod's ServiceAccount, as its own token says. It only scopes the idempotency keys of the app
-// beside, so that a token which cannot be read costs nothing but a less telling name.
+// ownSubject returns the user name of this pod's ServiceAccount, read from its token. The name only
+// scopes the app container's idempotency keys, so a generic one will do if the token is unreadable.
 func ownSubject(apiDir, namespace string) string {
 	fallback := "system:serviceaccount:" + namespace + ":producer"
 	raw, err := os.ReadFile(filepath.Join(apiDir, "token"))

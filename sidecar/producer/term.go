@@ -38,7 +38,7 @@ func (m *member) lead(ctx context.Context) {
 	})
 	m.term.Store(term)
 	m.configure(term.producer)
-	if m.nonce() != nonce { // changed before anybody found the producer in its term
+	if m.nonce() != nonce { // it changed before apply could see this term's producer
 		term.producer.Recover()
 	}
 	done := make(chan struct{})
@@ -56,7 +56,7 @@ func (m *member) lead(ctx context.Context) {
 	<-done
 	saving.Wait()
 	if !m.shared {
-		return // a stopped producer still answers for what it knows
+		return // keep the term: a stopped producer still serves lookups
 	}
 	m.term.Store(nil)
 	m.loaded = max(m.loaded, queue.Epoch(term.epoch.Load()))
@@ -66,7 +66,8 @@ func (m *member) lead(ctx context.Context) {
 	}
 }
 
-// superviseTerm renews the Lease and watches over the term. It returns true where the term was lost, and false where ctx ended.
+// superviseTerm renews the Lease and checks for a takeover. It returns true if the term was lost,
+// and false if ctx ended.
 func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-chan struct{}) bool {
 	began := m.now()
 	renewed := began - time.Hour
@@ -80,7 +81,7 @@ func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-c
 		if stats, err := term.producer.Stats(ctx); err == nil {
 			term.epoch.Store(uint64(stats.Epoch))
 			if stats.Failure == nil {
-				term.halt.CompareAndSwap(halt, nil) // recovered from: it is not said again, also where the nonce is changed back
+				term.halt.CompareAndSwap(halt, nil) // recovered: never publish it again, even if the nonce is reverted
 			}
 			if over := m.termIsOver(term, stats, began, silence); over {
 				return true
@@ -89,7 +90,7 @@ func (m *member) superviseTerm(ctx context.Context, term *leaderTerm, failed <-c
 		}
 		backoff.SleepOrWake(ctx, m.pollInterval(), failed)
 		if term.fencedOut.Load() {
-			if stats, err := term.producer.Stats(ctx); err == nil { // it may have loaded and failed within one beat
+			if stats, err := term.producer.Stats(ctx); err == nil { // it may have loaded and failed between two polls
 				term.epoch.Store(uint64(stats.Epoch))
 			}
 			return m.markFenced(term, "a write was refused")
@@ -123,7 +124,7 @@ func (m *member) termIsOver(term *leaderTerm, stats endpoint.ProducerStats, bega
 	return false
 }
 
-// fencedOut ends the turn: this member stands by again, and the flow goes on elsewhere.
+// markFenced records that another member has taken the queue. It always returns true.
 func (m *member) markFenced(term *leaderTerm, cause string) bool {
 	term.fencedOut.Store(true)
 	m.fenced.Add(1)
@@ -132,7 +133,8 @@ func (m *member) markFenced(term *leaderTerm, cause string) bool {
 	return true
 }
 
-// renew keeps the Lease, or gets it back if nobody is behind it. Without it the term goes on all the same (B-253).
+// renewLease renews the Lease, or retakes it if it has no live holder. The term continues even
+// without the Lease (B-253).
 func (m *member) renewLease(ctx context.Context, silence time.Duration) bool {
 	if m.lease == nil {
 		return false

@@ -62,7 +62,8 @@ func maxResult(document runtimeconfig.Producer) int {
 
 func milliseconds(value int64) time.Duration { return time.Duration(max(value, 0)) * time.Millisecond }
 
-// seconds converts a number of the document; 0 stays 0, for which the receiver has its default.
+// seconds converts a setting to a duration. 0 stays 0, so that the user of the value can apply its
+// default.
 func seconds(value int64) time.Duration { return time.Duration(max(value, 0)) * time.Second }
 
 // maxPayload is the flow's limit for one payload.
@@ -71,7 +72,8 @@ func maxPayload(document runtimeconfig.Producer) int {
 	return int(min(limit, protocol.MaxPayloadBytes))
 }
 
-// intakeOf translates what a flow does with jobs; a document without it comes from an operator that knows no other state.
+// intakeOf returns whether the flow takes and dispatches jobs. An empty Intake means open, because
+// an operator that omits it supports no other state.
 func intakeOf(document runtimeconfig.Producer) delivery.SetIntake {
 	switch document.Intake {
 	case runtimeconfig.IntakeSuspended:
