@@ -20,17 +20,13 @@ func Digest(job protocol.Job) queue.Digest { return digestWithout(job, isTimeOpt
 // Repeats reports whether a job is the one that was stored with a digest. The first release knew no
 // options: it digested them like any other header, or dropped them if they were HTTP headers.
 func Repeats(job protocol.Job, stored queue.Digest) bool {
-	return stored == Digest(job) || protocol.HasOptions(job.Headers) &&
-		(stored == digestWithout(job, func(string) bool { return false }) || stored == digestWithout(job, isOptionHeader))
+	return stored == Digest(job) || matchesFirstReleaseDigest(job, stored)
 }
 
 func isTimeOption(key string) bool {
 	option := protocol.OptionOf(key)
 	return option == protocol.HeaderNotBefore || option == protocol.HeaderDelay || option == protocol.HeaderExpires
 }
-
-// isOptionHeader is false for an option that is spelled as a CloudEvents extension.
-func isOptionHeader(key string) bool { return protocol.OptionOf(key) == key }
 
 func digestWithout(job protocol.Job, skip func(key string) bool) queue.Digest {
 	d := digesters.Get().(*digester)

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -78,8 +79,6 @@ type ProducerOptions struct {
 
 // DefaultCredits is the default of ProducerOptions.Credits.
 const DefaultCredits = 4096
-
-const defaultOperationTimeout = 10 * time.Second
 
 func (o *ProducerOptions) setDefaults() {
 	setDefault(&o.Credits, DefaultCredits)
@@ -263,7 +262,7 @@ func (p *Producer) SetIntake(intake delivery.SetIntake) {
 
 // SetOperationTimeout changes ProducerOptions.OperationTimeout for the operations that begin from now on; 0 means the default.
 func (p *Producer) SetOperationTimeout(d time.Duration) {
-	setDefault(&d, defaultOperationTimeout)
+	setDefault(&d, settings.DefaultOperationTimeout)
 	p.queue.SetTimeout(d)
 }
 

@@ -37,3 +37,13 @@ func repeatVerdict(status string) protocol.StoreVerdict {
 		return protocol.AlreadyDeadLettered
 	}
 }
+
+// matchesFirstReleaseDigest reports whether the first release could have computed stored for a job
+// with options; see Repeats.
+func matchesFirstReleaseDigest(job protocol.Job, stored queue.Digest) bool {
+	return protocol.HasOptions(job.Headers) &&
+		(stored == digestWithout(job, func(string) bool { return false }) || stored == digestWithout(job, isOptionHeader))
+}
+
+// isOptionHeader is false for an option that is spelled as a CloudEvents extension.
+func isOptionHeader(key string) bool { return protocol.OptionOf(key) == key }

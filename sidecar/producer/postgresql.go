@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/producer/queuespec"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -22,14 +23,15 @@ var errNoConnection = errors.New("the connection string of the queue is missing"
 // openPostgreSQL sets q up to open the database that the user's Secret names. The database is
 // reopened when any key of the Secret changes, such as the connection string or a certificate.
 func (q *lazyQueue) openPostgreSQL(o Options, document runtimeconfig.Producer) {
-	file := filepath.Join(o.QueueDir, cmp.Or(document.QueueKey, "dsn"))
+	key := cmp.Or(document.QueueKey, settings.DefaultConnectionKey)
+	file := filepath.Join(o.QueueDir, key)
 	q.shared = true
 	q.version = func() string { return fingerprint(o.QueueDir) }
 	q.open = func(ctx context.Context, window time.Duration) (queue.WorkQueue, error) {
 		dsn, err := queuespec.ReadConnString(file)
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, queuespec.ErrEmptyConnString) {
 			return nil, fmt.Errorf("%w: Secret %q in namespace %s does not exist, or has no key %q",
-				errNoConnection, document.QueueSecret, document.Namespace, cmp.Or(document.QueueKey, "dsn"))
+				errNoConnection, document.QueueSecret, document.Namespace, key)
 		}
 		if err != nil {
 			return nil, err
