@@ -102,7 +102,8 @@ func (l *Loop) awaitGrant(ctx context.Context, noProducer bool) {
 		standby.Go(func() {
 			delays := backoff.Exponential{Initial: depthEvery, Max: lastRetry}
 			for delays.Wait(ctx) {
-				l.Log.V(1).Info("The standby connection to the broker has ended", "cause", l.standBy(ctx).Error())
+				err := l.standBy(ctx)
+				l.Log.V(1).Info("The standby connection to the broker has ended", "cause", err.Error())
 			}
 		})
 	}
