@@ -58,7 +58,7 @@ func (f Flow) PatchCommand(field, value string) string {
 func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	queue, failure := f.QueueProblem(s), f.Failure(s)
 	blocking := Blocking(queue, failure)
-	if s.GetState() == runtimeconfig.StateFailed || !loaded(s) {
+	if s.GetState() == runtimeconfig.StateFailed || loadingOrStandby(s) {
 		return List(blocking) // the rest of the report is missing or out of date
 	}
 	all := []Problem{blocking, failure, f.Stall(s)}
@@ -72,8 +72,8 @@ func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	return List(all...)
 }
 
-func loaded(s *protocolv1.FlowStats) bool {
-	return s.GetState() != runtimeconfig.StateLoading && s.GetState() != runtimeconfig.StateStandby
+func loadingOrStandby(s *protocolv1.FlowStats) bool {
+	return s.GetState() == runtimeconfig.StateLoading || s.GetState() == runtimeconfig.StateStandby
 }
 
 // Blocking chooses between the problem of a queue and a failure, to say why a flow takes no jobs.

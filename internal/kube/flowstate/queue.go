@@ -83,7 +83,7 @@ func (f Flow) lacksMemory(s *protocolv1.FlowStats) Problem {
 	if f.Queue == v1alpha1.QueueMemory {
 		cause = "the producer's memory is used up by jobs, dead letters and the ids of spec.deduplicationWindowSeconds"
 	}
-	if !loaded(s) {
+	if loadingOrStandby(s) {
 		return New(v1alpha1.ReasonInsufficientMemory, cause+", so no job runs, but none is lost", runtimeconfig.MemoryRemedy)
 	}
 	return New(v1alpha1.ReasonInsufficientMemory, cause, "add workers, or "+runtimeconfig.MemoryRemedy).Causing(refusesJobs)
