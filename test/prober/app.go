@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // Environment of the app: EnvApp is where it listens, EnvLedger its file.
@@ -134,11 +136,6 @@ func (a *app) run(ctx context.Context, delivery *http.Request, start Entry, cond
 	if conduct.saves {
 		_, end.Saved = checkpoint(ctx, delivery, http.MethodPut, start.SHA256)
 	}
-	timer := time.NewTimer(conduct.takes)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	backoff.Sleep(ctx, conduct.takes)
 	return a.ledger.write(end)
 }

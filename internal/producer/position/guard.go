@@ -17,6 +17,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling/internal/base/atomicfile"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -171,13 +172,8 @@ func (g *Guard) KeepSaved() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(saveInterval):
-				g.save()
-			}
+		for backoff.Sleep(ctx, saveInterval) {
+			g.save()
 		}
 	})
 	return func() {
