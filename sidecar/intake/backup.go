@@ -48,7 +48,7 @@ func (i *Intake) backupAction(do action) action {
 			return kindBackupRefused.because("another export or import of this flow is running; try again when it has ended")
 		}
 		defer i.backingUp.Release(1)
-		switch err := do(i.rolling(w), r, by); {
+		switch err := do(i.withWriteTimeout(w), r, by); {
 		case err == nil:
 			return nil
 		case errors.Is(err, backup.ErrInvalid), errors.Is(err, protocol.ErrInvalid):
@@ -85,7 +85,7 @@ func (i *Intake) exportQueue(w http.ResponseWriter, r *http.Request, by jobs.Cal
 }
 
 func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-	_, snapshot, err := backup.Read(rollingReader{r.Body, http.NewResponseController(w), i.options.LineTimeout})
+	_, snapshot, err := backup.Read(deadlineReader{r.Body, http.NewResponseController(w), i.options.LineTimeout})
 	if err != nil {
 		return err
 	}
@@ -99,13 +99,13 @@ func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by jobs.Cal
 }
 
 // rollingReader bounds each read of a request body instead of all.
-type rollingReader struct {
+type deadlineReader struct {
 	body    io.Reader
 	control *http.ResponseController
 	timeout time.Duration
 }
 
-func (r rollingReader) Read(p []byte) (int, error) {
+func (r deadlineReader) Read(p []byte) (int, error) {
 	_ = r.control.SetReadDeadline(time.Now().Add(r.timeout)) //nolint:forbidigo // an I/O deadline
 	defer func() { _ = r.control.SetReadDeadline(time.Time{}) }()
 	return r.body.Read(p)

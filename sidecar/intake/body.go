@@ -92,9 +92,9 @@ func (i *Intake) read(w http.ResponseWriter, r *http.Request, kind string) (body
 	if !i.memory.TryAcquire(share) {
 		return nil, nil, i.outOfMemory()
 	}
-	buffer := borrow(r.ContentLength)
+	buffer := getBuffer(r.ContentLength)
 	release = func() {
-		giveBack(buffer)
+		putBuffer(buffer)
 		i.memory.Release(share)
 	}
 	if _, err := buffer.ReadFrom(http.MaxBytesReader(w, r.Body, limit)); err != nil {
@@ -114,7 +114,7 @@ var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 const maxBuffer = 1 << 20
 
 // borrow returns an empty buffer for size bytes; less than 0 says that nobody knows.
-func borrow(size int64) *bytes.Buffer {
+func getBuffer(size int64) *bytes.Buffer {
 	buffer := buffers.Get().(*bytes.Buffer)
 	buffer.Reset()
 	if size > 0 {
@@ -123,7 +123,7 @@ func borrow(size int64) *bytes.Buffer {
 	return buffer
 }
 
-func giveBack(buffer *bytes.Buffer) {
+func putBuffer(buffer *bytes.Buffer) {
 	if buffer.Cap() <= maxBuffer {
 		buffers.Put(buffer)
 	}

@@ -17,7 +17,7 @@ func listDeadLetters(w http.ResponseWriter, r *http.Request, s jobs.Service) err
 	if err != nil {
 		return err
 	}
-	filter, _, err := choiceOf(r.URL.Query())
+	filter, _, err := deadLetterFilterOf(r.URL.Query())
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func decide(w http.ResponseWriter, r *http.Request, s jobs.Service, decision job
 // keeps its sequence, so a caller that continues at next meets no job twice.
 func (i *Intake) decideMany(decision jobs.Decision) action {
 	return i.onFlow(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-		filter, explicit, err := choiceOf(r.URL.Query())
+		filter, explicit, err := deadLetterFilterOf(r.URL.Query())
 		if err != nil {
 			return err
 		}

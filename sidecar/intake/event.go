@@ -76,12 +76,12 @@ func decodePlain(header http.Header, scope string, body []byte) decoded {
 		return decoded{err: malformed("a job needs an id, so that a repeat is not stored twice: send the header %s, "+
 			"or a CloudEvent with the header %s or with Content-Type %s, %s or %s", headerKey, headerSpec, typeEvent, typeEventBatch, typeLines)}
 	}
-	job := protocol.Job{MessageID: keyID(scope, key), Headers: kept(header), Payload: bytes.Clone(body)}
+	job := protocol.Job{MessageID: keyID(scope, key), Headers: plainHeaders(header), Payload: bytes.Clone(body)}
 	return decoded{job: job, err: job.Validate(0)}
 }
 
 // kept are the headers that travel with a plain body.
-func kept(header http.Header) map[string]string {
+func plainHeaders(header http.Header) map[string]string {
 	out := map[string]string{protocol.HeaderContentType: header.Get("Content-Type")}
 	if out[protocol.HeaderContentType] == "" {
 		out[protocol.HeaderContentType] = defaultContentType
@@ -105,7 +105,7 @@ func sharedHeaders(header http.Header) map[string]string {
 }
 
 // standIn takes the distributed tracing extension for the trace headers where those are absent.
-func standIn(headers map[string]string, extension, text string) {
+func fillTraceHeader(headers map[string]string, extension, text string) {
 	if extension != protocol.HeaderTraceParent && extension != protocol.HeaderTraceState {
 		return
 	}

@@ -129,7 +129,7 @@ func setDefault(value *time.Duration, otherwise time.Duration) {
 
 // Handler serves callers from anywhere: they present a token, or Neighbours know their address.
 func (i *Intake) Handler() http.Handler {
-	return i.routes(accessPolicy{passOn: i.passOn, who: i.caller})
+	return i.routes(accessPolicy{relay: i.relayRemote, identify: i.caller})
 }
 
 // LocalHandler serves the app beside, over a Unix socket that nobody outside of the pod can reach: it acts as subject, the pod's
@@ -137,19 +137,19 @@ func (i *Intake) Handler() http.Handler {
 func (i *Intake) LocalHandler(subject string) http.Handler {
 	app := jobs.AsApp(subject)
 	return i.routes(accessPolicy{
-		passOn: func(w http.ResponseWriter, r *http.Request, verb string) bool {
-			return jobs.Tokenless(verb) && i.options.Relay != nil && i.elsewhere(w, r, i.options.Relay.ownToken)
+		relay: func(w http.ResponseWriter, r *http.Request, verb string) bool {
+			return jobs.Tokenless(verb) && i.options.Relay != nil && i.relayIfStandby(w, r, i.options.Relay.ownToken)
 		},
-		who: func(r *http.Request, verb string) (transport.Submitter, error) { return app(r.Context(), verb) },
+		identify: func(r *http.Request, verb string) (transport.Submitter, error) { return app(r.Context(), verb) },
 	})
 }
 
 // accessPolicy is how one listener identifies and routes its callers.
 type accessPolicy struct {
 	// who identifies the sender of a request.
-	who func(r *http.Request, verb string) (transport.Submitter, error)
+	identify func(r *http.Request, verb string) (transport.Submitter, error)
 	// passOn answers a request elsewhere, if it does not belong here, and says whether it has.
-	passOn func(w http.ResponseWriter, r *http.Request, verb string) bool
+	relay func(w http.ResponseWriter, r *http.Request, verb string) bool
 }
 
 // action handles an authorised request.
@@ -184,8 +184,8 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("GET /v1/flows/{flow}/audit", i.onFlow(listAudit), jobs.ToListAudit...)
 	route("GET /v1/flows/{flow}/export", i.backupAction(i.exportQueue), transport.VerbExport)
 	route("POST /v1/flows/{flow}/import", i.backupAction(i.importQueue), transport.VerbImport)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { miss(w, allowed(mux, r)) })
-	return i.watched(mux)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { writeNoRoute(w, allowedMethods(mux, r)) })
+	return i.instrument(mux)
 }
 
 func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPolicy, rights jobs.Rights, do action) {
@@ -199,10 +199,10 @@ func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPoli
 		return
 	}
 	defer release()
-	if policy.passOn(w, r, rights[0]) {
+	if policy.relay(w, r, rights[0]) {
 		return
 	}
-	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return policy.who(r, verb) })
+	caller, err := rights.Admit(func(verb string) (transport.Submitter, error) { return policy.identify(r, verb) })
 	if err == nil {
 		err = do(w, r, caller)
 	}

@@ -93,7 +93,7 @@ func lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	} else if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, typeJSON, detail(job))
+	writeJSON(w, http.StatusOK, typeJSON, detailView(job))
 	return nil
 }
 
@@ -123,11 +123,11 @@ func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) 
 			return endpoint.JobQuery{}, malformed("the parameter %s must have exactly one value", name)
 		}
 	}
-	after, err := number("after", query.Get("after"), 0, protocol.MaxSequence)
+	after, err := parseNumber("after", query.Get("after"), 0, protocol.MaxSequence)
 	if err != nil {
 		return endpoint.JobQuery{}, err
 	}
-	limit, err := number("limit", query.Get("limit"), defaultLimit, maxLimit)
+	limit, err := parseNumber("limit", query.Get("limit"), defaultLimit, maxLimit)
 	if err != nil || limit == 0 {
 		return endpoint.JobQuery{}, malformed("the parameter limit must be a number in 1…%d", maxLimit)
 	}
@@ -143,7 +143,7 @@ func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 	if err != nil {
 		return err
 	}
-	writePage(w, list.Jobs, list.Next, summarize)
+	writePage(w, list.Jobs, list.Next, summaryView)
 	return nil
 }
 

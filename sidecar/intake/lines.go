@@ -21,13 +21,13 @@ const lineBuffer = 16 << 10
 type lines struct {
 	buffer *bufio.Reader
 	// limit is the longest line in bytes, without its end; most is how long one is read at all.
-	limit, most int
+	limit, skipLimit int
 	// grow is called before a line takes more than the buffer. Its error ends the reading.
 	grow func() error
 }
 
-func newLines(body io.Reader, limit, most int, grow func() error) *lines {
-	return &lines{buffer: bufio.NewReaderSize(body, lineBuffer), limit: limit, most: most, grow: grow}
+func newLines(body io.Reader, limit, skipLimit int, grow func() error) *lines {
+	return &lines{buffer: bufio.NewReaderSize(body, lineBuffer), limit: limit, skipLimit: skipLimit, grow: grow}
 }
 
 // ready tells whether the next line has arrived, so that next does not wait for it.
@@ -46,7 +46,7 @@ func (l *lines) next() ([]byte, error) {
 		switch {
 		case !ended && !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
-		case total > l.most:
+		case total > l.skipLimit:
 			return nil, errEndless
 		case total > l.limit+len("\r\n"):
 			line = nil

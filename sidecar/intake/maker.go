@@ -51,7 +51,7 @@ func (m *maker) job(e *event) (protocol.Job, error) {
 	for _, x := range e.extensions {
 		key, value := protocol.HeaderCloudEvent+string(x.name), string(x.value)
 		headers[key] = value
-		standIn(headers, key[len(protocol.HeaderCloudEvent):], value)
+		fillTraceHeader(headers, key[len(protocol.HeaderCloudEvent):], value)
 	}
 	job := protocol.NewEventJob(eventID(m.last[attributeSource].value, m.last[attributeID].value), headers, e.data)
 	return job, job.Validate(0)

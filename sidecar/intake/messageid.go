@@ -13,17 +13,17 @@ const separator = "|"
 
 // eventID is the MessageID of a CloudEvent, which is unique by source and id.
 func eventID(source, id string) string {
-	return bounded(strings.ReplaceAll(source, separator, "%7C") + separator + id)
+	return hashIfLong(strings.ReplaceAll(source, separator, "%7C") + separator + id)
 }
 
 // keyID is the MessageID of a plain body: keys belong to the scope of who chose them.
-func keyID(scope, key string) string { return bounded(separator + scope + separator + key) }
+func keyID(scope, key string) string { return hashIfLong(separator + scope + separator + key) }
 
 // hashed stands in an id in the place of a scope. No transport.Submitter has it as its Owner.
 const hashed = "sha256"
 
 // bounded replaces an id that is too long for the protocol by its hash.
-func bounded(id string) string {
+func hashIfLong(id string) string {
 	if len(id) <= protocol.MaxIDBytes {
 		return id
 	}

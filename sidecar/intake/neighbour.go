@@ -58,7 +58,7 @@ func (i *Intake) caller(r *http.Request, verb string) (transport.Submitter, erro
 		return transport.Submitter{}, transport.AsRefusal(err)
 	}
 	if account := r.Header.Get(headerNeighbour); account != "" && submitter.Member {
-		return i.vouched(account)
+		return i.relayedNeighbour(account)
 	}
 	return submitter, nil
 }
@@ -75,7 +75,7 @@ func (i *Intake) neighbour(ctx context.Context, r *http.Request) (transport.Subm
 }
 
 // vouched is a caller whom another producer of the flow has let in without a token, if this one would let it in too.
-func (i *Intake) vouched(account string) (transport.Submitter, error) {
+func (i *Intake) relayedNeighbour(account string) (transport.Submitter, error) {
 	if !i.trusting() {
 		return transport.Submitter{}, &transport.Refusal{
 			Code: protocol.RefusedIdentity, Label: transport.LabelTokenMissing,
@@ -87,11 +87,11 @@ func (i *Intake) vouched(account string) (transport.Submitter, error) {
 
 // passOn passes a request that came over the network on, if this process stands by. A caller without a token is judged here, where its address
 // is seen, and goes along under this pod's own token.
-func (i *Intake) passOn(w http.ResponseWriter, r *http.Request, verb string) bool {
+func (i *Intake) relayRemote(w http.ResponseWriter, r *http.Request, verb string) bool {
 	if !i.byAddress(r, verb) {
-		return i.elsewhere(w, r, nil)
+		return i.relayIfStandby(w, r, nil)
 	}
-	return i.elsewhere(w, r, func(header http.Header) error {
+	return i.relayIfStandby(w, r, func(header http.Header) error {
 		ctx, cancel := context.WithTimeout(r.Context(), identityTimeout)
 		defer cancel()
 		by, err := i.neighbour(ctx, r)
@@ -104,10 +104,10 @@ func (i *Intake) passOn(w http.ResponseWriter, r *http.Request, verb string) boo
 }
 
 // unpassed is the answer to a request that could not be given a credential to be passed on with.
-func (i *Intake) unpassed(err error) problem {
+func (i *Intake) credentialProblem(err error) problem {
 	refusal, ok := errors.AsType[*transport.Refusal](err)
 	if !ok {
-		return lost()
+		return relayFailed()
 	}
 	i.options.OnRefusal(refusal)
 	return problemOf(refusal)

@@ -18,28 +18,28 @@ import (
 
 // pageOf reads which page is asked for.
 func pageOf(r *http.Request, defaultLimit, maxLimit int64) (after int64, limit int, err error) {
-	after, err = number("after", r.URL.Query().Get("after"), 0, protocol.MaxSequence)
+	after, err = parseNumber("after", r.URL.Query().Get("after"), 0, protocol.MaxSequence)
 	if err != nil {
 		return 0, 0, err
 	}
-	most, err := number("limit", r.URL.Query().Get("limit"), defaultLimit, maxLimit)
+	most, err := parseNumber("limit", r.URL.Query().Get("limit"), defaultLimit, maxLimit)
 	return after, int(most), err
 }
 
 // number parses a decimal parameter in 0…most.
-func number(name, text string, otherwise, most int64) (int64, error) {
+func parseNumber(name, text string, fallback, maximum int64) (int64, error) {
 	if text == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > most {
-		return 0, malformed("the parameter %s must be a number in 0…%d", name, most)
+	if err != nil || n < 0 || n > maximum {
+		return 0, malformed("the parameter %s must be a number in 0…%d", name, maximum)
 	}
 	return n, nil
 }
 
 func sequenceOf(r *http.Request) (int64, error) {
-	seq, err := number("sequence", r.PathValue("sequence"), 0, protocol.MaxSequence)
+	seq, err := parseNumber("sequence", r.PathValue("sequence"), 0, protocol.MaxSequence)
 	if err != nil || seq == 0 {
 		return 0, malformed("the path names a job by its sequence, a positive number")
 	}
@@ -89,29 +89,29 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 		}
 		return []string{eventID(source, name)}, nil
 	}
-	return []string{bounded(name), keyID(by.Owner(), name)}, nil
+	return []string{hashIfLong(name), keyID(by.Owner(), name)}, nil
 }
 
 // choiceOf reads the filter of a query. explicit says that there is one, or that all are meant.
-func choiceOf(query url.Values) (c jobs.DeadLetterFilter, explicit bool, err error) {
-	c = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id")}
-	if c.From, err = instant(query.Get("from")); err == nil {
-		c.To, err = instant(query.Get("to"))
+func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explicit bool, err error) {
+	filter = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id")}
+	if filter.From, err = parseTime(query.Get("from")); err == nil {
+		filter.To, err = parseTime(query.Get("to"))
 	}
 	if err != nil {
-		return c, false, err
+		return filter, false, err
 	}
 	all := query.Get("all")
 	if all != "" && all != "true" {
-		return c, false, malformed("all is %q; it can be \"true\" or be left out", all)
+		return filter, false, malformed("all is %q; it can be \"true\" or be left out", all)
 	}
-	if all != "" && c != (jobs.DeadLetterFilter{}) {
-		return c, false, malformed("all and a filter exclude each other")
+	if all != "" && filter != (jobs.DeadLetterFilter{}) {
+		return filter, false, malformed("all and a filter exclude each other")
 	}
-	return c, all != "" || c != (jobs.DeadLetterFilter{}), nil
+	return filter, all != "" || filter != (jobs.DeadLetterFilter{}), nil
 }
 
-func instant(text string) (time.Time, error) {
+func parseTime(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}

@@ -35,9 +35,9 @@ const headerHop = "Workpulling-Hop"
 // Bounds of passing a request on.
 const (
 	// relayPatience is how long a request waits for somebody to be active: about as long as a planned takeover.
-	relayPatience = 2 * time.Second
-	relayPoll     = 50 * time.Millisecond
-	relayDial     = 3 * time.Second
+	takeoverWait = 2 * time.Second
+	relayPoll    = 50 * time.Millisecond
+	relayDial    = 3 * time.Second
 )
 
 // Relay passes requests on to the active producer, one hop. It adds nothing to them but the mark of the hop, and judges nobody: the
@@ -66,8 +66,8 @@ func NewRelay(route func() Route, tokenFile string, client *http.Transport) *Rel
 func (r *Relay) Close() { r.transport.CloseIdleConnections() }
 
 // settle waits a moment for a place where jobs are taken.
-func (r *Relay) settle(ctx context.Context) Route {
-	ctx, cancel := context.WithTimeout(ctx, relayPatience)
+func (r *Relay) awaitRoute(ctx context.Context) Route {
+	ctx, cancel := context.WithTimeout(ctx, takeoverWait)
 	defer cancel()
 	ticker := time.NewTicker(relayPoll)
 	defer ticker.Stop()
@@ -104,13 +104,13 @@ func (r Route) cause() string {
 }
 
 // lost is the answer where the active producer gave none.
-func lost() problem {
+func relayFailed() problem {
 	return kindUnavailable.because("The active producer did not answer.").advising(repeatWithSameID).after(relayPause)
 }
 
 // elsewhere passes the request on if this process stands by, and says whether it has answered. credential, which may be nil, replaces
 // what the caller presents.
-func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential func(http.Header) error) bool {
+func (i *Intake) relayIfStandby(w http.ResponseWriter, r *http.Request, credential func(http.Header) error) bool {
 	relay := i.options.Relay
 	if relay == nil {
 		return false
@@ -124,7 +124,7 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		return true
 	}
 	if to.Address == "" {
-		if to = relay.settle(r.Context()); to.Here {
+		if to = relay.awaitRoute(r.Context()); to.Here {
 			return false
 		}
 	}
@@ -136,33 +136,33 @@ func (i *Intake) elsewhere(w http.ResponseWriter, r *http.Request, credential fu
 		extendDeadline(w, wait+i.options.StoreTimeout+relayDial)
 	}
 	if mediaType(r.Header) == typeLines || isBackup(r) {
-		w = i.rolling(w)
+		w = i.withWriteTimeout(w)
 	}
-	said := http.Header{}
-	said.Set(headerHop, "1")
+	overrides := http.Header{}
+	overrides.Set(headerHop, "1")
 	if credential != nil {
-		said.Set(headerHop, jobs.TokenlessHop)
-		if err := credential(said); err != nil {
-			i.unpassed(err).answer(w, r)
+		overrides.Set(headerHop, jobs.TokenlessHop)
+		if err := credential(overrides); err != nil {
+			i.credentialProblem(err).answer(w, r)
 			return true
 		}
 	}
-	relay.pass(w, r, to.Address, said)
+	relay.forward(w, r, to.Address, overrides)
 	return true
 }
 
 // pass is the hop. said is what this process says of the request, in place of what the caller says.
-func (r *Relay) pass(w http.ResponseWriter, from *http.Request, address string, said http.Header) {
+func (r *Relay) forward(w http.ResponseWriter, from *http.Request, address string, overrides http.Header) {
 	proxy := httputil.ReverseProxy{
 		Transport: r.transport,
 		// It is said last: what a caller names in Connection is taken away before, and must not be what makes it less than this pod.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(&url.URL{Scheme: "https", Host: address})
 			p.Out.Header.Del(headerNeighbour) // only we say that
-			maps.Copy(p.Out.Header, said)
+			maps.Copy(p.Out.Header, overrides)
 		},
 		ErrorLog:     log.New(io.Discard, "", 0), // an active producer that went away is no news, and is answered
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { lost().answer(w, from) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { relayFailed().answer(w, from) },
 	}
 	proxy.ServeHTTP(w, from)
 }

@@ -11,7 +11,7 @@ import (
 
 // closed tells whether the flow turned a submission away without a look whether its id is known: at the door, or
 // together with others that the queue has no room for.
-func closed(err error) bool {
+func refusedBeforeDeduplication(err error) bool {
 	_, busy := errors.AsType[*endpoint.NoCreditError](err)
 	_, full := errors.AsType[*endpoint.QueueFullError](err)
 	return busy || full || errors.Is(err, endpoint.ErrSuspended)
@@ -19,7 +19,7 @@ func closed(err error) bool {
 
 // recall answers a submission that was turned away as the repeat that it may be: a job that is stored needs no credit to be told
 // so. An unknown id leaves the refusal as it is. There is no receipt, so whether the id may be forgotten one day stays as it was.
-func (i *Intake) recall(ctx context.Context, a *answer, job protocol.Job) {
+func (i *Intake) resolveRepeat(ctx context.Context, a *answer, job protocol.Job) {
 	state, err := i.options.Flow.Lookup(ctx, a.id)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
@@ -36,7 +36,7 @@ func (i *Intake) recall(ctx context.Context, a *answer, job protocol.Job) {
 }
 
 // whereabouts tells a dead letter from one that a person dropped; the queue's answer to a repeat does not.
-func (i *Intake) whereabouts(ctx context.Context, id string) string {
+func (i *Intake) settledState(ctx context.Context, id string) string {
 	state, err := i.options.Flow.Lookup(ctx, id)
 	if err != nil {
 		return queue.StatusDeadLettered // as the queue said just now

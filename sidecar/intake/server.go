@@ -30,15 +30,15 @@ const (
 	shutdownTimeout = 10 * time.Second
 	// partingTime is how long a stopping server lets requests take their course, those that wait for a confirmation above all.
 	// Then each is answered by what is known.
-	partingTime = 3 * time.Second
+	shutdownGrace = 3 * time.Second
 )
 
 // Server serves an intake on one listener.
 type Server struct {
-	listener *heap.Listener
-	http     *http.Server
-	tls      bool
-	hurry    context.CancelFunc // ends the context of every request
+	listener       *heap.Listener
+	http           *http.Server
+	tls            bool
+	cancelRequests context.CancelFunc // ends the context of every request
 }
 
 // ListenTLS serves HTTPS, HTTP/1.1 and HTTP/2, on a TCP address.
@@ -92,10 +92,10 @@ func (s *Server) Address() string { return s.listener.Addr().String() }
 func (s *Server) BoundConnections(bytes int64, onFull func()) { s.listener.Bound(bytes, onFull) }
 
 func newServer(listener net.Listener, handler http.Handler) *Server {
-	base, hurry := context.WithCancel(context.Background())
+	base, cancelRequests := context.WithCancel(context.Background())
 	return &Server{
-		listener: heap.NewListener(listener, maxConnections/2),
-		hurry:    hurry,
+		listener:       heap.NewListener(listener, maxConnections/2),
+		cancelRequests: cancelRequests,
 		http: &http.Server{
 			Handler: handler, MaxHeaderBytes: maxHeaderBytes, ErrorLog: log.New(complaints.Writer(func(line string) { log.Print(line) }), "", 0),
 			ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
@@ -112,15 +112,15 @@ func (s *Server) Run(ctx context.Context) error {
 	finished := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(finished)
-		parting := time.AfterFunc(partingTime, s.hurry)
-		defer parting.Stop()
+		grace := time.AfterFunc(shutdownGrace, s.cancelRequests)
+		defer grace.Stop()
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
 		if s.http.Shutdown(bounded) != nil {
 			_ = s.http.Close()
 		}
 	})
-	defer s.hurry()
+	defer s.cancelRequests()
 	var err error
 	if s.tls {
 		err = s.http.ServeTLS(s.listener, "", "")

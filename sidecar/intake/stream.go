@@ -46,10 +46,10 @@ type stream struct {
 
 // arrival is one line that was read.
 type arrival struct {
-	number int // from 1
-	raw    []byte
-	share  int64 // of the memory, until the line is stored
-	err    error // why there is no line; the stream ends behind it unless it is errLongLine
+	number   int // from 1
+	raw      []byte
+	reserved int64 // of the memory, until the line is stored
+	err      error // why there is no line; the stream ends behind it unless it is errLongLine
 }
 
 // storedLine is one line on its way to its answer.
@@ -57,7 +57,7 @@ type storedLine struct {
 	number int
 	answer answer
 	// settle is until when the answer waits for the end of the job.
-	settle time.Time
+	waitUntil time.Time
 }
 
 func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner string, wait time.Duration) error {
@@ -78,14 +78,14 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 	_ = s.control.EnableFullDuplex() // HTTP/2 is anyway
 	ctx, stop := context.WithCancel(r.Context())
 	reading, stopReading := context.WithTimeout(ctx, i.options.StreamTime)
-	woken := make(chan struct{})
-	wake := context.AfterFunc(reading, func() {
-		defer close(woken)
+	interrupted := make(chan struct{})
+	stopInterrupt := context.AfterFunc(reading, func() {
+		defer close(interrupted)
 		_ = s.control.SetReadDeadline(time.Unix(1, 0))
 	})
-	letSleep := sync.OnceFunc(func() { // the writer is the server's again when this has returned
-		if !wake() {
-			<-woken
+	disarmInterrupt := sync.OnceFunc(func() { // the writer is the server's again when this has returned
+		if !stopInterrupt() {
+			<-interrupted
 		}
 	})
 	var stages sync.WaitGroup
@@ -97,7 +97,7 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 			s.release(a)
 		}
 		stages.Wait()
-		letSleep()
+		disarmInterrupt()
 	}()
 	stages.Go(func() { s.read(reading, textenc.NewReader(r.Body)) })
 	answered := make(chan struct{})
@@ -107,7 +107,7 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 	})
 	s.store(ctx)
 	<-answered
-	letSleep() // all is read, and the connection is good for another request
+	disarmInterrupt() // all is read, and the connection is good for another request
 	return nil
 }
 
@@ -115,41 +115,41 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 // the next line includes them.
 func (s *stream) read(ctx context.Context, body io.Reader) {
 	defer close(s.arrived)
-	var grown int64 // what this line holds of the memory, and no other
+	var reserved int64 // what this line holds of the memory, and no other
 	reader := newLines(body, s.limit, skippedBytes, func() error {
 		err := s.acquire(ctx, int64(s.limit))
 		if err == nil {
-			grown = int64(s.limit)
+			reserved = int64(s.limit)
 		}
 		return err
 	})
 	for number := 1; ; number++ {
 		var due time.Time
-		there := reader.ready()
-		if !there {
+		buffered := reader.ready()
+		if !buffered {
 			due = s.deadline(s.control.SetReadDeadline, s.intake.options.LineTimeout+s.wait)
 		}
-		grown = 0
+		reserved = 0
 		var raw []byte
 		err := ctx.Err() // who sets the deadline after the context ended undoes what was to wake it
 		if err == nil {
 			raw, err = reader.next()
 		}
 		// While nothing is read no time runs: a deadline that passes would end the stream, or make the server take the caller for gone.
-		if !there {
+		if !buffered {
 			_ = s.control.SetReadDeadline(time.Time{})
 		}
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		a := arrival{number: number, raw: raw, share: grown, err: s.broken(ctx, err, due)}
+		a := arrival{number: number, raw: raw, reserved: reserved, err: s.readError(ctx, err, due)}
 		if err == nil && len(bytes.TrimSpace(raw)) == 0 {
 			s.release(a)
 			continue
 		}
-		if err == nil && grown == 0 {
+		if err == nil && reserved == 0 {
 			if a.err = s.acquire(ctx, int64(len(raw))); a.err == nil {
-				a.share = int64(len(raw))
+				a.reserved = int64(len(raw))
 			}
 		}
 		ends := a.err != nil && !errors.Is(err, errLongLine)
@@ -161,7 +161,7 @@ func (s *stream) read(ctx context.Context, body io.Reader) {
 }
 
 // broken says why a line could not be read.
-func (s *stream) broken(ctx context.Context, err error, due time.Time) error {
+func (s *stream) readError(ctx context.Context, err error, due time.Time) error {
 	_, known := errors.AsType[problem](err)
 	switch {
 	case err == nil || known:
@@ -198,9 +198,9 @@ func (s *stream) acquire(ctx context.Context, n int64) error {
 }
 
 func (s *stream) release(a arrival) {
-	if a.share > 0 {
-		s.intake.memory.Release(a.share)
-		s.window.Release(a.share)
+	if a.reserved > 0 {
+		s.intake.memory.Release(a.reserved)
+		s.window.Release(a.reserved)
 	}
 }
 
@@ -232,7 +232,7 @@ func (s *stream) store(ctx context.Context) {
 
 // storeGroup hands answers on in order, as soon as they are known. Lines that find no room are tried again, until patience ends.
 func (s *stream) storeGroup(ctx context.Context, group []arrival) {
-	patience, cancel := context.WithTimeout(ctx, s.intake.options.StreamPatience)
+	retrying, cancel := context.WithTimeout(ctx, s.intake.options.StreamPatience)
 	defer cancel()
 	jobs := make([]decoded, len(group))
 	for n, a := range group {
@@ -247,25 +247,25 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 	spans := s.intake.startSpans(ctx, s.header, jobs)
 	answers := s.intake.store(ctx, s.owner, jobs)
 	for next := 0; ; {
-		for next < len(group) && (patience.Err() != nil || !busy(answers[next].err)) {
+		for next < len(group) && (retrying.Err() != nil || !isNoCredit(answers[next].err)) {
 			s.release(group[next])
 			spans.end(next, &answers[next])
-			s.stored <- storedLine{number: group[next].number, answer: answers[next], settle: time.Now().Add(s.wait)} //nolint:forbidigo // a deadline of its context
+			s.stored <- storedLine{number: group[next].number, answer: answers[next], waitUntil: time.Now().Add(s.wait)} //nolint:forbidigo // a deadline of its context
 			next++
 		}
 		if next == len(group) {
 			return
 		}
-		s.again(ctx, jobs[next:], answers[next:])
+		s.resubmit(ctx, jobs[next:], answers[next:])
 	}
 }
 
 // again submits those jobs that found no room.
-func (s *stream) again(ctx context.Context, jobs []decoded, answers []answer) {
+func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer) {
 	var waiting []decoded
 	var at []int
 	for n := range answers {
-		if busy(answers[n].err) {
+		if isNoCredit(answers[n].err) {
 			waiting, at = append(waiting, jobs[n]), append(at, n)
 		}
 	}
@@ -274,14 +274,14 @@ func (s *stream) again(ctx context.Context, jobs []decoded, answers []answer) {
 	}
 }
 
-func busy(err error) bool {
+func isNoCredit(err error) bool {
 	_, is := errors.AsType[*endpoint.NoCreditError](err)
 	return is
 }
 
 // answer is the last stage. Once the caller is gone it goes on acknowledging what is stored.
 func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
-	s.intake.announce(s.writer)
+	s.intake.setJobHeaders(s.writer)
 	s.writer.Header().Set("Content-Type", typeLines)
 	out := bufio.NewWriterSize(s.writer, lineBuffer)
 	written := make([]answer, 0, windowLines)                           // and not yet flushed
@@ -298,11 +298,11 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 	}
 	for line := range s.stored {
 		a := line.answer
-		if s.wait > 0 && a.open() {
+		if s.wait > 0 && a.unfinished() {
 			a.acknowledge() // the submitter stays, but for how long is not ours to know
 			flush()
-			settle, cancel := context.WithDeadline(ctx, line.settle)
-			s.intake.await(settle, &a)
+			waiting, cancel := context.WithDeadline(ctx, line.waitUntil)
+			s.intake.await(waiting, &a)
 			cancel()
 		}
 		one := lineOutcome{Line: line.number, outcome: s.intake.outcome(&a)}

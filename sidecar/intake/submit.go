@@ -40,7 +40,7 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 			return i.submitLines(w, r, by.Owner(), wait)
 		}
 	}
-	answers, err := i.take(w, r, kind, by.Owner(), wait)
+	answers, err := i.readAndStore(w, r, kind, by.Owner(), wait)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 
 // take reads and stores what a request carries. Its body counts until then and no longer: who waits for a confirmation, which
 // may take minutes, must not keep others from submitting.
-func (i *Intake) take(w http.ResponseWriter, r *http.Request, kind, owner string, wait time.Duration) ([]answer, error) {
+func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind, owner string, wait time.Duration) ([]answer, error) {
 	body, release, err := i.read(w, r, kind)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 			i.useLegacyForm(ctx, &jobs[n])
 		}
 	}
-	answers := i.submitOrRecall(ctx, owner, jobs)
+	answers := i.submitAndResolveRepeats(ctx, owner, jobs)
 	var repeats []decoded
 	var at []int
 	for n := range answers {
@@ -133,7 +133,7 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 			repeats, at = append(repeats, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range i.submitOrRecall(ctx, owner, repeats) {
+	for n, a := range i.submitAndResolveRepeats(ctx, owner, repeats) {
 		answers[at[n]] = a
 	}
 	return answers
@@ -141,11 +141,11 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 
 // submitOrRecall submits what could be decoded, and finds out which of those that were turned away
 // are stored already.
-func (i *Intake) submitOrRecall(ctx context.Context, owner string, jobs []decoded) []answer {
+func (i *Intake) submitAndResolveRepeats(ctx context.Context, owner string, jobs []decoded) []answer {
 	answers := i.submitJobs(ctx, owner, jobs)
 	for n := range answers {
-		if closed(answers[n].err) {
-			i.recall(ctx, &answers[n], jobs[n].job)
+		if refusedBeforeDeduplication(answers[n].err) {
+			i.resolveRepeat(ctx, &answers[n], jobs[n].job)
 		}
 	}
 	return answers
@@ -173,20 +173,20 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 	for n, got := range i.options.Flow.SubmitBatch(ctx, entries) {
 		a := &answers[at[n]]
 		if a.receipt, a.err = got.Receipt, got.Err; a.receipt != nil {
-			i.readout(ctx, a)
+			i.applyReceipt(ctx, a)
 		}
 	}
 	return answers
 }
 
 // readout takes over what the receipt says.
-func (i *Intake) readout(ctx context.Context, a *answer) {
+func (i *Intake) applyReceipt(ctx context.Context, a *answer) {
 	a.stored = a.receipt.Stored
 	switch a.stored.Verdict {
 	case protocol.AlreadyConfirmed:
 		a.state = queue.StatusConfirmed
 	case protocol.AlreadyDeadLettered:
-		a.state = i.whereabouts(ctx, a.id)
+		a.state = i.settledState(ctx, a.id)
 	case protocol.BodyMismatch:
 		a.err = kindMismatch.problem()
 	default:
@@ -216,14 +216,14 @@ func (a *answer) acknowledge() {
 func (a *answer) known() bool { return a.stored.StoreSeq != 0 }
 
 // open tells whether the job is stored and not settled.
-func (a *answer) open() bool { return a.err == nil && a.state == queue.StatusStored }
+func (a *answer) unfinished() bool { return a.err == nil && a.state == queue.StatusStored }
 
 // awaitAll waits for the end of every job that is open, all within one deadline.
 func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []answer) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for n := range answers {
-		if answers[n].open() {
+		if answers[n].unfinished() {
 			i.await(ctx, &answers[n])
 		}
 	}
@@ -253,7 +253,7 @@ func (i *Intake) await(ctx context.Context, a *answer) {
 }
 
 // announce sets the headers of every answer about jobs.
-func (i *Intake) announce(w http.ResponseWriter) {
+func (i *Intake) setJobHeaders(w http.ResponseWriter) {
 	w.Header().Set("Cache-Control", "no-store")
 	if i.options.Volatile {
 		w.Header().Set("Workpulling-Durability", "volatile")
@@ -262,7 +262,7 @@ func (i *Intake) announce(w http.ResponseWriter) {
 
 // write answers a single job, or lists the answers of a batch: 200 if all are stored, else 207.
 func (i *Intake) write(w http.ResponseWriter, answers []answer, batch bool) {
-	i.announce(w)
+	i.setJobHeaders(w)
 	if !batch {
 		i.writeOne(w, &answers[0])
 		return

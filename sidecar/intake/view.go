@@ -12,12 +12,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-func summarize(job endpoint.JobSummary) jobjson.Job {
+func summaryView(job endpoint.JobSummary) jobjson.Job {
 	view := jobjson.Job{
 		ID: job.MessageID, Sequence: job.StoreSeq, State: job.Status, Phase: string(job.Phase), BlockedBy: job.BlockedBy, Attempts: job.Attempts,
 		Worker: job.Worker, Running: job.Phase == delivery.JobRunning, CancelRequested: job.CancelRequested,
 		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(), NotBefore: job.Schedule.NotBefore.UTC(), Expires: job.Schedule.Expires.UTC(),
-		StoredAt: shown(job.StoredAt), PayloadBytes: job.PayloadBytes,
+		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes,
 	}
 	switch job.Status {
 	case queue.StatusDeadLettered:
@@ -29,14 +29,14 @@ func summarize(job endpoint.JobSummary) jobjson.Job {
 }
 
 // detail is the view of a look-up.
-func detail(job endpoint.JobDetails) jobjson.Job {
-	view := summarize(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
-	view.Running, view.NextTry, view.CheckpointBytes = job.Running, shown(job.NextTry), job.CheckpointBytes
-	view.LastFailure = jobjson.Failure{Reason: job.LastFailure, Worker: job.LastWorker, At: shown(job.FailedAt)}
-	view.Progress = jobjson.Progress{Percent: job.Reported.Percent, Message: job.Reported.Message, At: shown(job.Reported.At)}
+func detailView(job endpoint.JobDetails) jobjson.Job {
+	view := summaryView(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
+	view.Running, view.NextTry, view.CheckpointBytes = job.Running, displayTime(job.NextTry), job.CheckpointBytes
+	view.LastFailure = jobjson.Failure{Reason: job.LastFailure, Worker: job.LastWorker, At: displayTime(job.FailedAt)}
+	view.Progress = jobjson.Progress{Percent: job.Reported.Percent, Message: job.Reported.Message, At: displayTime(job.Reported.At)}
 	for _, a := range job.History {
 		attempt := jobjson.Attempt{
-			Number: a.Number, StartedAt: shown(a.StartedAt), DurationSeconds: seconds(a.Duration),
+			Number: a.Number, StartedAt: displayTime(a.StartedAt), DurationSeconds: seconds(a.Duration),
 			Worker: a.Worker, Outcome: a.Outcome.String(), Reason: a.Reason,
 		}
 		if body := a.Output.Body; len(body) > 0 {
@@ -65,4 +65,4 @@ func writePage[T, V any](w http.ResponseWriter, items []T, next int64, view func
 	writeJSON(w, http.StatusOK, typeJSON, page)
 }
 
-func shown(at time.Time) time.Time { return at.UTC().Round(time.Millisecond) }
+func displayTime(at time.Time) time.Time { return at.UTC().Round(time.Millisecond) }

@@ -11,7 +11,7 @@ import (
 )
 
 // watched counts every answer, those of the paths that nobody serves included, and answers for a handler that breaks.
-func (i *Intake) watched(next http.Handler) http.Handler {
+func (i *Intake) instrument(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		recorder := &statusRecorder{ResponseWriter: w}
 		defer func() {
@@ -19,7 +19,7 @@ func (i *Intake) watched(next http.Handler) http.Handler {
 				i.options.OnAnswer(recorder.status)
 			}
 		}()
-		defer i.recovered(recorder)
+		defer i.recoverPanic(recorder)
 		if r.RequestURI == "*" { // the mux would answer without a word
 			kindNoPath.problem().write(recorder)
 			return
@@ -30,7 +30,7 @@ func (i *Intake) watched(next http.Handler) http.Handler {
 
 // recovered is deferred: it turns a panic into a problem whose instance the log knows. Half an answer is cut off, so that nobody takes it
 // for a whole one.
-func (i *Intake) recovered(w *statusRecorder) {
+func (i *Intake) recoverPanic(w *statusRecorder) {
 	cause := recover()
 	if cause == nil {
 		return
@@ -52,7 +52,7 @@ func (i *Intake) recovered(w *statusRecorder) {
 }
 
 // miss answers a request that no route takes; methods are those that its path would take.
-func miss(w http.ResponseWriter, methods []string) {
+func writeNoRoute(w http.ResponseWriter, methods []string) {
 	if len(methods) == 0 {
 		kindNoPath.problem().write(w)
 		return
@@ -62,7 +62,7 @@ func miss(w http.ResponseWriter, methods []string) {
 }
 
 // allowed are the methods that some route takes on the path of the request.
-func allowed(mux *http.ServeMux, r *http.Request) (methods []string) {
+func allowedMethods(mux *http.ServeMux, r *http.Request) (methods []string) {
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodDelete} {
 		other := *r
 		other.Method = method
