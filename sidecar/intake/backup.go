@@ -98,7 +98,7 @@ func (i *Intake) importQueue(w http.ResponseWriter, r *http.Request, by jobs.Cal
 	return nil
 }
 
-// rollingReader bounds each read of a request body instead of all.
+// deadlineReader applies a timeout to each read of a request body.
 type deadlineReader struct {
 	body    io.Reader
 	control *http.ResponseController

@@ -76,7 +76,8 @@ func (i *Intake) whileHeld(body []byte, write func()) error {
 	return nil
 }
 
-// read takes the body in, bounded. It holds its share of the memory until release, and is gone then.
+// read reads the body up to its limit. The body counts against MemoryBytes, and is valid, until
+// release is called.
 func (i *Intake) read(w http.ResponseWriter, r *http.Request, kind string) (body []byte, release func(), err error) {
 	if err := checkCoding(w, r); err != nil {
 		return nil, nil, err
@@ -113,7 +114,7 @@ var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 // maxBuffer is the largest one that is kept.
 const maxBuffer = 1 << 20
 
-// borrow returns an empty buffer for size bytes; less than 0 says that nobody knows.
+// getBuffer returns an empty buffer for size bytes. A negative size means unknown.
 func getBuffer(size int64) *bytes.Buffer {
 	buffer := buffers.Get().(*bytes.Buffer)
 	buffer.Reset()
@@ -129,7 +130,7 @@ func putBuffer(buffer *bytes.Buffer) {
 	}
 }
 
-// checkCoding refuses a compressed body: a handler would get the bytes without a word about their coding.
+// checkCoding refuses a compressed body, because a handler would not learn its encoding.
 func checkCoding(w http.ResponseWriter, r *http.Request) error {
 	if coding := r.Header.Get("Content-Encoding"); coding == "" || strings.EqualFold(coding, "identity") {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// rolling prepares a stream that is passed on: both directions at once, for as long as it takes. The active producer decides how long that
-// is; here only a client that takes no answers is given up.
+// withWriteTimeout makes a stream full-duplex and removes its overall deadlines, which are up to the
+// active producer. Only a client that stops reading times out here.
 func (i *Intake) withWriteTimeout(w http.ResponseWriter) http.ResponseWriter {
 	control := http.NewResponseController(w)
 	_ = control.EnableFullDuplex() // HTTP/2 is anyway
@@ -15,7 +15,7 @@ func (i *Intake) withWriteTimeout(w http.ResponseWriter) http.ResponseWriter {
 	return &deadlineWriter{ResponseWriter: w, control: control, timeout: i.options.LineTimeout}
 }
 
-// rollingWriter bounds each write instead of all.
+// deadlineWriter applies a timeout to each write.
 type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController

@@ -80,7 +80,7 @@ func decodePlain(header http.Header, scope string, body []byte) decoded {
 	return decoded{job: job, err: job.Validate(0)}
 }
 
-// kept are the headers that travel with a plain body.
+// plainHeaders returns the headers that are stored with a plain body.
 func plainHeaders(header http.Header) map[string]string {
 	out := map[string]string{protocol.HeaderContentType: header.Get("Content-Type")}
 	if out[protocol.HeaderContentType] == "" {
@@ -104,7 +104,7 @@ func sharedHeaders(header http.Header) map[string]string {
 	return out
 }
 
-// standIn takes the distributed tracing extension for the trace headers where those are absent.
+// fillTraceHeader sets an absent trace header from the distributed tracing extension.
 func fillTraceHeader(headers map[string]string, extension, text string) {
 	if extension != protocol.HeaderTraceParent && extension != protocol.HeaderTraceState {
 		return

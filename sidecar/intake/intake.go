@@ -146,9 +146,9 @@ func (i *Intake) LocalHandler(subject string) http.Handler {
 
 // accessPolicy is how one listener identifies and routes its callers.
 type accessPolicy struct {
-	// who identifies the sender of a request.
+	// identify authenticates the sender of a request.
 	identify func(r *http.Request, verb string) (transport.Submitter, error)
-	// passOn answers a request elsewhere, if it does not belong here, and says whether it has.
+	// relay forwards a request if this process stands by, and reports whether it has responded.
 	relay func(w http.ResponseWriter, r *http.Request, verb string) bool
 }
 

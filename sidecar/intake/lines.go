@@ -10,7 +10,7 @@ import (
 var (
 	// errLongLine: the line is over the limit and was skipped; the next one can be read.
 	errLongLine = errors.New("intake: a line is too long")
-	// errEndless: the line is so long that nobody looks for its end.
+	// errEndless: the line is too long even to be skipped.
 	errEndless = errors.New("intake: a line has no end")
 )
 
@@ -20,7 +20,8 @@ const lineBuffer = 16 << 10
 // lines reads a stream line by line and holds one line at a time, cut off at limit.
 type lines struct {
 	buffer *bufio.Reader
-	// limit is the longest line in bytes, without its end; most is how long one is read at all.
+	// limit is the longest valid line in bytes, without its end. skipLimit is the longest that is
+	// skipped.
 	limit, skipLimit int
 	// grow is called before a line takes more than the buffer. Its error ends the reading.
 	grow func() error

@@ -22,7 +22,7 @@ func keyID(scope, key string) string { return hashIfLong(separator + scope + sep
 // hashed stands in an id in the place of a scope. No transport.Submitter has it as its Owner.
 const hashed = "sha256"
 
-// bounded replaces an id that is too long for the protocol by its hash.
+// hashIfLong replaces an id that is too long for the protocol by its hash.
 func hashIfLong(id string) string {
 	if len(id) <= protocol.MaxIDBytes {
 		return id

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// watched counts every answer, those of the paths that nobody serves included, and answers for a handler that breaks.
+// instrument counts every response, including those for unknown paths, and recovers from panics.
 func (i *Intake) instrument(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		recorder := &statusRecorder{ResponseWriter: w}
@@ -20,7 +20,7 @@ func (i *Intake) instrument(next http.Handler) http.Handler {
 			}
 		}()
 		defer i.recoverPanic(recorder)
-		if r.RequestURI == "*" { // the mux would answer without a word
+		if r.RequestURI == "*" { // the mux would answer with an empty body
 			kindNoPath.problem().write(recorder)
 			return
 		}
@@ -28,8 +28,8 @@ func (i *Intake) instrument(next http.Handler) http.Handler {
 	})
 }
 
-// recovered is deferred: it turns a panic into a problem whose instance the log knows. Half an answer is cut off, so that nobody takes it
-// for a whole one.
+// recoverPanic must be deferred. It logs a panic and answers with a problem that names the log
+// entry. If the response has begun, it aborts it, so that it cannot pass for a complete one.
 func (i *Intake) recoverPanic(w *statusRecorder) {
 	cause := recover()
 	if cause == nil {
@@ -51,7 +51,7 @@ func (i *Intake) recoverPanic(w *statusRecorder) {
 	p.write(w)
 }
 
-// miss answers a request that no route takes; methods are those that its path would take.
+// writeNoRoute answers a request that matches no route. methods are those that its path allows.
 func writeNoRoute(w http.ResponseWriter, methods []string) {
 	if len(methods) == 0 {
 		kindNoPath.problem().write(w)
@@ -61,7 +61,7 @@ func writeNoRoute(w http.ResponseWriter, methods []string) {
 	kindMethod.problem().write(w)
 }
 
-// allowed are the methods that some route takes on the path of the request.
+// allowedMethods returns the methods that have a route for the request's path.
 func allowedMethods(mux *http.ServeMux, r *http.Request) (methods []string) {
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodDelete} {
 		other := *r

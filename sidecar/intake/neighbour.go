@@ -20,15 +20,15 @@ type Neighbours interface {
 	Admit(ctx context.Context, address netip.Addr) (transport.Submitter, error)
 }
 
-// headerNeighbour says as whom a caller without a token submits that a standby has let in. It counts together with the token of a producer of
-// the flow alone.
+// headerNeighbour names the account of a tokenless caller that a standby has admitted. It is trusted
+// only with the token of one of the flow's producers.
 const headerNeighbour = "Workpulling-Neighbour"
 
 // identityTimeout bounds the check of one caller.
 const identityTimeout = 5 * time.Second
 
-// byAddress says whether a request is judged by the address that it comes from. One with a token never is, whatever becomes of that; nor one
-// that a standby has passed on, for it comes from the standby's address.
+// byAddress reports whether a request is authenticated by its source address. One with a token never
+// is, even if the token is invalid. Nor is a relayed one, which has the standby's address.
 func (i *Intake) byAddress(r *http.Request, verb string) bool {
 	_, presented := r.Header["Authorization"]
 	_, passedOn := r.Header[headerHop]
@@ -63,7 +63,7 @@ func (i *Intake) caller(r *http.Request, verb string) (transport.Submitter, erro
 	return submitter, nil
 }
 
-// neighbour judges a caller without a token.
+// neighbour authenticates a caller by its address.
 func (i *Intake) neighbour(ctx context.Context, r *http.Request) (transport.Submitter, error) {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -74,7 +74,8 @@ func (i *Intake) neighbour(ctx context.Context, r *http.Request) (transport.Subm
 	return i.options.Neighbours.Admit(ctx, from.Addr())
 }
 
-// vouched is a caller whom another producer of the flow has let in without a token, if this one would let it in too.
+// relayedNeighbour accepts a tokenless caller that a standby has admitted, provided that this
+// producer trusts the namespace too.
 func (i *Intake) relayedNeighbour(account string) (transport.Submitter, error) {
 	if !i.trusting() {
 		return transport.Submitter{}, &transport.Refusal{
@@ -85,8 +86,8 @@ func (i *Intake) relayedNeighbour(account string) (transport.Submitter, error) {
 	return transport.Submitter{Subject: account, Neighbour: true}, nil
 }
 
-// passOn passes a request that came over the network on, if this process stands by. A caller without a token is judged here, where its address
-// is seen, and goes along under this pod's own token.
+// relayRemote relays a request from the network if this process stands by. A tokenless caller is
+// authenticated here, where its address is visible, and relayed under this pod's token.
 func (i *Intake) relayRemote(w http.ResponseWriter, r *http.Request, verb string) bool {
 	if !i.byAddress(r, verb) {
 		return i.relayIfStandby(w, r, nil)
@@ -103,7 +104,7 @@ func (i *Intake) relayRemote(w http.ResponseWriter, r *http.Request, verb string
 	})
 }
 
-// unpassed is the answer to a request that could not be given a credential to be passed on with.
+// credentialProblem explains why no credential was available to relay a request.
 func (i *Intake) credentialProblem(err error) problem {
 	refusal, ok := errors.AsType[*transport.Refusal](err)
 	if !ok {

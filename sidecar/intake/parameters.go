@@ -26,7 +26,7 @@ func pageOf(r *http.Request, defaultLimit, maxLimit int64) (after int64, limit i
 	return after, int(most), err
 }
 
-// number parses a decimal parameter in 0…most.
+// parseNumber parses a decimal parameter in 0…maximum.
 func parseNumber(name, text string, fallback, maximum int64) (int64, error) {
 	if text == "" {
 		return fallback, nil
@@ -92,7 +92,8 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 	return []string{hashIfLong(name), keyID(by.Owner(), name)}, nil
 }
 
-// choiceOf reads the filter of a query. explicit says that there is one, or that all are meant.
+// deadLetterFilterOf reads the filter of a query. explicit is true if the query has a filter or
+// all=true.
 func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explicit bool, err error) {
 	filter = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id")}
 	if filter.From, err = parseTime(query.Get("from")); err == nil {

@@ -141,7 +141,7 @@ const (
 	repeatLater      = "Nothing was stored: repeat the request after the time in Retry-After."
 )
 
-// When to try again what is not a matter of room.
+// Retry-After for refusals other than back-pressure.
 const (
 	suspendedPause   = 30 * time.Second
 	unavailablePause = 2 * time.Second

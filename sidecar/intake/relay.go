@@ -34,14 +34,16 @@ const headerHop = "Workpulling-Hop"
 
 // Bounds of passing a request on.
 const (
-	// relayPatience is how long a request waits for somebody to be active: about as long as a planned takeover.
+	// takeoverWait is how long a request waits for an active producer: about as long as a planned
+	// takeover.
 	takeoverWait = 2 * time.Second
 	relayPoll    = 50 * time.Millisecond
 	relayDial    = 3 * time.Second
 )
 
-// Relay passes requests on to the active producer, one hop. It adds nothing to them but the mark of the hop, and judges nobody: the
-// caller's own token goes along, and who answers has to prove its name.
+// Relay forwards requests to the active producer, for one hop. It adds only the hop header and
+// authenticates no caller: the caller's token is forwarded, and the producer's certificate is
+// verified.
 type Relay struct {
 	// Route says where to; it may change at any time.
 	Route func() Route
@@ -50,7 +52,8 @@ type Relay struct {
 	transport *http.Transport
 }
 
-// NewRelay returns a Relay that verifies the intake it passes requests on to as verified by client, such as transport.ClientTLS.
+// NewRelay returns a Relay that verifies the active producer with the TLS configuration of client,
+// such as transport.ClientTLS.
 func NewRelay(route func() Route, tokenFile string, client *http.Transport) *Relay {
 	client = client.Clone()
 	client.ForceAttemptHTTP2 = true
@@ -65,7 +68,7 @@ func NewRelay(route func() Route, tokenFile string, client *http.Transport) *Rel
 // Close ends idle connections.
 func (r *Relay) Close() { r.transport.CloseIdleConnections() }
 
-// settle waits a moment for a place where jobs are taken.
+// awaitRoute waits up to takeoverWait for an active producer.
 func (r *Relay) awaitRoute(ctx context.Context) Route {
 	ctx, cancel := context.WithTimeout(ctx, takeoverWait)
 	defer cancel()
@@ -103,13 +106,13 @@ func (r Route) cause() string {
 	return "One of them is about to take over."
 }
 
-// lost is the answer where the active producer gave none.
+// relayFailed is the problem for an active producer that did not respond.
 func relayFailed() problem {
 	return kindUnavailable.because("The active producer did not answer.").advising(repeatWithSameID).after(relayPause)
 }
 
-// elsewhere passes the request on if this process stands by, and says whether it has answered. credential, which may be nil, replaces
-// what the caller presents.
+// relayIfStandby forwards the request if this process stands by, and reports whether it has
+// responded. credential, which may be nil, replaces the caller's.
 func (i *Intake) relayIfStandby(w http.ResponseWriter, r *http.Request, credential func(http.Header) error) bool {
 	relay := i.options.Relay
 	if relay == nil {
@@ -151,14 +154,15 @@ func (i *Intake) relayIfStandby(w http.ResponseWriter, r *http.Request, credenti
 	return true
 }
 
-// pass is the hop. said is what this process says of the request, in place of what the caller says.
+// forward proxies a request to address. overrides replace the caller's headers.
 func (r *Relay) forward(w http.ResponseWriter, from *http.Request, address string, overrides http.Header) {
 	proxy := httputil.ReverseProxy{
 		Transport: r.transport,
-		// It is said last: what a caller names in Connection is taken away before, and must not be what makes it less than this pod.
+		// Rewrite runs after the headers named in Connection are removed, so a caller cannot strip the
+		// overrides and gain this pod's rights.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.SetURL(&url.URL{Scheme: "https", Host: address})
-			p.Out.Header.Del(headerNeighbour) // only we say that
+			p.Out.Header.Del(headerNeighbour) // callers must not set it
 			maps.Copy(p.Out.Header, overrides)
 		},
 		ErrorLog:     log.New(io.Discard, "", 0), // an active producer that went away is no news, and is answered
@@ -167,7 +171,7 @@ func (r *Relay) forward(w http.ResponseWriter, from *http.Request, address strin
 	proxy.ServeHTTP(w, from)
 }
 
-// ownToken makes this pod the caller, for the app beside.
+// ownToken authenticates a request with this pod's token.
 func (r *Relay) ownToken(header http.Header) error {
 	raw, err := os.ReadFile(r.TokenFile)
 	if err != nil {

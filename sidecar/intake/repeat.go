@@ -9,16 +9,16 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// closed tells whether the flow turned a submission away without a look whether its id is known: at the door, or
-// together with others that the queue has no room for.
+// refusedBeforeDeduplication reports whether the flow refused a submission without checking for its
+// id: on admission, or as part of a batch that did not fit into the queue.
 func refusedBeforeDeduplication(err error) bool {
 	_, busy := errors.AsType[*endpoint.NoCreditError](err)
 	_, full := errors.AsType[*endpoint.QueueFullError](err)
 	return busy || full || errors.Is(err, endpoint.ErrSuspended)
 }
 
-// recall answers a submission that was turned away as the repeat that it may be: a job that is stored needs no credit to be told
-// so. An unknown id leaves the refusal as it is. There is no receipt, so whether the id may be forgotten one day stays as it was.
+// resolveRepeat replaces a refusal if the job is already stored, because a repeat needs no credit.
+// It issues no receipt, so it does not change when the id may be forgotten.
 func (i *Intake) resolveRepeat(ctx context.Context, a *answer, job protocol.Job) {
 	state, err := i.options.Flow.Lookup(ctx, a.id)
 	switch {
@@ -35,7 +35,8 @@ func (i *Intake) resolveRepeat(ctx context.Context, a *answer, job protocol.Job)
 	}
 }
 
-// whereabouts tells a dead letter from one that a person dropped; the queue's answer to a repeat does not.
+// settledState distinguishes a dead letter from a dropped job, which the queue's verdict on a repeat
+// does not.
 func (i *Intake) settledState(ctx context.Context, id string) string {
 	state, err := i.options.Flow.Lookup(ctx, id)
 	if err != nil {

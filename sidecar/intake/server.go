@@ -28,8 +28,8 @@ const (
 	writeTimeout    = time.Minute // extended for ?wait
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 10 * time.Second
-	// partingTime is how long a stopping server lets requests take their course, those that wait for a confirmation above all.
-	// Then each is answered by what is known.
+	// shutdownGrace is how long a stopping server lets requests run, mainly those that wait for a
+	// confirmation. Each is then answered with the job's current state.
 	shutdownGrace = 3 * time.Second
 )
 

@@ -27,9 +27,9 @@ const (
 	skippedBytes = 64 << 20
 )
 
-// stream is one request of lines (NDJSON), each of them a structured CloudEvent that is answered by a line of its own, in the same order.
-// Three stages hand the lines on: read, store, answer. Each channel between them is bounded, so that who does not take the answers
-// is not read any further.
+// stream is one NDJSON request. Each line is a structured CloudEvent and gets one response line, in
+// order. Lines pass through three stages: read, store and answer. The channels between them are
+// bounded, so reading stops if the client does not consume the responses.
 type stream struct {
 	intake  *Intake
 	reader  *reader // of the second stage
@@ -56,7 +56,7 @@ type arrival struct {
 type storedLine struct {
 	number int
 	answer answer
-	// settle is until when the answer waits for the end of the job.
+	// waitUntil is the deadline for the job to finish.
 	waitUntil time.Time
 }
 
@@ -83,13 +83,13 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 		defer close(interrupted)
 		_ = s.control.SetReadDeadline(time.Unix(1, 0))
 	})
-	disarmInterrupt := sync.OnceFunc(func() { // the writer is the server's again when this has returned
+	disarmInterrupt := sync.OnceFunc(func() { // w must not be used after the handler returns
 		if !stopInterrupt() {
 			<-interrupted
 		}
 	})
 	var stages sync.WaitGroup
-	// Deferred, so that a panic while decoding leaves nobody behind either.
+	// Deferred, so that a panic while decoding leaks no goroutine.
 	defer func() {
 		stop()
 		stopReading()
@@ -111,8 +111,8 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 	return nil
 }
 
-// read is the first stage. It alone sets the read deadline: each line has its time. That of a caller who waits for confirmations before
-// the next line includes them.
+// read is the first stage, and sets the read deadline of each line. The deadline includes s.wait,
+// because a client may wait for a confirmation before it sends the next line.
 func (s *stream) read(ctx context.Context, body io.Reader) {
 	defer close(s.arrived)
 	var reserved int64 // what this line holds of the memory, and no other
@@ -131,11 +131,11 @@ func (s *stream) read(ctx context.Context, body io.Reader) {
 		}
 		reserved = 0
 		var raw []byte
-		err := ctx.Err() // who sets the deadline after the context ended undoes what was to wake it
+		err := ctx.Err() // setting the deadline may have undone the interrupt
 		if err == nil {
 			raw, err = reader.next()
 		}
-		// While nothing is read no time runs: a deadline that passes would end the stream, or make the server take the caller for gone.
+		// Clear the deadline between reads. If it passed, it would end the stream or cancel the request.
 		if !buffered {
 			_ = s.control.SetReadDeadline(time.Time{})
 		}
@@ -153,14 +153,14 @@ func (s *stream) read(ctx context.Context, body io.Reader) {
 			}
 		}
 		ends := a.err != nil && !errors.Is(err, errLongLine)
-		s.arrived <- a // somebody takes them to the end
+		s.arrived <- a // the channel is always drained
 		if ends {
 			return
 		}
 	}
 }
 
-// broken says why a line could not be read.
+// readError returns the problem for a line that could not be read.
 func (s *stream) readError(ctx context.Context, err error, due time.Time) error {
 	_, known := errors.AsType[problem](err)
 	switch {
@@ -204,7 +204,7 @@ func (s *stream) release(a arrival) {
 	}
 }
 
-// deadline gives an operation of the connection its time, and says until when.
+// deadline sets a read or write deadline and returns it.
 func (s *stream) deadline(set func(time.Time) error, within time.Duration) time.Time {
 	due := time.Now().Add(within) //nolint:forbidigo // an I/O deadline
 	_ = set(due)
@@ -230,7 +230,8 @@ func (s *stream) store(ctx context.Context) {
 	}
 }
 
-// storeGroup hands answers on in order, as soon as they are known. Lines that find no room are tried again, until patience ends.
+// storeGroup passes answers on in order, as soon as they are known. It retries lines that get no
+// credit for up to StreamPatience.
 func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 	retrying, cancel := context.WithTimeout(ctx, s.intake.options.StreamPatience)
 	defer cancel()
@@ -260,7 +261,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 	}
 }
 
-// again submits those jobs that found no room.
+// resubmit retries the jobs that got no credit.
 func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer) {
 	var waiting []decoded
 	var at []int
@@ -299,7 +300,7 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 	for line := range s.stored {
 		a := line.answer
 		if s.wait > 0 && a.unfinished() {
-			a.acknowledge() // the submitter stays, but for how long is not ours to know
+			a.acknowledge() // the submitter may disconnect during the wait
 			flush()
 			waiting, cancel := context.WithDeadline(ctx, line.waitUntil)
 			s.intake.await(waiting, &a)

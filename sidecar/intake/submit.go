@@ -50,14 +50,14 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 		i.write(w, answers, batch)
 		return nil
 	}
-	acknowledge(answers) // the submitter stays, but for how long is not ours to know
+	acknowledge(answers) // the submitter may disconnect during the wait
 	i.awaitAll(r.Context(), wait, answers)
 	i.write(w, answers, batch)
 	return nil
 }
 
-// take reads and stores what a request carries. Its body counts until then and no longer: who waits for a confirmation, which
-// may take minutes, must not keep others from submitting.
+// readAndStore stores the jobs of a request. It releases the body's memory on return, so that a wait
+// for confirmation, which can take minutes, does not block other submitters.
 func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind, owner string, wait time.Duration) ([]answer, error) {
 	body, release, err := i.read(w, r, kind)
 	if err != nil {
@@ -97,8 +97,8 @@ func waitOf(query url.Values) (time.Duration, error) {
 	return wait, nil
 }
 
-// extendDeadline gives the answer as much time as it may need; the server's own limits are for the quick ones. The read deadline
-// counts as well: when it passes, the server takes the caller for gone.
+// extendDeadline replaces the server's timeouts for a slow request. It extends the read deadline
+// too, because the server cancels the request when that passes.
 func extendDeadline(w http.ResponseWriter, by time.Duration) {
 	control := http.NewResponseController(w)
 	at := time.Now().Add(by + 10*time.Second) //nolint:forbidigo // an I/O deadline
@@ -139,8 +139,8 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 	return answers
 }
 
-// submitOrRecall submits what could be decoded, and finds out which of those that were turned away
-// are stored already.
+// submitAndResolveRepeats submits the decoded jobs, and checks whether refused ones are already
+// stored.
 func (i *Intake) submitAndResolveRepeats(ctx context.Context, owner string, jobs []decoded) []answer {
 	answers := i.submitJobs(ctx, owner, jobs)
 	for n := range answers {
@@ -179,7 +179,7 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 	return answers
 }
 
-// readout takes over what the receipt says.
+// applyReceipt sets the answer's state from its receipt.
 func (i *Intake) applyReceipt(ctx context.Context, a *answer) {
 	a.stored = a.receipt.Stored
 	switch a.stored.Verdict {
@@ -215,10 +215,10 @@ func (a *answer) acknowledge() {
 // known tells whether there is such a job.
 func (a *answer) known() bool { return a.stored.StoreSeq != 0 }
 
-// open tells whether the job is stored and not settled.
+// unfinished reports whether the job is stored and not settled.
 func (a *answer) unfinished() bool { return a.err == nil && a.state == queue.StatusStored }
 
-// awaitAll waits for the end of every job that is open, all within one deadline.
+// awaitAll waits for all unfinished jobs, with one shared deadline.
 func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []answer) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -229,7 +229,7 @@ func (i *Intake) awaitAll(ctx context.Context, wait time.Duration, answers []ans
 	}
 }
 
-// await waits for the end of an open job, until ctx ends.
+// await waits until a job finishes or ctx ends.
 func (i *Intake) await(ctx context.Context, a *answer) {
 	settled, err := i.options.Flow.Wait(ctx, queue.JobRef{MessageID: a.stored.MessageID, StoreSeq: a.stored.StoreSeq})
 	switch {
@@ -252,7 +252,7 @@ func (i *Intake) await(ctx context.Context, a *answer) {
 	}
 }
 
-// announce sets the headers of every answer about jobs.
+// setJobHeaders sets the headers of every response to a submission.
 func (i *Intake) setJobHeaders(w http.ResponseWriter) {
 	w.Header().Set("Cache-Control", "no-store")
 	if i.options.Volatile {
