@@ -127,7 +127,8 @@ func (i *Intake) relayIfStandby(w http.ResponseWriter, r *http.Request, credenti
 		return true
 	}
 	if to.Address == "" {
-		if to = relay.awaitRoute(r.Context()); to.Here {
+		to = relay.awaitRoute(r.Context())
+		if to.Here {
 			return false
 		}
 	}

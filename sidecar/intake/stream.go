@@ -219,7 +219,8 @@ func (s *stream) store(ctx context.Context) {
 		for more := true; more && len(group) < maxBatch; {
 			select {
 			case next, open := <-s.arrived:
-				if more = open; open {
+				more = open
+				if open {
 					group = append(group, next)
 				}
 			default:
@@ -314,7 +315,8 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 		if _, err := out.Write(raw); err != nil {
 			stop()
 		}
-		if written = append(written, a); len(s.stored) == 0 || len(written) == cap(written) {
+		written = append(written, a)
+		if len(s.stored) == 0 || len(written) == cap(written) {
 			flush()
 		}
 	}

@@ -172,7 +172,8 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 	}
 	for n, got := range i.options.Flow.SubmitBatch(ctx, entries) {
 		a := &answers[at[n]]
-		if a.receipt, a.err = got.Receipt, got.Err; a.receipt != nil {
+		a.receipt, a.err = got.Receipt, got.Err
+		if a.receipt != nil {
 			i.applyReceipt(ctx, a)
 		}
 	}
