@@ -108,9 +108,10 @@ type JobSourceSpec struct {
 	DefaultContentType string `json:"defaultContentType,omitempty"`
 
 	// credentialsSecretRef names the Secret with the broker's address or credentials.
-	// Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for sqs; url, username
-	// and password for rabbitMQ; those, token or nats.creds for jetStream; and url for
-	// postgreSQL. Without it, sqs uses the workload identity of the pod.
+	// For sqs its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; without it, sqs
+	// uses the pod's workload identity. For rabbitMQ they are url, username and password.
+	// For jetStream they are url and either username and password, token or nats.creds.
+	// For postgreSQL the key is url.
 	//
 	// +optional
 	CredentialsSecretRef CredentialsSecretRef `json:"credentialsSecretRef,omitzero"`

@@ -129,7 +129,8 @@ type WorkerPoolSpec struct {
 	ResendIntervalMilliseconds int32 `json:"resendIntervalMilliseconds,omitempty"`
 
 	// concurrency is how many jobs a worker runs at once, of all flows together. It must
-	// not exceed flowControlWindow. 1 runs the jobs of a flow in order. Defaults to 1.
+	// not exceed flowControlWindow. To run jobs in order, set the flow's keys.ordering.
+	// Defaults to 1.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -174,7 +175,8 @@ type WorkerPoolSpec struct {
 	// scaleToZero lets the operator switch replicas between 0 and 1. A pool at 0 is set to
 	// 1 when a job waits in one of its flows, whoever set it to 0. An idle pool at 1 is
 	// set to 0, unless a HorizontalPodAutoscaler or a ScaledObject targets it. Absent
-	// means that a pool at 0 stays there. The condition ScalingActive reports the state.
+	// means that only autoscaling or an outside autoscaler wakes the pool.
+	// The condition ScalingActive reports the state.
 	//
 	// +optional
 	ScaleToZero *ScaleToZeroSpec `json:"scaleToZero,omitempty"`

@@ -200,11 +200,10 @@ type WorkPullingFlowSpec struct {
 	// +kubebuilder:default=Disabled
 	Suspend Switch `json:"suspend,omitempty"`
 
-	// deletionPolicy is what deleting the flow does to jobs that are not
-	// confirmed yet. Drain takes no more jobs and waits until all are settled,
-	// Refuse keeps the flow until its queue is empty while it goes on working,
-	// Discard drops them. Retain deletes the flow at once and keeps its volume or
-	// its rows for a later flow of the same name. Defaults to Drain.
+	// deletionPolicy is what deleting the flow does to unfinished jobs and dead letters.
+	// Drain takes no more jobs, and waits until none of either is left. Refuse waits too,
+	// but keeps taking jobs. Discard drops them. Retain deletes the flow at once and keeps
+	// its volume or its rows for a later flow of the same name. Defaults to Drain.
 	//
 	// +optional
 	// +kubebuilder:default=Drain

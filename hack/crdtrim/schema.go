@@ -1,5 +1,7 @@
 package main
 
+import "strings"
+
 // embedded are the fields whose type belongs to the core API.
 var embedded = map[string]bool{"template": true, "resources": true, "env": true}
 
@@ -12,10 +14,17 @@ const (
 	maxLabels     = 128
 )
 
-// trim walks a CRD and trims every embedded core type in it.
+// unwrap joins the lines of each paragraph. kubectl explain wraps each line by itself, and would
+// leave its last words on a line of their own.
+var unwrap = strings.NewReplacer("\n\n", "\n\n", "\n", " ")
+
+// trim walks a CRD, trims every embedded core type in it, and unwraps the descriptions.
 func trim(node any) {
 	switch n := node.(type) {
 	case map[string]any:
+		if text, ok := n["description"].(string); ok {
+			n["description"] = unwrap.Replace(text)
+		}
 		properties, _ := n["properties"].(map[string]any)
 		for name, schema := range properties {
 			if field, ok := schema.(map[string]any); ok && embedded[name] {

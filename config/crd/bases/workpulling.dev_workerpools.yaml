@@ -55,24 +55,19 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: |-
-          WorkerPool is an elastic set of uniform workers that pull jobs from flows.
-          Scaling down picks the least busy workers and lets each finish what it runs.
+        description: WorkerPool is an elastic set of uniform workers that pull jobs
+          from flows. Scaling down picks the least busy workers and lets each finish
+          what it runs.
         properties:
           apiVersion:
-            description: |-
-              APIVersion defines the versioned schema of this representation of an object.
-              Servers should convert recognized schemas to the latest internal value, and
-              may reject unrecognized values.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            description: 'APIVersion defines the versioned schema of this representation
+              of an object. Servers should convert recognized schemas to the latest
+              internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources'
             type: string
           kind:
-            description: |-
-              Kind is a string value representing the REST resource this object represents.
-              Servers may infer this from the endpoint the client submits requests to.
-              Cannot be updated.
-              In CamelCase.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            description: 'Kind is a string value representing the REST resource this
+              object represents. Servers may infer this from the endpoint the client
+              submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds'
             type: string
           metadata:
             type: object
@@ -80,17 +75,16 @@ spec:
             description: spec is the desired behaviour of the pool.
             properties:
               autoscaling:
-                description: |-
-                  autoscaling lets the operator set replicas to the number of workers that the
-                  running and runnable jobs need. If a HorizontalPodAutoscaler or a ScaledObject
-                  targets the pool too, the operator only wakes it from 0. The condition
-                  ScalingActive reports the state.
+                description: autoscaling lets the operator set replicas to the number
+                  of workers that the running and runnable jobs need. If a HorizontalPodAutoscaler
+                  or a ScaledObject targets the pool too, the operator only wakes
+                  it from 0. The condition ScalingActive reports the state.
                 properties:
                   fallbackAfterSeconds:
-                    description: |-
-                      fallbackAfterSeconds is how long workers may fail to be scheduled or started
-                      before their demand passes to pools of a lower preference. Absent means 120,
-                      so that a node can start.
+                    description: fallbackAfterSeconds is how long workers may fail
+                      to be scheduled or started before their demand passes to pools
+                      of a lower preference. Absent means 120, so that a node can
+                      start.
                     format: int32
                     maximum: 86400
                     minimum: 1
@@ -110,37 +104,37 @@ spec:
                     minimum: 0
                     type: integer
                   preference:
-                    description: |-
-                      preference ranks the pools of a flow. Demand goes to the highest, and what
-                      exceeds its maxReplicas or cannot be scheduled passes to the next. Absent means
-                      0, which is also the preference of pools without autoscaling.
+                    description: preference ranks the pools of a flow. Demand goes
+                      to the highest, and what exceeds its maxReplicas or cannot be
+                      scheduled passes to the next. Absent means 0, which is also
+                      the preference of pools without autoscaling.
                     format: int32
                     maximum: 1000
                     minimum: -1000
                     type: integer
                   scaleDownDelaySeconds:
                     default: 300
-                    description: |-
-                      scaleDownDelaySeconds is how long a worker is kept once it is no longer needed. With
-                      targetWaitSeconds it is an upper limit. A change of the operator's leader restarts
-                      the delay. Defaults to 300.
+                    description: scaleDownDelaySeconds is how long a worker is kept
+                      once it is no longer needed. With targetWaitSeconds it is an
+                      upper limit. A change of the operator's leader restarts the
+                      delay. Defaults to 300.
                     format: int32
                     maximum: 86400
                     minimum: 0
                     type: integer
                   spareSlots:
-                    description: |-
-                      spareSlots is how many idle slots are kept until the pool has had no job for
-                      scaleDownDelaySeconds. Absent means 0.
+                    description: spareSlots is how many idle slots are kept until
+                      the pool has had no job for scaleDownDelaySeconds. Absent means
+                      0.
                     format: int32
                     maximum: 10000
                     minimum: 0
                     type: integer
                   targetWaitSeconds:
-                    description: |-
-                      targetWaitSeconds sizes the pool to the fewest workers with which runnable jobs
-                      start within this time, from measured arrivals, job lengths and worker start
-                      times. Absent means one slot for each running or runnable job.
+                    description: targetWaitSeconds sizes the pool to the fewest workers
+                      with which runnable jobs start within this time, from measured
+                      arrivals, job lengths and worker start times. Absent means one
+                      slot for each running or runnable job.
                     format: int32
                     maximum: 86400
                     minimum: 1
@@ -153,9 +147,9 @@ spec:
                   rule: '!has(self.minReplicas) || self.minReplicas <= self.maxReplicas'
               concurrency:
                 default: 1
-                description: |-
-                  concurrency is how many jobs a worker runs at once, of all flows together. It must
-                  not exceed flowControlWindow. 1 runs the jobs of a flow in order. Defaults to 1.
+                description: concurrency is how many jobs a worker runs at once, of
+                  all flows together. It must not exceed flowControlWindow. To run
+                  jobs in order, set the flow's keys.ordering. Defaults to 1.
                 format: int32
                 maximum: 1000
                 minimum: 1
@@ -164,24 +158,24 @@ spec:
                 default:
                   maxProducers: 1024
                   producerIdleSeconds: 300
-                description: |-
-                  dedup limits a worker's record of finished jobs, which it keeps for each producer.
-                  Forgetting one loses no job, but a finished job may run again.
+                description: dedup limits a worker's record of finished jobs, which
+                  it keeps for each producer. Forgetting one loses no job, but a finished
+                  job may run again.
                 properties:
                   maxProducers:
                     default: 1024
-                    description: |-
-                      maxProducers is how many producers a worker remembers. Above it, the least recently
-                      active one is forgotten. 0 means no limit. Defaults to 1024.
+                    description: maxProducers is how many producers a worker remembers.
+                      Above it, the least recently active one is forgotten. 0 means
+                      no limit. Defaults to 1024.
                     format: int32
                     maximum: 1000000
                     minimum: 0
                     type: integer
                   producerIdleSeconds:
                     default: 300
-                    description: |-
-                      producerIdleSeconds is how long a silent producer is remembered; removal can take up
-                      to twice as long. Set it above the longest producer outage after which finished jobs
+                    description: producerIdleSeconds is how long a silent producer
+                      is remembered; removal can take up to twice as long. Set it
+                      above the longest producer outage after which finished jobs
                       must not run again. 0 means no limit. Defaults to 300.
                     format: int32
                     maximum: 31536000
@@ -193,14 +187,14 @@ spec:
                 description: drain governs how a worker stops.
                 properties:
                   timeoutSeconds:
-                    description: |-
-                      timeoutSeconds is how long a draining worker may take to finish the jobs it
-                      runs. Jobs it has not started go back at once. Absent means the handler's
-                      timeout plus 10 s, at least 120 s, and at most the template's
-                      terminationGracePeriodSeconds minus 30 s if that is set. If it is absent,
-                      scale-downs and rollouts also wait for a job that extends its timeout: without
-                      limit, or up to that grace period minus 30 s. Evictions and the pool's deletion
-                      do not.
+                    description: 'timeoutSeconds is how long a draining worker may
+                      take to finish the jobs it runs. Jobs it has not started go
+                      back at once. Absent means the handler''s timeout plus 10 s,
+                      at least 120 s, and at most the template''s terminationGracePeriodSeconds
+                      minus 30 s if that is set. If it is absent, scale-downs and
+                      rollouts also wait for a job that extends its timeout: without
+                      limit, or up to that grace period minus 30 s. Evictions and
+                      the pool''s deletion do not.'
                     format: int32
                     maximum: 86400
                     minimum: 1
@@ -208,19 +202,19 @@ spec:
                 type: object
               flowControlWindow:
                 default: 50
-                description: |-
-                  flowControlWindow is how many jobs of each flow a worker may hold, running or
-                  prefetched. The flow's maxFlowControlWindow caps it. Defaults to 50.
+                description: flowControlWindow is how many jobs of each flow a worker
+                  may hold, running or prefetched. The flow's maxFlowControlWindow
+                  caps it. Defaults to 50.
                 format: int32
                 maximum: 10000
                 minimum: 1
                 type: integer
               flows:
-                description: |-
-                  flows are the names of the flows, in the namespace of the pool, that its
-                  workers pull from. Jobs of all flows share the concurrency of a worker in
-                  turn. A flow that is missing or suspended does not stop the others. Changing
-                  the set replaces the workers by a rollout.
+                description: flows are the names of the flows, in the namespace of
+                  the pool, that its workers pull from. Jobs of all flows share the
+                  concurrency of a worker in turn. A flow that is missing or suspended
+                  does not stop the others. Changing the set replaces the workers
+                  by a rollout.
                 items:
                   maxLength: 40
                   minLength: 1
@@ -234,22 +228,22 @@ spec:
                 default:
                   http:
                     port: 8080
-                description: |-
-                  handler is how the sidecar passes a job to the app: exactly one of http, stream and
-                  command. Defaults to http on port 8080.
+                description: 'handler is how the sidecar passes a job to the app:
+                  exactly one of http, stream and command. Defaults to http on port
+                  8080.'
                 properties:
                   command:
-                    description: |-
-                      command runs a program for each job, in the template's only container or the
-                      one named app, instead of that container's entrypoint. The payload is standard
-                      input and the result is standard output. Exit code 0 confirms the job, 65
-                      rejects it, and any other fails the attempt.
+                    description: command runs a program for each job, in the template's
+                      only container or the one named app, instead of that container's
+                      entrypoint. The payload is standard input and the result is
+                      standard output. Exit code 0 confirms the job, 65 rejects it,
+                      and any other fails the attempt.
                     properties:
                       argv:
-                        description: |-
-                          argv is the program and its arguments. No shell interprets them. As in a
-                          container's command, $(NAME) is replaced by the container's variable NAME. A
-                          job's attributes are never substituted: they are in the program's environment.
+                        description: 'argv is the program and its arguments. No shell
+                          interprets them. As in a container''s command, $(NAME) is
+                          replaced by the container''s variable NAME. A job''s attributes
+                          are never substituted: they are in the program''s environment.'
                         items:
                           maxLength: 32768
                           type: string
@@ -261,9 +255,9 @@ spec:
                         - message: the first item must name a program
                           rule: size(self) == 0 || size(self[0]) > 0
                       drainSignal:
-                        description: |-
-                          drainSignal is sent once to each running program when its worker begins to
-                          drain, so that it can save a checkpoint. Absent means that none is sent.
+                        description: drainSignal is sent once to each running program
+                          when its worker begins to drain, so that it can save a checkpoint.
+                          Absent means that none is sent.
                         enum:
                         - SIGTERM
                         - SIGINT
@@ -273,9 +267,9 @@ spec:
                         type: string
                       timeoutSeconds:
                         default: 60
-                        description: |-
-                          timeoutSeconds is how long the program may run for one job. Its process group
-                          is then ended, and the attempt has failed. Defaults to 60.
+                        description: timeoutSeconds is how long the program may run
+                          for one job. Its process group is then ended, and the attempt
+                          has failed. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -284,21 +278,20 @@ spec:
                     - argv
                     type: object
                   hangPolicy:
-                    description: |-
-                      hangPolicy is what happens when a handler has not answered a grace period
-                      after its timeout (the timeout again, at most 60 s). Restart finishes the
-                      worker's other jobs and replaces its pod. Disconnect gives up the request and
-                      frees the slot, although the app may still run the job. Wait keeps the slot
-                      until the app answers. Absent means Restart.
+                    description: hangPolicy is what happens when a handler has not
+                      answered a grace period after its timeout (the timeout again,
+                      at most 60 s). Restart finishes the worker's other jobs and
+                      replaces its pod. Disconnect gives up the request and frees
+                      the slot, although the app may still run the job. Wait keeps
+                      the slot until the app answers. Absent means Restart.
                     enum:
                     - Restart
                     - Disconnect
                     - Wait
                     type: string
                   http:
-                    description: |-
-                      http posts each job to the app as a CloudEvent in binary mode. A 2xx answer
-                      confirms the job.
+                    description: http posts each job to the app as a CloudEvent in
+                      binary mode. A 2xx answer confirms the job.
                     properties:
                       path:
                         default: /
@@ -318,9 +311,9 @@ spec:
                         type: integer
                       timeoutSeconds:
                         default: 60
-                        description: |-
-                          timeoutSeconds is how long the app may take for one job. A job that takes
-                          longer has failed and is tried again elsewhere. Defaults to 60.
+                        description: timeoutSeconds is how long the app may take for
+                          one job. A job that takes longer has failed and is tried
+                          again elsewhere. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -330,15 +323,15 @@ spec:
                     - message: ports 9440, 9441, 9443 and 9444 belong to the sidecar
                       rule: '!(self.port in [9440, 9441, 9443, 9444])'
                   stream:
-                    description: |-
-                      stream delivers jobs in batches over gRPC streams. The app opens them on the Unix
-                      socket named by the environment variable WORKPULLING_SOCKET.
+                    description: stream delivers jobs in batches over gRPC streams.
+                      The app opens them on the Unix socket named by the environment
+                      variable WORKPULLING_SOCKET.
                     properties:
                       timeoutSeconds:
                         default: 60
-                        description: |-
-                          timeoutSeconds is how long the app may take for one job. A job that takes
-                          longer has failed and is tried again elsewhere. Defaults to 60.
+                        description: timeoutSeconds is how long the app may take for
+                          one job. A job that takes longer has failed and is tried
+                          again elsewhere. Defaults to 60.
                         format: int32
                         maximum: 86400
                         minimum: 1
@@ -352,40 +345,38 @@ spec:
                     set)'
               paused:
                 default: Disabled
-                description: |-
-                  paused holds every rollout of the pool while it is Enabled. Scaling and the
-                  replacement of lost workers go on, with the template of status.currentRevision
-                  unless flows has changed since, or handler.command was added or removed.
-                  Defaults to Disabled.
+                description: paused holds every rollout of the pool while it is Enabled.
+                  Scaling and the replacement of lost workers go on, with the template
+                  of status.currentRevision unless flows has changed since, or handler.command
+                  was added or removed. Defaults to Disabled.
                 enum:
                 - Enabled
                 - Disabled
                 type: string
               replicas:
                 default: 1
-                description: |-
-                  replicas is the desired number of workers. You, an HPA or KEDA can set it through
-                  the scale subresource. With autoscaling or scaleToZero, the operator sets it.
-                  Defaults to 1.
+                description: replicas is the desired number of workers. You, an HPA
+                  or KEDA can set it through the scale subresource. With autoscaling
+                  or scaleToZero, the operator sets it. Defaults to 1.
                 format: int32
                 maximum: 10000
                 minimum: 0
                 type: integer
               resendIntervalMilliseconds:
                 default: 2000
-                description: |-
-                  resendIntervalMilliseconds is how long a worker that receives nothing waits before
-                  it asks again for jobs and lost messages. Defaults to 2000.
+                description: resendIntervalMilliseconds is how long a worker that
+                  receives nothing waits before it asks again for jobs and lost messages.
+                  Defaults to 2000.
                 format: int32
                 maximum: 60000
                 minimum: 100
                 type: integer
               revisionHistoryLimit:
                 default: 10
-                description: |-
-                  revisionHistoryLimit is how many earlier revisions of template and flows are kept as
-                  ControllerRevisions for rollback. Revisions that still have workers are kept in
-                  addition. Defaults to 10.
+                description: revisionHistoryLimit is how many earlier revisions of
+                  template and flows are kept as ControllerRevisions for rollback.
+                  Revisions that still have workers are kept in addition. Defaults
+                  to 10.
                 format: int32
                 maximum: 1000
                 minimum: 0
@@ -395,10 +386,9 @@ spec:
                 description: runtime configures the sidecar of the workers.
                 properties:
                   env:
-                    description: |-
-                      env are environment variables of the runtime, such as OTEL_*. They replace
-                      those of the same name in the chart's runtime.env. A change reaches running
-                      pods as updatePolicy says.
+                    description: env are environment variables of the runtime, such
+                      as OTEL_*. They replace those of the same name in the chart's
+                      runtime.env. A change reaches running pods as updatePolicy says.
                     items:
                       properties:
                         name:
@@ -491,11 +481,11 @@ spec:
                       rule: self.all(e, !e.name.startsWith('WORKPULLING_') && !(e.name
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
-                    description: |-
-                      resources are the compute resources of the sidecar. New workers have them; running
-                      ones get them as updatePolicy says. Absent means the operator's default: requests of
-                      50m CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
-                      runtime.resources is set. An empty object means none.
+                    description: 'resources are the compute resources of the sidecar.
+                      New workers have them; running ones get them as updatePolicy
+                      says. Absent means the operator''s default: requests of 50m
+                      CPU and 64Mi memory and a memory limit of 512Mi, unless the
+                      chart''s runtime.resources is set. An empty object means none.'
                     properties:
                       claims:
                         items:
@@ -531,10 +521,10 @@ spec:
                     type: object
                   updatePolicy:
                     default: OnNextRollout
-                    description: |-
-                      updatePolicy decides when running workers are replaced to get new resources, or the
-                      new sidecar after an upgrade of the operator. OnNextRollout waits until template or
-                      flows change. Rolling starts a rollout at once. New workers, including replacements,
+                    description: updatePolicy decides when running workers are replaced
+                      to get new resources, or the new sidecar after an upgrade of
+                      the operator. OnNextRollout waits until template or flows change.
+                      Rolling starts a rollout at once. New workers, including replacements,
                       always get the latest settings. Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
@@ -542,27 +532,28 @@ spec:
                     type: string
                 type: object
               scaleToZero:
-                description: |-
-                  scaleToZero lets the operator switch replicas between 0 and 1. A pool at 0 is set to
-                  1 when a job waits in one of its flows, whoever set it to 0. An idle pool at 1 is
-                  set to 0, unless a HorizontalPodAutoscaler or a ScaledObject targets it. Absent
-                  means that a pool at 0 stays there. The condition ScalingActive reports the state.
+                description: scaleToZero lets the operator switch replicas between
+                  0 and 1. A pool at 0 is set to 1 when a job waits in one of its
+                  flows, whoever set it to 0. An idle pool at 1 is set to 0, unless
+                  a HorizontalPodAutoscaler or a ScaledObject targets it. Absent means
+                  that only autoscaling or an outside autoscaler wakes the pool. The
+                  condition ScalingActive reports the state.
                 properties:
                   idleSeconds:
                     default: 300
-                    description: |-
-                      idleSeconds is how long the worker must be idle, with no job waiting or in flight in
-                      any of its flows, before the pool is set to 0. A change of the operator's leader
-                      restarts the timer. Defaults to 300.
+                    description: idleSeconds is how long the worker must be idle,
+                      with no job waiting or in flight in any of its flows, before
+                      the pool is set to 0. A change of the operator's leader restarts
+                      the timer. Defaults to 300.
                     format: int32
                     maximum: 86400
                     minimum: 1
                     type: integer
                 type: object
               template:
-                description: |-
-                  template is the pod of a worker: the app that handles jobs. The runtime is
-                  added as a sidecar. Changing it replaces the workers by a rollout.
+                description: 'template is the pod of a worker: the app that handles
+                  jobs. The runtime is added as a sidecar. Changing it replaces the
+                  workers by a rollout.'
                 properties:
                   metadata:
                     properties:
@@ -3715,9 +3706,9 @@ spec:
                     - type: integer
                     - type: string
                     default: 25%
-                    description: |-
-                      maxSurge is how many workers may exist above replicas during a rollout, as a
-                      number or as a percentage of replicas, rounded up. Defaults to 25%.
+                    description: maxSurge is how many workers may exist above replicas
+                      during a rollout, as a number or as a percentage of replicas,
+                      rounded up. Defaults to 25%.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a whole number of at least 0 or a percentage
@@ -3729,9 +3720,9 @@ spec:
                     - type: integer
                     - type: string
                     default: 25%
-                    description: |-
-                      maxUnavailable is how many workers may be missing from replicas during a
-                      rollout, as a number or as a percentage of replicas, rounded down. Defaults to 25%.
+                    description: maxUnavailable is how many workers may be missing
+                      from replicas during a rollout, as a number or as a percentage
+                      of replicas, rounded down. Defaults to 25%.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a whole number of at least 0 or a percentage
@@ -3789,46 +3780,45 @@ spec:
             description: status is what the operator last observed of the pool.
             properties:
               busy:
-                description: |-
-                  busy is the number of workers that run at least one job. Absent means not
-                  reported.
+                description: busy is the number of workers that run at least one job.
+                  Absent means not reported.
                 format: int32
                 minimum: 0
                 type: integer
               conditions:
-                description: |-
-                  conditions are Ready, FlowAccepted, Progressing, ScalingActive, Drained,
-                  DrainCoversJobs and RolledOut.
+                description: conditions are Ready, FlowAccepted, Progressing, ScalingActive,
+                  Drained, DrainCoversJobs and RolledOut.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: |-
-                        lastTransitionTime is the last time the condition transitioned from one status to another.
-                        This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: |-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: |-
-                        observedGeneration represents the .metadata.generation that the condition was set based upon.
-                        For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date
-                        with respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: |-
-                        reason contains a programmatic identifier indicating the reason for the condition's last transition.
-                        Producers of specific condition types may define expected values and meanings for this field,
-                        and whether the values are considered a guaranteed API.
-                        The value should be a CamelCase string.
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition. Producers
+                        of specific condition types may define expected values and
+                        meanings for this field, and whether the values are considered
+                        a guaranteed API. The value should be a CamelCase string.
                         This field may not be empty.
                       maxLength: 1024
                       minLength: 1
@@ -3865,9 +3855,8 @@ spec:
                 minLength: 1
                 type: string
               draining:
-                description: |-
-                  draining is the number of workers that finish their jobs before they are
-                  deleted.
+                description: draining is the number of workers that finish their jobs
+                  before they are deleted.
                 format: int32
                 minimum: 0
                 type: integer
@@ -3895,9 +3884,9 @@ spec:
                         minLength: 1
                         type: string
                       severity:
-                        description: |-
-                          severity is Error if the object does not work until a person acts, Warning if
-                          it works but needs a person, and Transient if the problem should end by itself.
+                        description: severity is Error if the object does not work
+                          until a person acts, Warning if it works but needs a person,
+                          and Transient if the problem should end by itself.
                         enum:
                         - Error
                         - Warning
@@ -3918,16 +3907,15 @@ spec:
                 - retryTime
                 type: object
               lastGoodRevision:
-                description: |-
-                  lastGoodRevision is the latest revision of which a worker was ready. New
-                  workers get it while those of updateRevision fail to start.
+                description: lastGoodRevision is the latest revision of which a worker
+                  was ready. New workers get it while those of updateRevision fail
+                  to start.
                 maxLength: 63
                 minLength: 1
                 type: string
               observedGeneration:
-                description: |-
-                  observedGeneration is the generation of the spec this status is about, or -1
-                  until the operator has written a status.
+                description: observedGeneration is the generation of the spec this
+                  status is about, or -1 until the operator has written a status.
                 format: int64
                 minimum: -1
                 type: integer
@@ -3955,9 +3943,9 @@ spec:
                       minLength: 1
                       type: string
                     severity:
-                      description: |-
-                        severity is Error if the object does not work until a person acts, Warning if
-                        it works but needs a person, and Transient if the problem should end by itself.
+                      description: severity is Error if the object does not work until
+                        a person acts, Warning if it works but needs a person, and
+                        Transient if the problem should end by itself.
                       enum:
                       - Error
                       - Warning
@@ -3978,17 +3966,15 @@ spec:
                 minimum: 0
                 type: integer
               registered:
-                description: |-
-                  registered is the number of workers that are bound to any of the flows.
-                  Absent means not reported.
+                description: registered is the number of workers that are bound to
+                  any of the flows. Absent means not reported.
                 format: int32
                 minimum: 0
                 type: integer
               replicaRange:
-                description: |-
-                  replicaRange is present if the pool shares a flow and is not sized by
-                  spec.autoscaling. It has the limits of its HorizontalPodAutoscaler, or else
-                  follows from replicas and scaleToZero.
+                description: replicaRange is present if the pool shares a flow and
+                  is not sized by spec.autoscaling. It has the limits of its HorizontalPodAutoscaler,
+                  or else follows from replicas and scaleToZero.
                 properties:
                   max:
                     description: max is the highest number of replicas.
@@ -4005,31 +3991,29 @@ spec:
                 - min
                 type: object
               replicas:
-                description: |-
-                  replicas is the number of live workers that are not draining. Autoscalers
-                  read it.
+                description: replicas is the number of live workers that are not draining.
+                  Autoscalers read it.
                 format: int32
                 minimum: 0
                 type: integer
               rolloutPeakReady:
-                description: |-
-                  rolloutPeakReady is the highest number of ready workers in the current rollout. An
-                  old worker is removed to make room only while that many are ready.
+                description: rolloutPeakReady is the highest number of ready workers
+                  in the current rollout. An old worker is removed to make room only
+                  while that many are ready.
                 format: int32
                 minimum: 1
                 type: integer
               selector:
-                description: |-
-                  selector selects the workers that replicas counts, in the text form of a
-                  label selector. It is set by the first write of the status and is unique in
-                  the namespace.
+                description: selector selects the workers that replicas counts, in
+                  the text form of a label selector. It is set by the first write
+                  of the status and is unique in the namespace.
                 maxLength: 512
                 minLength: 1
                 type: string
               shortage:
-                description: |-
-                  shortage is present while a pool that shares a flow cannot get more workers.
-                  The other pools then take over the jobs that it has no workers for.
+                description: shortage is present while a pool that shares a flow cannot
+                  get more workers. The other pools then take over the jobs that it
+                  has no workers for.
                 properties:
                   since:
                     description: since is when the shortage began.
@@ -4046,9 +4030,8 @@ spec:
                 - workers
                 type: object
               updateRevision:
-                description: |-
-                  updateRevision is the revision that the spec asks for. It differs from
-                  currentRevision while a rollout goes on.
+                description: updateRevision is the revision that the spec asks for.
+                  It differs from currentRevision while a rollout goes on.
                 maxLength: 63
                 minLength: 1
                 type: string

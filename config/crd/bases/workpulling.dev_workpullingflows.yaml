@@ -75,39 +75,34 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: |-
-          WorkPullingFlow is one stream of jobs: a producer that stores jobs durably and
-          hands each to exactly one worker of the pools that name this flow, at the pace
-          the workers ask for. A stored job is kept until a worker has confirmed it.
+        description: 'WorkPullingFlow is one stream of jobs: a producer that stores
+          jobs durably and hands each to exactly one worker of the pools that name
+          this flow, at the pace the workers ask for. A stored job is kept until a
+          worker has confirmed it.'
         properties:
           apiVersion:
-            description: |-
-              APIVersion defines the versioned schema of this representation of an object.
-              Servers should convert recognized schemas to the latest internal value, and
-              may reject unrecognized values.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            description: 'APIVersion defines the versioned schema of this representation
+              of an object. Servers should convert recognized schemas to the latest
+              internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources'
             type: string
           kind:
-            description: |-
-              Kind is a string value representing the REST resource this object represents.
-              Servers may infer this from the endpoint the client submits requests to.
-              Cannot be updated.
-              In CamelCase.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            description: 'Kind is a string value representing the REST resource this
+              object represents. Servers may infer this from the endpoint the client
+              submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds'
             type: string
           metadata:
             type: object
           spec:
             default: {}
-            description: |-
-              spec is the desired behaviour of the flow. An empty spec is a working flow:
-              a producer without an app, fed through the intake Service, with a Local queue.
+            description: 'spec is the desired behaviour of the flow. An empty spec
+              is a working flow: a producer without an app, fed through the intake
+              Service, with a Local queue.'
             properties:
               allowedServiceAccounts:
-                description: |-
-                  allowedServiceAccounts are the names of the ServiceAccounts, in the
-                  namespace of the flow, that a worker of this flow may run as. An empty list
-                  allows every ServiceAccount that a pool of this flow uses.
+                description: allowedServiceAccounts are the names of the ServiceAccounts,
+                  in the namespace of the flow, that a worker of this flow may run
+                  as. An empty list allows every ServiceAccount that a pool of this
+                  flow uses.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -124,20 +119,18 @@ spec:
                 properties:
                   maxBytes:
                     default: 1073741824
-                    description: |-
-                      maxBytes is how many bytes of payload may wait. Size the volume of a Local queue, or
-                      the runtime's memory limit for a Memory queue, well above it.
-                      Defaults to 1073741824 (1 GiB).
+                    description: maxBytes is how many bytes of payload may wait. Size
+                      the volume of a Local queue, or the runtime's memory limit for
+                      a Memory queue, well above it. Defaults to 1073741824 (1 GiB).
                     format: int64
                     maximum: 17592186044416
                     minimum: 0
                     type: integer
                   maxJobs:
                     default: 1000000
-                    description: |-
-                      maxJobs is how many jobs may wait. Further submitters are told to retry later. If it
-                      and maxBytes are 0, a job is admitted only when a worker has room for it.
-                      Defaults to 1000000.
+                    description: maxJobs is how many jobs may wait. Further submitters
+                      are told to retry later. If it and maxBytes are 0, a job is
+                      admitted only when a worker has room for it. Defaults to 1000000.
                     format: int64
                     maximum: 100000000
                     minimum: 0
@@ -148,23 +141,22 @@ spec:
                     for free demand) or both be greater
                   rule: (self.maxJobs == 0) == (self.maxBytes == 0)
               callback:
-                description: |-
-                  callback receives the outcome of each job at least once. Outcomes are stored
-                  until it has accepted them, and no job waits for it.
+                description: callback receives the outcome of each job at least once.
+                  Outcomes are stored until it has accepted them, and no job waits
+                  for it.
                 properties:
                   signingSecretRef:
-                    description: |-
-                      signingSecretRef names the secret that signs each request as the Standard
-                      Webhooks specification says. While it is missing or invalid, outcomes wait.
-                      A change of the Secret's content needs no restart. A change of this field
-                      replaces the producer's pod, which loses the jobs of a Memory queue.
+                    description: signingSecretRef names the secret that signs each
+                      request as the Standard Webhooks specification says. While it
+                      is missing or invalid, outcomes wait. A change of the Secret's
+                      content needs no restart. A change of this field replaces the
+                      producer's pod, which loses the jobs of a Memory queue.
                     properties:
                       key:
                         default: secret
-                        description: |-
-                          key is the key whose value is whsec_ followed by 24 to 64 bytes in Base64.
-                          During a rotation it holds several such values, one on each line.
-                          Defaults to secret.
+                        description: key is the key whose value is whsec_ followed
+                          by 24 to 64 bytes in Base64. During a rotation it holds
+                          several such values, one on each line. Defaults to secret.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[-._a-zA-Z0-9]+$
@@ -193,21 +185,21 @@ spec:
                 type: object
               deduplicationWindowSeconds:
                 default: 600
-                description: |-
-                  deduplicationWindowSeconds is how long a finished job's id is remembered. A job that
-                  is submitted again within this time does not run again. Defaults to 600.
+                description: deduplicationWindowSeconds is how long a finished job's
+                  id is remembered. A job that is submitted again within this time
+                  does not run again. Defaults to 600.
                 format: int32
                 maximum: 604800
                 minimum: 1
                 type: integer
               deletionPolicy:
                 default: Drain
-                description: |-
-                  deletionPolicy is what deleting the flow does to jobs that are not
-                  confirmed yet. Drain takes no more jobs and waits until all are settled,
-                  Refuse keeps the flow until its queue is empty while it goes on working,
-                  Discard drops them. Retain deletes the flow at once and keeps its volume or
-                  its rows for a later flow of the same name. Defaults to Drain.
+                description: deletionPolicy is what deleting the flow does to unfinished
+                  jobs and dead letters. Drain takes no more jobs, and waits until
+                  none of either is left. Refuse waits too, but keeps taking jobs.
+                  Discard drops them. Retain deletes the flow at once and keeps its
+                  volume or its rows for a later flow of the same name. Defaults to
+                  Drain.
                 enum:
                 - Drain
                 - Refuse
@@ -216,11 +208,11 @@ spec:
                 type: string
               dispatch:
                 default: RoundRobin
-                description: |-
-                  dispatch selects the worker for the next job, among those with room for it.
-                  RoundRobin takes turns. LeastOutstanding selects the one with the fewest unfinished
-                  jobs. Batched gives up to 64 waiting jobs in each turn, which saves CPU when many
-                  workers run very short jobs. Defaults to RoundRobin.
+                description: dispatch selects the worker for the next job, among those
+                  with room for it. RoundRobin takes turns. LeastOutstanding selects
+                  the one with the fewest unfinished jobs. Batched gives up to 64
+                  waiting jobs in each turn, which saves CPU when many workers run
+                  very short jobs. Defaults to RoundRobin.
                 enum:
                 - RoundRobin
                 - LeastOutstanding
@@ -233,15 +225,15 @@ spec:
                 properties:
                   authentication:
                     default: Token
-                    description: |-
-                      authentication is how callers of the intake are identified. Token requires a
-                      ServiceAccount token with the audience workpulling.dev and rights on
-                      workpullingflows/jobs. TrustedNamespace also lets live pods in the flow's namespace,
-                      except those with hostNetwork, submit and look up jobs without a token. It
-                      identifies them by IP address, so anyone who can send from such an address can
-                      submit. A token that is presented is always checked. Workers, and requests for dead
-                      letters or orphans, always need one. A change takes effect without a restart.
-                      Defaults to Token.
+                    description: authentication is how callers of the intake are identified.
+                      Token requires a ServiceAccount token with the audience workpulling.dev
+                      and rights on workpullingflows/jobs. TrustedNamespace also lets
+                      live pods in the flow's namespace, except those with hostNetwork,
+                      submit and look up jobs without a token. It identifies them
+                      by IP address, so anyone who can send from such an address can
+                      submit. A token that is presented is always checked. Workers,
+                      and requests for dead letters or orphans, always need one. A
+                      change takes effect without a restart. Defaults to Token.
                     enum:
                     - Token
                     - TrustedNamespace
@@ -280,35 +272,33 @@ spec:
                     type: object
                 type: object
               keys:
-                description: |-
-                  keys limits and orders the jobs that share a Workpulling-Key. Keys take turns
-                  even without it. A change takes effect without a restart.
+                description: keys limits and orders the jobs that share a Workpulling-Key.
+                  Keys take turns even without it. A change takes effect without a
+                  restart.
                 properties:
                   deadLetterPolicy:
                     default: Block
-                    description: |-
-                      deadLetterPolicy decides what a dead letter does to its key when ordering is
-                      Strict. Block holds the key's later jobs until the dead letter is re-driven or
-                      dropped, and sets the condition HasBlockedKeys. Skip lets them run.
-                      Defaults to Block.
+                    description: deadLetterPolicy decides what a dead letter does
+                      to its key when ordering is Strict. Block holds the key's later
+                      jobs until the dead letter is re-driven or dropped, and sets
+                      the condition HasBlockedKeys. Skip lets them run. Defaults to
+                      Block.
                     enum:
                     - Block
                     - Skip
                     type: string
                   maxConcurrency:
-                    description: |-
-                      maxConcurrency is the most jobs of one key that run at once, across all
-                      workers. Absent means no limit.
+                    description: maxConcurrency is the most jobs of one key that run
+                      at once, across all workers. Absent means no limit.
                     format: int32
                     maximum: 1000000
                     minimum: 1
                     type: integer
                   ordering:
                     default: None
-                    description: |-
-                      ordering is the order in which the jobs of one key run. Strict runs one at a
-                      time, in the order of submission, also through retries. None promises no order.
-                      Defaults to None.
+                    description: ordering is the order in which the jobs of one key
+                      run. Strict runs one at a time, in the order of submission,
+                      also through retries. None promises no order. Defaults to None.
                     enum:
                     - None
                     - Strict
@@ -320,9 +310,8 @@ spec:
                   rule: self.ordering != 'Strict' || !has(self.maxConcurrency) ||
                     self.maxConcurrency == 1
               limits:
-                description: |-
-                  limits bounds how many jobs start and run in the whole flow. A change takes
-                  effect without a restart.
+                description: limits bounds how many jobs start and run in the whole
+                  flow. A change takes effect without a restart.
                 properties:
                   maxConcurrency:
                     description: maxConcurrency is the most jobs that run at once.
@@ -335,10 +324,10 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: |-
-                      startsPerSecond is the most handler starts per second, including retries. Write
-                      a fraction in quotes or with a suffix: "0.5" and 500m both allow one start every
-                      two seconds. Absent means no limit.
+                    description: 'startsPerSecond is the most handler starts per second,
+                      including retries. Write a fraction in quotes or with a suffix:
+                      "0.5" and 500m both allow one start every two seconds. Absent
+                      means no limit.'
                     pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -357,18 +346,17 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 10
-                    description: |-
-                      deadlineSeconds is how long a worker may be silent before its unconfirmed jobs go to
-                      other workers. It must be at least four times heartbeatSeconds. Defaults to 10.
+                    description: deadlineSeconds is how long a worker may be silent
+                      before its unconfirmed jobs go to other workers. It must be
+                      at least four times heartbeatSeconds. Defaults to 10.
                     format: int32
                     maximum: 600
                     minimum: 4
                     type: integer
                   heartbeatSeconds:
                     default: 2
-                    description: |-
-                      heartbeatSeconds is the interval at which the producer and each worker send each
-                      other heartbeats. Defaults to 2.
+                    description: heartbeatSeconds is the interval at which the producer
+                      and each worker send each other heartbeats. Defaults to 2.
                     format: int32
                     maximum: 60
                     minimum: 1
@@ -379,9 +367,8 @@ spec:
                     or one lost heartbeat could cost a healthy worker
                   rule: self.deadlineSeconds >= 4 * self.heartbeatSeconds
               maxFlowControlWindow:
-                description: |-
-                  maxFlowControlWindow caps the flow control window of every pool of this
-                  flow, in jobs. Absent means no cap.
+                description: maxFlowControlWindow caps the flow control window of
+                  every pool of this flow, in jobs. Absent means no cap.
                 format: int32
                 maximum: 10000
                 minimum: 1
@@ -393,9 +380,9 @@ spec:
                 properties:
                   maxBytes:
                     default: 1048576
-                    description: |-
-                      maxBytes is the largest payload of a job. A larger one is refused; submit a
-                      reference to the data instead. Defaults to 1048576 (1 MiB).
+                    description: maxBytes is the largest payload of a job. A larger
+                      one is refused; submit a reference to the data instead. Defaults
+                      to 1048576 (1 MiB).
                     format: int64
                     maximum: 16777216
                     minimum: 1
@@ -408,30 +395,30 @@ spec:
                 properties:
                   deliveryConfirmation:
                     default: Disabled
-                    description: |-
-                      deliveryConfirmation decides whether an app on the gRPC producer stream is notified
-                      when a job's confirmation is stored. It does not apply to HTTP, where a submitter
-                      uses ?wait=confirmed. Defaults to Disabled.
+                    description: deliveryConfirmation decides whether an app on the
+                      gRPC producer stream is notified when a job's confirmation is
+                      stored. It does not apply to HTTP, where a submitter uses ?wait=confirmed.
+                      Defaults to Disabled.
                     enum:
                     - Enabled
                     - Disabled
                     type: string
                   replicas:
                     default: 1
-                    description: |-
-                      replicas is the number of producer pods. One owns the queue. The others are
-                      standbys, which forward submissions to it and take over if it fails. More than 1
-                      needs a PostgreSQL queue. Defaults to 1.
+                    description: replicas is the number of producer pods. One owns
+                      the queue. The others are standbys, which forward submissions
+                      to it and take over if it fails. More than 1 needs a PostgreSQL
+                      queue. Defaults to 1.
                     format: int32
                     maximum: 5
                     minimum: 1
                     type: integer
                   retryIntervalMilliseconds:
                     default: 500
-                    description: |-
-                      retryIntervalMilliseconds is the time after which the runtime repeats a message that
-                      an app on the gRPC producer stream has not answered. It does not apply to HTTP.
-                      Defaults to 500.
+                    description: retryIntervalMilliseconds is the time after which
+                      the runtime repeats a message that an app on the gRPC producer
+                      stream has not answered. It does not apply to HTTP. Defaults
+                      to 500.
                     format: int32
                     maximum: 60000
                     minimum: 50
@@ -471,20 +458,20 @@ spec:
                     type: object
                   streamTimeoutSeconds:
                     default: 60
-                    description: |-
-                      streamTimeoutSeconds is how long a gRPC producer stream may be silent before it is
-                      closed, which frees the room reserved for its jobs. It does not apply to HTTP.
-                      Defaults to 60.
+                    description: streamTimeoutSeconds is how long a gRPC producer
+                      stream may be silent before it is closed, which frees the room
+                      reserved for its jobs. It does not apply to HTTP. Defaults to
+                      60.
                     format: int32
                     maximum: 3600
                     minimum: 1
                     type: integer
                   template:
-                    description: |-
-                      template is the producer's pod. Its containers are the app that submits jobs,
-                      and the runtime is added as a sidecar. Without containers the runtime runs
-                      alone, with the template's placement and metadata, and jobs come in through
-                      the intake Service.
+                    description: template is the producer's pod. Its containers are
+                      the app that submits jobs, and the runtime is added as a sidecar.
+                      Without containers the runtime runs alone, with the template's
+                      placement and metadata, and jobs come in through the intake
+                      Service.
                     properties:
                       metadata:
                         properties:
@@ -3633,9 +3620,8 @@ spec:
                   them.
                 properties:
                   local:
-                    description: |-
-                      local configures the volume of a Local queue. Absent means a volume of 10Gi
-                      in the default StorageClass.
+                    description: local configures the volume of a Local queue. Absent
+                      means a volume of 10Gi in the default StorageClass.
                     properties:
                       claimMetadata:
                         description: claimMetadata is added to the PersistentVolumeClaim.
@@ -3676,10 +3662,10 @@ spec:
                         - type: integer
                         - type: string
                         default: 10Gi
-                        description: |-
-                          size is the size of the volume, at least 64Mi. It may grow where the
-                          StorageClass allows expansion. It can be lowered, for example after a refused
-                          expansion, but a volume that exists keeps its size. Defaults to 10Gi.
+                        description: size is the size of the volume, at least 64Mi.
+                          It may grow where the StorageClass allows expansion. It
+                          can be lowered, for example after a refused expansion, but
+                          a volume that exists keeps its size. Defaults to 10Gi.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -3687,19 +3673,17 @@ spec:
                           rule: quantity(string(self)).compareTo(quantity('64Mi'))
                             >= 0
                       storageClassName:
-                        description: |-
-                          storageClassName is the StorageClass of the volume. Absent means the default
-                          class of the cluster; the empty string means a volume without a class, made
-                          by hand.
+                        description: storageClassName is the StorageClass of the volume.
+                          Absent means the default class of the cluster; the empty
+                          string means a volume without a class, made by hand.
                         maxLength: 253
                         pattern: ^([a-z0-9]([-.a-z0-9]*[a-z0-9])?)?$
                         type: string
                     type: object
                   operationTimeoutSeconds:
                     default: 10
-                    description: |-
-                      operationTimeoutSeconds is the deadline of one operation of the queue.
-                      Defaults to 10.
+                    description: operationTimeoutSeconds is the deadline of one operation
+                      of the queue. Defaults to 10.
                     format: int32
                     maximum: 300
                     minimum: 1
@@ -3709,16 +3693,17 @@ spec:
                       queue is.
                     properties:
                       caSecretRef:
-                        description: |-
-                          caSecretRef names a Secret with the certificate authority of the server. The
-                          runtime then connects with sslmode=verify-full and this authority, unless the
-                          connection string sets sslmode or sslrootcert. Changing it replaces the pods.
+                        description: caSecretRef names a Secret with the certificate
+                          authority of the server. The runtime then connects with
+                          sslmode=verify-full and this authority, unless the connection
+                          string sets sslmode or sslrootcert. Changing it replaces
+                          the pods.
                         properties:
                           key:
                             default: ca.crt
-                            description: |-
-                              key is the key whose value is the certificates, in PEM. No other key of the
-                              Secret is mounted. Defaults to ca.crt.
+                            description: key is the key whose value is the certificates,
+                              in PEM. No other key of the Secret is mounted. Defaults
+                              to ca.crt.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[-._a-zA-Z0-9]+$
@@ -3733,15 +3718,15 @@ spec:
                         - name
                         type: object
                       connectionSecretRef:
-                        description: |-
-                          connectionSecretRef names the Secret with the connection string. All its keys are
-                          mounted in /etc/workpulling/queue, so the string can refer to a certificate there.
+                        description: connectionSecretRef names the Secret with the
+                          connection string. All its keys are mounted in /etc/workpulling/queue,
+                          so the string can refer to a certificate there.
                         properties:
                           key:
                             default: dsn
-                            description: |-
-                              key is the key whose value is the connection string, a URL such as
-                              postgres://user:password@host/database, or key=value pairs. Defaults to dsn.
+                            description: key is the key whose value is the connection
+                              string, a URL such as postgres://user:password@host/database,
+                              or key=value pairs. Defaults to dsn.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[-._a-zA-Z0-9]+$
@@ -3765,18 +3750,17 @@ spec:
                     properties:
                       attempts:
                         default: 3
-                        description: |-
-                          attempts is the most times that an operation is tried. The producer then reloads the
-                          queue. Defaults to 3.
+                        description: attempts is the most times that an operation
+                          is tried. The producer then reloads the queue. Defaults
+                          to 3.
                         format: int32
                         maximum: 20
                         minimum: 1
                         type: integer
                       backoffMilliseconds:
                         default: 100
-                        description: |-
-                          backoffMilliseconds is the pause before the second try; it doubles with each
-                          further one. Defaults to 100.
+                        description: backoffMilliseconds is the pause before the second
+                          try; it doubles with each further one. Defaults to 100.
                         format: int32
                         maximum: 60000
                         minimum: 1
@@ -3784,11 +3768,12 @@ spec:
                     type: object
                   type:
                     default: Local
-                    description: |-
-                      type is the kind of queue, and cannot be changed. Local syncs each job to the
-                      producer's volume before it answers the submitter. Memory loses unconfirmed jobs
-                      when the producer restarts, and counts them in status.lostJobs. PostgreSQL uses your
-                      database, and allows several producer pods. Defaults to Local.
+                    description: type is the kind of queue, and cannot be changed.
+                      Local syncs each job to the producer's volume before it answers
+                      the submitter. Memory loses unconfirmed jobs when the producer
+                      restarts, and counts them in status.lostJobs. PostgreSQL uses
+                      your database, and allows several producer pods. Defaults to
+                      Local.
                     enum:
                     - Local
                     - Memory
@@ -3810,9 +3795,9 @@ spec:
                     : []) == (has(oldSelf.local) && has(oldSelf.local.storageClassName)
                     ? [oldSelf.local.storageClassName] : [])'
               recoverNonce:
-                description: |-
-                  recoverNonce resumes the flow after a terminal failure. Fix the cause, then set it
-                  to a new value. Restarting the pod does not resume the flow.
+                description: recoverNonce resumes the flow after a terminal failure.
+                  Fix the cause, then set it to a new value. Restarting the pod does
+                  not resume the flow.
                 format: int64
                 maximum: 2147483647
                 minimum: 1
@@ -3830,9 +3815,8 @@ spec:
                     properties:
                       initialMilliseconds:
                         default: 1000
-                        description: |-
-                          initialMilliseconds is the pause after the first failure; it doubles with
-                          each further one. Defaults to 1000.
+                        description: initialMilliseconds is the pause after the first
+                          failure; it doubles with each further one. Defaults to 1000.
                         format: int32
                         maximum: 3600000
                         minimum: 1
@@ -3851,34 +3835,35 @@ spec:
                       rule: self.initialMilliseconds <= self.maxMilliseconds
                   maxAttempts:
                     default: 20
-                    description: |-
-                      maxAttempts is the number of failed attempts after which a job becomes a dead
-                      letter. 0 means no limit. Defaults to 20.
+                    description: maxAttempts is the number of failed attempts after
+                      which a job becomes a dead letter. 0 means no limit. Defaults
+                      to 20.
                     format: int32
                     maximum: 10000
                     minimum: 0
                     type: integer
                 type: object
               results:
-                description: |-
-                  results keeps the answer of each job's successful attempt. Absent means that
-                  none is kept; removing the field removes the stored results.
+                description: results keeps the answer of each job's successful attempt.
+                  Absent means that none is kept; removing the field removes the stored
+                  results.
                 properties:
                   maxBytes:
                     default: 134217728
-                    description: |-
-                      maxBytes limits the total size of all results. Each counts its size plus 512 bytes.
-                      Above the limit, the oldest are removed early. Results are stored in the queue, so
-                      allow for them in its volume or memory. Defaults to 134217728 (128 MiB).
+                    description: maxBytes limits the total size of all results. Each
+                      counts its size plus 512 bytes. Above the limit, the oldest
+                      are removed early. Results are stored in the queue, so allow
+                      for them in its volume or memory. Defaults to 134217728 (128
+                      MiB).
                     format: int64
                     maximum: 17592186044416
                     minimum: 1024
                     type: integer
                   maxResultBytes:
-                    description: |-
-                      maxResultBytes is the largest result of one job. A job with a larger result is
-                      confirmed, and its result is reported as too large. Absent means 1 MiB, or less
-                      if maxBytes does not allow that.
+                    description: maxResultBytes is the largest result of one job.
+                      A job with a larger result is confirmed, and its result is reported
+                      as too large. Absent means 1 MiB, or less if maxBytes does not
+                      allow that.
                     format: int64
                     maximum: 8388608
                     minimum: 1
@@ -3903,10 +3888,9 @@ spec:
                   pod.
                 properties:
                   env:
-                    description: |-
-                      env are environment variables of the runtime, such as OTEL_*. They replace
-                      those of the same name in the chart's runtime.env. A change reaches running
-                      pods as updatePolicy says.
+                    description: env are environment variables of the runtime, such
+                      as OTEL_*. They replace those of the same name in the chart's
+                      runtime.env. A change reaches running pods as updatePolicy says.
                     items:
                       properties:
                         name:
@@ -3999,11 +3983,11 @@ spec:
                       rule: self.all(e, !e.name.startsWith('WORKPULLING_') && !(e.name
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
-                    description: |-
-                      resources are the compute resources of the runtime. A change reaches the running
-                      producer as updatePolicy says. Absent means the operator's default: requests of 50m
-                      CPU and 64Mi memory and a memory limit of 512Mi, unless the chart's
-                      runtime.resources is set. An empty object means none.
+                    description: 'resources are the compute resources of the runtime.
+                      A change reaches the running producer as updatePolicy says.
+                      Absent means the operator''s default: requests of 50m CPU and
+                      64Mi memory and a memory limit of 512Mi, unless the chart''s
+                      runtime.resources is set. An empty object means none.'
                     properties:
                       claims:
                         items:
@@ -4039,13 +4023,13 @@ spec:
                     type: object
                   updatePolicy:
                     default: OnNextRollout
-                    description: |-
-                      updatePolicy decides when the running producer gets new resources, or the
-                      new version of the runtime after an upgrade of the operator. OnNextRollout
-                      waits for the next change of producer.template; a pod that is replaced for
-                      another reason keeps the old ones. Rolling replaces the pod at once. Manual
-                      waits until the pod is replaced for any reason, such as a person deleting it.
-                      Defaults to OnNextRollout.
+                    description: updatePolicy decides when the running producer gets
+                      new resources, or the new version of the runtime after an upgrade
+                      of the operator. OnNextRollout waits for the next change of
+                      producer.template; a pod that is replaced for another reason
+                      keeps the old ones. Rolling replaces the pod at once. Manual
+                      waits until the pod is replaced for any reason, such as a person
+                      deleting it. Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
                     - Rolling
@@ -4054,19 +4038,17 @@ spec:
                 type: object
               suspend:
                 default: Disabled
-                description: |-
-                  suspend stops the flow without losing anything while it is Enabled: new jobs
-                  are refused, stored ones stay stored, running ones finish. The pod stays.
-                  Defaults to Disabled.
+                description: 'suspend stops the flow without losing anything while
+                  it is Enabled: new jobs are refused, stored ones stay stored, running
+                  ones finish. The pod stays. Defaults to Disabled.'
                 enum:
                 - Enabled
                 - Disabled
                 type: string
               wakeAheadSeconds:
-                description: |-
-                  wakeAheadSeconds is how long before its start time a scheduled job asks
-                  autoscalers for a worker. Set it to the time that a new worker needs to become
-                  ready. Absent means 60.
+                description: wakeAheadSeconds is how long before its start time a
+                  scheduled job asks autoscalers for a worker. Set it to the time
+                  that a new worker needs to become ready. Absent means 60.
                 format: int32
                 maximum: 86400
                 minimum: 1
@@ -4091,48 +4073,47 @@ spec:
             description: status is what the operator last observed of the flow.
             properties:
               backlog:
-                description: |-
-                  backlog is the number of stored jobs that no worker holds. Absent means not
-                  reported.
+                description: backlog is the number of stored jobs that no worker holds.
+                  Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
               conditions:
-                description: |-
-                  conditions are Ready, ProducerAvailable, QueueAvailable, WorkersBound,
-                  DeliveryFailed, DeliveryStalled, HasDeadLetters and HasStrandedJobs.
-                  FeaturesSupported, HasBlockedKeys and CallbackFailing appear if the spec uses those
-                  features.
+                description: conditions are Ready, ProducerAvailable, QueueAvailable,
+                  WorkersBound, DeliveryFailed, DeliveryStalled, HasDeadLetters and
+                  HasStrandedJobs. FeaturesSupported, HasBlockedKeys and CallbackFailing
+                  appear if the spec uses those features.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: |-
-                        lastTransitionTime is the last time the condition transitioned from one status to another.
-                        This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: |-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: |-
-                        observedGeneration represents the .metadata.generation that the condition was set based upon.
-                        For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date
-                        with respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: |-
-                        reason contains a programmatic identifier indicating the reason for the condition's last transition.
-                        Producers of specific condition types may define expected values and meanings for this field,
-                        and whether the values are considered a guaranteed API.
-                        The value should be a CamelCase string.
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition. Producers
+                        of specific condition types may define expected values and
+                        meanings for this field, and whether the values are considered
+                        a guaranteed API. The value should be a CamelCase string.
                         This field may not be empty.
                       maxLength: 1024
                       minLength: 1
@@ -4163,16 +4144,15 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deadLetters:
-                description: |-
-                  deadLetters is the number of jobs that exhausted their attempts or were rejected.
-                  They stay until re-driven or dropped. Absent means not reported.
+                description: deadLetters is the number of jobs that exhausted their
+                  attempts or were rejected. They stay until re-driven or dropped.
+                  Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
               inFlight:
-                description: |-
-                  inFlight is the number of jobs that workers hold and have not settled.
-                  Absent means not reported.
+                description: inFlight is the number of jobs that workers hold and
+                  have not settled. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
@@ -4183,14 +4163,13 @@ spec:
                 minLength: 1
                 type: string
               jobs:
-                description: |-
-                  jobs counts the unfinished jobs by what they wait for. Absent means not
-                  reported, as by a producer of the first release.
+                description: jobs counts the unfinished jobs by what they wait for.
+                  Absent means not reported, as by a producer of the first release.
                 properties:
                   blocked:
-                    description: |-
-                      blocked is the number of jobs that are due, but that spec.keys or spec.limits
-                      holds back. More workers would not start them.
+                    description: blocked is the number of jobs that are due, but that
+                      spec.keys or spec.limits holds back. More workers would not
+                      start them.
                     format: int64
                     minimum: 0
                     type: integer
@@ -4206,17 +4185,15 @@ spec:
                     minimum: 0
                     type: integer
                   scheduled:
-                    description: |-
-                      scheduled is the number of jobs that wait for their start time, or for the end
-                      of a retry's back-off.
+                    description: scheduled is the number of jobs that wait for their
+                      start time, or for the end of a retry's back-off.
                     format: int64
                     minimum: 0
                     type: integer
                 type: object
               lastFailure:
-                description: |-
-                  lastFailure is the latest failure reported by the condition DeliveryFailed. It
-                  remains after a recovery.
+                description: lastFailure is the latest failure reported by the condition
+                  DeliveryFailed. It remains after a recovery.
                 properties:
                   message:
                     description: message is a human-readable description of the failure.
@@ -4230,9 +4207,9 @@ spec:
                     minLength: 1
                     type: string
                   recoverNonce:
-                    description: |-
-                      recoverNonce is set if the failure was terminal. Once spec.recoverNonce differs from
-                      it, the flow resumes and this field is removed.
+                    description: recoverNonce is set if the failure was terminal.
+                      Once spec.recoverNonce differs from it, the flow resumes and
+                      this field is removed.
                     format: int64
                     minimum: 0
                     type: integer
@@ -4248,14 +4225,12 @@ spec:
                     type: string
                 type: object
               lastLoss:
-                description: |-
-                  lastLoss is what was still missing when a change of spec.recoverNonce last
-                  resumed the flow on a queue that had lost writes.
+                description: lastLoss is what was still missing when a change of spec.recoverNonce
+                  last resumed the flow on a queue that had lost writes.
                 properties:
                   jobs:
-                    description: |-
-                      jobs is a lower bound of the number of missing jobs. It is absent if only
-                      changes to jobs are known to be missing.
+                    description: jobs is a lower bound of the number of missing jobs.
+                      It is absent if only changes to jobs are known to be missing.
                     format: int64
                     minimum: 1
                     type: integer
@@ -4272,11 +4247,11 @@ spec:
                     type: integer
                 type: object
               lostJobs:
-                description: |-
-                  lostJobs is the total number of lost jobs, and never decreases. For a Memory queue
-                  it adds up the jobs and dead letters that the producer last reported before each
-                  restart or replacement. For other queues it adds up the losses recorded in lastLoss.
-                  Absent means not reported yet.
+                description: lostJobs is the total number of lost jobs, and never
+                  decreases. For a Memory queue it adds up the jobs and dead letters
+                  that the producer last reported before each restart or replacement.
+                  For other queues it adds up the losses recorded in lastLoss. Absent
+                  means not reported yet.
                 format: int64
                 minimum: 0
                 type: integer
@@ -4304,28 +4279,25 @@ spec:
                     type: string
                 type: object
               observedGeneration:
-                description: |-
-                  observedGeneration is the generation of the spec this status is about, or -1
-                  until the operator has written a status.
+                description: observedGeneration is the generation of the spec this
+                  status is about, or -1 until the operator has written a status.
                 format: int64
                 minimum: -1
                 type: integer
               orphanedJobs:
-                description: |-
-                  orphanedJobs is the number of jobs stored over an hour ago whose submitter never
-                  acknowledged the receipt. Absent means not reported.
+                description: orphanedJobs is the number of jobs stored over an hour
+                  ago whose submitter never acknowledged the receipt. Absent means
+                  not reported.
                 format: int64
                 minimum: 0
                 type: integer
               position:
-                description: |-
-                  position is the queue's last known write position. A recovery compares the queue
-                  with it to detect lost writes.
+                description: position is the queue's last known write position. A
+                  recovery compares the queue with it to detect lost writes.
                 properties:
                   lastSequence:
-                    description: |-
-                      lastSequence is the sequence of the newest job. It is updated only together
-                      with other fields, so it can be behind.
+                    description: lastSequence is the sequence of the newest job. It
+                      is updated only together with other fields, so it can be behind.
                     format: int64
                     minimum: 1
                     type: integer
@@ -4365,9 +4337,9 @@ spec:
                       minLength: 1
                       type: string
                     severity:
-                      description: |-
-                        severity is Error if the object does not work until a person acts, Warning if
-                        it works but needs a person, and Transient if the problem should end by itself.
+                      description: severity is Error if the object does not work until
+                        a person acts, Warning if it works but needs a person, and
+                        Transient if the problem should end by itself.
                       enum:
                       - Error
                       - Warning
@@ -4386,16 +4358,15 @@ spec:
                   queue.
                 properties:
                   activePod:
-                    description: |-
-                      activePod is the name of the pod that owns the queue. Absent means that no owner is
-                      known.
+                    description: activePod is the name of the pod that owns the queue.
+                      Absent means that no owner is known.
                     maxLength: 253
                     minLength: 1
                     type: string
                   fencedEpochs:
-                    description: |-
-                      fencedEpochs are the epochs of the latest producers that lost the queue to another,
-                      in ascending order. Each has been reported in an Event.
+                    description: fencedEpochs are the epochs of the latest producers
+                      that lost the queue to another, in ascending order. Each has
+                      been reported in an Event.
                     items:
                       format: int64
                       minimum: 1
@@ -4416,9 +4387,8 @@ spec:
                   reported.
                 properties:
                   epoch:
-                    description: |-
-                      epoch increases each time a producer loads the queue. Only the producer with the
-                      latest epoch can write.
+                    description: epoch increases each time a producer loads the queue.
+                      Only the producer with the latest epoch can write.
                     format: int64
                     minimum: 1
                     type: integer
@@ -4435,17 +4405,16 @@ spec:
                     minLength: 1
                     type: string
                   watermark:
-                    description: |-
-                      watermark is an opaque record of the queue's write position. A producer compares it
-                      with the queue that it loads, to detect lost writes.
+                    description: watermark is an opaque record of the queue's write
+                      position. A producer compares it with the queue that it loads,
+                      to detect lost writes.
                     maxLength: 256
                     minLength: 1
                     type: string
                 type: object
               workers:
-                description: |-
-                  workers is the number of workers that are bound to the producer. Absent means
-                  not reported.
+                description: workers is the number of workers that are bound to the
+                  producer. Absent means not reported.
                 format: int32
                 minimum: 0
                 type: integer

@@ -46,25 +46,20 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: |-
-          JobSource moves messages from a broker or an outbox table into a flow. It
-          acknowledges a message only after the flow has stored it, and reads only a
-          little ahead of the workers, so that the backlog stays at the broker.
+        description: JobSource moves messages from a broker or an outbox table into
+          a flow. It acknowledges a message only after the flow has stored it, and
+          reads only a little ahead of the workers, so that the backlog stays at the
+          broker.
         properties:
           apiVersion:
-            description: |-
-              APIVersion defines the versioned schema of this representation of an object.
-              Servers should convert recognized schemas to the latest internal value, and
-              may reject unrecognized values.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources
+            description: 'APIVersion defines the versioned schema of this representation
+              of an object. Servers should convert recognized schemas to the latest
+              internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources'
             type: string
           kind:
-            description: |-
-              Kind is a string value representing the REST resource this object represents.
-              Servers may infer this from the endpoint the client submits requests to.
-              Cannot be updated.
-              In CamelCase.
-              More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds
+            description: 'Kind is a string value representing the REST resource this
+              object represents. Servers may infer this from the endpoint the client
+              submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds'
             type: string
           metadata:
             type: object
@@ -72,15 +67,14 @@ spec:
             description: spec names the flow and where its jobs come from.
             properties:
               caSecretRef:
-                description: |-
-                  caSecretRef names a Secret with the certificate authority of the broker, and
-                  makes TLS mandatory. Absent means the public authorities.
+                description: caSecretRef names a Secret with the certificate authority
+                  of the broker, and makes TLS mandatory. Absent means the public
+                  authorities.
                 properties:
                   key:
                     default: ca.crt
-                    description: |-
-                      key is the key whose value is the certificates, in PEM. No other key of the
-                      Secret is mounted. Defaults to ca.crt.
+                    description: key is the key whose value is the certificates, in
+                      PEM. No other key of the Secret is mounted. Defaults to ca.crt.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[-._a-zA-Z0-9]+$
@@ -95,9 +89,8 @@ spec:
                 - name
                 type: object
               clientCertificateSecretRef:
-                description: |-
-                  clientCertificateSecretRef names a Secret with tls.crt and tls.key, which the
-                  source presents to the broker.
+                description: clientCertificateSecretRef names a Secret with tls.crt
+                  and tls.key, which the source presents to the broker.
                 properties:
                   name:
                     description: name is the name of the Secret.
@@ -109,11 +102,12 @@ spec:
                 - name
                 type: object
               credentialsSecretRef:
-                description: |-
-                  credentialsSecretRef names the Secret with the broker's address or credentials.
-                  Its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for sqs; url, username
-                  and password for rabbitMQ; those, token or nats.creds for jetStream; and url for
-                  postgreSQL. Without it, sqs uses the workload identity of the pod.
+                description: credentialsSecretRef names the Secret with the broker's
+                  address or credentials. For sqs its keys are AWS_ACCESS_KEY_ID and
+                  AWS_SECRET_ACCESS_KEY; without it, sqs uses the pod's workload identity.
+                  For rabbitMQ they are url, username and password. For jetStream
+                  they are url and either username and password, token or nats.creds.
+                  For postgreSQL the key is url.
                 properties:
                   name:
                     description: name is the name of the Secret.
@@ -132,9 +126,9 @@ spec:
                 - name
                 type: object
               defaultContentType:
-                description: |-
-                  defaultContentType is the content type of jobs whose messages have none, such
-                  as application/json. It does not change a job's id.
+                description: defaultContentType is the content type of jobs whose
+                  messages have none, such as application/json. It does not change
+                  a job's id.
                 maxLength: 255
                 minLength: 3
                 type: string
@@ -142,9 +136,9 @@ spec:
                 - message: defaultContentType must be a media type, such as application/json
                   rule: self.matches('^[-+._a-zA-Z0-9]+/[-+._a-zA-Z0-9]+( *;[ -~]*)?$')
               flow:
-                description: |-
-                  flow is the name of the WorkPullingFlow, in the same namespace, that stores
-                  the jobs. Its queue must be durable: Local or PostgreSQL.
+                description: 'flow is the name of the WorkPullingFlow, in the same
+                  namespace, that stores the jobs. Its queue must be durable: Local
+                  or PostgreSQL.'
                 maxLength: 40
                 minLength: 1
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -153,19 +147,17 @@ spec:
                 description: jetStream reads a NATS JetStream stream.
                 properties:
                   consumer:
-                    description: |-
-                      consumer is the name of a durable pull consumer of the stream. The source
-                      creates it if it does not exist, unless it has used it before. Absent means
-                      workpulling-<namespace>-<name>.
+                    description: consumer is the name of a durable pull consumer of
+                      the stream. The source creates it if it does not exist, unless
+                      it has used it before. Absent means workpulling-<namespace>-<name>.
                     maxLength: 255
                     minLength: 1
                     pattern: ^[^\s.*>/\\]+$
                     type: string
                   start:
-                    description: |-
-                      start is where a consumer that the source creates begins. All delivers every
-                      message of the stream, and New only those that are published later. Absent
-                      means All.
+                    description: start is where a consumer that the source creates
+                      begins. All delivers every message of the stream, and New only
+                      those that are published later. Absent means All.
                     enum:
                     - All
                     - New
@@ -188,10 +180,9 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   url:
-                    description: |-
-                      url is the address of a server, such as nats://nats:4222, or several
-                      addresses separated by commas. The key url of credentialsSecretRef takes
-                      precedence.
+                    description: url is the address of a server, such as nats://nats:4222,
+                      or several addresses separated by commas. The key url of credentialsSecretRef
+                      takes precedence.
                     maxLength: 2048
                     minLength: 1
                     type: string
@@ -230,18 +221,18 @@ spec:
                     minLength: 1
                     type: string
                   repeatedIDs:
-                    description: |-
-                      repeatedIDs is the policy for a message with the same id, body and attributes as an
-                      earlier one in the flow's deduplication window. Skip acknowledges and counts it. Run
-                      creates another job, so a redelivery can also run twice. Absent means Skip.
+                    description: repeatedIDs is the policy for a message with the
+                      same id, body and attributes as an earlier one in the flow's
+                      deduplication window. Skip acknowledges and counts it. Run creates
+                      another job, so a redelivery can also run twice. Absent means
+                      Skip.
                     enum:
                     - Skip
                     - Run
                     type: string
                   url:
-                    description: |-
-                      url is the broker's address, such as amqps://rabbitmq/vhost. The key url of
-                      credentialsSecretRef takes precedence.
+                    description: url is the broker's address, such as amqps://rabbitmq/vhost.
+                      The key url of credentialsSecretRef takes precedence.
                     maxLength: 2048
                     minLength: 1
                     type: string
@@ -257,10 +248,10 @@ spec:
                   flow holds.
                 properties:
                   maxJobs:
-                    description: |-
-                      maxJobs is the most unfinished jobs and dead letters of this source that the
-                      flow holds. Further messages stay at the broker. Set it well above the slots of
-                      the flow's pools. Absent means no limit.
+                    description: maxJobs is the most unfinished jobs and dead letters
+                      of this source that the flow holds. Further messages stay at
+                      the broker. Set it well above the slots of the flow's pools.
+                      Absent means no limit.
                     format: int32
                     maximum: 100000000
                     minimum: 1
@@ -271,9 +262,9 @@ spec:
                 description: runtime configures the source's container.
                 properties:
                   env:
-                    description: |-
-                      env are environment variables of the source, such as HTTPS_PROXY. They
-                      replace those of the same name in the chart's runtime.env.
+                    description: env are environment variables of the source, such
+                      as HTTPS_PROXY. They replace those of the same name in the chart's
+                      runtime.env.
                     items:
                       properties:
                         name:
@@ -366,10 +357,10 @@ spec:
                       rule: self.all(e, !e.name.startsWith('WORKPULLING_') && !(e.name
                         in ['POD_NAME', 'POD_UID', 'POD_NAMESPACE', 'POD_IP', 'NODE_NAME']))
                   resources:
-                    description: |-
-                      resources are the compute resources of the source. Absent means the operator's
-                      default: requests of 50m CPU and 64Mi memory and a memory limit of 512Mi, unless the
-                      chart's runtime.resources is set. An empty object means none.
+                    description: 'resources are the compute resources of the source.
+                      Absent means the operator''s default: requests of 50m CPU and
+                      64Mi memory and a memory limit of 512Mi, unless the chart''s
+                      runtime.resources is set. An empty object means none.'
                     properties:
                       claims:
                         items:
@@ -405,20 +396,19 @@ spec:
                     type: object
                   updatePolicy:
                     default: OnNextRollout
-                    description: |-
-                      updatePolicy decides when a working pod gets new resources or env, or the new
-                      version after an upgrade of the operator. OnNextRollout waits for the next
-                      change that replaces the pod. Rolling replaces the pod at once.
-                      Defaults to OnNextRollout.
+                    description: updatePolicy decides when a working pod gets new
+                      resources or env, or the new version after an upgrade of the
+                      operator. OnNextRollout waits for the next change that replaces
+                      the pod. Rolling replaces the pod at once. Defaults to OnNextRollout.
                     enum:
                     - OnNextRollout
                     - Rolling
                     type: string
                 type: object
               serviceAccountMetadata:
-                description: |-
-                  serviceAccountMetadata is added to the ServiceAccount <name>-source, which
-                  the operator creates. Use its annotations for workload identity.
+                description: serviceAccountMetadata is added to the ServiceAccount
+                  <name>-source, which the operator creates. Use its annotations for
+                  workload identity.
                 properties:
                   annotations:
                     additionalProperties:
@@ -462,9 +452,8 @@ spec:
                       rule: isURL(self) && url(self).getScheme() in ['http', 'https']
                         && url(self).getHostname() != '' && !self.contains('@')
                   queueURL:
-                    description: |-
-                      queueURL is the URL of the queue. That of a FIFO queue ends in .fifo, and its
-                      flow needs keys.ordering Strict.
+                    description: queueURL is the URL of the queue. That of a FIFO
+                      queue ends in .fifo, and its flow needs keys.ordering Strict.
                     maxLength: 2048
                     minLength: 1
                     type: string
@@ -485,18 +474,17 @@ spec:
                 type: object
               suspend:
                 default: Disabled
-                description: |-
-                  suspend stops reading while Enabled. Messages then stay at the broker and do not
-                  count for autoscaling. Defaults to Disabled.
+                description: suspend stops reading while Enabled. Messages then stay
+                  at the broker and do not count for autoscaling. Defaults to Disabled.
                 enum:
                 - Enabled
                 - Disabled
                 type: string
               template:
-                description: |-
-                  template holds the placement, metadata and ServiceAccount of the source's
-                  pod. It needs no containers; those that it has, such as a database proxy,
-                  run beside the source. Its ServiceAccount may submit jobs to the flow.
+                description: template holds the placement, metadata and ServiceAccount
+                  of the source's pod. It needs no containers; those that it has,
+                  such as a database proxy, run beside the source. Its ServiceAccount
+                  may submit jobs to the flow.
                 properties:
                   metadata:
                     properties:
@@ -3658,39 +3646,39 @@ spec:
             description: status is what the operator last observed of the source.
             properties:
               conditions:
-                description: |-
-                  conditions are Ready, FlowAccepted, SourceAvailable, BrokerConnected,
-                  SettingsApplied, ReadAheadBlocked and HasSetAsideMessages.
+                description: conditions are Ready, FlowAccepted, SourceAvailable,
+                  BrokerConnected, SettingsApplied, ReadAheadBlocked and HasSetAsideMessages.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
                   properties:
                     lastTransitionTime:
-                      description: |-
-                        lastTransitionTime is the last time the condition transitioned from one status to another.
-                        This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: |-
-                        message is a human readable message indicating details about the transition.
-                        This may be an empty string.
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: |-
-                        observedGeneration represents the .metadata.generation that the condition was set based upon.
-                        For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date
-                        with respect to the current state of the instance.
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
                       format: int64
                       minimum: 0
                       type: integer
                     reason:
-                      description: |-
-                        reason contains a programmatic identifier indicating the reason for the condition's last transition.
-                        Producers of specific condition types may define expected values and meanings for this field,
-                        and whether the values are considered a guaranteed API.
-                        The value should be a CamelCase string.
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition. Producers
+                        of specific condition types may define expected values and
+                        meanings for this field, and whether the values are considered
+                        a guaranteed API. The value should be a CamelCase string.
                         This field may not be empty.
                       maxLength: 1024
                       minLength: 1
@@ -3721,9 +3709,9 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               consumer:
-                description: |-
-                  consumer is the JetStream consumer that the source last used, as
-                  <stream>/<consumer>. The source does not create it again if it is gone.
+                description: consumer is the JetStream consumer that the source last
+                  used, as <stream>/<consumer>. The source does not create it again
+                  if it is gone.
                 maxLength: 1024
                 minLength: 1
                 type: string
@@ -3734,30 +3722,27 @@ spec:
                 minimum: 0
                 type: integer
               jobs:
-                description: |-
-                  jobs is the number of the source's unfinished jobs and dead letters, which exist
-                  only in the flow. Absent means not reported.
+                description: jobs is the number of the source's unfinished jobs and
+                  dead letters, which exist only in the flow. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: |-
-                  observedGeneration is the generation of the spec this status is about, or -1
-                  until the operator has written a status.
+                description: observedGeneration is the generation of the spec this
+                  status is about, or -1 until the operator has written a status.
                 format: int64
                 minimum: -1
                 type: integer
               setAside:
-                description: |-
-                  setAside is the number of messages that cannot become jobs and stay at the
-                  broker. Absent means not reported.
+                description: setAside is the number of messages that cannot become
+                  jobs and stay at the broker. Absent means not reported.
                 format: int64
                 minimum: 0
                 type: integer
               skippedRepeats:
-                description: |-
-                  skippedRepeats is the number of RabbitMQ messages that did not run because they
-                  repeated an earlier one, since the source last started or was edited.
+                description: skippedRepeats is the number of RabbitMQ messages that
+                  did not run because they repeated an earlier one, since the source
+                  last started or was edited.
                 format: int64
                 minimum: 1
                 type: integer
