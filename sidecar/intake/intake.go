@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/internal/runtime/tracing"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -97,15 +98,13 @@ func New(options Options) *Intake {
 		options.PayloadLowered = func() string { return "" }
 	}
 	if options.MaxPayload == nil {
-		options.MaxPayload = func() int { return 1 << 20 }
+		options.MaxPayload = func() int { return settings.DefaultPayloadBytes }
 	}
-	setDefault(&options.StoreTimeout, 30*time.Second)
-	setDefault(&options.StreamPatience, 30*time.Second)
-	setDefault(&options.LineTimeout, time.Minute)
-	setDefault(&options.StreamTime, time.Hour)
-	if options.MemoryBytes <= 0 {
-		options.MemoryBytes = 64 << 20
-	}
+	options.StoreTimeout = settings.PositiveOr(options.StoreTimeout, 30*time.Second)
+	options.StreamPatience = settings.PositiveOr(options.StreamPatience, 30*time.Second)
+	options.LineTimeout = settings.PositiveOr(options.LineTimeout, time.Minute)
+	options.StreamTime = settings.PositiveOr(options.StreamTime, time.Hour)
+	options.MemoryBytes = settings.PositiveOr(options.MemoryBytes, 64<<20)
 	if options.Reserve == nil {
 		options.Reserve = func(int64) (func(), bool) { return func() {}, true }
 	}
@@ -118,12 +117,6 @@ func New(options Options) *Intake {
 	return &Intake{
 		options: options, memory: semaphore.NewWeighted(options.MemoryBytes), backingUp: semaphore.NewWeighted(1),
 		tracer: tracing.New(options.TracerProvider, options.Name),
-	}
-}
-
-func setDefault(value *time.Duration, otherwise time.Duration) {
-	if *value <= 0 {
-		*value = otherwise
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
@@ -168,7 +169,7 @@ func (p *podLogs) followAll(parent context.Context, logs []containerLog, options
 				}
 			})
 		}
-		if !pause(ctx, podListInterval) {
+		if !backoff.Sleep(ctx, podListInterval) {
 			break
 		}
 		var err error

@@ -14,6 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 const runLogInterval = 200 * time.Millisecond
@@ -48,7 +49,7 @@ func (f *logsFlags) printRunLog(cmd *cobra.Command, flow string, pools []string)
 		if tail >= 0 {
 			lines = lines[max(len(lines)-int(tail), 0):]
 		}
-		if _, err := fmt.Fprint(cmd.OutOrStdout(), strings.Join(lines, "")); err != nil || !f.follow || !pause(cmd.Context(), runLogInterval) {
+		if _, err := fmt.Fprint(cmd.OutOrStdout(), strings.Join(lines, "")); err != nil || !f.follow || !backoff.Sleep(cmd.Context(), runLogInterval) {
 			return err
 		}
 	}

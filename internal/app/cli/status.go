@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 )
 
 // rateWindow is the time over which --watch averages rates.
@@ -78,7 +79,7 @@ func (v *statusView) run(cmd *cobra.Command, args []string) error {
 	flow := c.Flow(args[0])
 	return v.repeat(cmd, func() error {
 		status, err := v.sample(ctx, flow)
-		if err == nil && !v.watch && status.Live != nil && v.interval > 0 && pause(ctx, v.interval) {
+		if err == nil && !v.watch && status.Live != nil && v.interval > 0 && backoff.Sleep(ctx, v.interval) {
 			status, err = v.sample(ctx, flow)
 		}
 		if err != nil {
@@ -98,7 +99,7 @@ func (v *statusView) repeat(cmd *cobra.Command, show func() error) error {
 	if err := show(); err != nil || !v.watch {
 		return err
 	}
-	for pause(cmd.Context(), v.interval) {
+	for backoff.Sleep(cmd.Context(), v.interval) {
 		switch err := show(); {
 		case err == nil || cmd.Context().Err() != nil:
 		case errors.Is(err, client.ErrUnavailable):
@@ -108,16 +109,6 @@ func (v *statusView) repeat(cmd *cobra.Command, show func() error) error {
 		}
 	}
 	return nil
-}
-
-// pause waits for d, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // sample reads the status, with the rates since the oldest comparable sample of the rate window.
