@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -93,14 +94,14 @@ func (c jobClient) result(ctx context.Context, id string, wait time.Duration) (O
 func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: reason})
+	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
 	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
 }
 
 // CancelJobs cancels one page of jobs. The filter needs a State or a Key; StateStored matches every
 // unfinished job.
 func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
-	response, err := c.jobs.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter.encode(), Reason: reason})
+	response, err := c.jobs.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter.encode(), Reason: protocol.ClipReason(reason)})
 	return BulkCancellation{
 		Cancelled: int(response.GetCancelled()), Requested: int(response.GetRequested()), Next: response.GetNext(),
 	}, callError(ctx, err)
@@ -110,7 +111,7 @@ func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason stri
 func (c jobClient) RunNow(ctx context.Context, id, reason string) error {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	_, err := c.jobs.RunJob(ctx, &pb.RunJobRequest{MessageId: id, Reason: reason})
+	_, err := c.jobs.RunJob(ctx, &pb.RunJobRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
 	return callError(ctx, err)
 }
 
@@ -126,7 +127,8 @@ type DeadLetter struct {
 }
 
 // ListDeadLetters returns one page of the dead letters with a sequence above after. next is the after
-// of the following page, or 0 at the end. A limit of 0 means 100, and at most 1,000 are returned.
+// of the following page, which may be empty, or 0 at the end. A limit of 0 means 100, and at most
+// 1,000 are returned.
 func (c jobClient) ListDeadLetters(ctx context.Context, after int64, limit int) (page []DeadLetter, next int64, err error) {
 	response, err := c.jobs.ListDeadLetters(ctx, &pb.ListDeadLettersRequest{After: after, Limit: limit32(limit)})
 	for _, l := range response.GetDeadLetters() {
@@ -143,7 +145,7 @@ func (c jobClient) ListDeadLetters(ctx context.Context, after int64, limit int) 
 func (c jobClient) Redrive(ctx context.Context, id, reason string) error {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	_, err := c.jobs.RedriveDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: reason})
+	_, err := c.jobs.RedriveDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
 	return decisionError(ctx, id, err)
 }
 
@@ -151,6 +153,6 @@ func (c jobClient) Redrive(ctx context.Context, id, reason string) error {
 func (c jobClient) Drop(ctx context.Context, id, reason string) error {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	_, err := c.jobs.DropDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: reason})
+	_, err := c.jobs.DropDeadLetter(ctx, &pb.DeadLetterRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
 	return decisionError(ctx, id, err)
 }

@@ -29,6 +29,9 @@ func (l *lifecycle) start() error {
 	return nil
 }
 
+// timeout is how long a call waits for Run.
+func (l *lifecycle) timeout() time.Duration { return max(l.startWait, minStartWait) }
+
 // bound returns a context that also ends if Run is not called in time. Once it is, the endpoint's
 // own timers end the calls. A nil lifecycle is that of calls that need no Run.
 func (l *lifecycle) bound(ctx context.Context) (_ context.Context, release func()) {
@@ -36,7 +39,7 @@ func (l *lifecycle) bound(ctx context.Context) (_ context.Context, release func(
 		return ctx, func() {}
 	}
 	bounded, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(max(l.startWait, minStartWait), func() {
+	timer := time.AfterFunc(l.timeout(), func() {
 		if !l.started.Load() {
 			cancel(errNotStarted)
 		}

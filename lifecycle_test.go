@@ -22,6 +22,7 @@ func callEveryMethod(t *testing.T, r runner) {
 		reflect.TypeFor[context.Context]():       context.WithoutCancel(t.Context()),
 		reflect.TypeFor[string]():                "a",
 		reflect.TypeFor[int]():                   0,
+		reflect.TypeFor[int64]():                 int64(0),
 		reflect.TypeFor[workpulling.Job]():       job("b"),
 		reflect.TypeFor[[]workpulling.Job]():     job("c"), // variadic
 		reflect.TypeFor[workpulling.JobFilter](): workpulling.JobFilter{Key: "k"},
@@ -98,6 +99,46 @@ func TestEveryMethodEndsInEveryState(t *testing.T) {
 			callEveryMethod(t, client)
 		})
 	}
+}
+
+func TestJobOperationsWaitForTheFirstLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, options := t.Context(), workpulling.ProducerOptions{Queue: workpulling.Local(t.TempDir())}
+		p, stop := runProducer(t, options)
+		reject := func(context.Context, workpulling.Delivery) error { return workpulling.Reject(nil) }
+		_, stopWorker := newWorker(t, reject, workpulling.WorkerOptions{Flows: flowsOf(p)})
+		submitOne(t, p, job("redrive"))
+		submitOne(t, p, job("drop"))
+		waitFor(t, "both are dead letters", func() bool {
+			letters, _, _ := p.ListDeadLetters(ctx, 0, 0)
+			return len(letters) == 2
+		})
+		wantError(t, stopWorker(), nil)
+		submitOne(t, p, job("cancel"))
+		submitOne(t, p, job("run"))
+		wantError(t, stop(), nil)
+
+		p, err := workpulling.NewProducer(options)
+		wantError(t, err, nil)
+		var calls sync.WaitGroup
+		for name, call := range map[string]func() error{
+			"Redrive":      func() error { return p.Redrive(ctx, "redrive", "") },
+			"Drop":         func() error { return p.Drop(ctx, "drop", "") },
+			"RunNow":       func() error { return p.RunNow(ctx, "run", "") },
+			"Cancel":       func() error { _, err := p.Cancel(ctx, "cancel", ""); return err },
+			"ListJobs":     func() error { _, _, err := p.ListJobs(ctx, workpulling.JobFilter{}); return err },
+			"Capabilities": func() error { _, err := p.Capabilities(ctx); return err },
+		} {
+			calls.Go(func() {
+				if err := call(); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			})
+		}
+		synctest.Wait()
+		start(t, p)
+		calls.Wait()
+	})
 }
 
 // workFor returns a handler that succeeds after d, or as soon as its context ends.

@@ -133,7 +133,8 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		Authenticator:  options.Authenticator,
 		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
-	p.jobClient = jobClient{p.jobServer(jobs.AsAdministrator("the producer's program")).Client(), p.life}
+	server := p.jobServer(jobs.AsAdministrator("the producer's program"))
+	p.jobClient = jobClient{server.Client(p.life.timeout()), p.life}
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life,

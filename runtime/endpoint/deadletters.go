@@ -91,7 +91,7 @@ func (d *deadLetters) decide(ctx context.Context, ref queue.JobRef, doing string
 func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, written chan<- error, write func(queue.Epoch) (delivery.Event, error)) (held bool, err error) {
 	err = d.loop.call(ctx, func() {
 		if !d.live() || d.controller.Stats().Epoch == 0 {
-			written <- ErrUnavailable
+			written <- errors.New("the queue is not loaded, or the flow has halted")
 			return
 		}
 		_, held = d.controller.Holds(ref)

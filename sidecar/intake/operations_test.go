@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -283,7 +284,10 @@ func TestDeadLetterErrorsOverGRPC(t *testing.T) {
 	g, a, ctx := NewWithT(t), newAPIs(t, false), t.Context()
 	a.grants.verbs.Store(new(transport.Verbs()))
 	g.Expect(a.root.Drop(ctx, "|u|one", "")).To(MatchError(workpulling.ErrUnknown), "a stored job")
-	g.Expect(a.root.Drop(ctx, "", "")).To(MatchError(workpulling.ErrInvalid))
+	for _, text := range []string{"", "\xff", strings.Repeat("x", 20<<20)} {
+		g.Expect(a.root.Drop(ctx, text, "")).To(MatchError(workpulling.ErrInvalid), "as the id")
+		g.Expect(a.root.Drop(ctx, "unknown", text)).To(MatchError(workpulling.ErrUnknown), "as the reason")
+	}
 
 	// This standby relays under its own token, as for the app in its pod.
 	_, tokenless := serveGRPC(t, standbyOf(a.active).Register)

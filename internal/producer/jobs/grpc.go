@@ -3,17 +3,13 @@ package jobs
 import (
 	"context"
 	"errors"
-	"fmt"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -145,77 +141,3 @@ func statusError(err error) error {
 
 // ErrRefused is the error of a remote producer that does not accept the caller, or denies the call.
 var ErrRefused = errors.New("the producer refused the caller")
-
-// errorOf is the inverse of statusError.
-func errorOf(err error) error {
-	answer := status.Convert(err)
-	for _, detail := range answer.Details() {
-		if problem, ok := detail.(*pb.JobProblem); ok {
-			return &Error{Problem: Problem(problem.GetType()), Text: answer.Message()}
-		}
-	}
-	kind := endpoint.ErrUnavailable
-	switch answer.Code() {
-	case codes.OK:
-		return nil
-	case codes.NotFound:
-		kind = endpoint.ErrNotFound
-	case codes.InvalidArgument:
-		kind = protocol.ErrInvalid
-	case codes.Unimplemented:
-		kind = errors.ErrUnsupported
-		if strings.HasPrefix(answer.Message(), "unknown service "+pb.DeadLetters_ServiceDesc.ServiceName) {
-			return fmt.Errorf("%w: the producer's release is too old to manage dead letters over gRPC; "+
-				"upgrade it, or use the command workpulling dead-letters", kind)
-		}
-	case codes.Unauthenticated, codes.PermissionDenied:
-		kind = ErrRefused
-	default:
-	}
-	return fmt.Errorf("%w: %s", kind, answer.Message())
-}
-
-// Client calls both services.
-type Client struct {
-	pb.JobsClient
-	pb.DeadLettersClient
-}
-
-func newClient(conn unaryConn) Client {
-	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn)}
-}
-
-// Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
-// place of a *transport.Refusal.
-func Dial(peer transport.Peer) Client {
-	return newClient(func(ctx context.Context, method string, request, response any) error {
-		return errorOf(invoke(ctx, peer, method, request, response))
-	})
-}
-
-// Client returns a client in this process. Its errors are those of Service.
-func (s *Server) Client() Client {
-	return newClient(func(ctx context.Context, name string, request, response any) error {
-		methods := slices.Concat(pb.Jobs_ServiceDesc.Methods, pb.DeadLetters_ServiceDesc.Methods)
-		method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
-		answer, err := method.Handler(s, ctx, func(into any) error {
-			proto.Merge(into.(proto.Message), request.(proto.Message))
-			return nil
-		}, nil)
-		if err == nil {
-			proto.Merge(response.(proto.Message), answer.(proto.Message))
-		}
-		return err
-	})
-}
-
-// unaryConn is a grpc.ClientConnInterface for a service without streams.
-type unaryConn func(ctx context.Context, method string, request, response any) error
-
-func (c unaryConn) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
-	return c(ctx, method, request, response)
-}
-
-func (unaryConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, errors.ErrUnsupported
-}

@@ -1,0 +1,140 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// errorOf is the inverse of statusError.
+func errorOf(err error) error {
+	answer := status.Convert(err)
+	for _, detail := range answer.Details() {
+		if problem, ok := detail.(*pb.JobProblem); ok {
+			return &Error{Problem: Problem(problem.GetType()), Text: answer.Message()}
+		}
+	}
+	kind := endpoint.ErrUnavailable
+	switch answer.Code() {
+	case codes.OK:
+		return nil
+	case codes.NotFound:
+		kind = endpoint.ErrNotFound
+	case codes.InvalidArgument:
+		kind = protocol.ErrInvalid
+	case codes.Unimplemented:
+		kind = errors.ErrUnsupported
+		if strings.HasPrefix(answer.Message(), "unknown service "+pb.DeadLetters_ServiceDesc.ServiceName) {
+			return fmt.Errorf("%w: the producer's release is too old to manage dead letters over gRPC; "+
+				"upgrade it, or use the command workpulling dead-letters", kind)
+		}
+	case codes.Unauthenticated, codes.PermissionDenied:
+		kind = ErrRefused
+	default:
+	}
+	return fmt.Errorf("%w: %s", kind, strings.TrimPrefix(answer.Message(), kind.Error()+": "))
+}
+
+// Client calls both services.
+type Client struct {
+	pb.JobsClient
+	pb.DeadLettersClient
+}
+
+func newClient(conn unaryConn) Client {
+	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn)}
+}
+
+// Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
+// place of a *transport.Refusal.
+func Dial(peer transport.Peer) Client {
+	return newClient(func(ctx context.Context, method string, request, response any) error {
+		if err := checkRequest(request.(proto.Message)); err != nil {
+			return err
+		}
+		return errorOf(invoke(ctx, peer, method, request, response))
+	})
+}
+
+// checkRequest refuses a request that cannot be sent, because gRPC's error would look temporary.
+func checkRequest(request proto.Message) error {
+	const maxBytes = 64 << 10 // far above the limits of ids, keys and reasons
+	encoded, err := proto.Marshal(request)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: ids, keys and states must be valid UTF-8", protocol.ErrInvalid)
+	case len(encoded) > maxBytes:
+		return fmt.Errorf("%w: an id, key or state is too long", protocol.ErrInvalid)
+	}
+	return nil
+}
+
+// Client returns a client in this process. Its errors are those of Service. A call that is unavailable
+// because the producer has not loaded its queue yet waits up to loadTimeout, and is then repeated.
+func (s *Server) Client(loadTimeout time.Duration) Client {
+	return newClient(func(ctx context.Context, name string, request, response any) error {
+		starting := !s.loaded(ctx)
+		err := s.call(ctx, name, request.(proto.Message), response.(proto.Message))
+		if starting && errors.Is(err, endpoint.ErrUnavailable) && s.awaitLoad(ctx, loadTimeout) {
+			return s.call(ctx, name, request.(proto.Message), response.(proto.Message))
+		}
+		return err
+	})
+}
+
+// call runs a gRPC method without a connection.
+func (s *Server) call(ctx context.Context, name string, request, response proto.Message) error {
+	methods := slices.Concat(pb.Jobs_ServiceDesc.Methods, pb.DeadLetters_ServiceDesc.Methods)
+	method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
+	answer, err := method.Handler(s, ctx, func(into any) error {
+		proto.Merge(into.(proto.Message), request)
+		return nil
+	}, nil)
+	if err == nil {
+		proto.Merge(response, answer.(proto.Message))
+	}
+	return err
+}
+
+func (s *Server) loaded(ctx context.Context) bool {
+	_, err := s.Producer().Capabilities(ctx)
+	return err == nil
+}
+
+func (s *Server) awaitLoad(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	delays := backoff.Exponential{Initial: time.Millisecond, Max: 50 * time.Millisecond}
+	for delays.Wait(ctx) {
+		if s.loaded(ctx) {
+			return true
+		}
+	}
+	return false
+}
+
+// unaryConn is a grpc.ClientConnInterface for a service without streams.
+type unaryConn func(ctx context.Context, method string, request, response any) error
+
+func (c unaryConn) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+	return c(ctx, method, request, response)
+}
+
+func (unaryConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errors.ErrUnsupported
+}
