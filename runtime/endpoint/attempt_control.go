@@ -46,7 +46,7 @@ func (t Attempt) afterCancel() *attempt {
 // Cancelled reports whether the job was cancelled.
 func (t Attempt) Cancelled() bool { return t.afterCancel() != nil }
 
-// SetOutput sets the answer of a handler whose Result has none.
+// SetOutput sets the job's output. An output in the handler's Result takes precedence.
 func (t Attempt) SetOutput(output protocol.Output) {
 	if t.a == nil {
 		return

@@ -86,7 +86,7 @@ func (p *Producer) PushAll(entries []Submission) {
 	p.submitter.enqueue(allValid(entries, p.check), p.loop.do)
 }
 
-// valid makes a submission, or answers one that fails the check and returns nil.
+// valid wraps entry in a submission. If check fails, it sends Reply the error and returns nil.
 func (entry *Submission) valid(check func(*submission) error) *submission {
 	s := &submission{entry: *entry}
 	if err := check(s); err != nil {

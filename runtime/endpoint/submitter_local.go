@@ -31,7 +31,8 @@ func (s *localMessages) clear() {
 	s.produced, s.acknowledged = s.produced[:0], s.acknowledged[:0]
 }
 
-// flushSubmitter gives the Controller the gathered messages in one step.
+// flushSubmitter passes the local submitter's buffered acknowledgements and jobs to the Controller
+// in one step. The buffer is cleared even if there is no Controller.
 func (p *Producer) flushSubmitter() {
 	if p.controller != nil {
 		for i := range p.submitted.acknowledged {

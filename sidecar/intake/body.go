@@ -108,7 +108,7 @@ func (i *Intake) read(w http.ResponseWriter, r *http.Request, kind string) (body
 	return buffer.Bytes(), release, nil
 }
 
-// buffers hold bodies, which no job refers to.
+// buffers pools the buffers for request bodies. Reuse is safe because jobs copy their data.
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // maxBuffer is the largest one that is kept.

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// withWriteTimeout makes a stream full-duplex and removes its overall deadlines, which are up to the
-// active producer. Only a client that stops reading times out here.
+// withWriteTimeout makes a stream full-duplex and replaces its overall deadlines with a timeout
+// for each write, so that only a client that stops reading times out here.
 func (i *Intake) withWriteTimeout(w http.ResponseWriter) http.ResponseWriter {
 	control := http.NewResponseController(w)
-	_ = control.EnableFullDuplex() // HTTP/2 is anyway
+	_ = control.EnableFullDuplex() // HTTP/2 is always full-duplex
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Time{})
 	return &deadlineWriter{ResponseWriter: w, control: control, timeout: i.options.LineTimeout}

@@ -13,6 +13,7 @@
 //     letters and orphans.
 //   - Bodies are bounded while they are read, one by one and all together, and a stream is read no further than it is stored and answered;
 //     nothing of a body reaches a log, and an error names an attribute or a position but no value.
-//   - A process that stands by answers for the active one: it passes a request on, once, with the caller's own token, and judges nobody.
+//   - A standby forwards a request to the active producer, for one hop, with the caller's token.
+//     It admits a tokenless caller itself, and forwards that request with its own token.
 //   - A receipt is acknowledged once the answer was written, so that an id is not forgotten before its submitter could know.
 package intake

@@ -92,7 +92,7 @@ func plainHeaders(header http.Header) map[string]string {
 
 // sharedHeaders are those that every job of a request gets: the options and the trace context.
 func sharedHeaders(header http.Header) map[string]string {
-	out, _ := requestOptions(header) // checkRequestOptions has refused the request
+	out, _ := requestOptions(header) // already validated by checkRequestOptions
 	for _, name := range []string{protocol.HeaderTraceParent, protocol.HeaderTraceState} {
 		if value := header.Get(name); value != "" {
 			if out == nil {

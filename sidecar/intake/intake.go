@@ -61,7 +61,7 @@ type Options struct {
 	// Volatile says that the queue does not survive a restart: 202 instead of 201.
 	Volatile bool
 	Log      logr.Logger
-	// StoreTimeout bounds a submission without ?wait (30 s).
+	// StoreTimeout bounds storing a submission (30 s). The time for ?wait is added to it.
 	StoreTimeout time.Duration
 	// StreamPatience is how long a line of a stream waits for credit before it is refused (30 s).
 	StreamPatience time.Duration

@@ -30,7 +30,7 @@ type Kind struct {
 
 var kinds []Kind
 
-// kind declares one. Every problem is of a declared kind, so that the reference has them all.
+// kind registers a Kind, so that Problems lists it for the reference documentation.
 func kind(status int, slug, title, help string) Kind {
 	k := Kind{Slug: slug, Status: status, Title: title, Help: help}
 	kinds = append(kinds, k)

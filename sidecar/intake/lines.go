@@ -14,7 +14,7 @@ var (
 	errEndless = errors.New("intake: a line has no end")
 )
 
-// lineBuffer is what a stream holds at the least, in bytes: a shorter line costs no more.
+// lineBuffer is the size in bytes of a stream's read buffer and of its write buffer.
 const lineBuffer = 16 << 10
 
 // lines reads a stream line by line and holds one line at a time, cut off at limit.
@@ -37,7 +37,7 @@ func (l *lines) ready() bool {
 	return bytes.IndexByte(arrived, '\n') >= 0
 }
 
-// next returns the next line without its end, and io.EOF behind the last one, which needs none.
+// next returns the next line without its line ending, or io.EOF. The last line needs no ending.
 func (l *lines) next() ([]byte, error) {
 	var line []byte
 	for total := 0; ; {

@@ -19,7 +19,7 @@ func eventID(source, id string) string {
 // keyID is the MessageID of a plain body: keys belong to the scope of who chose them.
 func keyID(scope, key string) string { return hashIfLong(separator + scope + separator + key) }
 
-// hashed stands in an id in the place of a scope. No transport.Submitter has it as its Owner.
+// hashed is the scope part of a hashed id. No transport.Submitter has it as its Owner.
 const hashed = "sha256"
 
 // hashIfLong replaces an id that is too long for the protocol by its hash.

@@ -28,7 +28,7 @@ type lineOutcome struct {
 	outcome
 }
 
-// appendTo appends what json.Marshal makes of it: there is one for each job.
+// appendTo appends the same JSON as json.Marshal. It avoids reflection because it runs per job.
 func (o *outcome) appendTo(out []byte) []byte { return o.appendMembers(append(out, '{')) }
 
 // appendTo is outcome.appendTo.

@@ -77,7 +77,7 @@ func (r *reader) array() (jobs []decoded, count int, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if jobs == nil { // the others are like the first, most often
+		if jobs == nil { // estimate the count from the first event's size
 			jobs = make([]decoded, 0, min(maxBatch, len(r.body)/int(r.tokens.InputOffset())+1))
 		}
 		jobs = append(jobs, job)
@@ -111,7 +111,7 @@ func (r *reader) locate(err error) error {
 	return err
 }
 
-// next takes the next value as an event. Its error is of the syntax.
+// next decodes the next event. It fails only on bad JSON syntax; other errors go in decoded.err.
 func (r *reader) next() (decoded, error) {
 	raw, err := r.read()
 	switch {

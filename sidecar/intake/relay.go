@@ -41,13 +41,12 @@ const (
 	relayDial    = 3 * time.Second
 )
 
-// Relay forwards requests to the active producer, for one hop. It adds only the hop header and
-// authenticates no caller: the caller's token is forwarded, and the producer's certificate is
-// verified.
+// Relay forwards requests to the active producer, for one hop. It verifies that producer's
+// certificate and sends the caller's token, or this pod's for an admitted tokenless caller.
 type Relay struct {
 	// Route says where to; it may change at any time.
 	Route func() Route
-	// TokenFile holds this pod's own token, which goes along with what the app beside submits over the socket.
+	// TokenFile holds this pod's own token, sent for callers admitted by socket or by address.
 	TokenFile string
 	transport *http.Transport
 }
@@ -166,7 +165,7 @@ func (r *Relay) forward(w http.ResponseWriter, from *http.Request, address strin
 			p.Out.Header.Del(headerNeighbour) // callers must not set it
 			maps.Copy(p.Out.Header, overrides)
 		},
-		ErrorLog:     log.New(io.Discard, "", 0), // an active producer that went away is no news, and is answered
+		ErrorLog:     log.New(io.Discard, "", 0), // failures are expected during a takeover
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { relayFailed().answer(w, from) },
 	}
 	proxy.ServeHTTP(w, from)

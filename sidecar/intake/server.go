@@ -106,8 +106,8 @@ func newServer(listener net.Listener, handler http.Handler) *Server {
 	}
 }
 
-// Run serves until ctx ends; then it takes no new requests, lets those in progress finish for a moment, has the others answered
-// by what is known, and returns nil.
+// Run serves until ctx ends; then it takes no new requests, gives those in progress shutdownGrace
+// to finish, cancels the contexts of the rest so that they respond, and returns nil.
 func (s *Server) Run(ctx context.Context) error {
 	finished := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {

@@ -19,8 +19,8 @@ import (
 
 // Bounds of one stream.
 const (
-	// windowLines and windowBytes are how much may be read and not yet stored, one line of any length apart. windowLines is also how many
-	// lines may be stored and not yet answered.
+	// windowLines is the capacity of each channel between the stages. windowBytes bounds the bytes
+	// read but not yet stored; the limit for one line applies instead if it is larger.
 	windowLines = maxBatch
 	windowBytes = 1 << 20
 	// skippedBytes is how long a line may be to be skipped; a longer one ends the stream.
@@ -75,7 +75,7 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 		window: semaphore.NewWeighted(int64(max(windowBytes, limit))), limit: limit,
 		arrived: make(chan arrival, windowLines), stored: make(chan storedLine, windowLines),
 	}
-	_ = s.control.EnableFullDuplex() // HTTP/2 is anyway
+	_ = s.control.EnableFullDuplex() // HTTP/2 is always full-duplex
 	ctx, stop := context.WithCancel(r.Context())
 	reading, stopReading := context.WithTimeout(ctx, i.options.StreamTime)
 	interrupted := make(chan struct{})
@@ -115,7 +115,7 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 // because a client may wait for a confirmation before it sends the next line.
 func (s *stream) read(ctx context.Context, body io.Reader) {
 	defer close(s.arrived)
-	var reserved int64 // what this line holds of the memory, and no other
+	var reserved int64 // bytes reserved for the current line
 	reader := newLines(body, s.limit, skippedBytes, func() error {
 		err := s.acquire(ctx, int64(s.limit))
 		if err == nil {
@@ -242,7 +242,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		if a.err == nil {
 			jobs[n] = s.reader.one(a.raw)
 		}
-		if len(a.raw) > lineBuffer { // the reader refers to its last line, which soon counts no longer
+		if len(a.raw) > lineBuffer { // or the reader would retain the line after its release
 			s.reader = newReader(s.header)
 		}
 	}
@@ -287,7 +287,7 @@ func (s *stream) answer(ctx context.Context, stop context.CancelFunc) {
 	s.writer.Header().Set("Content-Type", typeLines)
 	out := bufio.NewWriterSize(s.writer, lineBuffer)
 	written := make([]answer, 0, windowLines)                           // and not yet flushed
-	unbounded := func() { _ = s.control.SetWriteDeadline(time.Time{}) } // the server's own is for one answer
+	unbounded := func() { _ = s.control.SetWriteDeadline(time.Time{}) } // WriteTimeout would end the stream
 	unbounded()
 	flush := func() {
 		defer unbounded()

@@ -110,7 +110,7 @@ func extendDeadline(w http.ResponseWriter, by time.Duration) {
 type answer struct {
 	id      string
 	receipt *endpoint.Receipt // nil without one, and once it is acknowledged
-	stored  protocol.Stored   // what the receipt says, or the look-up of a repeat that got none; the zero value if neither
+	stored  protocol.Stored   // from the receipt, or from resolveRepeat; otherwise zero
 	state   string
 	err     error
 }
@@ -195,6 +195,7 @@ func (i *Intake) applyReceipt(ctx context.Context, a *answer) {
 	}
 }
 
+// acknowledge releases the receipts, so that the queue may eventually forget the ids of the jobs.
 func acknowledge(answers []answer) {
 	receipts := make([]*endpoint.Receipt, 0, len(answers))
 	for n := range answers {

@@ -28,7 +28,7 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 	return view
 }
 
-// detail is the view of a look-up.
+// detailView returns the JSON view of a single job, with more fields than summaryView.
 func detailView(job endpoint.JobDetails) jobjson.Job {
 	view := summaryView(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
 	view.Running, view.NextTry, view.CheckpointBytes = job.Running, displayTime(job.NextTry), job.CheckpointBytes

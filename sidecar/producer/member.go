@@ -329,7 +329,7 @@ func (m *member) readOwner(ctx context.Context) {
 	m.view.Store(&last)
 }
 
-// publishView makes what the candidate knows visible to other goroutines.
+// publishView copies the queue's owner, its liveness and the epoch to m.view for other goroutines.
 func (m *member) publishView() {
 	next := *m.view.Load()
 	owner, epoch, alive, ok := m.candidate.Owner()

@@ -215,7 +215,8 @@ func (s *treeScanner) walkBucket(ctx context.Context, name string, value []byte,
 	}
 }
 
-// carve tries every possible element of a page as one of a leaf, whatever its header says.
+// carve recovers records into s.loose by reading every slot of p as a leaf element. It ignores the
+// page header, which may be damaged.
 func (s *treeScanner) carve(p page, offset int64, mayHoldBuckets bool) {
 	if len(p) < pageHeadBytes {
 		return
