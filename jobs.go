@@ -22,6 +22,8 @@ type jobClient struct {
 
 // Capabilities returns the optional features of the producer and its queue, such as "scheduling".
 func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.GetCapabilities(ctx, &pb.GetCapabilitiesRequest{})
 	return response.GetCapabilities(), callError(ctx, err)
 }
@@ -37,6 +39,8 @@ func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
 // ListJobs returns one page of jobs, in the order in which they were stored. next is the After of
 // the following page, or 0 at the end. An empty page can have a successor.
 func (c jobClient) ListJobs(ctx context.Context, filter JobFilter) (page []JobStatus, next int64, err error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter.encode()})
 	for _, job := range response.GetJobs() {
 		page = append(page, jobStatusOf(job))
@@ -47,6 +51,8 @@ func (c jobClient) ListJobs(ctx context.Context, filter JobFilter) (page []JobSt
 // ListKeys returns the keys that a dead letter blocks, and then those with the most jobs. A limit of
 // 0 means 100, and at most 1,000 are returned.
 func (c jobClient) ListKeys(ctx context.Context, limit int) ([]KeyStatus, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.ListKeys(ctx, &pb.ListKeysRequest{Limit: limit32(limit)})
 	var keys []KeyStatus
 	for _, k := range response.GetKeys() {
@@ -101,6 +107,8 @@ func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation,
 // CancelJobs cancels one page of jobs. The filter needs a State or a Key; StateStored matches every
 // unfinished job.
 func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
 	response, err := c.jobs.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter.encode(), Reason: protocol.ClipReason(reason)})
 	return BulkCancellation{
 		Cancelled: int(response.GetCancelled()), Requested: int(response.GetRequested()), Next: response.GetNext(),

@@ -120,7 +120,7 @@ func TestJobOperationsWaitForTheFirstLoad(t *testing.T) {
 
 		p, err := workpulling.NewProducer(options)
 		wantError(t, err, nil)
-		var calls sync.WaitGroup
+		var calls []func()
 		for name, call := range map[string]func() error{
 			"Redrive":      func() error { return p.Redrive(ctx, "redrive", "") },
 			"Drop":         func() error { return p.Drop(ctx, "drop", "") },
@@ -129,15 +129,20 @@ func TestJobOperationsWaitForTheFirstLoad(t *testing.T) {
 			"ListJobs":     func() error { _, _, err := p.ListJobs(ctx, workpulling.JobFilter{}); return err },
 			"Capabilities": func() error { _, err := p.Capabilities(ctx); return err },
 		} {
-			calls.Go(func() {
+			equal(t, name+" without Run", fmt.Sprint(call()), "workpulling: unavailable: Run has not been called")
+			calls = append(calls, func() {
 				if err := call(); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}
 			})
 		}
+		var waiting sync.WaitGroup
+		for _, call := range calls {
+			waiting.Go(call)
+		}
 		synctest.Wait()
 		start(t, p)
-		calls.Wait()
+		waiting.Wait()
 	})
 }
 

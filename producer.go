@@ -134,7 +134,8 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
 	server := p.jobServer(jobs.AsAdministrator("the producer's program"))
-	p.jobClient = jobClient{server.Client(p.life.timeout()), p.life}
+	loadTimeout := 2 * p.life.timeout() // once for the call of Run, and once for the load
+	p.jobClient = jobClient{server.Client(loadTimeout), p.life}
 	p.submitter = submitter{
 		to: p.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
 		tracer: tracing.New(options.TracerProvider, options.Flow), life: p.life,
