@@ -42,7 +42,11 @@ func (p Prober) RunAndReport(ctx context.Context, socket, spec string, command [
 	// A sidecar that is restarting misses this report and gets the next one.
 	if conn, err := net.DialTimeout("unix", socket, reportTimeout); err == nil {
 		defer conn.Close()
+		defer time.AfterFunc(reportTimeout, func() { conn.Close() }).Stop()
 		_ = json.NewEncoder(conn).Encode(message)
+		// The sidecar closes the connection once it has recorded the result. A result that is still
+		// queued when the app restarts would count for the new process.
+		_, _ = io.Copy(io.Discard, conn)
 	}
 	return result
 }
