@@ -153,7 +153,6 @@ func TestTheSocketServesProducersAlone(t *testing.T) {
 
 // The app beside a standby produces too: its stream is passed on, with the token of the pod.
 func TestTheProducerSocketOfAStandbyWorks(t *testing.T) {
-	t.Parallel()
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")

@@ -17,7 +17,6 @@ import (
 
 // Every token of this test has every verb, also the one under which the standby relays its app.
 func TestStandbyRelaysJobCallsWithTheCallersRights(t *testing.T) {
-	t.Parallel()
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")

@@ -281,7 +281,6 @@ func (c *replicas) stored(at *pod, key, query string) string {
 }
 
 func TestOneMemberHasTheQueueAndTheOthersStandBy(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 3)
 	active := c.active()
 	states := map[string]int{}
@@ -305,7 +304,6 @@ func TestOneMemberHasTheQueueAndTheOthersStandBy(t *testing.T) {
 
 // Any member takes jobs in, answers ?wait=confirmed and looks jobs up; a worker that dials a standby finds the active one.
 func TestAnyMemberAnswers(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 3)
 	active := c.active()
 	standby := c.another(active)
@@ -332,7 +330,6 @@ func TestAnyMemberAnswers(t *testing.T) {
 
 // A request that has been passed on already is not passed on again, so that there is no loop.
 func TestOneHopIsTheLimit(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	standby := c.another(c.active())
 	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+standby.options.IntakeAddress+"/v1/flows/orders/jobs", strings.NewReader("x"))
@@ -351,7 +348,6 @@ func TestOneHopIsTheLimit(t *testing.T) {
 
 // The app beside a standby reaches the flow over its socket; the pod's own token goes along.
 func TestTheSocketOfAStandbyWorks(t *testing.T) {
-	t.Parallel()
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")
@@ -379,7 +375,6 @@ func TestTheSocketOfAStandbyWorks(t *testing.T) {
 
 // A planned end hands the queue over at once, and nothing that was accepted is lost (B-074).
 func TestAStopHandsTheQueueOver(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 3, func(d *runtimeconfig.Producer) { d.DeadlineSec = 600 }) // a takeover after silence would be too late
 	active := c.active()
 	other := c.another(active)
@@ -405,7 +400,6 @@ func TestAStopHandsTheQueueOver(t *testing.T) {
 
 // Without the API server there is no Lease, and a standby takes over all the same (B-252).
 func TestTakeoverWithoutTheAPIServer(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 3)
 	active := c.active()
 	c.leases.set(func(l *leases) { l.away = true })
@@ -421,7 +415,6 @@ func TestTakeoverWithoutTheAPIServer(t *testing.T) {
 
 // The loss of the Lease ends nobody who has the queue (B-253).
 func TestALostLeaseStopsNobody(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 3)
 	active, epoch := c.active(), c.database.owner.Epoch
 	c.leases.set(func(l *leases) { l.record = fencing.LeaseRecord{Holder: "somebody", Version: "stolen"} })
@@ -443,7 +436,6 @@ func TestALostLeaseStopsNobody(t *testing.T) {
 
 // A member that is fenced out stands by, and its flow goes on: no failure is reported (B-070).
 func TestAFencedMemberStandsBy(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	active := c.active()
 	p := c.members[active]
@@ -483,7 +475,6 @@ func TestAFencedMemberStandsBy(t *testing.T) {
 
 // A member whose own way to the queue is broken loses it to one whose way is not, and does not take it back when it heals.
 func TestAMemberThatIsCutOffFromTheQueueIsReplaced(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	active := c.active()
 	c.stored(c.members[active], "kept", "")
@@ -513,7 +504,6 @@ func TestAMemberThatIsCutOffFromTheQueueIsReplaced(t *testing.T) {
 
 // While the database is away nobody takes anything from anybody.
 func TestAnOutageOfTheQueueMovesNothing(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	active := c.active()
 	c.stored(c.members[active], "kept", "")
@@ -564,7 +554,6 @@ func TestAMissingConnectionStringIsReported(t *testing.T) {
 
 // A producer endpoint's stream at a standby goes on to the active member.
 func TestAProducerStreamIsPassedOn(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	standby := c.another(c.active())
 	peer := transport.Peer{

@@ -81,7 +81,6 @@ func TestTheSwitchTakesEffectWithoutARestart(t *testing.T) {
 // A standby judges who has no token itself: the active producer sees the standby's address, which is that of a pod of the namespace. Whichever
 // producer takes a job, its id is the same.
 func TestAStandbyLetsNobodyInByItsOwnAddress(t *testing.T) {
-	t.Parallel()
 	c := newReplicas(t, 2)
 	villages := map[*pod]*village{}
 	for _, p := range c.members {

@@ -55,7 +55,6 @@ func (c *replicas) worker(except int) int {
 
 // Two producers on a real database: jobs survive a hand-over, and nothing runs twice that was confirmed.
 func TestProducersShareAPostgreSQLDatabase(t *testing.T) {
-	t.Parallel()
 	server := postgrestest.Start(t)
 	c := newReplicas(t, 2)
 	c.connectAll(server.URL(server.Database(t)))

@@ -2,7 +2,6 @@ package producer_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -28,14 +27,9 @@ import (
 	"github.com/workpulling/workpulling/sidecar/producer"
 )
 
-// Most tests wait for the timers of real sidecars, so more of them run at once than a small machine
-// has cores. Those that measure the heap or a latency, or set the environment, run alone.
-func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "8"); err != nil { // the command line is parsed later, and wins
-		panic(err)
-	}
-	goleak.VerifyTestMain(m)
-}
+// Tests that measure the heap or a latency are not parallel. Nor are those that need a stable leader,
+// because one that gets too little CPU is replaced.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const host = "orders-producer.shop.svc"
 

@@ -27,7 +27,6 @@ func reportTo(p *pod, status *protocolv1.SourceStatus) protocolv1.Sources_Report
 }
 
 func TestStandbySendsASourceToTheActiveProducer(t *testing.T) {
-	t.Parallel()
 	c := startReplicas(t, 2)
 	active := c.active()
 	c.members[0].until("the standby's hint", func() bool {
