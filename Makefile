@@ -143,9 +143,9 @@ test-monitoring: ## Provoke the job alerts and run the dashboard's queries with 
 	@hack/setup.sh go prometheus
 	@$(PROGRESS) "monitoring tests" go test -C hack/tools/alerts -tags prometheus -count=1 ./...
 
-# The state machines, their simulator and the manifest reader start no goroutine, and the CLI's tests
-# run other packages' code in child processes.
-RACE_TESTS = $$(go list $(SLOW_TESTS) . ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/app/(standalone/manifest|cli)$$')
+# The state machines, their simulator, the sizing rule and the manifest reader start no goroutine,
+# and the CLI's tests run other packages' code in child processes.
+RACE_TESTS = $$(go list $(SLOW_TESTS) . ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
 
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (SKIP=regexp of tests; needs a C compiler)
