@@ -105,10 +105,10 @@ spec:
                 description: credentialsSecretRef names the Secret with the broker's
                   address or credentials. For sqs its keys are AWS_ACCESS_KEY_ID,
                   AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN; without
-                  it, sqs uses the pod's workload identity. For rabbitMQ and jetStream
-                  they are url, username and password. jetStream also accepts token
-                  or nats.creds in place of the last two. For postgreSQL the key is
-                  url.
+                  the Secret, sqs uses the pod's workload identity. For rabbitMQ and
+                  jetStream they are url, username and password. jetStream also accepts
+                  token or nats.creds in place of username and password. For postgreSQL
+                  the key is url.
                 properties:
                   name:
                     description: name is the name of the Secret.

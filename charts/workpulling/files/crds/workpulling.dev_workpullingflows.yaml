@@ -198,8 +198,8 @@ spec:
                   jobs and dead letters. Drain takes no more jobs, and waits until
                   none of either is left. Refuse waits too, but keeps taking jobs.
                   Discard drops them. Retain deletes the flow at once and keeps its
-                  volume or its rows for a later flow of the same name. No policy
-                  deletes rows in PostgreSQL. Defaults to Drain.
+                  volume for a later flow of the same name. No policy deletes rows
+                  in PostgreSQL, which a later flow can adopt. Defaults to Drain.
                 enum:
                 - Drain
                 - Refuse
