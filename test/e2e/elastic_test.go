@@ -21,7 +21,8 @@ const ten = `- {op: replace, path: /spec/replicas, value: 10}
 - {op: add, path: /spec/template/spec/containers/0/args/-, value: --at-least=5s}`
 
 var _ = Describe("Ten workers", Label("elastic"), func() {
-	It("become three, of which those with nothing in flight go first, and no job runs again", Label("ci"), func(ctx context.Context) {
+	// Serial, because the operator must hear from all ten workers while jobs of five seconds run.
+	It("become three, of which those with nothing in flight go first, and no job runs again", Label("ci"), Serial, func(ctx context.Context) {
 		b := newBed(ctx)
 		b.samples(ctx, ten)
 		b.bound(ctx, 10)
