@@ -94,14 +94,12 @@ compile:
 
 .PHONY: test-unit
 test-unit: $(GOTESTSUM) compile
-	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m -parallel $$(($(CORES) + 2)) $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
+	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
 
 .PHONY: test
-test: $(GOTESTSUM) ## Run the unit tests and a short run of the simulator (needs Go only)
-	@$(MAKE) -j2 test-unit test-modules
+test: test-unit test-modules ## Run the unit tests and a short run of the simulator (needs Go only)
 	@echo "✓ all tests passed"
 
-# The other modules and the simulator use the CPU while the unit tests wait.
 .PHONY: test-modules
 test-modules: compile
 	@$(PROGRESS) "chart tests" go test -C test/helm -count=1 ./...
