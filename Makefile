@@ -83,25 +83,17 @@ images: ## Write the images for a local cluster into dist/
 TEST_RESULTS := bin/test-results.json
 # The slowest packages mostly wait, so they start first and several packages run at once.
 SLOW_TESTS := ./sidecar/producer ./runtime/queue/postgres ./runtime/queue/local ./internal/app/cli
-CORES = $$(getconf _NPROCESSORS_ONLN)
-TESTS_AT_ONCE = -p $$(($(CORES) + 4))
+TESTS_AT_ONCE = -p $$(($$(getconf _NPROCESSORS_ONLN) + 4))
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
 
-.PHONY: compile
-compile:
+.PHONY: test-unit
+test-unit: $(GOTESTSUM)
 	@hack/setup.sh go
 	@hack/build-progress.sh ./...
-
-.PHONY: test-unit
-test-unit: $(GOTESTSUM) compile
 	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
 
 .PHONY: test
-test: test-unit test-modules ## Run the unit tests and a short run of the simulator (needs Go only)
-	@echo "✓ all tests passed"
-
-.PHONY: test-modules
-test-modules: compile
+test: test-unit ## Run the unit tests and a short run of the simulator (needs Go only)
 	@$(PROGRESS) "chart tests" go test -C test/helm -count=1 ./...
 	@$(PROGRESS) "GitOps tests" go test -C test/gitops -count=1 ./...
 	@$(PROGRESS) "tests of the alerts" go test -C hack/tools/alerts ./...
@@ -111,6 +103,7 @@ test-modules: compile
 	@$(PROGRESS) "tests of the elastic benchmark" go test -C test/elastic ./...
 	@$(MAKE) bench-smoke
 	@$(MAKE) sim SEEDS=500
+	@echo "✓ all tests passed"
 
 .PHONY: test-sources
 test-sources: ## Test each job source against its broker, and kill all parts under load (FOCUS=regexp)
