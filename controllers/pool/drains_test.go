@@ -88,6 +88,19 @@ func TestADeletedPoolCutsOffAnExtendedJob(t *testing.T) {
 	}
 }
 
+func TestDrainedSaysWhetherJobsAreAwaited(t *testing.T) {
+	busy := make1("busy").terminating()
+	busy.w.reported.InFlight = 1
+	for want, s := range map[string]Snapshot{
+		"1 worker's pod is terminating": snapshotOf(0, make1("idle").terminating()),
+		"1 worker finishes its jobs":    snapshotOf(0, make1("idle").terminating(), busy),
+	} {
+		if got := drainedCondition(s, s.countWorkers()).Message; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestStatusNamesTheAwaitedJob(t *testing.T) {
 	s, _ := siteAwaitingJob(t)
 	if got := s.get("packers").Status.Problems; len(got) != 1 || !strings.Contains(got[0].Cause, `job "j1\x1b[2J" of flow "orders"`) {

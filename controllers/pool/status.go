@@ -26,6 +26,8 @@ func Selector(pool *v1alpha1.WorkerPool) string {
 // workerCounts counts the workers of a snapshot.
 type workerCounts struct {
 	live, ready, updated, outdated, leaving, terminal, overdue int
+	// stopping counts the leaving workers whose pods are being deleted and hold no job.
+	stopping int
 	// oldRuntime counts the live workers with an older sidecar that no rollout will replace.
 	oldRuntime int
 }
@@ -56,6 +58,9 @@ func (s Snapshot) countWorkers() workerCounts {
 			t.terminal++
 		case w.Terminating:
 			t.leaving++
+			if !w.losesJobs() {
+				t.stopping++
+			}
 		}
 	}
 	return t
@@ -318,8 +323,10 @@ func drainedCondition(s Snapshot, t workerCounts) conditions.Condition {
 			"raise spec.drain.timeoutSeconds above the longest job"))
 	case slices.ContainsFunc(s.Workers, Worker.awaitsJob):
 		return s.awaitingJobs()
+	case t.leaving > t.stopping:
+		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, flowstate.Count(t.leaving-t.stopping, "worker finishes its jobs", "workers finish their jobs"))
 	case t.leaving > 0:
-		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, flowstate.Count(t.leaving, "worker finishes its jobs", "workers finish their jobs"))
+		return conditions.False(kind, v1alpha1.ReasonWorkersDraining, flowstate.Count(t.leaving, "worker's pod is terminating", "workers' pods are terminating"))
 	}
 	return conditions.True(kind, v1alpha1.ReasonNothingDraining, "")
 }
