@@ -16,6 +16,7 @@ func simulateCommand() *cobra.Command {
 	var (
 		out      output
 		trace    string
+		layout   layoutFlags
 		start    time.Duration
 		settings sizing.Settings
 	)
@@ -23,7 +24,8 @@ func simulateCommand() *cobra.Command {
 		Use:   "simulate --trace FILE",
 		Short: "Estimate a pool's cost and waits from a trace of jobs",
 		Long: "Simulate runs the operator's autoscaling rule on a trace, in simulated time and without a cluster.\n" +
-			"The trace is a CSV file with the columns arrival and duration, both in seconds.",
+			"The trace is a CSV file with the columns arrival and duration, both in seconds. Without a header,\n" +
+			"they are the first two.",
 		Example: `  workpulling simulate --trace jobs.csv --start-time 30s --target-wait 60s
   workpulling simulate --trace jobs.csv --max-replicas 8 -o json`,
 		Args: usageArgs(cobra.NoArgs),
@@ -31,10 +33,10 @@ func simulateCommand() *cobra.Command {
 			if trace == "" {
 				return usagef("--trace is required: a CSV file with the columns arrival and duration")
 			}
-			if err := checkSimulation(settings, start); err != nil {
+			if err := cmp.Or(checkSimulation(settings, start), layout.parseLayout(cmd)); err != nil {
 				return err
 			}
-			jobs, err := loadTrace(trace, cmd.InOrStdin())
+			jobs, err := loadTrace(trace, cmd.InOrStdin(), layout.read)
 			if err != nil {
 				return err
 			}
@@ -55,6 +57,7 @@ func simulateCommand() *cobra.Command {
 	flags.IntVar(&settings.Max, "max-replicas", 0, "autoscaling.maxReplicas (default: no maximum)")
 	flags.IntVar(&settings.SpareSlots, "spare-slots", 0, "autoscaling.spareSlots")
 	flags.IntVar(&settings.Concurrency, "concurrency", 1, "how many jobs a worker runs at once")
+	layout.addLayout(cmd)
 	out.add(cmd)
 	return cmd
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/workpulling/workpulling/internal/app/cli/rows"
 )
 
 func TestSimulateReportsCostAndWaitsOrTheCause(t *testing.T) {
@@ -18,6 +20,9 @@ func TestSimulateReportsCostAndWaitsOrTheCause(t *testing.T) {
 		{one, "--target-wait 10s", 0, "takes longer to start"},
 		{header + "0,100\n0,100\n", "--target-wait 60s --max-replicas 1", 0, "raise maxReplicas"},
 		{"\ufeffid;Duration;Arrival\r\na;2;1700000001\r\nb;3;1.7e9\r\n", "--min-replicas 1", 0, "longest 2.0s"},
+		{"0,10\n", "--no-header --target-wait 60s", 0, "42 pod seconds"},
+		{"note,arrival,duration\n5\" disk,0,10\n", "", exitFailed, "add --quotes none"},
+		{"note,arrival,duration\n5\" disk,0,10\n", "--quotes none --target-wait 60s", 0, "42 pod seconds"},
 		{header, "", exitFailed, "no jobs"},
 		{"start,length\n1,2\n", "", exitFailed, "must name the columns"},
 		{one + "1,NaN\n", "", exitFailed, `line 3: duration is "NaN"`},
@@ -44,7 +49,7 @@ func FuzzReadTrace(f *testing.F) {
 	f.Add("arrival,duration\n0,1.5\n1e9,0\n")
 	f.Add("duration;arrival\r\n\"NaN\";-Inf\r\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		jobs, err := readTrace(strings.NewReader(text))
+		jobs, err := readTrace(strings.NewReader(text), rows.Options{})
 		if (err == nil) == (len(jobs) == 0) {
 			t.Fatalf("%d jobs and the error %v", len(jobs), err)
 		}

@@ -24,7 +24,7 @@ const (
 	maxDuration = 365 * 24 * 3600
 )
 
-func loadTrace(path string, content io.Reader) ([]sizing.Job, error) {
+func loadTrace(path string, content io.Reader, options rows.Options) ([]sizing.Job, error) {
 	in := input{path: path}
 	if path != stdinPath {
 		file, err := os.Open(path)
@@ -34,7 +34,7 @@ func loadTrace(path string, content io.Reader) ([]sizing.Job, error) {
 		defer file.Close()
 		content = file
 	}
-	jobs, err := readTrace(content)
+	jobs, err := readTrace(content, options)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", in.name(), err)
 	}
@@ -42,16 +42,21 @@ func loadTrace(path string, content io.Reader) ([]sizing.Job, error) {
 }
 
 // readTrace returns at least one job, or the first error.
-func readTrace(content io.Reader) ([]sizing.Job, error) {
+func readTrace(content io.Reader, options rows.Options) ([]sizing.Job, error) {
 	var jobs []sizing.Job
-	// The two columns are ASCII, and Latin-1 accepts any bytes in the others.
-	for row := range rows.CSV(content, rows.Options{Encoding: charmap.ISO8859_1}) {
+	if options.Encoding == nil {
+		options.Encoding = charmap.ISO8859_1 // the two columns are ASCII, and this accepts any bytes in the others
+	}
+	for row := range rows.CSV(content, options) {
 		if row.Err != nil {
-			return nil, fmt.Errorf("%s%w (simulate has no CSV flags; it needs the header arrival,duration and two numbers in each row)",
-				unlessZero("line %d: ", row.Line), row.Err)
+			return nil, fmt.Errorf("%s%w", unlessZero("line %d: ", row.Line), row.Err)
 		}
-		var cells struct{ Arrival, Duration *string }
-		if json.Unmarshal(row.Payload, &cells) != nil || cells.Arrival == nil || cells.Duration == nil {
+		var cells struct{ Arrival, Duration, Column1, Column2 *string }
+		err := json.Unmarshal(row.Payload, &cells)
+		if options.NoHeader {
+			cells.Arrival, cells.Duration = cells.Column1, cells.Column2
+		}
+		if err != nil || cells.Arrival == nil || cells.Duration == nil {
 			return nil, fmt.Errorf("line %d has no arrival or no duration; the header must name the columns arrival and duration", row.Line)
 		}
 		arrival, arrivalErr := parseSeconds("arrival", *cells.Arrival, maxArrival)

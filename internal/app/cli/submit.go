@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding/htmlindex"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/app/cli/rows"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -23,10 +21,10 @@ type submitFlags struct {
 	lines, csv, wait, quiet bool
 	batchID, source         string
 
-	encoding, delimiter, notBefore, expires string
-	// read and job are completed by parse. job has what all jobs share.
-	read rows.Options
-	job  client.Submission
+	layoutFlags
+	notBefore, expires string
+	// job has what all jobs share. It is completed by parse.
+	job client.Submission
 }
 
 func submitCommand() *cobra.Command {
@@ -71,11 +69,7 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
 	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
 	flags.StringVar(&f.read.ContentType, "content-type", "", "the jobs' media `type` (default: detected)")
-	flags.StringVar(&f.encoding, "encoding", "", "the rows' `encoding`, such as windows-1252 (default: UTF-8, or as the byte order mark says)")
-	flags.StringVar(&f.delimiter, "delimiter", "", "the `character` between CSV cells, or tab (default: detected)")
-	flags.IntVar(&f.read.HeaderLine, "header-line", 0, "the `number` of the line with the CSV header (default: detected)")
-	flags.BoolVar(&f.read.NoHeader, "no-header", false, "the first CSV row is a job too; the columns are column1, column2 and so on")
-	flags.StringVar((*string)(&f.read.Quotes), "quotes", "", "the `style` of quotes: csv if they enclose cells, none if they are text (default: csv, or detected with tabs)")
+	f.addLayout(cmd)
 	flags.StringVar(&f.job.Key, "key", "", "the `key` of all jobs, for fairness and order")
 	flags.StringVar(&f.read.KeyField, "key-field", "", "take each job's key from this `field`")
 	flags.StringVar(&f.job.Priority, "priority", "", "high, normal or low")
@@ -91,7 +85,7 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 }
 
 // parse checks the flags, so that a mistake is reported once and not for each row.
-func (f *submitFlags) parse(cmd *cobra.Command) (err error) {
+func (f *submitFlags) parse(cmd *cobra.Command) error {
 	given := cmd.Flags().Changed
 	for _, name := range []string{"batch-id", "id-field", "key", "key-field", "source"} {
 		if given(name) && cmd.Flag(name).Value.String() == "" { // an unset variable in a script
@@ -109,29 +103,14 @@ func (f *submitFlags) parse(cmd *cobra.Command) (err error) {
 		return usagef("--delimiter and --header-line need --csv")
 	case !f.csv && (f.read.NoHeader || given("quotes")):
 		return usagef("--no-header and --quotes need --csv")
-	case f.read.NoHeader && given("header-line"):
-		return usagef("--no-header and --header-line exclude each other")
-	case given("quotes") && f.read.Quotes != rows.QuotesCSV && f.read.Quotes != rows.QuotesNone:
-		return usagef("--quotes %q: give csv or none", f.read.Quotes)
-	case given("header-line") && f.read.HeaderLine < 1:
-		return usagef("--header-line counts from 1")
 	}
 	if given("content-type") {
 		if _, _, err := mime.ParseMediaType(f.read.ContentType); err != nil {
 			return usagef("--content-type %q: %w", f.read.ContentType, err)
 		}
 	}
-	if given("encoding") {
-		if f.read.Encoding, err = htmlindex.Get(f.encoding); err != nil {
-			return usagef("--encoding %q is not known; examples are windows-1252, utf-16le and shift_jis", f.encoding)
-		}
-	}
-	if given("delimiter") {
-		delimiter := []rune(strings.NewReplacer("tab", "\t", `\t`, "\t").Replace(f.delimiter))
-		if len(delimiter) != 1 || strings.ContainsRune("\"\r\n\ufffd", delimiter[0]) {
-			return usagef("--delimiter %q: give one character other than a quote, or tab", f.delimiter)
-		}
-		f.read.Delimiter = delimiter[0]
+	if err := f.parseLayout(cmd); err != nil {
+		return err
 	}
 	return f.parseSchedule(cmd)
 }
