@@ -111,21 +111,14 @@ func (s *Server) initialise() error {
 	if err := s.own(s.Dir); err != nil {
 		return err
 	}
-	password := filepath.Join(s.Dir, "password")
-	if err := os.WriteFile(password, []byte(Password+"\n"), 0o644); err != nil { //nolint:gosec // read by the server's user; it guards nothing
+	if err := s.createData(); err != nil {
 		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
-	init := exec.CommandContext(ctx, s.programs.initdb, "--pgdata="+s.data(), "--username=postgres", "--pwfile="+password, "--no-sync",
-		"--data-checksums", "--auth-local=trust", "--auth-host=scram-sha-256", "--encoding=UTF8", "--locale=C")
-	init.Dir, init.SysProcAttr = s.Dir, s.attributes()
-	if output, err := init.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w: %s", err, output)
 	}
 	if err := s.Run(); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
 	// Nothing that is tested may need a superuser.
 	return s.Exec(ctx, "postgres", fmt.Sprintf("CREATE ROLE %s LOGIN PASSWORD '%s'", User, Password))
 }
