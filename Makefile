@@ -84,13 +84,16 @@ TEST_RESULTS := bin/test-results.json
 # The slowest packages mostly wait, so they start first and several packages run at once.
 SLOW_TESTS := ./sidecar/producer ./runtime/queue/postgres ./runtime/queue/local ./internal/app/cli
 TESTS_AT_ONCE = -p $$(($$(getconf _NPROCESSORS_ONLN) + 4))
+# Linking the test programs is a quarter of the work, and is faster with fewer garbage collections.
+# The tests keep the default, because the sidecars size their memory by it.
+FAST_LINK := -toolexec 'env GOGC=400'
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
 
 .PHONY: test-unit
 test-unit: $(GOTESTSUM)
 	@hack/setup.sh go
 	@hack/build-progress.sh ./...
-	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- -timeout 30m $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
+	@$(PROGRESS) "unit tests" $(TEST_SUMMARY) --hide-summary skipped --jsonfile $(TEST_RESULTS) -- $(FAST_LINK) -timeout 30m $(TESTS_AT_ONCE) $(SLOW_TESTS) ./...
 
 .PHONY: test
 test: test-unit ## Run the unit tests and a short run of the simulator (needs Go only)
@@ -141,7 +144,7 @@ RACE_TESTS = $$(go list $(SLOW_TESTS) . ./runtime/... ./sidecar/... ./internal/.
 .PHONY: test-race
 test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (SKIP=regexp of tests; needs a C compiler)
 	@hack/setup.sh race
-	@$(PROGRESS) "race tests" env CGO_ENABLED=1 $(TEST_SUMMARY) -- -race -timeout 30m -skip '$(SKIP)' $(TESTS_AT_ONCE) $(RACE_TESTS)
+	@$(PROGRESS) "race tests" env CGO_ENABLED=1 $(TEST_SUMMARY) -- $(FAST_LINK) -race -timeout 30m -skip '$(SKIP)' $(TESTS_AT_ONCE) $(RACE_TESTS)
 
 # The specs mostly wait, so they run in several processes. Each process of the operator's suite needs a control plane of its own.
 GINKGO = go tool ginkgo run --timeout $(TIMEOUT) --silence-skips
