@@ -43,6 +43,7 @@ func (o ProducerOptions) config() delivery.ControllerConfig {
 		config.MaxAttempts = min(max(o.MaxAttempts, 0), maxAttempts)
 	}
 	config.KeyConcurrency, config.StrictKeys, config.SkipDeadLetters = o.Keys.MaxConcurrency, o.Keys.StrictOrder, o.Keys.SkipDeadLetters
+	config.KeyMaxJobs, config.ExpireRetries = o.Keys.MaxJobs, o.ExpireRetries
 	config.MaxConcurrency, config.StartsPerSecond = o.Limits.MaxConcurrency, o.Limits.StartsPerSecond
 	config.MaxResultBytes = settings.ResultLimit(int64(o.Results.MaxResultBytes), o.Results.bounds())
 	config.BackoffMax = durationOr(o.BackoffMax, config.BackoffMax)
@@ -60,7 +61,7 @@ func (o ProducerOptions) validate(config delivery.ControllerConfig) error {
 	switch {
 	case o.Dispatch != "" && o.Dispatch != config.Dispatch:
 		return fmt.Errorf("workpulling: Dispatch is %q, and must be RoundRobin, LeastOutstanding or Batched", o.Dispatch)
-	case o.Keys.MaxConcurrency < 0 || o.Limits.MaxConcurrency < 0 || !(o.Limits.StartsPerSecond >= 0):
+	case o.Keys.MaxConcurrency < 0 || o.Keys.MaxJobs < 0 || o.Limits.MaxConcurrency < 0 || !(o.Limits.StartsPerSecond >= 0):
 		return errors.New("workpulling: the numbers in Keys and Limits must not be negative")
 	case o.Keys.StrictOrder && o.Keys.MaxConcurrency > 1:
 		return errors.New("workpulling: Keys.StrictOrder runs one job of a key at a time, so Keys.MaxConcurrency must be 0 or 1")

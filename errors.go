@@ -54,9 +54,14 @@ var (
 type BackPressureError struct {
 	// RetryAfter is when to try again.
 	RetryAfter time.Duration
+	// Key is set if only this key has no room, because it has KeyOptions.MaxJobs unfinished jobs.
+	Key string
 }
 
 func (e *BackPressureError) Error() string {
+	if e.Key != "" {
+		return fmt.Sprintf("workpulling: the key %q has too many unfinished jobs, retry after %s", e.Key, e.RetryAfter)
+	}
 	return fmt.Sprintf("workpulling: the flow is full, retry after %s", e.RetryAfter)
 }
 
@@ -101,7 +106,7 @@ func translated(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &full):
-		return &BackPressureError{RetryAfter: full.RetryAfter}
+		return &BackPressureError{RetryAfter: full.RetryAfter, Key: full.Key}
 	case errors.As(err, &noRoom):
 		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrQueueFull, noRoom.Reason)
 	case errors.As(err, &refused) && refused.Code == protocol.RefusedInvalid:

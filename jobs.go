@@ -56,7 +56,9 @@ func (c jobClient) ListKeys(ctx context.Context, limit int) ([]KeyStatus, error)
 	response, err := c.jobs.ListKeys(ctx, &pb.ListKeysRequest{Limit: limit32(limit)})
 	var keys []KeyStatus
 	for _, k := range response.GetKeys() {
-		keys = append(keys, KeyStatus{Key: k.GetKey(), Waiting: int(k.GetWaiting()), Running: int(k.GetRunning()), DeadLetter: k.GetDeadLetter()})
+		keys = append(keys, KeyStatus{
+			Key: k.GetKey(), Waiting: int(k.GetWaiting()), Running: int(k.GetRunning()), DeadLetter: k.GetDeadLetter(), Failing: k.GetFailing(),
+		})
 	}
 	return keys, callError(ctx, err)
 }

@@ -92,6 +92,9 @@ const (
 type KeyOptions struct {
 	// MaxConcurrency is the most jobs of one key that run at once (0 for no limit).
 	MaxConcurrency int
+	// MaxJobs is the most unfinished jobs of one key (0 for no limit). A further one is refused with a
+	// *BackPressureError that names the key.
+	MaxJobs int
 	// StrictOrder runs the jobs of a key one at a time, in the order in which they were stored. A dead
 	// letter then blocks its key, unless SkipDeadLetters is set.
 	StrictOrder, SkipDeadLetters bool

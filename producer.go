@@ -62,6 +62,9 @@ type ProducerOptions struct {
 	DeduplicationWindow time.Duration
 	// MaxAttempts is how many attempts a job has before it is a dead letter (20; below zero without end).
 	MaxAttempts int
+	// ExpireRetries makes a job a dead letter at its JobOptions.Expires even if it has run before.
+	// Otherwise the expiry limits only the first start.
+	ExpireRetries bool
 	// BackoffInitial and BackoffMax bound the growing wait after a failed attempt (1 s, 5 min).
 	// If only one is set, the default of the other gives way to it.
 	BackoffInitial, BackoffMax time.Duration

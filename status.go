@@ -97,6 +97,8 @@ type KeyStatus struct {
 	Waiting, Running int
 	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
 	DeadLetter int64
+	// Failing is set while the key is slowed, because its jobs keep failing.
+	Failing bool
 }
 
 // Cancellation says what Cancel achieved.

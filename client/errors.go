@@ -46,7 +46,9 @@ func (e *Error) Error() string { return e.Message }
 func (e *Error) Unwrap() error { return e.Kind }
 
 // isBackPressure reports whether a producer works and has no room for a job.
-func (e *Error) isBackPressure() bool { return e.Problem == "no-credit" || e.Problem == "queue-full" }
+func (e *Error) isBackPressure() bool {
+	return e.Problem == "no-credit" || e.Problem == "queue-full" || e.Problem == "key-full"
+}
 
 func errorf(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}

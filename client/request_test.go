@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sync/semaphore"
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
@@ -79,6 +80,25 @@ func TestSubmitSendsNoOptionsToAProducerThatIgnoresThem(t *testing.T) {
 	if !errors.Is(err, ErrUnsupported) || len(producer.bodies) > 0 {
 		t.Errorf("Submit() = %v, and sent %q", err, producer.bodies)
 	}
+}
+
+func TestSubmitRepeatsOnlyTheJobsOfAFullKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const (
+			capable = `200 {"capabilities":["scheduling"]}`
+			first   = `200 {"line":1,"problem":{"type":"x/key-full","status":429,"retryAfterSeconds":1}} {"line":2,"id":"local|b","new":true}`
+		)
+		flow, producer := script(capable, first, capable, `200 {"line":1,"id":"local|a","new":true}`)
+		s := submitter{flow: flow, memory: semaphore.NewWeighted(readAheadBytes), retries: retries{clock: clock.RealClock{}, patient: true}}
+		lines := []*line{newLine(0, "local", Submission{ID: "a", Key: "full"}), newLine(1, "local", Submission{ID: "b", Key: "other"})}
+		s.memory.TryAcquire(readAheadBytes)
+		if err := s.store(t.Context(), lines); err != nil || s.counts != (SubmitCounts{New: 2}) {
+			t.Errorf("store() = %v with %+v", err, s.counts)
+		}
+		if last := producer.bodies[len(producer.bodies)-1]; strings.Contains(last, `"id":"b"`) {
+			t.Errorf("a stored job was sent again: %s", last)
+		}
+	})
 }
 
 func TestSubmitWaitsForRoomButNotForAnOutage(t *testing.T) {

@@ -187,11 +187,16 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 			}
 			l := lines[answer.Line-1]
 			silent, s.reached = 0, true
-			if err := l.take(answer); err == nil {
+			refusal := l.take(answer)
+			if refusal == nil {
 				s.retries.since = time.Time{}
 				progress()
-			} else if deferred = cmp.Or(deferred, err); l.keyed {
-				return deferred // later jobs of the key must not overtake this one
+				continue
+			}
+			deferred = cmp.Or(deferred, error(refusal))
+			// Later jobs of the key must not overtake this one. For a full key, the producer sees to that.
+			if l.keyed && refusal.Problem != "key-full" {
+				return deferred
 			}
 		case <-ticker.C():
 			if silent >= callTimeout {
@@ -206,7 +211,7 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 }
 
 // take makes an answer the line's receipt, unless the problem is the flow's and not the job's.
-func (l *line) take(answer lineAnswer) error {
+func (l *line) take(answer lineAnswer) *Error {
 	if answer.Problem != nil {
 		e := answer.Problem.toError()
 		if errors.Is(e, ErrUnavailable) || errors.Is(e, ErrUnsupported) || e.Problem == "suspended" || e.Problem == "truncated" {

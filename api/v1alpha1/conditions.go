@@ -399,6 +399,15 @@ const (
 	// ReasonJobsStalled: jobs wait although workers are bound. Also a reason of
 	// Ready, which stays True because jobs are still stored.
 	ReasonJobsStalled = "JobsStalled"
+	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row. The
+	// condition is False, because other jobs go on.
+	ReasonJobTimesOut = "JobTimesOut"
+	// ReasonKeysFailing: the jobs of some keys keep failing, so those keys are slowed.
+	// The condition is False, because other keys go on.
+	ReasonKeysFailing = "KeysFailing"
+	// ReasonKeysFull: some keys have spec.keys.maxJobs unfinished jobs, so their new
+	// jobs are refused. The condition is False, because other keys go on.
+	ReasonKeysFull = "KeysFull"
 )
 
 // Reasons of HasStrandedJobs

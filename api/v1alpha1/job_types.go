@@ -14,6 +14,15 @@ type KeysSpec struct {
 	// +kubebuilder:validation:Maximum=1000000
 	MaxConcurrency int32 `json:"maxConcurrency,omitempty"`
 
+	// maxJobs is the most unfinished jobs that one key may have. A further job of that
+	// key is refused with status 429, so that it cannot fill the backlog for the
+	// others. Dead letters do not count. Absent means no limit.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=1000000000
+	MaxJobs int32 `json:"maxJobs,omitempty"`
+
 	// ordering is the order in which the jobs of one key run. Strict runs one at a
 	// time, in the order of submission, also through retries. None promises no order.
 	// Defaults to None.

@@ -593,7 +593,26 @@ type RedeliverySpec struct {
 	// +optional
 	// +kubebuilder:default={initialMilliseconds: 1000, maxMilliseconds: 60000}
 	Backoff RedeliveryBackoff `json:"backoff,omitzero"`
+
+	// afterExpiry decides whether a job that has run before may start again after its
+	// Workpulling-Expires. Retry lets it, so the expiry limits only the first start.
+	// DeadLetter makes it a dead letter at that time. Absent means Retry.
+	//
+	// +optional
+	AfterExpiry ExpiryPolicy `json:"afterExpiry,omitempty"`
 }
+
+// ExpiryPolicy decides whether a job is retried after its expiry.
+//
+// +kubebuilder:validation:Enum=Retry;DeadLetter
+type ExpiryPolicy string
+
+const (
+	// ExpiryRetry lets a job that has started once be retried at any time.
+	ExpiryRetry ExpiryPolicy = "Retry"
+	// ExpiryDeadLetter starts no attempt after the job's expiry.
+	ExpiryDeadLetter ExpiryPolicy = "DeadLetter"
+)
 
 // RedeliveryBackoff is an exponential pause with jitter.
 //

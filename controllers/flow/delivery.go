@@ -140,5 +140,8 @@ func (o *observation) deliveryStalled() conditions.Condition {
 	case flowstate.Startable(s) > 0 && o.allPaused(): // older producers send no message
 		return conditions.True(kind, v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions))
 	}
+	if slowdowns := o.state().Slowdowns(o.stats.Stats); len(slowdowns) > 0 {
+		return conditions.FalseBecause(kind, slowdowns[0])
+	}
 	return conditions.False(kind, v1alpha1.ReasonNotStalled, "")
 }

@@ -10,12 +10,15 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/conditions"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/runtime/protocol"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
 // feature is a field of the spec that the first release ignores, with the capabilities it needs.
 type feature struct {
 	field             string
 	producer, workers protocol.Capabilities
+	// recent is set if the producer must also report LimitsKeysAndRetries.
+	recent bool
 }
 
 // featuresOf returns the features that a spec uses.
@@ -26,6 +29,8 @@ func featuresOf(spec *v1alpha1.WorkPullingFlowSpec) (used []feature) {
 		}
 	}
 	add(spec.Keys != nil, feature{field: "spec.keys", producer: protocol.CanSchedule})
+	add(spec.Keys != nil && spec.Keys.MaxJobs > 0, feature{field: "spec.keys.maxJobs", producer: protocol.CanSchedule, recent: true})
+	add(spec.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter, feature{field: "spec.redelivery.afterExpiry", producer: protocol.CanSchedule, recent: true})
 	add(spec.Limits != nil, feature{field: "spec.limits", producer: protocol.CanSchedule})
 	add(spec.WakeAheadSeconds > 0, feature{field: "spec.wakeAheadSeconds", producer: protocol.CanSchedule})
 	add(spec.Results != nil, feature{field: "spec.results", producer: protocol.CanKeepResults, workers: protocol.CanKeepResults})
@@ -59,18 +64,19 @@ func (o *observation) featuresSupported() conditions.Condition {
 	case !flowstats.Loaded(s): // the capabilities include the queue's, which a load tells
 		return o.unreported(kind)
 	}
-	ofProducer := func(f feature) protocol.Capabilities { return f.producer }
-	switch fields := ignored(used, s.Capabilities, ofProducer); {
-	case fields != "" && s.Jobs != nil: // the runtime is not that of the first release
+	announced := protocol.CapabilitiesOf(s.Capabilities)
+	queueLacks := ignored(used, func(f feature) bool { return announced.Has(f.producer) })
+	switch fields := ignoredByProducer(used, s); {
+	case queueLacks != "" && s.Jobs != nil: // the runtime is not that of the first release
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonQueueOutdated,
-			"the queue does not support "+fields+", because its tables could not be extended",
+			"the queue does not support "+queueLacks+", because its tables could not be extended",
 			fmt.Sprintf("remove the cause that the producer's log gives, then run `kubectl delete pod -n %s %s`", o.flow.Namespace, s.PodName)))
 	case fields != "":
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonProducerOutdated,
 			"the producer runs an older runtime that ignores "+fields, o.producerUpdate()))
 	}
 	for _, standby := range o.stats.Standbys {
-		if fields := ignored(used, standby.Capabilities, ofProducer); fields != "" {
+		if fields := ignoredByProducer(used, standby); fields != "" {
 			return conditions.FalseBecause(kind, flowstate.Warning(v1alpha1.ReasonStandbyOutdated, fmt.Sprintf(
 				"standby %s runs an older runtime that would ignore %s after a takeover", standby.PodName, fields), o.producerUpdate()))
 		}
@@ -78,7 +84,8 @@ func (o *observation) featuresSupported() conditions.Condition {
 	var pools []string
 	var fields string
 	for _, w := range s.Workers {
-		if missing := ignored(used, w.Capabilities, func(f feature) protocol.Capabilities { return f.workers }); missing != "" {
+		has := protocol.CapabilitiesOf(w.Capabilities)
+		if missing := ignored(used, func(f feature) bool { return has.Has(f.workers) }); missing != "" {
 			pools, fields = append(pools, w.Pool), missing
 		}
 	}
@@ -89,12 +96,16 @@ func (o *observation) featuresSupported() conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
 }
 
-// ignored names the fields that need more than the announced capabilities. Empty means none.
-func ignored(used []feature, announced []string, needs func(feature) protocol.Capabilities) string {
-	has := protocol.CapabilitiesOf(announced)
+func ignoredByProducer(used []feature, s *protocolv1.FlowStats) string {
+	has := protocol.CapabilitiesOf(s.Capabilities)
+	return ignored(used, func(f feature) bool { return has.Has(f.producer) && (!f.recent || s.LimitsKeysAndRetries) })
+}
+
+// ignored names the fields that are not supported. Empty means none.
+func ignored(used []feature, supported func(feature) bool) string {
 	var fields []string
 	for _, f := range used {
-		if !has.Has(needs(f)) {
+		if !supported(f) {
 			fields = append(fields, f.field)
 		}
 	}

@@ -82,6 +82,27 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "True/KeysBlocked", "HasBlockedKeys": "True/KeysBlocked"},
 			text: []string{"2 keys", "workpulling dead-letters list orders", "deadLetterPolicy"},
 		},
+		"a producer that ignores the newest settings": {
+			edit: func(o *observation) {
+				o.flow.Spec.Keys.MaxJobs, o.flow.Spec.Redelivery.AfterExpiry = 5, v1alpha1.ExpiryDeadLetter
+			},
+			want: map[string]string{"Ready": "False/ProducerOutdated"},
+			text: []string{"ignores spec.keys.maxJobs, spec.redelivery.afterExpiry;"},
+		},
+		"a full key": {
+			edit: func(o *observation) {
+				o.flow.Spec.Keys.MaxJobs, o.stats.Stats.LimitsKeysAndRetries, o.stats.Stats.Jobs.FullKeys = 5, true, 1
+			},
+			want: map[string]string{"FeaturesSupported": "True/FeaturesSupported", "DeliveryStalled": "False/KeysFull"},
+		},
+		"a failing key": {
+			edit: func(o *observation) { o.stats.Stats.Jobs.FailingKeys = 1 },
+			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/KeysFailing"},
+		},
+		"a job that keeps timing out": {
+			edit: func(o *observation) { o.stats.Stats.TimingOutJob = "slow" },
+			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/JobTimesOut"},
+		},
 		"a failing callback": {
 			edit: func(o *observation) { o.stats.Stats.CallbackMessage = "the receiver answered 503" },
 			want: map[string]string{"Ready": "True/CallbackFailed", "CallbackFailing": "True/CallbackFailed"},

@@ -31,6 +31,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		PayloadMaxBytes:  spec.Payload.MaxBytes,
 		DeduplicationSec: int64(spec.DeduplicationWindowSeconds),
 		MaxAttempts:      int(ptr.Deref(spec.Redelivery.MaxAttempts, 0)),
+		ExpireRetries:    spec.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter,
 		BackoffInitialMS: int64(spec.Redelivery.Backoff.InitialMilliseconds), BackoffMaxMS: int64(spec.Redelivery.Backoff.MaxMilliseconds),
 		HeartbeatSec: int64(spec.Liveness.HeartbeatSeconds), DeadlineSec: int64(spec.Liveness.DeadlineSeconds),
 		MaxWindow:              int(spec.MaxFlowControlWindow),
@@ -46,7 +47,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		doc.CallbackSecret = fmt.Sprintf("key %q of Secret %s", ref.Key, ref.Name)
 	}
 	if keys := spec.Keys; keys != nil {
-		doc.KeyConcurrency = int(keys.MaxConcurrency)
+		doc.KeyConcurrency, doc.KeyMaxJobs = int(keys.MaxConcurrency), int(keys.MaxJobs)
 		doc.StrictKeys = keys.Ordering == v1alpha1.OrderingStrict
 		doc.SkipDeadLetters = keys.DeadLetterPolicy == v1alpha1.DeadLetterSkip
 	}

@@ -351,6 +351,7 @@ paths:
                         waiting: {type: integer, minimum: 0}
                         running: {type: integer, minimum: 0}
                         deadLetter: {type: integer, minimum: 1, description: 'The sequence of the dead letter that blocks the key.'}
+                        failing: {type: boolean, description: 'The key is slowed, because its jobs keep failing.'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}

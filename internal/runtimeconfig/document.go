@@ -46,6 +46,7 @@ type Producer struct {
 	PayloadMaxBytes      int64  `json:"payloadMaxBytes"`
 	DeduplicationSec     int64  `json:"deduplicationWindowSeconds"`
 	MaxAttempts          int    `json:"maxAttempts"` // 0 = never give up
+	ExpireRetries        bool   `json:"expireRetries,omitempty"`
 	BackoffInitialMS     int64  `json:"backoffInitialMilliseconds"`
 	BackoffMaxMS         int64  `json:"backoffMaxMilliseconds"`
 	HeartbeatSec         int64  `json:"heartbeatSeconds"`
@@ -73,6 +74,7 @@ type Producer struct {
 	// The fields below are spec.keys, spec.limits and spec.results. They are left out when zero, so
 	// that a flow without them keeps its document. A limit of 0 is no limit.
 	KeyConcurrency  int     `json:"keyConcurrency,omitempty"`
+	KeyMaxJobs      int     `json:"keyMaxJobs,omitempty"`
 	StrictKeys      bool    `json:"strictKeys,omitempty"`
 	SkipDeadLetters bool    `json:"skipDeadLetters,omitempty"`
 	MaxConcurrency  int     `json:"maxConcurrency,omitempty"`

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // revision is one revision of a pool and its circuit breaker. The breaker opens after
-// breakerFailures failures in a row, of at least breakerJobs jobs. Its workers then hand back what
-// they have not started and get only probes and samples. Only a failed probe costs an attempt, and
-// any success closes the breaker. See docs/design/delivery.md.
+// breakerFailures failures in a row, of at least breakerJobs jobs, unless a few keys explain them.
+// Its workers then hand back what they have not started and get only probes and samples. Few of
+// those cost an attempt, and any success closes the breaker. See docs/design/delivery.md.
 type revision struct {
 	pool, name string
 	bindings   int
@@ -23,6 +24,13 @@ type revision struct {
 	reason   string  // of the latest failure
 	rejects  int     // since the last success
 
+	// These say whether keys explain the failures.
+	keyless         int                // failures of jobs without a key
+	failedKeys      []protocol.KeyHash // some of the keys that failed and were not failing yet
+	keysWorkOutside bool               // another revision has since succeeded with one of those
+
+	attempts attemptLimit // active while every job fails
+
 	successes int  // since the last failure, samples excluded
 	succeeded bool // ever
 	provenAt  Now  // when the newest job that succeeded was dispatched
@@ -30,13 +38,9 @@ type revision struct {
 	trustedUntil Now
 	trustedSeq   int64
 
-	samples     int
-	misses      int // samples that failed in a row
-	sampleTimer *timer
-	sweeps      int // of this pause
-	sweepLeft   int // samples
-	sweepTimer  *timer
-	following   int64 // while recovering, the store sequence of the latest sample; otherwise 0
+	trialPace
+	misses    int   // samples that failed in a row
+	following int64 // while recovering, the store sequence of the latest sample; otherwise 0
 
 	open        bool
 	pauseReason string
@@ -50,8 +54,10 @@ type revision struct {
 type revisionKey struct{ pool, name string }
 
 const (
-	breakerFailures = 10
-	breakerJobs     = 3
+	breakerFailures = schedule.FailureRun
+	breakerJobs     = schedule.FailedJobs
+	// breakerKeys is how many different keys must fail before the app is blamed instead of them.
+	breakerKeys = 10
 	// trustFor is how long a success amid failures keeps the breaker closed.
 	trustFor = 5 * time.Second
 	// probeFirst is the pause before the first probe; it doubles up to probeLast with each one that fails.
@@ -69,6 +75,7 @@ type breakers struct {
 	jobs   *jobTable
 	pacer  *pacer
 	roster *roster
+	keys   *failingKeys
 
 	revisions map[revisionKey]*revision
 	paused    []*revision // those whose breaker is open
@@ -90,11 +97,8 @@ func (br *breakers) join(b *binding) {
 	key := revisionKey{b.worker.Pool, b.worker.Revision}
 	r := br.revisions[key]
 	if r == nil {
-		r = &revision{pool: key.pool, name: key.name, sampleTimer: newDeadline()}
-		r.sweepTimer = newTimer(func(now Now) {
-			r.sweeps, r.sweepLeft = r.sweeps+1, sweepSamples
-			br.timers.set(r.sweepTimer, now+sweepEvery)
-		})
+		r = &revision{pool: key.pool, name: key.name}
+		r.init(br.env)
 		r.timer = newTimer(func(now Now) {
 			r.due = true
 			br.seekProber(now, r)
@@ -146,8 +150,14 @@ func (br *breakers) forgetRevisions(now Now) {
 	}
 }
 
-// excuses reports whether a failure of the job costs it no attempt.
-func (r *revision) excuses(j *job) bool { return r.open && r.probe != j }
+// excuses reports whether a failure of the job on r costs it no attempt. Without keys and priorities,
+// the probes are chosen to spread the attempts. With them, the scheduler chooses the jobs.
+func (br *breakers) excuses(now Now, r *revision, j *job) bool {
+	if br.jobs.ranked {
+		return r.attempts.excuses(now, j.Attempts)
+	}
+	return r.open && r.probe != j
+}
 
 // judge learns from a settlement.
 func (br *breakers) judge(now Now, r *revision, j *job, outcome protocol.Outcome) {
@@ -160,7 +170,10 @@ func (br *breakers) judge(now Now, r *revision, j *job, outcome protocol.Outcome
 		r.reason = protocol.WithoutResponse(j.reason)
 		br.timers.stop(r.sampleTimer) // a reject ends its job, so it needs no rate limit
 	case protocol.Nacked, protocol.Abandoned, protocol.Inadmissible:
-		r.countFailure(j)
+		r.countFailure(j, br.jobs.backlog.Failing(j.Key))
+		if !r.open || !br.hasSoundPeer(r, anyPool) {
+			br.keys.failed(j)
+		}
 	case protocol.HandedBack, protocol.Delayed: // no handler has failed
 	}
 	failed := isFailure(outcome)
@@ -175,8 +188,12 @@ func (br *breakers) judge(now Now, r *revision, j *job, outcome protocol.Outcome
 	if r.misses += oneIf(j.sampled); r.misses >= breakerFailures {
 		br.follow(now, r, 0)
 	}
-	if !r.open && br.looksBroken(r) && (now >= r.trustedUntil || j.Seq > r.trustedSeq) {
+	switch trusted := now < r.trustedUntil && j.Seq <= r.trustedSeq; {
+	case r.open || trusted:
+	case br.looksBroken(r):
 		br.pause(now, r)
+	case r.keepsFailing():
+		r.attempts.start(now)
 	}
 	for _, paused := range slices.Clone(br.paused) { // r may have been the sound peer of one of them
 		if !br.looksBroken(paused) {
@@ -187,7 +204,7 @@ func (br *breakers) judge(now Now, r *revision, j *job, outcome protocol.Outcome
 
 // countFailure counts a failure against the revision, unless the revision has succeeded with a job
 // that it got after j first failed.
-func (r *revision) countFailure(j *job) {
+func (r *revision) countFailure(j *job, keyIsFailing bool) {
 	r.reason = protocol.WithoutResponse(j.reason)
 	if j.history.firstAt < r.provenAt {
 		return
@@ -197,12 +214,47 @@ func (r *revision) countFailure(j *job) {
 	if len(r.failed) < breakerJobs && !slices.Contains(r.failed, j.Seq) {
 		r.failed = append(r.failed, j.Seq)
 	}
+	switch {
+	case j.Key == 0:
+		r.keyless++
+	case !keyIsFailing && len(r.failedKeys) < breakerKeys && !slices.Contains(r.failedKeys, j.Key):
+		r.failedKeys = append(r.failedKeys, j.Key)
+	}
+}
+
+func (r *revision) keepsFailing() bool {
+	return r.failures >= breakerFailures && len(r.failed) >= breakerJobs
+}
+
+// keysExplain reports whether the failures of r can be those of a few keys. A revision that has
+// never succeeded, where another of its pool has, may be a broken rollout whatever the keys.
+func (br *breakers) keysExplain(r *revision) bool {
+	if r.keyless >= breakerFailures || len(r.failedKeys) >= breakerKeys || r.keysWorkOutside {
+		return false
+	}
+	for _, other := range br.revisions {
+		if !r.succeeded && other.pool == r.pool && other.succeeded {
+			return false
+		}
+	}
+	return true
+}
+
+// keySucceeded ends the failures of the job's key, and takes that excuse from the revisions where it failed.
+func (br *breakers) keySucceeded(j *job) {
+	br.keys.succeeded(j)
+	if len(br.revisions) == 1 {
+		return
+	}
+	for _, r := range br.revisions {
+		r.keysWorkOutside = r.keysWorkOutside || slices.Contains(r.failedKeys, j.Key)
+	}
 }
 
 // looksBroken reports whether the evidence is against r. Rejects count only against a revision
 // that never succeeded, while another revision of its pool does the work.
 func (br *breakers) looksBroken(r *revision) bool {
-	return r.failures >= breakerFailures && len(r.failed) >= breakerJobs ||
+	return r.keepsFailing() && !br.keysExplain(r) ||
 		r.rejects >= breakerFailures && !r.succeeded && br.hasSoundPeer(r, samePool)
 }
 
@@ -233,10 +285,14 @@ func (br *breakers) succeed(now Now, r *revision, j *job) {
 		r.trustedUntil = 0
 	}
 	r.failures, r.failed, r.rejects, r.misses = 0, r.failed[:0], 0, 0
+	r.keyless, r.failedKeys, r.keysWorkOutside, r.attempts = 0, r.failedKeys[:0], false, attemptLimit{}
+	if j.Key != 0 {
+		br.keySucceeded(j)
+	}
 	r.succeeded, r.provenAt = true, max(r.provenAt, j.sentAt)
 	wasOpen := r.open
 	br.resume(now, r)
-	if !j.sampled {
+	if !j.sampled || br.jobs.ranked {
 		br.follow(now, r, 0)
 	} else if wasOpen && br.jobs.backlog.HasUntried() {
 		br.follow(now, r, j.Seq)
@@ -251,7 +307,8 @@ func (br *breakers) resume(now Now, r *revision) {
 	r.open, r.due, r.tries, r.prober, r.probe = false, false, 0, nil, nil
 	br.paused = slices.DeleteFunc(br.paused, func(other *revision) bool { return other == r })
 	br.timers.stop(r.timer)
-	br.timers.stop(r.sweepTimer)
+	r.stop(br.env)
+	r.attempts = attemptLimit{}
 	br.refreshRevision(now, r)
 }
 
@@ -262,10 +319,10 @@ func (br *breakers) refreshRevision(now Now, r *revision) {
 // pause opens the breaker.
 func (br *breakers) pause(now Now, r *revision) {
 	r.open, r.pauseReason = true, r.reason
-	r.tries, r.samples, r.sweeps, r.sweepLeft, r.following = 0, 0, 0, 0, 0
+	r.tries, r.following = 0, 0
 	br.paused = append(br.paused, r)
-	br.timers.set(r.sampleTimer, now+sampleFast)
-	br.timers.set(r.sweepTimer, now+sweepAfter)
+	r.start(br.env, now)
+	r.attempts.start(now)
 	br.pauses++
 	br.armProbe(now, r)
 	br.eachOf(r, func(b *binding) {
@@ -346,6 +403,24 @@ func (br *breakers) pausedRevisions() []RevisionStats {
 		return cmp.Or(cmp.Compare(a.Pool, b.Pool), cmp.Compare(a.Revision, b.Revision))
 	})
 	return paused
+}
+
+// keyTrouble returns Stats.FailingKeys and Stats.KeyFailure. Keys with too few jobs to be slowed count
+// too, while a revision fails every job and is not paused.
+func (br *breakers) keyTrouble() (keys int, reason string) {
+	keys, _ = br.jobs.backlog.FailingKeys()
+	if keys > 0 {
+		return keys, br.keys.reason
+	}
+	if counts := br.jobs.backlog.KeyCounts(); counts.Scheduled+counts.Blocked+counts.Runnable+counts.Occupied == 0 {
+		return 0, ""
+	}
+	for _, b := range br.roster.ring {
+		if r := b.revision; r.attempts.active() && !r.open && len(r.failedKeys) > keys {
+			keys, reason = len(r.failedKeys), r.reason
+		}
+	}
+	return keys, reason
 }
 
 // wantsSample reports whether a sample is due. None is while another revision does the work.

@@ -30,6 +30,8 @@ type ControllerConfig struct {
 	// MaxAttempts is how many counted attempts a job gets before it becomes a dead letter (20; 0 = never give up). Uncounted
 	// deliveries are capped at five times that.
 	MaxAttempts int
+	// ExpireRetries keeps a job's expiry after it has started, so that no retry starts later (off).
+	ExpireRetries bool
 	// BackoffInitial and BackoffMax bound the exponential, jittered wait after a failed attempt (1 s, 5 min).
 	BackoffInitial, BackoffMax time.Duration
 	// Heartbeat and Deadline are the liveness of bindings (2 s, 10 s).
@@ -53,6 +55,8 @@ type ControllerConfig struct {
 
 	// KeyConcurrency is the most jobs of one key that run at once (0 = no limit).
 	KeyConcurrency int
+	// KeyMaxJobs is the most unfinished jobs of one key; further ones are refused (0 = no limit).
+	KeyMaxJobs int
 	// StrictKeys runs the jobs of a key one at a time, in store order. A dead letter then blocks its
 	// key, unless SkipDeadLetters is set.
 	StrictKeys, SkipDeadLetters bool
@@ -151,7 +155,7 @@ func (c ControllerConfig) WithDefaults() ControllerConfig {
 	c.MaxFrameBytes = settings.PositiveOr(c.MaxFrameBytes, d.MaxFrameBytes)
 	c.BacklogJobs, c.BacklogBytes, c.MaxAttempts = max(0, c.BacklogJobs), max(0, c.BacklogBytes), max(0, c.MaxAttempts)
 	c.WakeAhead = settings.PositiveOr(c.WakeAhead, d.WakeAhead)
-	c.KeyConcurrency, c.MaxConcurrency = max(0, c.KeyConcurrency), max(0, c.MaxConcurrency)
+	c.KeyConcurrency, c.KeyMaxJobs, c.MaxConcurrency = max(0, c.KeyConcurrency), max(0, c.KeyMaxJobs), max(0, c.MaxConcurrency)
 	if math.IsNaN(c.StartsPerSecond) || c.StartsPerSecond < 0 {
 		c.StartsPerSecond = 0
 	}

@@ -25,6 +25,7 @@ type Controller struct {
 	intake     *intake
 	barrier    *recoveryBarrier
 	regression *regressionGuard
+	keys       *failingKeys
 	breakers   *breakers
 	bindings   *bindingSet
 	fetcher    *fetcher
@@ -51,10 +52,11 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.roster.setDispatch(e.cfg.Dispatch)
 	c.pacer = &pacer{env: e, jobs: c.jobs}
 	c.causes = newCauseWaiter(e, c.writes, c.members)
-	c.intake = newIntake(e, c.writes)
+	c.intake = newIntake(e, c.jobs, c.writes)
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
-	c.breakers = &breakers{env: e, jobs: c.jobs, pacer: c.pacer, roster: c.roster, revisions: map[revisionKey]*revision{}}
+	c.keys = newFailingKeys(e, c.jobs, c.roster)
+	c.breakers = &breakers{env: e, jobs: c.jobs, pacer: c.pacer, roster: c.roster, keys: c.keys, revisions: map[revisionKey]*revision{}}
 	c.bindings = &bindingSet{
 		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, pods: c.pods, members: c.members, tickets: c.tickets,
 	}
@@ -162,10 +164,11 @@ func (c *Controller) pump(now Now) {
 		c.jobs.releaseDelayed(now)
 		c.expire()
 		c.pacer.detectLongJobs(now, c.roster)
+		c.keys.grantTrial(now)
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)
 		c.dispatcher.recall(now)
-		c.fetcher.prefetch(c.roster.len(), c.roster.free)
+		c.fetcher.prefetch(c.roster.len(), c.dispatcher.payloadsWanted())
 		c.write()
 		if c.intake.wantsCredit() {
 			c.intake.grant(now, c.jobs.backlog.Counts(), c.dispatcher.demand(now), c.dispatcher.sampleRoom(now))

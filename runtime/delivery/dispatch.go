@@ -22,8 +22,9 @@ type dispatcher struct {
 	firstSuspectDue Now     // when the postponed suspects of a single crash are placed again
 }
 
-// dispatch gives the next job to the next worker in turn, as long as there are both (G-053). A
-// probe prefers an untried job, so that a few hopeless jobs do not keep a revision paused.
+// dispatch gives the next job to the next worker in turn, as long as there are both (G-053).
+// Without keys and priorities a probe prefers an untried job, so that a few hopeless jobs do not keep
+// a revision paused.
 func (d *dispatcher) dispatch(now Now) {
 	d.releaseOversize()
 	var b *binding
@@ -39,7 +40,7 @@ func (d *dispatcher) dispatch(now Now) {
 			b, left = d.roster.next(j.last), d.turnLength()
 		}
 		left--
-		if b.revision.open {
+		if b.revision.open && !d.jobs.ranked {
 			j = d.jobs.backlog.LeastTried()
 		}
 		if !d.accepts(b, j) {
@@ -85,6 +86,7 @@ func (d *dispatcher) give(now Now, b *binding, j *job) {
 	d.bindings.assign(b, j)
 	j.sentAt = now
 	d.countStart(now)
+	d.breakers.keys.dispatched(now, j)
 	if j.isSuspect() {
 		b.suspects = append(b.suspects, j)
 	}

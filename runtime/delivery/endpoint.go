@@ -56,8 +56,9 @@ type handshake struct {
 	since    Now // of its Produced
 	toldAt   Now
 
-	schedule  *protocol.Schedule
-	submitter string
+	schedule   *protocol.Schedule
+	submitter  string
+	limitedKey protocol.KeyHash // see intake.storingByKey
 }
 
 // completedMark stands for every completed token above one that is not.

@@ -21,6 +21,7 @@ type Failure struct {
 type failureHistory struct {
 	last      Failure
 	count     int
+	timeouts  int // in a row
 	firstAt   Now
 	suspicion suspicion
 	hungOn    []*pod // where abandoned tries may still run
@@ -58,6 +59,30 @@ func (s *settler) reportFailure(j *job) {
 	}
 	j.history.last.DeadLettered = j.dead
 	s.todo.Failures = append(s.todo.Failures, j.history.last)
+}
+
+// reportedTimeouts is how many timeouts in a row suggest that a job needs more time than it gets.
+const reportedTimeouts = 2
+
+// countTimeout follows recordFailure, and remembers a job that keeps passing its timeout.
+func (s *settler) countTimeout(j *job, b *binding, outcome protocol.Outcome) {
+	if outcome != protocol.Abandoned {
+		j.history.timeouts = 0
+		return
+	}
+	j.history.timeouts++
+	if j.history.timeouts >= reportedTimeouts {
+		s.timingOut, s.timingOutPool = j, b.worker.Pool
+	}
+}
+
+// timingOutJob returns Stats.TimingOutJob and Stats.TimingOutPool.
+func (s *settler) timingOutJob() (id, pool string) {
+	j := s.timingOut
+	if j == nil || !s.jobs.live(j) || j.history.timeouts < reportedTimeouts {
+		return "", ""
+	}
+	return j.Body.MessageID, s.timingOutPool
 }
 
 // Progress is the state of an unfinished job beyond what the queue stores.

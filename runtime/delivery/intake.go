@@ -14,6 +14,7 @@ import (
 // Produced to StoredAck.
 type intake struct {
 	*env
+	jobs   *jobTable
 	writes *writeBatcher
 
 	open      bool // see SetIntake
@@ -22,6 +23,8 @@ type intake struct {
 	endpoints map[ConnID]*endpoint
 	ordered   []*endpoint // in the order of attachment
 	storing   int         // submissions taken and not stored yet
+	// storingByKey has those of them that count against KeyMaxJobs.
+	storingByKey map[protocol.KeyHash]int
 	// Nothing else refers to a spare handshake: the write batcher drops it when it is stored,
 	// endpoint.tokens when it is completed, and endpoint.order last.
 	spare container.FreeList[handshake]
@@ -30,8 +33,14 @@ type intake struct {
 // fullPause is when to submit a job again that the queue could not take.
 const fullPause = 5 * time.Second
 
-func newIntake(e *env, writes *writeBatcher) *intake {
-	in := &intake{env: e, writes: writes, open: true, credit: credit{env: e}, endpoints: map[ConnID]*endpoint{}}
+// keyFullPause is fullPause for a key, which has room again as soon as one of its jobs ends.
+const keyFullPause = time.Second
+
+func newIntake(e *env, jobs *jobTable, writes *writeBatcher) *intake {
+	in := &intake{
+		env: e, jobs: jobs, writes: writes, open: true, credit: credit{env: e},
+		endpoints: map[ConnID]*endpoint{}, storingByKey: map[protocol.KeyHash]int{},
+	}
 	in.replies = pendingReplies{env: e}
 	in.replies.timer = newTimer(in.replies.sendDue)
 	return in
@@ -78,6 +87,7 @@ func (in *intake) endSession(now Now) {
 		in.restartTokens(e)
 	}
 	in.storing = 0
+	clear(in.storingByKey)
 }
 
 func (in *intake) restartTokens(e *endpoint) {
@@ -162,9 +172,17 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 		in.refuse(e, m, code, reason, wait)
 		return
 	}
+	key := in.limitedKey(m)
+	if key != 0 && in.jobs.backlog.Unfinished(key)+in.storingByKey[key] >= in.cfg.KeyMaxJobs {
+		in.refuseFullKey(now, e, m, digest)
+		return
+	}
 	h := in.spare.Get()
 	*h = handshake{endpoint: e, session: in.session, token: m.Token, job: m.Job, id: m.Job.MessageID, digest: digest, since: now}
-	h.schedule = m.Schedule
+	h.schedule, h.limitedKey = m.Schedule, key
+	if key != 0 {
+		in.storingByKey[key]++
+	}
 	if in.capabilities.Has(protocol.CanInspect) {
 		h.submitter = m.Submitter
 	}
@@ -193,6 +211,25 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0
 	}
 	return "", "", 0
+}
+
+// limitedKey returns the key that a submission counts against, or 0. A known repeat adds no job.
+func (in *intake) limitedKey(m protocol.Produced) protocol.KeyHash {
+	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || in.jobs.named(m.Job.MessageID) != nil {
+		return 0
+	}
+	return protocol.HashKey(m.Schedule.Key)
+}
+
+// refuseFullKey refuses a job like refuseStore, and so uses its token up.
+func (in *intake) refuseFullKey(now Now, e *endpoint, m protocol.Produced, digest queue.Digest) {
+	e.complete(completion{m.Token, m.Job.MessageID, digest})
+	in.credit.use(now, e)
+	in.drop("key-full")
+	in.toProducer(e.conn, protocol.Refused{
+		Session: m.Session, Token: m.Token, MessageID: m.Job.MessageID, Code: protocol.RefusedQueueFull, Key: m.Schedule.Key,
+		Reason: "the job's key has as many unfinished jobs as the flow allows", RetryAfter: keyFullPause,
+	})
 }
 
 // sequencesLeft returns how many more jobs the store sequence has room for, beyond those being
@@ -302,6 +339,11 @@ func (in *intake) refuseStore(h *handshake, cause error) {
 // doneStoring releases the job of a handshake, and reports whether its endpoint waits for an answer.
 func (in *intake) doneStoring(h *handshake) bool {
 	in.storing--
+	if in.storingByKey[h.limitedKey] > 1 {
+		in.storingByKey[h.limitedKey]--
+	} else {
+		delete(in.storingByKey, h.limitedKey)
+	}
 	h.job = protocol.Job{}
 	return h.endpoint.attached && h.session == in.session
 }

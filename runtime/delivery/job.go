@@ -35,6 +35,7 @@ type job struct {
 	cancel      cancelState
 
 	dispatched  bool // by this process
+	mayHaveRun  bool // one of those deliveries may have started
 	redelivered bool // the current delivery is not the first
 	dirty       bool // its counters or unwritten parts wait for a batch
 	recounted   bool // its counters have changed, and that is not durable yet

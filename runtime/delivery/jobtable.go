@@ -28,8 +28,17 @@ type jobTable struct {
 	releaseTimer *timer
 	sweepTimer   *timer
 
-	// ordered is set once a job had a priority, a key or an expiry.
-	ordered bool
+	optionsSeen
+}
+
+// optionsSeen says which options the flow's jobs have had.
+type optionsSeen struct {
+	// ranked is set once a job had a priority or a key, ordered also once one had an expiry.
+	ranked, ordered bool
+}
+
+func (o *optionsSeen) note(m *backlog.Meta) {
+	o.ranked, o.ordered = o.ranked || m.Ranked(), o.ordered || m.HasOptions()
 }
 
 const (
@@ -62,13 +71,14 @@ func (t *jobTable) reset(deadLetters int64) map[string]*job {
 // configure passes the configuration and the clock to the backlog.
 func (t *jobTable) configure() {
 	t.backlog.SetLimits(t.keyLimits())
+	t.backlog.ExpireRetries(t.cfg.ExpireRetries)
 	t.backlog.SetClock(t.started, t.now)
 }
 
 func (e *env) keyLimits() schedule.Limits {
 	return schedule.Limits{
 		PerKey: e.cfg.KeyConcurrency, Strict: e.cfg.StrictKeys, SkipDeadLetters: e.cfg.SkipDeadLetters,
-		WakeAhead: e.cfg.WakeAhead,
+		MaxJobs: e.cfg.KeyMaxJobs, WakeAhead: e.cfg.WakeAhead,
 	}
 }
 
@@ -98,7 +108,7 @@ func (t *jobTable) identify(j *job, messageID string) {
 
 // add takes a job that was just stored, with or without its payload.
 func (t *jobTable) add(j *job) {
-	t.ordered = t.ordered || j.HasOptions()
+	t.note(&j.Meta)
 	if t.backlog.Add(j) {
 		t.track(j)
 	}
@@ -107,7 +117,7 @@ func (t *jobTable) add(j *job) {
 // track enters a job and counts its payload.
 func (t *jobTable) track(j *job) {
 	t.byID[j.Body.MessageID] = j
-	t.ordered = t.ordered || j.HasOptions()
+	t.note(&j.Meta)
 	t.backedOff += oneIf(j.backedOff)
 	t.countHeaders(j)
 	t.memory += j.memory()

@@ -23,6 +23,7 @@ const (
 	blockedByRate        = "the flow's rate limit"
 	blockedByKey         = "other jobs of its key"
 	blockedByDeadLetter  = "a dead letter of its key"
+	blockedByFailures    = "the recent failures of its key"
 	blockedByRecovery    = "workers that may still run jobs from before a restart"
 	blockedByExpiry      = "its expiry, which is being stored"
 )

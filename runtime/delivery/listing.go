@@ -57,6 +57,8 @@ type KeyStats struct {
 	Waiting, Running int
 	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
 	DeadLetter int64
+	// Failing is set while the key is slowed, because its jobs keep failing.
+	Failing bool
 }
 
 // listScan is how many waiting jobs one call of ListJobs examines for a filter, besides those in memory.
@@ -138,6 +140,8 @@ func (c *Controller) describeWaiting(w backlog.Waiting) ListedJob {
 		listed.BlockedBy = blockedByKey
 	case schedule.KeyDead:
 		listed.BlockedBy = blockedByDeadLetter
+	case schedule.KeyFailing:
+		listed.BlockedBy = blockedByFailures
 	case schedule.Expired:
 		listed.BlockedBy = blockedByExpiry
 	case schedule.Runnable:
@@ -150,8 +154,8 @@ func (c *Controller) describeWaiting(w backlog.Waiting) ListedJob {
 	return listed
 }
 
-// BusiestKeys returns at most limit keys: first those that a dead letter blocks, then those with the
-// most jobs. It visits every key.
+// BusiestKeys returns at most limit keys: first those that a dead letter blocks, then the failing
+// ones, then those with the most jobs. It visits every key.
 func (c *Controller) BusiestKeys(limit int) []KeyStats {
 	running := map[protocol.KeyHash]int64{} // the oldest job of each key outside the backlog
 	for _, j := range c.jobs.byID {
@@ -162,7 +166,7 @@ func (c *Controller) BusiestKeys(limit int) []KeyStats {
 	var keys []KeyStats
 	for _, k := range c.jobs.backlog.BusiestKeys(limit) {
 		if seq := cmp.Or(k.Seq, running[k.Key]); seq != 0 {
-			keys = append(keys, KeyStats{Key: k.Key, StoreSeq: seq, Waiting: k.Waiting, Running: k.Occupied, DeadLetter: k.DeadLetter})
+			keys = append(keys, KeyStats{Key: k.Key, StoreSeq: seq, Waiting: k.Waiting, Running: k.Occupied, DeadLetter: k.DeadLetter, Failing: k.Failing})
 		}
 	}
 	return keys

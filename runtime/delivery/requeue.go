@@ -27,6 +27,7 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		j.last = p.number
 	}
 	s.fetcher.cancelResend(j)
+	j.mayHaveRun = true // the report of its start may be what is missing
 	switch {
 	case f == kept && j.cancel != notCancelled:
 		s.awaitClaim(now, j)
@@ -45,7 +46,7 @@ func (s *settler) comeBack(now Now, j *job, p *pod, f fate, started bool) {
 		j.Uncounted++
 		s.jobs.requeue(j)
 	default:
-		j.reason = "the worker was lost before it started the job"
+		j.reason = "the worker was lost before it reported whether the job had started"
 		s.retryUncounted(now, j, s.jobBackoff(int(j.Uncounted)-immediateRetries))
 	}
 }
@@ -73,9 +74,12 @@ func (s *settler) crashed(now Now, j *job, p *pod) {
 	s.jobs.requeue(j)
 }
 
-// drained puts back a job whose try a drain has ended. It has started, so it no longer expires.
+// drained puts back a job whose try a drain has ended. It has started, so it no longer expires,
+// unless retries do.
 func (s *settler) drained(now Now, j *job, wait time.Duration) {
-	j.Expires, j.drained = 0, true
+	if !s.cfg.ExpireRetries {
+		j.Expires, j.drained = 0, true
+	}
 	if j.history != nil {
 		j.history.suspicion = unsuspected // the app survived the job until the drain
 	}

@@ -221,3 +221,13 @@ func (r *roster) stats(now Now, into []BindingStats) []BindingStats {
 	}
 	return into
 }
+
+// slots counts the handler slots that the workers offer this flow.
+func (r *roster) slots() (n int) {
+	for _, b := range r.ring {
+		if b.conn != nil && !b.draining {
+			n += b.usableSlots()
+		}
+	}
+	return n
+}

@@ -15,12 +15,14 @@ import (
 type PackedRows struct {
 	packed  backlog.Packed
 	indexed *backlog.IndexedRows // those with options, or not due yet
-	ordered bool                 // see jobTable.ordered
+	options optionsSeen
 	// The rows of the jobs that the Controller has in memory keep their id and go to whole.
 	inMemory map[string]struct{}
 	whole    []wholeRow
 	// cancelled are the rows with CancelRequested.
 	cancelled []queue.JobRef
+
+	expireRetries bool
 
 	last int64 // store sequence
 	err  error // about the first row that cannot be right
@@ -34,7 +36,7 @@ type wholeRow struct {
 
 // NewPackedRows returns an empty PackedRows for the answer to one LoadQueue.
 func (c *Controller) NewPackedRows() *PackedRows {
-	r := &PackedRows{inMemory: make(map[string]struct{}, len(c.jobs.byID))}
+	r := &PackedRows{inMemory: make(map[string]struct{}, len(c.jobs.byID)), expireRetries: c.cfg.ExpireRetries}
 	r.indexed = backlog.NewIndexedRows(c.keyLimits(), c.wall(c.now))
 	for id := range c.jobs.byID {
 		r.inMemory[id] = struct{}{}
@@ -46,7 +48,8 @@ func (c *Controller) NewPackedRows() *PackedRows {
 // the Controller fail when it gets the rows.
 func (r *PackedRows) Add(row queue.Row) {
 	meta := backlog.MetaOfRow(row)
-	r.ordered = r.ordered || meta.HasOptions()
+	meta.EndExpiryOfRetry(r.expireRetries)
+	r.options.note(&meta)
 	switch _, inMemory := r.inMemory[row.MessageID]; {
 	case r.err != nil:
 	case row.StoreSeq <= r.last:

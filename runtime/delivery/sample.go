@@ -3,24 +3,13 @@ package delivery
 import (
 	"cmp"
 	"math"
-	"time"
 )
 
-// A paused revision cannot tell a broken app from a run of bad jobs, so it runs samples: jobs from
-// across the backlog. A failed sample costs no attempt.
+// A paused revision cannot tell a broken app from a run of bad jobs, so it runs samples. With keys or
+// priorities, those are the jobs whose turn it is. Otherwise they come from across the backlog.
 
-const (
-	// sampleFast is the interval of samples before the first sweep, sampleSlow after it.
-	sampleFast = 100 * time.Millisecond
-	sampleSlow = 500 * time.Millisecond
-	// A sweep samples the head of the backlog on every free slot, to reach good jobs that are too few
-	// for scattered samples to find. The first one starts late, so that a short outage costs few calls.
-	sweepAfter   = 24 * time.Second
-	sweepEvery   = 3 * time.Minute
-	sweepSamples = 2000
-	// inOrderEvery says that a recovering revision takes one in so many jobs from the head.
-	inOrderEvery = 4
-)
+// inOrderEvery says that a recovering revision takes one in so many jobs from the head.
+const inOrderEvery = 4
 
 // dispatchSamples gives samples to each paused revision that wants them and has a free slot.
 func (d *dispatcher) dispatchSamples(now Now) {
@@ -28,6 +17,10 @@ func (d *dispatcher) dispatchSamples(now Now) {
 		return
 	}
 	for _, r := range d.breakers.paused {
+		if d.jobs.ranked {
+			d.sampleInTurn(now, r)
+			continue
+		}
 		if d.jobs.backlog.HasUntried() && d.breakers.wantsSample(r) {
 			d.scatterSample(now, r)
 		}
@@ -35,6 +28,28 @@ func (d *dispatcher) dispatchSamples(now Now) {
 			d.sweep(now, r)
 		}
 	}
+}
+
+// sampleInTurn gives r the next jobs of the scheduler, as far as its pace allows.
+func (d *dispatcher) sampleInTurn(now Now, r *revision) {
+	for d.breakers.wantsSample(r) {
+		b, j := d.sampler(now, r), d.jobs.backlog.Next()
+		switch {
+		case b == nil || j == nil:
+			return
+		case d.accepts(b, j):
+			d.jobs.backlog.Take(j)
+			d.sendSample(now, b, j)
+			r.spend(d.env, now)
+		default:
+			d.postponeUnplaced(now, j)
+		}
+	}
+}
+
+// payloadsWanted returns for how many jobs the workers wait, including a sample in its turn.
+func (d *dispatcher) payloadsWanted() int {
+	return d.roster.free + oneIf(d.jobs.ranked && len(d.breakers.paused) > 0)
 }
 
 func (d *dispatcher) scatterSample(now Now, r *revision) {
@@ -46,11 +61,8 @@ func (d *dispatcher) scatterSample(now Now, r *revision) {
 	if j != nil && !j.Loaded() {
 		return
 	}
-	interval := sampleFast
-	if r.samples++; r.sweeps > 0 {
-		interval = sampleSlow
-	}
-	d.timers.set(r.sampleTimer, now+interval)
+	r.samples++
+	d.timers.set(r.sampleTimer, now+r.interval())
 	if j != nil && d.accepts(b, j) {
 		d.giveSample(now, b, j)
 	}
@@ -125,6 +137,10 @@ func (d *dispatcher) followSample(now Now, b *binding) bool {
 
 func (d *dispatcher) giveSample(now Now, b *binding, j *job) {
 	d.jobs.backlog.Remove(j)
+	d.sendSample(now, b, j)
+}
+
+func (d *dispatcher) sendSample(now Now, b *binding, j *job) {
 	d.give(now, b, j)
 	j.sampled = true
 	d.bindings.refresh(now, b)

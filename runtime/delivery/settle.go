@@ -23,8 +23,12 @@ type settler struct {
 	// unclaimed are cancelled jobs that a worker of an earlier session may still claim.
 	unclaimed []*job
 
+	// timingOut is the job that has most recently passed its timeout again, in timingOutPool.
+	timingOut     *job
+	timingOutPool string
+
 	confirmed, deadLettered, nacked, abandoned, handedBack uint64 // see Stats
-	cancelled, expired, resultsOmitted                     uint64 // likewise
+	cancelled, expired, resultsOmitted, excused            uint64 // likewise
 }
 
 // settle takes one settlement. It counts only if sequence, MessageID and attempt all match (B-141).
@@ -53,7 +57,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.abandoned++
 	}
 	if m.Outcome != protocol.HandedBack || m.WorkerSeq <= b.started {
-		j.reason = reasonOf(m)
+		j.reason, j.mayHaveRun = reasonOf(m), true
 	}
 	if m.Outcome != protocol.HandedBack {
 		s.recordAttempt(now, j, b.pod, m)
@@ -65,11 +69,12 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	if isFailure(m.Outcome) {
 		s.recordFailure(now, j, b.pod)
 		j.history.observe(m, b.pod)
+		s.countTimeout(j, b, m.Outcome)
 		defer s.reportFailure(j)
 	} else if m.Outcome == protocol.Confirmed && j.history != nil {
 		s.jobs.backlog.RetrySucceeded()
 	}
-	excused := b.revision.excuses(j)
+	excused := isFailure(m.Outcome) && m.Outcome != protocol.Rejected && s.breakers.excuses(now, b.revision, j)
 	s.breakers.judge(now, b.revision, j, m.Outcome)
 	switch m.Outcome {
 	case protocol.Confirmed:
@@ -82,7 +87,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.nacked++
 		s.bindings.release(b, j)
 		if excused {
-			s.retryAfter(now, j, s.jobBackoff(1))
+			s.retryExcused(now, j)
 			return
 		}
 		s.failed(now, j)
@@ -155,6 +160,17 @@ func (s *settler) failed(now Now, j *job) {
 	}
 	s.writes.queueCounters(j)
 	s.retryAfter(now, j, s.jobBackoff(int(j.Attempts)))
+}
+
+// retryExcused retries a job whose failure used no attempt. Where the scheduler chooses the trial jobs,
+// only a growing back-off keeps it from choosing the same ones again and again.
+func (s *settler) retryExcused(now Now, j *job) {
+	s.excused++
+	failures := 1
+	if s.jobs.ranked {
+		failures = j.history.count
+	}
+	s.retryAfter(now, j, s.jobBackoff(failures))
 }
 
 // postpone grants the wait that a handler asked for; it costs no attempt.
@@ -248,12 +264,25 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 // expire makes a dead letter of a job that did not start in time. The job has left the backlog, and
 // has its id.
 func (s *settler) expire(j *job) {
-	j.reason, j.expired = reasonExpired, true
+	j.reason, j.expired = j.expiryReason(), true
 	s.end(j, true)
 }
 
 // reasonExpired is the reason of a dead letter that did not start before its protocol.Schedule.Expires.
 const reasonExpired = "the job expired before it started"
+
+// expiryReason says that a job never started only if that is certain.
+func (j *job) expiryReason() string {
+	switch {
+	case j.history != nil:
+		return protocol.ClipReason("the job expired before its retry; last failure: " + j.history.last.Reason)
+	case j.Attempts > 0:
+		return "the job expired before its retry"
+	case j.mayHaveRun || j.Reloaded:
+		return "the job expired while it waited, and may have started before"
+	}
+	return reasonExpired
+}
 
 // deadLetterDamaged ends a job whose stored bytes can never be delivered.
 func (s *settler) deadLetterDamaged(now Now, j *job, damaged *queue.DamagedError) {

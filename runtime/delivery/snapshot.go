@@ -70,9 +70,11 @@ func (c *Controller) Snapshot(s *Stats) {
 		OldestBacklogStoreSeq: c.jobs.backlog.Oldest(),
 		LongestOverdue:        c.jobs.backlog.LongestOverdue(c.now),
 		WantedSlots:           c.wantedSlots(),
+		Slots:                 c.roster.slots(),
 		SlotLimit:             c.dispatcher.slotLimit(),
 		Startable:             waiting.Runnable + waiting.Held,
 		BlockedKeys:           c.jobs.backlog.KeyCounts().BlockedKeys,
+		FullKeys:              c.jobs.backlog.KeyCounts().FullKeys,
 		Capabilities:          c.capabilities,
 		LoadFailing:           c.loader.failing,
 		CreditWithheld:        c.writes.withholdsCredit(),
@@ -85,6 +87,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		DeadLettered:          c.settler.deadLettered,
 		Redelivered:           c.dispatcher.redelivered,
 		Nacked:                c.settler.nacked,
+		Excused:               c.settler.excused,
 		Abandoned:             c.settler.abandoned,
 		HandedBack:            c.settler.handedBack,
 		Cancelled:             c.settler.cancelled,
@@ -106,11 +109,8 @@ func (c *Controller) Snapshot(s *Stats) {
 		TrackedStreams:        len(c.streams.conns),
 	}
 	s.Jobs = c.jobCounts(waiting, s.Bindings)
-	for _, b := range c.roster.ring {
-		if b.conn != nil && !b.draining {
-			s.Slots += max(0, b.usableSlots())
-		}
-	}
+	s.FailingKeys, s.KeyFailure = c.breakers.keyTrouble()
+	s.TimingOutJob, s.TimingOutPool = c.settler.timingOutJob()
 }
 
 // jobCounts counts the jobs as ListJobs names their phases.

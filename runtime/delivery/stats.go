@@ -54,6 +54,13 @@ type Stats struct {
 	Startable int
 	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
 	BlockedKeys int
+	// FullKeys counts the keys that have KeyMaxJobs jobs.
+	FullKeys int
+	// FailingKeys counts the keys whose jobs keep failing, and KeyFailure is the latest reason.
+	FailingKeys int
+	KeyFailure  string
+	// TimingOutJob is the id of a job that keeps passing its timeout, last in the pool TimingOutPool.
+	TimingOutJob, TimingOutPool string
 	// Capabilities are those of the queue.
 	Capabilities protocol.Capabilities
 
@@ -82,6 +89,8 @@ type Stats struct {
 	Accepted, Confirmed, DeadLettered, Redelivered, Nacked, HandedBack uint64
 	// Abandoned counts those of Nacked whose handler ran past its timeout.
 	Abandoned uint64
+	// Excused counts those of Nacked that used no attempt, because every job failed.
+	Excused uint64
 	// Expired counts those of DeadLettered that did not start in time.
 	Cancelled, Expired uint64
 	// ResultsOmitted counts confirmed jobs whose result was too large or not returned.

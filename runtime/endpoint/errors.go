@@ -36,9 +36,14 @@ func (abandonedError) Unwrap() error { return context.DeadlineExceeded }
 type NoCreditError struct {
 	// RetryAfter is when to try again.
 	RetryAfter time.Duration
+	// Key is set if only this key of jobs has no room.
+	Key string
 }
 
 func (e *NoCreditError) Error() string {
+	if e.Key != "" {
+		return fmt.Sprintf("endpoint: the key %q has too many unfinished jobs, retry after %s", e.Key, e.RetryAfter)
+	}
 	return fmt.Sprintf("endpoint: no credit, retry after %s", e.RetryAfter)
 }
 

@@ -195,7 +195,7 @@ func (jq *jobQueries) busiestKeys(ctx context.Context, limit int) ([]KeySummary,
 	var keys []KeySummary
 	for i, info := range infos {
 		if k := stats[i]; info.MessageID != "" {
-			keys = append(keys, KeySummary{Key: info.Schedule.Key, Waiting: k.Waiting, Running: k.Running, DeadLetter: k.DeadLetter})
+			keys = append(keys, KeySummary{Key: info.Schedule.Key, Waiting: k.Waiting, Running: k.Running, DeadLetter: k.DeadLetter, Failing: k.Failing})
 		}
 	}
 	return keys, err

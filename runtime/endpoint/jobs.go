@@ -47,6 +47,8 @@ type KeySummary struct {
 	Waiting, Running int
 	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
 	DeadLetter int64
+	// Failing is set while the key is slowed, because its jobs keep failing.
+	Failing bool
 }
 
 // Cancellation says what a request to cancel a job achieved. The request is durable.

@@ -154,7 +154,7 @@ func (sb *submitter) expire() {
 		if s.creditDeadline > now {
 			return
 		}
-		sb.giveUp(s)
+		sb.giveUp(s, sb.host.creditError())
 	}
 	sb.dropWithdrawn()
 }
@@ -295,6 +295,10 @@ func (sb *submitter) refused(m protocol.Refused) {
 	delete(sb.open, m.Token)
 	switch m.Code {
 	case protocol.RefusedQueueFull:
+		if m.Key != "" {
+			sb.refuseKey(s, &NoCreditError{RetryAfter: m.RetryAfter, Key: m.Key})
+			return
+		}
 		s.reply(Answer{Err: &QueueFullError{Reason: m.Reason, RetryAfter: m.RetryAfter}})
 		sb.advance() // its token is used up
 		return
@@ -313,21 +317,34 @@ func (sb *submitter) refused(m protocol.Refused) {
 	sb.advance()
 }
 
+// refuseKey refuses a submission whose key is full, and the waiting ones of that key, which would
+// otherwise overtake it. It sends no further job, because the next message may refuse another key; the
+// grant that replaces the used token does that.
+func (sb *submitter) refuseKey(refused *submission, full *NoCreditError) {
+	refused.reply(Answer{Err: full})
+	for _, s := range sb.waiting {
+		if s.token == 0 && !s.withdrawn && protocol.KeyOf(s.entry.Job.Headers) == full.Key {
+			sb.giveUp(s, full)
+		}
+	}
+	sb.dropWithdrawn()
+}
+
 // withdraw takes back a submission that is still without a token. It stays in waiting, without its
 // payload, until credit arrives or most of the waiting submissions are withdrawn.
 func (sb *submitter) withdraw(s *submission) {
 	if s.answered || s.token != 0 {
 		return
 	}
-	sb.giveUp(s)
+	sb.giveUp(s, sb.host.creditError())
 	sb.dropWithdrawn()
 }
 
-func (sb *submitter) giveUp(s *submission) {
+func (sb *submitter) giveUp(s *submission, err error) {
 	s.withdrawn = true
 	s.entry = Submission{Reply: s.entry.Reply}
 	sb.withdrawn++
-	s.reply(Answer{Err: sb.host.creditError()})
+	s.reply(Answer{Err: err})
 }
 
 func (sb *submitter) dropWithdrawn() {

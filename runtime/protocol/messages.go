@@ -110,6 +110,9 @@ type Refused struct {
 	Code       RefusalCode
 	Reason     string
 	RetryAfter time.Duration
+	// Key goes with RefusedQueueFull if only this key has no room. A code of its own would look
+	// permanent to released clients.
+	Key string
 }
 
 // DeliveryConfirmed tells the producer that a worker confirmed a job; sent after the confirm is durable, best effort,

@@ -59,10 +59,10 @@ func (v *batchView) checkUnwritten() {
 // excusePaused forgets the failures of a paused revision, which are its own; also of one that a success in the same message has let go on.
 func (v *batchView) excusePaused() {
 	s := v.stats()
-	if len(s.Paused) > 0 || s.Pauses != v.excused {
+	if len(s.Paused) > 0 || s.Pauses+s.Excused != v.excused {
 		clear(v.owed)
 	}
-	v.excused = s.Pauses
+	v.excused = s.Pauses + s.Excused
 }
 
 // checkAnswer is B-070: a fenced writer ends at once. And when no batch follows a write that succeeded, no try that

@@ -155,8 +155,8 @@ func (v *dispatchView) checkAttempt(before, now *deliveryView) {
 	wrong := counted < 0 || counted > 1
 	switch {
 	case before.sure && (before.outcome == protocol.Nacked || before.outcome == protocol.Abandoned):
-		// While a revision is paused, its failures cost nothing but those of the probes.
-		wrong = counted != 1 && (counted != 0 || v.stats().Pauses == 0)
+		// While every job of a revision fails, most failures cost nothing.
+		wrong = counted != 1 && (counted != 0 || v.stats().Excused == 0)
 	case before.sure && (before.outcome == protocol.HandedBack || before.outcome == protocol.Delayed):
 		wrong = counted != 0
 	case !before.heard && started: // its worker was lost while it ran

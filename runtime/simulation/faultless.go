@@ -108,6 +108,7 @@ func (s *scheduleWatch) look() (some, withOptions bool) {
 			if wall.Sub(o.Expires) > reactWithin && w.now-f.storedAt > reactWithin {
 				w.violate("expiry", "%v has expired and is still stored", f.ref)
 			}
+		case w.keyFails(o.Key): // it is slowed, and no other key may be
 		case s.keyLimit(f) > 0 && s.expiring(o.Key, wall):
 		case s.keyLimit(f) > 0 && byKey[o.Key] >= s.keyLimit(f), w.ledger.blocker(f, c) != nil:
 		default:
@@ -162,6 +163,12 @@ func (s *scheduleWatch) poll() {
 	}
 	if (s.idle > reactWithin || s.idleWithOptions > promptWithin) && stats.Pauses == 0 {
 		w.violate("prompt", "a job could have started for %v: %s", s.idle, describe(*stats))
+	}
+	if w.features.failingKey != "" && stats.Pauses > 0 {
+		w.violate("tenants", "the failures of one key have paused the pool: %s", describe(*stats))
+	}
+	if stats.FailingKeys > 0 {
+		w.meet(metFailingKey)
 	}
 	s.checkWanted(stats.WantedSlots, stats.DirtyConfirms)
 	for _, p := range w.pods {

@@ -25,6 +25,7 @@ const (
 	metLimitReached  = "concurrency limit reached"
 	metBlockedKey    = "key blocked by a dead letter"
 	metOvertaking    = "high job waited for a slot"
+	metFailingKey    = "key slowed for its failures"
 	metCancelled     = "job cancelled"
 	metHandlerTold   = "handler told of a cancellation"
 	metSuccessStood  = "success won against a cancellation"
@@ -40,7 +41,7 @@ const (
 // Situations lists the keys of Counts.Situations.
 var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
-	metBlockedKey, metOvertaking, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
+	metBlockedKey, metOvertaking, metFailingKey, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
 	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited,
 }
 
@@ -59,7 +60,12 @@ type features struct {
 	results, callbacks       bool
 	checkpoints              float64 // share of the runs
 	requestEvery             time.Duration
+	// failingKey, unless empty, is a key whose every job fails until the storm ends.
+	failingKey string
 }
+
+// failingKeyEvery is the share of the faultless seeds in which the busiest key fails.
+const failingKeyEvery = 3
 
 func drawFeatures(rng *rand.Rand, p Profile) *features {
 	return &features{
@@ -85,6 +91,11 @@ func (w *world) drawTunables() tunables {
 		c.MaxResultBytes = maxResult
 	}
 	return t
+}
+
+// keyFails reports whether the jobs of a key fail because of their key.
+func (w *world) keyFails(key string) bool {
+	return w.features != nil && !w.healing && key != "" && key == w.features.failingKey
 }
 
 func (w *world) meet(situation string) { w.counts.Situations[situation]++ }

@@ -207,6 +207,8 @@ func (s *sidecar) invoke(a delivery.StartHandler) {
 		s.finishIn(0, r, delivery.HandlerDone{Outcome: protocol.HandedBack, Reason: "connection refused"})
 	case w.profile.badJobs:
 		s.runWithDefect(r, sub.defect)
+	case w.keyFails(protocol.KeyOf(a.Delivery.Job.Headers)):
+		s.runWithDefect(r, fails)
 	case !w.healing && sub != nil && sub.poison:
 		w.plan(w.upTo(200*time.Millisecond), func() {
 			switch {

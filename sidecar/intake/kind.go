@@ -62,6 +62,9 @@ var (
 		"The first body stands and nothing was stored. Use a new id for a new job.")
 	kindNoCredit = kind(http.StatusTooManyRequests, "no-credit", "The flow takes no more jobs right now",
 		"The backlog is full, or nobody has demand. Nothing was stored: repeat the request after the time in Retry-After.")
+	kindKeyFull = kind(http.StatusTooManyRequests, "key-full", "The job's key takes no more jobs right now",
+		"The key has as many unfinished jobs as spec.keys.maxJobs allows, or an earlier job of the key in this request was refused for that. "+
+			"Other keys are not affected. Nothing was stored: repeat the job after the time in Retry-After.")
 	kindSuspended = kind(http.StatusServiceUnavailable, "suspended", "The flow takes no new jobs",
 		"It is suspended, being deleted, or failed. Nothing was stored: try again when it is open.")
 	kindRefused = kind(http.StatusServiceUnavailable, "refused", "The flow refused the job",

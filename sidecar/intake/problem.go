@@ -95,6 +95,9 @@ func problemOf(err error) problem {
 		return problemOfRefusal(refusal)
 	}
 	if busy, ok := errors.AsType[*endpoint.NoCreditError](err); ok {
+		if busy.Key != "" {
+			return kindKeyFull.problem().after(busy.RetryAfter)
+		}
 		return kindNoCredit.problem().after(busy.RetryAfter)
 	}
 	if full, ok := errors.AsType[*endpoint.QueueFullError](err); ok {

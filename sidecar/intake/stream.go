@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // Bounds of one stream.
@@ -42,6 +43,8 @@ type stream struct {
 	limit   int                 // of one line, in bytes
 	arrived chan arrival
 	stored  chan storedLine
+	// refusedKeys has the first refused line of each full key. It belongs to the second stage.
+	refusedKeys map[string]answer
 }
 
 // arrival is one line that was read.
@@ -241,6 +244,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		jobs[n] = decoded{err: a.err}
 		if a.err == nil {
 			jobs[n] = s.reader.one(a.raw)
+			s.keepKeyOrder(&jobs[n])
 		}
 		if len(a.raw) > lineBuffer { // or the reader would retain the line after its release
 			s.reader = newReader(s.header)
@@ -250,6 +254,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 	answers := s.intake.store(ctx, s.owner, jobs)
 	for next := 0; ; {
 		for next < len(group) && (retrying.Err() != nil || !isNoCredit(answers[next].err)) {
+			s.noteFullKey(answers[next])
 			s.release(group[next])
 			spans.end(next, &answers[next])
 			s.stored <- storedLine{number: group[next].number, answer: answers[next], waitUntil: time.Now().Add(s.wait)} //nolint:forbidigo // a deadline of its context
@@ -276,9 +281,36 @@ func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer)
 	}
 }
 
+// isNoCredit reports whether the whole flow had no room. The stream does not wait for a full key,
+// because the lines of other keys would wait too.
 func isNoCredit(err error) bool {
-	_, is := errors.AsType[*endpoint.NoCreditError](err)
-	return is
+	busy, is := errors.AsType[*endpoint.NoCreditError](err)
+	return is && busy.Key == ""
+}
+
+// noteFullKey remembers the first line of a key that was refused for lack of room.
+func (s *stream) noteFullKey(a answer) {
+	full, is := errors.AsType[*endpoint.NoCreditError](a.err)
+	if !is || full.Key == "" || s.refusedKeys[full.Key].err != nil {
+		return
+	}
+	if s.refusedKeys == nil {
+		s.refusedKeys = map[string]answer{}
+	}
+	s.refusedKeys[full.Key] = a
+}
+
+// keepKeyOrder refuses a line that would overtake a refused line of its key, until that is repeated.
+func (s *stream) keepKeyOrder(line *decoded) {
+	if len(s.refusedKeys) == 0 || line.err != nil {
+		return
+	}
+	key := protocol.KeyOf(line.job.Headers)
+	if first := s.refusedKeys[key]; first.id == line.job.MessageID {
+		delete(s.refusedKeys, key)
+	} else {
+		line.err = first.err
+	}
 }
 
 // answer is the last stage. Once the caller is gone it goes on acknowledging what is stored.

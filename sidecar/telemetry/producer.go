@@ -29,6 +29,7 @@ type Producer struct {
 	stalled, suspended, maxJobs, maxBytes, regressed, timedOut                                                    *prometheus.Desc
 	awaited, adopted, claimed                                                                                     *prometheus.Desc
 	accepted, confirmed, deadLettered, redelivered, nacked, handedBack, dropped, refused                          *prometheus.Desc
+	failingKeys, fullKeys                                                                                         *prometheus.Desc
 	jobs, wantedSlots, blockedKeys, cancelled, expired, results, resultBytes, resultsOmitted                      *prometheus.Desc
 }
 
@@ -90,6 +91,8 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		jobs:           desc("jobs", "Unfinished jobs by state: scheduled, blocked, runnable or running.", "state"),
 		wantedSlots:    desc("wanted_slots", "Handler slots for the running jobs and for those that could start within spec.wakeAheadSeconds."),
 		blockedKeys:    desc("blocked_keys", "Strictly ordered keys whose jobs wait behind a dead letter."),
+		failingKeys:    desc("failing_keys", "Keys whose jobs keep failing."),
+		fullKeys:       desc("full_keys", "Keys that have as many unfinished jobs as spec.keys.maxJobs allows."),
 		cancelled:      desc("cancelled_jobs_total", "Jobs that ended as cancelled."),
 		expired:        desc("expired_jobs_total", "Jobs that became dead letters because they had not started in time."),
 		results:        desc("results", "Stored results."),
@@ -180,6 +183,8 @@ func (p *Producer) emitCounts(s endpoint.ProducerStats, gauge func(*prometheus.D
 	gauge(p.jobs, float64(s.Jobs.Running), string(delivery.JobRunning))
 	gauge(p.wantedSlots, float64(s.WantedSlots))
 	gauge(p.blockedKeys, float64(s.BlockedKeys))
+	gauge(p.failingKeys, float64(s.FailingKeys))
+	gauge(p.fullKeys, float64(s.FullKeys))
 	gauge(p.results, float64(s.Results.Results))
 	gauge(p.resultBytes, float64(s.Results.Bytes))
 	gauge(p.deadLetters, float64(s.DeadLetters))

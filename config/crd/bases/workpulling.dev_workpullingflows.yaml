@@ -294,6 +294,15 @@ spec:
                     maximum: 1000000
                     minimum: 1
                     type: integer
+                  maxJobs:
+                    description: maxJobs is the most unfinished jobs that one key
+                      may have. A further job of that key is refused with status 429,
+                      so that it cannot fill the backlog for the others. Dead letters
+                      do not count. Absent means no limit.
+                    format: int32
+                    maximum: 1000000000
+                    minimum: 1
+                    type: integer
                   ordering:
                     default: None
                     description: ordering is the order in which the jobs of one key
@@ -3807,6 +3816,15 @@ spec:
                 description: redelivery configures the retries of jobs whose handler
                   failed.
                 properties:
+                  afterExpiry:
+                    description: afterExpiry decides whether a job that has run before
+                      may start again after its Workpulling-Expires. Retry lets it,
+                      so the expiry limits only the first start. DeadLetter makes
+                      it a dead letter at that time. Absent means Retry.
+                    enum:
+                    - Retry
+                    - DeadLetter
+                    type: string
                   backoff:
                     default:
                       initialMilliseconds: 1000

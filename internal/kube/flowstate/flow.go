@@ -65,7 +65,9 @@ func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
 	for _, source := range s.GetSources() {
 		all = append(all, f.sourceFailure(source), f.ReadAheadBlocked(source))
 	}
-	all = append(all, f.QueueWarning(s), f.waitingSuspect(s), f.BlockedKeys(s), BacklogFull(s), Callback(s), f.DeadLetters(s))
+	all = append(all, f.QueueWarning(s), f.waitingSuspect(s), f.BlockedKeys(s))
+	all = append(all, f.Slowdowns(s)...)
+	all = append(all, BacklogFull(s), Callback(s), f.DeadLetters(s))
 	for _, source := range s.GetSources() {
 		all = append(all, setAside(source), SettingNotApplied(source))
 	}
@@ -97,7 +99,8 @@ func InReport(reason string) bool {
 		v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonQueueFull, v1alpha1.ReasonStoreUnavailable, v1alpha1.ReasonQueueLoading,
 		v1alpha1.ReasonLoadFailed, v1alpha1.ReasonQueueFormatUnsupported, v1alpha1.ReasonQueueRegressed, v1alpha1.ReasonProtocolViolation,
 		v1alpha1.ReasonJobsStalled, v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed,
-		v1alpha1.ReasonJobsDeadLettered, v1alpha1.ReasonOldSnapshot, v1alpha1.ReasonVolumeNearlyFull, v1alpha1.ReasonConnectionChangeFailed:
+		v1alpha1.ReasonJobsDeadLettered, v1alpha1.ReasonOldSnapshot, v1alpha1.ReasonVolumeNearlyFull, v1alpha1.ReasonConnectionChangeFailed,
+		v1alpha1.ReasonJobTimesOut, v1alpha1.ReasonKeysFailing, v1alpha1.ReasonKeysFull:
 		return true
 	}
 	_, found := failedWrites[reason]

@@ -30,6 +30,38 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
 }
 
+// Slowdowns returns the problems that hold up some jobs while the others go on.
+func (f Flow) Slowdowns(s *protocolv1.FlowStats) []Problem {
+	return List(f.timingOut(s), f.failingKeys(s), f.fullKeys(s))
+}
+
+func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
+	if s.GetTimingOutJob() == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps passing its handler's timeout", s.GetTimingOutJob()),
+		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool()))
+}
+
+func (f Flow) failingKeys(s *protocolv1.FlowStats) Problem {
+	n := s.GetJobs().GetFailingKeys()
+	if n == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysFailing,
+		fmt.Sprintf("the jobs of %s keep failing, and run slowly until one succeeds: %s", Count(n, "key", "keys"), s.GetKeyFailure()),
+		"find them with "+f.Command("workpulling jobs list "+f.Name)+", then remove the cause or cancel them")
+}
+
+func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
+	n := s.GetJobs().GetFullKeys()
+	if n == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysFull, Count(n, "key has", "keys have")+" reached spec.keys.maxJobs, so further jobs are refused",
+		"find the waiting jobs with "+f.Command("workpulling jobs list "+f.Name)+" and let them finish or cancel them, or raise the limit")
+}
+
 // waitingSuspect says that a job is kept off the last sound worker.
 func (f Flow) waitingSuspect(s *protocolv1.FlowStats) Problem {
 	if s.GetWaitingSuspect() == "" {

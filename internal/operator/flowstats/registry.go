@@ -299,11 +299,13 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
 	v.Watermark, v.WaitingSuspect, v.UnexplainedWorkers, v.Executions = "", "", nil, nil
+	v.KeyFailure, v.TimingOutJob = "", ""
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}
 	if v.Jobs != nil {
 		v.Jobs.WantedSlots = min(flowstate.Startable(stats), 1)
+		v.Jobs.FailingKeys, v.Jobs.FullKeys = min(v.Jobs.FailingKeys, 1), min(v.Jobs.FullKeys, 1)
 	}
 	for _, s := range v.Sources {
 		s.StoredTotal = 0

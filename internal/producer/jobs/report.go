@@ -59,10 +59,12 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans,
 		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: s.Capabilities.Names(),
+		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
 		WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),
 			WantedSlots: int64(s.WantedSlots), BlockedKeys: int64(s.BlockedKeys),
+			FailingKeys: int64(s.FailingKeys), FullKeys: int64(s.FullKeys),
 		},
 	}
 	switch full := fullCause(s); {

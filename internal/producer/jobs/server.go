@@ -96,7 +96,7 @@ func (s *Server) ListKeys(ctx context.Context, r *pb.ListKeysRequest) (*pb.ListK
 	response := &pb.ListKeysResponse{}
 	for _, k := range keys {
 		response.Keys = append(response.Keys, &pb.KeyStatus{
-			Key: k.Key, Waiting: int64(k.Waiting), Running: int64(k.Running), DeadLetter: k.DeadLetter,
+			Key: k.Key, Waiting: int64(k.Waiting), Running: int64(k.Running), DeadLetter: k.DeadLetter, Failing: k.Failing,
 		})
 	}
 	return response, err

@@ -862,7 +862,9 @@ type KeyStatus struct {
 	Waiting int64                  `protobuf:"varint,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Running int64                  `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
 	// dead_letter is the sequence of the dead letter that blocks the key, or 0.
-	DeadLetter    int64 `protobuf:"varint,4,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
+	DeadLetter int64 `protobuf:"varint,4,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
+	// failing is set while the key is slowed, because its jobs keep failing.
+	Failing       bool `protobuf:"varint,5,opt,name=failing,proto3" json:"failing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -923,6 +925,13 @@ func (x *KeyStatus) GetDeadLetter() int64 {
 		return x.DeadLetter
 	}
 	return 0
+}
+
+func (x *KeyStatus) GetFailing() bool {
+	if x != nil {
+		return x.Failing
+	}
+	return false
 }
 
 type GetPayloadRequest struct {
@@ -1734,13 +1743,14 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x0fListKeysRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\"A\n" +
 	"\x10ListKeysResponse\x12-\n" +
-	"\x04keys\x18\x01 \x03(\v2\x19.workpulling.v1.KeyStatusR\x04keys\"r\n" +
+	"\x04keys\x18\x01 \x03(\v2\x19.workpulling.v1.KeyStatusR\x04keys\"\x8c\x01\n" +
 	"\tKeyStatus\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\x03R\arunning\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\x03R\n" +
-	"deadLetter\"2\n" +
+	"deadLetter\x12\x18\n" +
+	"\afailing\x18\x05 \x01(\bR\afailing\"2\n" +
 	"\x11GetPayloadRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\"\xb5\x01\n" +

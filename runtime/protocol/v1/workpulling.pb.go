@@ -1254,8 +1254,10 @@ type Refused struct {
 	Code                   string                 `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
 	Reason                 string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	RetryAfterMilliseconds int64                  `protobuf:"varint,6,opt,name=retry_after_milliseconds,json=retryAfterMilliseconds,proto3" json:"retry_after_milliseconds,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// key goes with the code queue-full if only this key of jobs has no room.
+	Key           string `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Refused) Reset() {
@@ -1328,6 +1330,13 @@ func (x *Refused) GetRetryAfterMilliseconds() int64 {
 		return x.RetryAfterMilliseconds
 	}
 	return 0
+}
+
+func (x *Refused) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 type DeliveryConfirmed struct {
@@ -3733,8 +3742,15 @@ type FlowStats struct {
 	Executions map[string]*Executions `protobuf:"bytes,66,rep,name=executions,proto3" json:"executions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// counts_executions is false in the reports of earlier releases.
 	CountsExecutions bool `protobuf:"varint,67,opt,name=counts_executions,json=countsExecutions,proto3" json:"counts_executions,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// key_failure is the reason of the latest failure among jobs.failing_keys.
+	KeyFailure string `protobuf:"bytes,68,opt,name=key_failure,json=keyFailure,proto3" json:"key_failure,omitempty"`
+	// timing_out_job is the id of a job that keeps passing its timeout in the pool timing_out_pool.
+	TimingOutJob  string `protobuf:"bytes,69,opt,name=timing_out_job,json=timingOutJob,proto3" json:"timing_out_job,omitempty"`
+	TimingOutPool string `protobuf:"bytes,70,opt,name=timing_out_pool,json=timingOutPool,proto3" json:"timing_out_pool,omitempty"`
+	// limits_keys_and_retries is false if the producer ignores keys.maxJobs and redelivery.afterExpiry.
+	LimitsKeysAndRetries bool `protobuf:"varint,71,opt,name=limits_keys_and_retries,json=limitsKeysAndRetries,proto3" json:"limits_keys_and_retries,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4162,6 +4178,34 @@ func (x *FlowStats) GetExecutions() map[string]*Executions {
 func (x *FlowStats) GetCountsExecutions() bool {
 	if x != nil {
 		return x.CountsExecutions
+	}
+	return false
+}
+
+func (x *FlowStats) GetKeyFailure() string {
+	if x != nil {
+		return x.KeyFailure
+	}
+	return ""
+}
+
+func (x *FlowStats) GetTimingOutJob() string {
+	if x != nil {
+		return x.TimingOutJob
+	}
+	return ""
+}
+
+func (x *FlowStats) GetTimingOutPool() string {
+	if x != nil {
+		return x.TimingOutPool
+	}
+	return ""
+}
+
+func (x *FlowStats) GetLimitsKeysAndRetries() bool {
+	if x != nil {
+		return x.LimitsKeysAndRetries
 	}
 	return false
 }
@@ -4797,7 +4841,11 @@ type JobCounts struct {
 	// wanted_slots is how many handler slots the flow could use now or shortly.
 	WantedSlots int64 `protobuf:"varint,5,opt,name=wanted_slots,json=wantedSlots,proto3" json:"wanted_slots,omitempty"`
 	// blocked_keys wait behind a dead letter.
-	BlockedKeys   int64 `protobuf:"varint,6,opt,name=blocked_keys,json=blockedKeys,proto3" json:"blocked_keys,omitempty"`
+	BlockedKeys int64 `protobuf:"varint,6,opt,name=blocked_keys,json=blockedKeys,proto3" json:"blocked_keys,omitempty"`
+	// failing_keys are slowed, because their jobs keep failing.
+	FailingKeys int64 `protobuf:"varint,7,opt,name=failing_keys,json=failingKeys,proto3" json:"failing_keys,omitempty"`
+	// full_keys have as many unfinished jobs as a key may have.
+	FullKeys      int64 `protobuf:"varint,8,opt,name=full_keys,json=fullKeys,proto3" json:"full_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4870,6 +4918,20 @@ func (x *JobCounts) GetWantedSlots() int64 {
 func (x *JobCounts) GetBlockedKeys() int64 {
 	if x != nil {
 		return x.BlockedKeys
+	}
+	return 0
+}
+
+func (x *JobCounts) GetFailingKeys() int64 {
+	if x != nil {
+		return x.FailingKeys
+	}
+	return 0
+}
+
+func (x *JobCounts) GetFullKeys() int64 {
+	if x != nil {
+		return x.FullKeys
 	}
 	return 0
 }
@@ -5811,7 +5873,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x03 \x01(\tR\tmessageId\"\xbe\x01\n" +
+	"message_id\x18\x03 \x01(\tR\tmessageId\"\xd0\x01\n" +
 	"\aRefused\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1d\n" +
@@ -5819,7 +5881,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"message_id\x18\x03 \x01(\tR\tmessageId\x12\x12\n" +
 	"\x04code\x18\x04 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x128\n" +
-	"\x18retry_after_milliseconds\x18\x06 \x01(\x03R\x16retryAfterMilliseconds\"i\n" +
+	"\x18retry_after_milliseconds\x18\x06 \x01(\x03R\x16retryAfterMilliseconds\x12\x10\n" +
+	"\x03key\x18\a \x01(\tR\x03key\"i\n" +
 	"\x11DeliveryConfirmed\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x1d\n" +
 	"\n" +
@@ -6042,7 +6105,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xb4\x13\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xda\x14\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6106,7 +6169,12 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"executions\x18B \x03(\v2).workpulling.v1.FlowStats.ExecutionsEntryR\n" +
 	"executions\x12+\n" +
-	"\x11counts_executions\x18C \x01(\bR\x10countsExecutions\x1aY\n" +
+	"\x11counts_executions\x18C \x01(\bR\x10countsExecutions\x12\x1f\n" +
+	"\vkey_failure\x18D \x01(\tR\n" +
+	"keyFailure\x12$\n" +
+	"\x0etiming_out_job\x18E \x01(\tR\ftimingOutJob\x12&\n" +
+	"\x0ftiming_out_pool\x18F \x01(\tR\rtimingOutPool\x125\n" +
+	"\x17limits_keys_and_retries\x18G \x01(\bR\x14limitsKeysAndRetries\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"F\n" +
@@ -6166,14 +6234,16 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0eSourceConsumer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x10initial_messages\x18\x02 \x01(\x03H\x00R\x0finitialMessages\x88\x01\x01B\x13\n" +
-	"\x11_initial_messages\"\xbf\x01\n" +
+	"\x11_initial_messages\"\xff\x01\n" +
 	"\tJobCounts\x12\x1c\n" +
 	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
 	"\brunnable\x18\x03 \x01(\x03R\brunnable\x12\x18\n" +
 	"\arunning\x18\x04 \x01(\x03R\arunning\x12!\n" +
 	"\fwanted_slots\x18\x05 \x01(\x03R\vwantedSlots\x12!\n" +
-	"\fblocked_keys\x18\x06 \x01(\x03R\vblockedKeys\"a\n" +
+	"\fblocked_keys\x18\x06 \x01(\x03R\vblockedKeys\x12!\n" +
+	"\ffailing_keys\x18\a \x01(\x03R\vfailingKeys\x12\x1b\n" +
+	"\tfull_keys\x18\b \x01(\x03R\bfullKeys\"a\n" +
 	"\rStrandedQueue\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\tR\aqueueId\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12!\n" +

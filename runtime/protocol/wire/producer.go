@@ -127,7 +127,7 @@ func encodeToProducer(message protocol.ToProducer) *pb.GrantFrame {
 	case protocol.Refused:
 		return &pb.GrantFrame{Message: &pb.GrantFrame_Refused{Refused: &pb.Refused{
 			Session: m.Session, Token: m.Token, MessageId: m.MessageID, Code: string(m.Code), Reason: protocol.ClipReason(m.Reason),
-			RetryAfterMilliseconds: milliseconds(m.RetryAfter),
+			RetryAfterMilliseconds: milliseconds(m.RetryAfter), Key: protocol.ClipReason(m.Key),
 		}}}
 	case protocol.DeliveryConfirmed:
 		return &pb.GrantFrame{Message: &pb.GrantFrame_DeliveryConfirmed{DeliveryConfirmed: &pb.DeliveryConfirmed{
@@ -204,6 +204,7 @@ func decodeToProducer(frame *pb.GrantFrame) (protocol.ToProducer, error) {
 		return protocol.Refused{
 			Session: m.Refused.GetSession(), Token: m.Refused.GetToken(), MessageID: m.Refused.GetMessageId(),
 			Code: protocol.RefusalCode(protocol.ClipReason(m.Refused.GetCode())), Reason: protocol.ClipReason(m.Refused.GetReason()), RetryAfter: after,
+			Key: protocol.ClipReason(m.Refused.GetKey()),
 		}, err
 	case *pb.GrantFrame_DeliveryConfirmed:
 		return decodeDeliveryConfirmed(m.DeliveryConfirmed.GetSession(), m.DeliveryConfirmed)

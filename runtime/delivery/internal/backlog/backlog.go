@@ -265,9 +265,7 @@ func (b *Backlog[J]) enter(j J) *Entry[J] {
 	e.job, e.failures, e.urgent = j, int32(j.Failures()), false
 	e.id, e.scheduled = 0, false
 	e.state.clear(taken | idle)
-	if e.Attempts > 0 {
-		e.Expires = 0
-	}
+	e.EndExpiryOfRetry(b.expireRetries)
 	if !e.belongsInIndex() {
 		b.bytes += int64(e.Size)
 	}

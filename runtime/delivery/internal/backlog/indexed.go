@@ -17,6 +17,7 @@ type indexed[J any] struct {
 
 	indexFetching int  // residents that are Fetching
 	holding       bool // see Hold
+	expireRetries bool // see ExpireRetries
 
 	started int64         // the wall time at time 0
 	now     time.Duration // of the latest Release or SetClock
@@ -33,6 +34,9 @@ func (b *Backlog[J]) SetLimits(limits schedule.Limits) {
 	b.limits = limits
 	b.index.SetLimits(limits)
 }
+
+// ExpireRetries says whether a job that enters after a counted attempt keeps its expiry.
+func (b *Backlog[J]) ExpireRetries(on bool) { b.expireRetries = on }
 
 // SetClock tells the wall time at time 0. The times of jobs with options follow the wall clock.
 func (b *Backlog[J]) SetClock(started time.Time, now time.Duration) {

@@ -21,21 +21,26 @@ type Meta struct {
 	// A job with any of these options is never in a Packed.
 	Priority protocol.Priority
 	Key      protocol.KeyHash
-	// Expires is a wall time in Unix nanoseconds, or 0. It is cleared by the first counted attempt,
-	// or by a try that a drain ends.
+	// Expires is a wall time in Unix nanoseconds, or 0. Unless retries expire too, it is cleared by
+	// the first counted attempt, or by a try that a drain ends.
 	Expires int64
 }
 
 // HasOptions reports whether the job has a priority, a key or an expiry.
-func (m *Meta) HasOptions() bool {
-	return m.Key != 0 || m.Expires != 0 || m.Priority != protocol.PriorityNormal
-}
+func (m *Meta) HasOptions() bool { return m.Ranked() || m.Expires != 0 }
 
 // SetOptions copies the options of a schedule, except for its NotBefore.
 func (m *Meta) SetOptions(s *protocol.Schedule) {
-	m.Priority, m.Key = s.Priority, protocol.HashKey(s.Key)
-	if m.Attempts == 0 {
-		m.Expires = UnixNano(s.Expires)
+	m.Priority, m.Key, m.Expires = s.Priority, protocol.HashKey(s.Key), UnixNano(s.Expires)
+}
+
+// Ranked reports whether the job has a priority or a key.
+func (m *Meta) Ranked() bool { return m.Key != 0 || m.Priority != protocol.PriorityNormal }
+
+// EndExpiryOfRetry clears the expiry of a job that has used an attempt, unless retries expire too.
+func (m *Meta) EndExpiryOfRetry(expireRetries bool) {
+	if m.Attempts > 0 && !expireRetries {
+		m.Expires = 0
 	}
 }
 

@@ -26,6 +26,8 @@ type Job struct {
 type Limits struct {
 	// PerKey is the most jobs that may occupy a key (0 = no limit).
 	PerKey int
+	// MaxJobs is how many unfinished jobs make a key count in Counts.FullKeys (0 = no limit).
+	MaxJobs int
 	// Strict starts the jobs of a key one at a time, in store order. A dead letter then blocks the
 	// later ones, unless SkipDeadLetters is set.
 	Strict, SkipDeadLetters bool
@@ -63,7 +65,9 @@ type Index struct {
 	limits Limits
 	nodes  forest
 	keys   keyTable
-	turns  [classes]turns
+	turns  [rings]turns
+	// granted is the failing key that may start a job, or 0.
+	granted keyID
 
 	// Trees by sequence. Each job is in untimed or timed, depending on its NotBefore.
 	untimed, timed, deadLetters ID
@@ -94,6 +98,8 @@ type Counts struct {
 	Wanted, Successors int
 	// BlockedKeys counts the keys whose jobs wait behind a dead letter.
 	BlockedKeys int
+	// FullKeys counts the keys that have Limits.MaxJobs jobs.
+	FullKeys int
 	// Occupied counts the calls of Remove and Occupy that Vacate has not undone, for jobs with a key.
 	Occupied int
 	// Bytes is the payload size of all jobs.
@@ -105,7 +111,7 @@ func (x *Index) Counts() Counts {
 	return Counts{
 		Scheduled: x.inState[later] + x.inState[soon], Runnable: x.sums.runnable,
 		Blocked: x.inState[due] - x.sums.runnable + x.inState[expired],
-		Wanted:  x.sums.wanted, Successors: x.sums.successors, BlockedKeys: x.sums.blocked,
+		Wanted:  x.sums.wanted, Successors: x.sums.successors, BlockedKeys: x.sums.blocked, FullKeys: x.sums.full,
 		Occupied: x.occupied, Bytes: x.bytes,
 	}
 }

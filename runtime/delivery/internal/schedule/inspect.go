@@ -19,6 +19,8 @@ const (
 	KeyBusy
 	// KeyDead waits for a dead letter of its key to be redriven or dropped.
 	KeyDead
+	// KeyFailing waits for a trial job of its key to succeed.
+	KeyFailing
 	// Expired waits for Remove.
 	Expired
 )
@@ -44,6 +46,9 @@ func (x *Index) Status(id ID) Status {
 		return Runnable
 	}
 	status := KeyBusy
+	if k.failing() {
+		status = KeyFailing
+	}
 	x.nodes.ascend(byRank, k.lane, start, func(other ID) bool {
 		if other == id && room > 0 {
 			status = Runnable
@@ -120,17 +125,18 @@ type KeyStats struct {
 	// DeadLetter is the sequence of the dead letter that blocks the key, or 0.
 	DeadLetter        int64
 	Waiting, Occupied int
+	Failing           bool
 }
 
 // BusiestKeys returns at most limit keys that have jobs: first those that a dead letter blocks, then
-// those with the most jobs. It visits every key and every job.
+// the failing ones, then those with the most jobs. It visits every key and every job.
 func (x *Index) BusiestKeys(limit int) []KeyStats {
 	if limit <= 0 {
 		return nil
 	}
 	var top []KeyStats
 	for k := range x.keys.all {
-		s := KeyStats{Key: k.hash, DeadLetter: x.blockingDeadLetter(k), Waiting: k.waiting(), Occupied: int(k.occupied)}
+		s := KeyStats{Key: k.hash, DeadLetter: x.blockingDeadLetter(k), Waiting: k.waiting(), Occupied: int(k.occupied), Failing: k.failing()}
 		if k.hash == 0 || s.Waiting+s.Occupied == 0 || len(top) == limit && busier(s, top[limit-1]) > 0 {
 			continue
 		}
@@ -157,6 +163,14 @@ func (x *Index) BusiestKeys(limit int) []KeyStats {
 func busier(a, b KeyStats) int {
 	return cmp.Or(
 		cmp.Compare(min(b.DeadLetter, 1), min(a.DeadLetter, 1)),
+		cmp.Compare(b.failingRank(), a.failingRank()),
 		cmp.Compare(b.Waiting+b.Occupied, a.Waiting+a.Occupied),
 		cmp.Compare(a.Key, b.Key))
+}
+
+func (s KeyStats) failingRank() int {
+	if s.Failing {
+		return 1
+	}
+	return 0
 }

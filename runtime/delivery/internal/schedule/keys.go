@@ -7,13 +7,19 @@ import (
 )
 
 // keySums are what keys contribute to Counts.
-type keySums struct{ runnable, wanted, successors, blocked int }
+type keySums struct {
+	runnable, wanted, successors, blocked int
+	full, failing, failingOccupied        int
+}
 
 func (s *keySums) add(t keySums, sign int) {
 	s.runnable += sign * t.runnable
 	s.wanted += sign * t.wanted
 	s.successors += sign * t.successors
 	s.blocked += sign * t.blocked
+	s.full += sign * t.full
+	s.failing += sign * t.failing
+	s.failingOccupied += sign * t.failingOccupied
 }
 
 // Occupy counts a job against the limit of its key that did not leave this Index.
@@ -70,12 +76,15 @@ func (x *Index) beginEdit(id keyID) *key {
 }
 
 func (x *Index) endEdit(k *key) {
+	if k.hash != 0 && k.unfinished() == 0 && k.failures > 0 {
+		x.forgetFailures(k)
+	}
 	sums := x.sumsOf(k)
 	x.sums.add(sums, 1)
 	switch {
 	case sums.runnable > 0:
 		x.joinRings(k)
-	case k.hash != 0 && k.waiting() == 0 && k.occupied == 0 && k.deadLetters == 0:
+	case k.hash != 0 && k.unfinished() == 0 && k.deadLetters == 0:
 		for c := range classes {
 			x.leaveRing(c, k)
 		}
@@ -83,11 +92,37 @@ func (x *Index) endEdit(k *key) {
 	}
 }
 
+// Unfinished counts the jobs that a key has in the Index, and those that occupy it.
+func (x *Index) Unfinished(hash protocol.KeyHash) int {
+	if k := x.lookUp(hash); k != nil {
+		return k.unfinished()
+	}
+	return 0
+}
+
+func (k *key) unfinished() int { return k.waiting() + int(k.occupied) }
+
 func (k *key) waiting() int { return int(k.later + k.soon + k.due) }
 
 func (x *Index) strict(k *key) bool { return x.limits.Strict && k.hash != 0 }
 
 func (x *Index) sumsOf(k *key) keySums {
+	sums := x.startable(k)
+	if k.hash != 0 && x.limits.MaxJobs > 0 && k.unfinished() >= x.limits.MaxJobs {
+		sums.full = 1
+	}
+	if k.failing() {
+		sums.failing, sums.failingOccupied = 1, int(k.occupied)
+		sums.runnable, sums.wanted, sums.successors = min(sums.runnable, 1), min(sums.wanted, 1), 0
+		if !k.granted {
+			sums.runnable = 0
+		}
+	}
+	return sums
+}
+
+// startable returns what a key's times and limits let it start, whatever its failures.
+func (x *Index) startable(k *key) keySums {
 	limit, runnable, wanted := math.MaxInt32, int(k.due), int(k.due+k.soon)
 	switch {
 	case k.lane == 0 && wanted == 0:

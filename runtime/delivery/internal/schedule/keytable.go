@@ -12,12 +12,13 @@ type key struct {
 
 	// Trees of the order byRank. lane has the due jobs, and for a strict key the scheduled ones too.
 	lane, deadLetters ID
-	rings             [classes]ringLinks
+	rings             [rings]ringLinks
 
 	later, soon, due int32 // jobs in those states
 	occupied         int32
 	// passed counts the key's turns since one of its waiting jobs of a class had one; see Index.starved.
 	passed [classes]uint8
+	health
 }
 
 // keyTable finds keys by their hash. Chaining through the keys costs 4 bytes for each, where a Go map
@@ -34,6 +35,17 @@ func (t *keyTable) link(hash protocol.KeyHash) *keyID {
 		link = &t.at(*link).next
 	}
 	return link
+}
+
+// lookUp returns the key with a hash, or nil if there is none or the hash is 0.
+func (x *Index) lookUp(hash protocol.KeyHash) *key {
+	if hash == 0 || len(x.keys.buckets) == 0 {
+		return nil
+	}
+	if id := *x.keys.link(hash); id != 0 {
+		return x.keys.at(id)
+	}
+	return nil
 }
 
 // enter returns the key with a hash, and adds it if necessary.

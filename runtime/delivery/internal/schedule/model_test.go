@@ -21,6 +21,8 @@ type model struct {
 	expired  map[int64]bool
 	occupied map[protocol.KeyHash]int
 	dead     map[int64]protocol.KeyHash
+	failing  map[protocol.KeyHash]bool
+	granted  protocol.KeyHash
 }
 
 // expect returns the counts, and the jobs that may start.
@@ -68,12 +70,41 @@ func (m *model) expect() (n Counts, startable map[int64]bool) {
 				wanted++
 			}
 		}
-		n.Runnable += min(room, due)
-		n.Wanted += min(room, wanted)
-		n.Successors += min(limit, wanted) - min(room, wanted)
+		runnable, successors := min(room, due), min(limit, wanted)-min(room, wanted)
+		wanted = min(room, wanted)
+		if m.failing[key] {
+			runnable, wanted, successors = min(runnable, 1), min(wanted, 1), 0
+		}
+		if m.failing[key] && key != m.granted {
+			runnable = 0
+			for _, j := range jobs {
+				startable[j.Seq] = false
+			}
+		}
+		n.Runnable, n.Wanted, n.Successors = n.Runnable+runnable, n.Wanted+wanted, n.Successors+successors
+	}
+	for key, count := range m.unfinished() {
+		if key != 0 && m.limits.MaxJobs > 0 && count >= m.limits.MaxJobs {
+			n.FullKeys++
+		}
 	}
 	n.Blocked -= n.Runnable
 	return n, startable
+}
+
+func (m *model) unfinished() map[protocol.KeyHash]int {
+	counts := maps.Clone(m.occupied)
+	for _, j := range m.jobs {
+		counts[j.Key]++
+	}
+	return counts
+}
+
+func (m *model) forgetFailures(key protocol.KeyHash) {
+	delete(m.failing, key)
+	if m.granted == key {
+		m.granted = 0
+	}
 }
 
 func (m *model) blocked(head Job) bool {
@@ -86,7 +117,9 @@ func (m *model) blocked(head Job) bool {
 }
 
 func randomLimits(rng *rand.Rand) Limits {
-	return Limits{PerKey: rng.IntN(3), Strict: rng.IntN(2) == 0, SkipDeadLetters: rng.IntN(3) == 0, WakeAhead: 5 << rng.IntN(3)}
+	return Limits{
+		PerKey: rng.IntN(3), MaxJobs: rng.IntN(4), Strict: rng.IntN(2) == 0, SkipDeadLetters: rng.IntN(3) == 0, WakeAhead: 5 << rng.IntN(3),
+	}
 }
 
 // trial applies random operations to an Index and its model.
@@ -121,7 +154,7 @@ func (r *trial) pick(from *[]Job) Job {
 
 func (r *trial) step() {
 	rng, x := r.rng, r.x
-	switch op := rng.IntN(20); {
+	switch op := rng.IntN(22); {
 	case op < 5:
 		r.last++
 		r.add(Job{
@@ -131,6 +164,9 @@ func (r *trial) step() {
 	case op < 10:
 		if id, _ := x.Next(false, op == 5); id != 0 {
 			x.Charge(x.Job(id).Key, x.Job(id).Priority)
+			if x.UseTrial(x.Job(id).Key) {
+				r.granted = 0
+			}
 			r.remove(id)
 		}
 	case op < 15 && len(r.out) > 0:
@@ -149,6 +185,11 @@ func (r *trial) step() {
 	case op == 17 && rng.IntN(5) == 0:
 		r.limits = randomLimits(rng)
 		x.SetLimits(r.limits)
+	case op >= 20:
+		r.granted = 0
+		if x.GrantTrial() {
+			r.granted = x.keys.at(x.granted).hash
+		}
 	default:
 		r.now += rng.Int64N(5)
 	}
@@ -167,12 +208,22 @@ func (r *trial) settle(j Job) {
 	case 1:
 		j.Tried, j.NotBefore = true, r.now+r.rng.Int64N(20)
 		r.add(j)
+		for range FailureRun {
+			r.x.RecordFailure(j.Key, true)
+		}
+		r.failing[j.Key] = j.Key != 0
+	case 3:
+		r.x.RecordSuccess(j.Key)
+		r.forgetFailures(j.Key)
 	case 2:
 		r.dead[j.Seq], r.lost = j.Key, append(r.lost, j)
 		r.x.AddDeadLetter(j.Key, j.Seq)
 	}
 	r.occupied[j.Key]--
 	r.x.Vacate(j.Key)
+	if r.unfinished()[j.Key] == 0 {
+		r.forgetFailures(j.Key)
+	}
 }
 
 func TestIndexAgreesWithANaiveModel(t *testing.T) {
@@ -180,7 +231,7 @@ func TestIndexAgreesWithANaiveModel(t *testing.T) {
 		r := &trial{rng: rand.New(rand.NewPCG(seed, 0))}
 		r.model = model{
 			limits: randomLimits(r.rng), now: 1, jobs: map[int64]Job{}, expired: map[int64]bool{},
-			occupied: map[protocol.KeyHash]int{}, dead: map[int64]protocol.KeyHash{},
+			occupied: map[protocol.KeyHash]int{}, dead: map[int64]protocol.KeyHash{}, failing: map[protocol.KeyHash]bool{},
 		}
 		r.x = New(r.limits)
 		for step := range 500 {
@@ -229,7 +280,7 @@ func TestKeysLeaveWithTheirLastJob(t *testing.T) {
 }
 
 func TestJobsAndKeysAreAsSmallAsDocumented(t *testing.T) {
-	if job, key := unsafe.Sizeof(node{}), unsafe.Sizeof(key{})+unsafe.Sizeof(keyID(0)); job > 80 || key > 76 {
+	if job, key := unsafe.Sizeof(node{}), unsafe.Sizeof(key{})+unsafe.Sizeof(keyID(0)); job > 80 || key > 84 {
 		t.Errorf("a job takes %d bytes and a key %d", job, key)
 	}
 }

@@ -16,6 +16,12 @@ const (
 	classes
 )
 
+// Each class has a ring of keys, and one more ring has the failing keys.
+const (
+	failingRing = classes
+	rings       = classes + 1
+)
+
 // weights are the turns that each class has in one round.
 var weights = [classes]int{high: 16, normal: 4, low: 1}
 

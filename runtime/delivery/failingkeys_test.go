@@ -1,0 +1,214 @@
+package delivery
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// addKeys submits n jobs for each of some keys.
+func (p *appPool) addKeys(prefix string, keys, n int) {
+	for key := range keys {
+		p.source.submit(optionJobs(fmt.Sprint(prefix, key, "-"), n, fmt.Sprint("key=", prefix, key))...)
+	}
+}
+
+func TestFailingKeysHoldUpNoOtherKey(t *testing.T) {
+	for name, tc := range map[string]struct {
+		keys, jobs int
+		took       time.Duration
+		pauses     uint64
+	}{
+		"one key":       {keys: 1, jobs: 300, took: 500 * time.Millisecond},
+		"nine keys":     {keys: 9, jobs: 40, took: appStep},
+		"slow failures": {keys: 2, jobs: 100, took: 5 * time.Second},
+		"many keys":     {keys: 20, jobs: 20, took: appStep, pauses: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newAppPool(t, 2, nil, concurrency(4))
+			p.took = tc.took
+			p.addKeys("fail", tc.keys, tc.jobs)
+			p.runFor(27 * time.Second)
+			p.took = appStep
+			for i := range uint64(5) {
+				p.source.submit(optionJob(fmt.Sprint("good", i), fmt.Sprint("key=good", i)))
+				p.confirms(i+1, 3*appStep+sampleSlow*time.Duration(tc.pauses))
+				p.runFor(time.Second)
+			}
+			st := p.ctl.Stats()
+			p.equal("pauses, failing keys, dead letters", []any{st.Pauses, st.FailingKeys, st.DeadLetters}, []any{tc.pauses, tc.keys, 0})
+		})
+	}
+}
+
+func TestAFailingKeyIsVisibleAndRecovers(t *testing.T) {
+	p := newAppPool(t, 2, nil, concurrency(4))
+	p.outage = true
+	p.addKeys("tenant", 1, 200)
+	p.runFor(5 * time.Second)
+	st := p.ctl.Stats()
+	p.equal("keys, reason, stall", []any{st.FailingKeys, st.KeyFailure, st.Stall}, []any{1, "nacked", ""})
+	p.equal("the key is listed as failing", p.ctl.BusiestKeys(1)[0].Failing, true)
+	blocked, _ := p.ctl.ListJobs(JobFilter{Phase: JobBlocked}, 150, 1)
+	p.equal("cause", blocked[0].BlockedBy, blockedByFailures)
+	p.equal("slots wanted for 200 jobs", st.WantedSlots <= 2, true)
+
+	p.outage = false
+	p.confirms(100, time.Second)
+	p.equal("failing keys", p.ctl.Stats().FailingKeys, 0)
+}
+
+func TestOutageWithKeysCostsFewCallsAndNoDeadLetter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		keys, jobs int
+		strict     bool
+	}{
+		"one key":            {keys: 1, jobs: 500},
+		"a few keys":         {keys: 9, jobs: 50},
+		"a few strict keys":  {keys: 9, jobs: 50, strict: true},
+		"a few single jobs":  {keys: 9, jobs: 1},
+		"many keys":          {keys: 50, jobs: 10},
+		"a key for each job": {keys: 500, jobs: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newAppPool(t, 3, func(c *ControllerConfig) { c.MaxAttempts, c.StrictKeys = 3, tc.strict }, concurrency(4))
+			p.addKeys("before", 1, 5)
+			p.confirms(5, time.Second)
+			p.outage, p.calls = true, 0
+			p.addKeys("good", tc.keys, tc.jobs)
+			p.runFor(20 * time.Second)
+			// A key fails at full speed until it is slowed.
+			if p.calls > 250+min(tc.keys, breakerKeys)*(breakerFailures+4) {
+				t.Errorf("%d calls during the outage", p.calls)
+			}
+			if st := p.ctl.Stats(); st.Stall == "" && st.FailingKeys == 0 {
+				t.Error("the outage is not reported")
+			}
+			p.outage = false
+			p.confirms(uint64(5+tc.keys*tc.jobs), 35*time.Second)
+			st := p.ctl.Stats()
+			p.equal("stall and failing keys", []any{st.Stall, st.FailingKeys}, []any{"", 0})
+		})
+	}
+}
+
+func TestHopelessJobsOfAKeyEnd(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 5 })
+	w.worker("a", nil).serve(nackAll)
+	w.producer(10).submit(optionJobs("", 5, "key=k")...)
+	w.advance(time.Hour)
+	st := w.ctl.Stats()
+	w.equal("dead letters, failing keys", []any{st.DeadLetters, st.FailingKeys}, []any{5, 0})
+}
+
+func TestAGoodJobBehindFailingOnesOfItsKeyRuns(t *testing.T) {
+	t.Parallel()
+	p := newAppPool(t, 1, nil, concurrency(4))
+	p.source.submit(optionJobs("fail", 600, "key=k")...)
+	p.source.submit(optionJob("good", "key=k"))
+	p.confirms(1, 35*time.Second)
+}
+
+func TestAPausedPoolSamplesByPriority(t *testing.T) {
+	p := newAppPool(t, 1, nil, concurrency(4))
+	p.source.submit(optionJobs("fail", 200, "priority=low")...)
+	p.runFor(time.Second)
+	p.equal("paused", len(paused(p.world)), 1)
+	p.source.submit(optionJob("good", "priority=high"))
+	p.source.submit(optionJobs("fail-later", 200, "priority=low")...)
+	p.confirms(1, sampleFast+2*appStep)
+}
+
+func TestABrokenRevisionIsPausedDespiteFewKeys(t *testing.T) {
+	for name, workedBefore := range map[string]bool{"a new revision": false, "one that has worked": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			source := w.producer(10)
+			w.revised("old", "r1", nil).serve(confirmAll)
+			source.submit(optionJob("before", "key=k"))
+			broken := w.revised("new", "r2", nil)
+			if workedBefore {
+				broken.serve(confirmAll)
+				source.submit(optionJobs("before", 4, "key=k")...)
+			}
+			broken.serve(nackAll)
+			for i := range 100 {
+				source.submit(optionJob(fmt.Sprint(i), "key=k"))
+				w.advance(100 * time.Millisecond)
+			}
+			st := w.ctl.Stats()
+			w.equal("paused, failing keys", []any{len(st.Paused), st.FailingKeys}, []any{1, 0})
+			w.equal("revision", st.Paused[0].Revision, "r2")
+		})
+	}
+}
+
+func TestAFullKeyRefusesOnlyItsOwnJobs(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.KeyMaxJobs = 3 })
+	a, p := w.worker("a", nil), w.producer(4)
+	p.submit(optionJobs("k", 20, "key=k")...)
+	w.equal("stored, refused, full keys", []int{len(p.stored), len(p.refused), w.ctl.Stats().FullKeys}, []int{3, 17, 1})
+	w.equal("refusal", []any{p.refused[0].Code, p.refused[0].Key}, []any{protocol.RefusedQueueFull, "k"})
+
+	p.submit(optionJob("k1", "key=k"), optionJob("other", "key=other"), newJob("plain"))
+	w.equal("a repeat and jobs of other keys", len(p.stored), 6)
+	w.reload()
+	p.submit(optionJob("k4", "key=k"))
+	w.equal("full after a load", w.ctl.Stats().FullKeys, 1)
+	w.advance(time.Second)
+	a.serve(confirmAll)
+	w.advance(time.Minute)
+	before := len(p.stored)
+	p.submit(optionJob("k21", "key=k"))
+	w.equal("stored once the key has room", len(p.stored), before+1)
+}
+
+func TestExpiryOfAJobThatHasStarted(t *testing.T) {
+	fail := func(w *world, a *testWorker) { a.finish("1", protocol.Nacked); w.advance(10 * time.Millisecond) }
+	for name, tc := range map[string]struct {
+		expireRetries bool
+		interrupt     func(*world, *testWorker)
+		reason        string // empty if the job runs again
+	}{
+		"failed":                  {false, fail, ""},
+		"failed, and may not run": {true, fail, "the job expired before its retry; last failure: nacked"},
+		"failed before a restart": {true, func(w *world, a *testWorker) {
+			fail(w, a)
+			w.boot(func(c *ControllerConfig) { c.ExpireRetries = true })
+			a.connect()
+		}, "the job expired before its retry"},
+		"delayed": {false, func(_ *world, a *testWorker) { a.finish("1", protocol.Delayed) }, "the job expired while it waited, and may have started before"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, func(c *ControllerConfig) { c.ExpireRetries, c.BackoffInitial = tc.expireRetries, 10*time.Second })
+			a := w.worker("a", nil)
+			w.producer(1).submit(optionJob("1", "expires=1s"))
+			tc.interrupt(w, a)
+			w.advance(time.Minute)
+			if tc.reason == "" {
+				w.equal("starts", a.order, []string{"1", "1"})
+				return
+			}
+			w.equal("starts and reason", []any{len(a.order), w.settled[0].Reason}, []any{1, tc.reason})
+		})
+	}
+}
+
+func TestAJobThatKeepsTimingOutIsReported(t *testing.T) {
+	w := newWorld(t, nil)
+	outcome := protocol.Abandoned
+	w.worker("a", nil).serve(func(protocol.Delivery) protocol.Outcome { return outcome })
+	w.producer(1).submit(newJob("slow"))
+	w.equal("after one timeout", w.ctl.Stats().TimingOutJob, "")
+	w.advance(2 * time.Second)
+	st := w.ctl.Stats()
+	w.equal("after two", strings.Join([]string{st.TimingOutJob, st.TimingOutPool}, " in "), "slow in pool")
+	outcome = protocol.Confirmed
+	w.advance(time.Minute)
+	w.equal("after its success", w.ctl.Stats().TimingOutJob, "")
+}
