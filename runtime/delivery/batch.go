@@ -75,6 +75,9 @@ func (b batch) write() queue.Batch {
 		w.Stores = make([]queue.StoreRequest, len(b.stores))
 		for i, h := range b.stores {
 			w.Stores[i] = queue.StoreRequest{Job: h.job, Digest: h.digest, Schedule: h.schedule, Submitter: h.submitter}
+			if h.replacement != nil {
+				w.Stores[i].Replaces = &h.replacement.Replacement
+			}
 		}
 	}
 	for _, op := range b.settles {

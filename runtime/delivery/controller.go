@@ -68,7 +68,9 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
 		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
+		barrier: c.barrier, replacing: map[*job]*replacement{},
 	}
+	c.intake.beginReplacement = c.settler.beginReplacement
 	c.recovery = &recovery{
 		env: e, tickets: c.tickets, jobs: c.jobs, writes: c.writes, bindings: c.bindings, settler: c.settler,
 	}

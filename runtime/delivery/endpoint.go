@@ -56,9 +56,10 @@ type handshake struct {
 	since    Now // of its Produced
 	toldAt   Now
 
-	schedule   *protocol.Schedule
-	submitter  string
-	limitedKey protocol.KeyHash // see intake.storingByKey
+	schedule    *protocol.Schedule
+	submitter   string
+	replacement *replacement     // nil for most
+	limitedKey  protocol.KeyHash // see intake.storingByKey
 }
 
 // completedMark stands for every completed token above one that is not.

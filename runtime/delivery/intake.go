@@ -17,12 +17,16 @@ type intake struct {
 	jobs   *jobTable
 	writes *writeBatcher
 
-	open      bool // see SetIntake
-	credit    credit
-	replies   pendingReplies
-	endpoints map[ConnID]*endpoint
-	ordered   []*endpoint // in the order of attachment
-	storing   int         // submissions taken and not stored yet
+	// beginReplacement is the settler's, which comes later among the Controller's parts.
+	beginReplacement func(*protocol.Produced) (*replacement, string)
+
+	canReplace bool // see queue.State
+	open       bool // see SetIntake
+	credit     credit
+	replies    pendingReplies
+	endpoints  map[ConnID]*endpoint
+	ordered    []*endpoint // in the order of attachment
+	storing    int         // submissions taken and not stored yet
 	// storingByKey has those of them that count against KeyMaxJobs.
 	storingByKey map[protocol.KeyHash]int
 	// Nothing else refers to a spare handshake: the write batcher drops it when it is stored,
@@ -177,9 +181,18 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 		in.refuseFullKey(now, e, m, digest)
 		return
 	}
+	var replaced *replacement
+	if m.Replaces != nil {
+		var retry string
+		replaced, retry = in.beginReplacement(&m)
+		if retry != "" {
+			in.refuse(e, m, protocol.RefusedUnavailable, retry, in.cfg.RetryInterval)
+			return
+		}
+	}
 	h := in.spare.Get()
 	*h = handshake{endpoint: e, session: in.session, token: m.Token, job: m.Job, id: m.Job.MessageID, digest: digest, since: now}
-	h.schedule, h.limitedKey = m.Schedule, key
+	h.schedule, h.limitedKey, h.replacement = m.Schedule, key, replaced
 	if key != 0 {
 		in.storingByKey[key]++
 	}
@@ -210,12 +223,16 @@ func (in *intake) admit(e *endpoint, m protocol.Produced) (code protocol.Refusal
 	if m.Schedule != nil && !in.capabilities.Has(protocol.CanSchedule) {
 		return protocol.RefusedUnsupported, "the flow's queue does not support scheduling options", 0
 	}
+	if m.Replaces != nil && !in.canReplace {
+		return protocol.RefusedUnsupported, "the flow's queue cannot replace jobs", 0
+	}
 	return "", "", 0
 }
 
-// limitedKey returns the key that a submission counts against, or 0. A known repeat adds no job.
+// limitedKey returns the key that a submission counts against, or 0. A known repeat adds no job, and
+// a replacement may be what unblocks the key.
 func (in *intake) limitedKey(m protocol.Produced) protocol.KeyHash {
-	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || in.jobs.named(m.Job.MessageID) != nil {
+	if in.cfg.KeyMaxJobs == 0 || m.Schedule == nil || m.Replaces != nil || in.jobs.named(m.Job.MessageID) != nil {
 		return 0
 	}
 	return protocol.HashKey(m.Schedule.Key)

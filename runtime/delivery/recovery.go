@@ -48,7 +48,7 @@ func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone b
 		return false
 	})
 	for _, dead := range state.DeadKeys {
-		r.jobs.backlog.AddDeadLetter(dead.Key, dead.StoreSeq)
+		r.jobs.backlog.AddDeadLetter(dead.Key, dead.StoreSeq, dead.Place)
 	}
 	r.settler.restoreCancels(now, rows.cancelled)
 	r.resolveUnseen(now)

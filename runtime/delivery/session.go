@@ -33,6 +33,7 @@ func (c *Controller) loaded(now Now, ev Loaded) {
 	c.recovery.restore(now, rows, ev.State, alone)
 	c.pacer.beginSession()
 	c.barrier.beginSession(now, ev.State.Workers, c.pods)
+	c.intake.canReplace = ev.State.CanReplace
 	c.intake.beginSession()
 	c.streams.answerWaiting(now)
 }
@@ -47,6 +48,7 @@ func (c *Controller) reload(now Now) {
 		c.bindings.tellEnded(b, protocol.RefusedUnavailable, "the producer reloads its queue", 0)
 		c.settler.unbind(now, b, kept)
 	}
+	c.settler.undoReplacements() // the load shows which of them were written
 	c.intake.endSession(now)
 	c.causes.releaseAll()
 	c.writes.endSession()

@@ -18,11 +18,14 @@ type settler struct {
 	fetcher  *fetcher
 	pacer    *pacer
 	causes   *causeWaiter
+	barrier  *recoveryBarrier
 
 	settling int // jobs whose end is not durable yet
 	// unclaimed are cancelled jobs that a worker of an earlier session may still claim.
 	unclaimed []*job
 
+	// replacing has the jobs that are settling because a submission replaces them.
+	replacing map[*job]*replacement
 	// timingOut is the job that has most recently passed its timeout again, in timingOutPool.
 	timingOut     *job
 	timingOutPool string

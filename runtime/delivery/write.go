@@ -57,7 +57,9 @@ func (c *Controller) written(now Now, b batch, result queue.Result) {
 		c.cursor = max(c.cursor, result.Cursor)
 	}
 	for i, h := range b.stores {
+		r := h.replacement
 		c.stored(now, h, result.Stores[i], b.cursor)
+		c.settler.undoReplacement(r)
 	}
 	for _, op := range b.settles {
 		c.settler.written(now, op)
@@ -85,6 +87,7 @@ func (c *Controller) notWritten(now Now, b batch, err error) {
 	}
 	failure := c.writes.failed(now, b, err)
 	for _, h := range failure.refused {
+		c.settler.undoReplacement(h.replacement)
 		c.intake.refuseStore(h, err)
 	}
 	if failure.isolated != nil {
@@ -110,9 +113,13 @@ func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cur
 	case old == nil: // new, or stored by an earlier try of this batch whose answer was lost
 	case old.Seq == result.StoreSeq:
 		return // a resubmission (G-153)
+	case h.replacement != nil && old == h.replacement.waiting:
 	default:
 		// The store has forgotten the earlier job of this id, so its end is durable.
 		c.settler.ended(now, old)
+	}
+	if h.replacement != nil {
+		c.settler.replaced(now, h.replacement)
 	}
 	c.accepted++
 	j := newJobOf(backlog.MetaOfStored(body, result), body)

@@ -43,6 +43,8 @@ type Produced struct {
 	// (nil for no option), and takes the other from the authentication.
 	Schedule  *Schedule
 	Submitter string
+	// Replaces is never sent either. The host sets it after it has checked the submitter's rights.
+	Replaces *Replacement
 }
 
 // StoreVerdict says what the durable queue made of a submission.

@@ -43,6 +43,20 @@ type Schedule struct {
 	Priority Priority
 	// Key groups jobs, such as those of one tenant. Keys take turns.
 	Key string
+	// Place, unless 0, is the store sequence at which the job stands in the order of its key. No header
+	// sets it: a job inherits it from the one that it replaces.
+	Place int64
+}
+
+// Replacement names an earlier job whose id a submission takes over.
+type Replacement struct {
+	// StoreSeq and Status, one of the queue package's, are those that the job must still have.
+	StoreSeq int64
+	Status   string
+	// Place is the Schedule.Place of the new job if its key is strict.
+	Place int64
+	// Audit, unless empty, is the text of an audit line.
+	Audit string
 }
 
 // IsZero reports whether no option is set.

@@ -100,6 +100,7 @@ const (
 	AuditAcceptOrphan = "accept-orphan"
 	AuditCancel       = "cancel"
 	AuditRunNow       = "run-now"
+	AuditReplace      = "replace"
 )
 
 // Auditor is implemented by back-ends that keep the audit lines of Redrive, Drop and AcceptOrphan.

@@ -65,6 +65,8 @@ type JobAttempt struct {
 type DeadKey struct {
 	Key      protocol.KeyHash
 	StoreSeq int64
+	// Place is the job's protocol.Schedule.Place.
+	Place int64
 }
 
 // JobInfo describes a job in any state, without its payload. A volatile queue may forget the

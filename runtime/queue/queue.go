@@ -58,6 +58,9 @@ type StoreRequest struct {
 	Schedule *protocol.Schedule
 	// Submitter is the authenticated caller, if there is one. A repeat does not change it.
 	Submitter string
+	// Replaces, unless nil, makes the queue forget that job and store this one under a new sequence. It
+	// is ignored if the job is confirmed, or is not as it says. It needs State.CanReplace.
+	Replaces *protocol.Replacement
 }
 
 // StoreResult is the authoritative answer to one StoreRequest, in request order.
@@ -159,6 +162,9 @@ type State struct {
 	Workers []protocol.Incarnation
 	// Capabilities say which optional parts of a Batch the queue honours. A caller leaves the others out.
 	Capabilities protocol.Capabilities
+	// CanReplace says that the queue honours StoreRequest.Replaces and protocol.Schedule.Place, and that
+	// a job which is cancelled or dropped removes an earlier result of its id.
+	CanReplace bool
 	// DeadKeys has an element for each dead letter with a key, in ascending sequence.
 	DeadKeys []DeadKey
 }

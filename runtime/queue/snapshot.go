@@ -89,6 +89,8 @@ func (r *Record) Validate(previous, cursor int64) error {
 		return invalid("a %s job has no payload, headers, reason or checkpoint", r.Status)
 	case r.CancelRequested && r.Status != StatusStored:
 		return invalid("only a stored job has a request to cancel it")
+	case r.Schedule.Place < 0 || r.Schedule.Place >= r.StoreSeq || r.Schedule.Place > 0 && r.Schedule.Key == "":
+		return invalid("a place needs a key, and must be an earlier sequence")
 	case r.Schedule.Priority > protocol.PriorityLow:
 		return invalid("unknown priority %d", r.Schedule.Priority)
 	case len(r.Schedule.Key) > protocol.MaxKeyBytes || len(r.Submitter) > MaxSubmitterBytes:

@@ -27,6 +27,7 @@ type jobLine struct {
 	Expires         time.Time       `json:"expires,omitzero"`
 	Priority        priority        `json:"priority,omitzero"`
 	Key             string          `json:"key,omitzero"`
+	Place           int64           `json:"place,omitzero"`
 	CancelRequested bool            `json:"cancelRequested,omitzero"`
 	Checkpoint      []byte          `json:"checkpoint,omitempty"`
 	History         []attemptMember `json:"history,omitempty"`
@@ -38,7 +39,8 @@ func newJobLine(r *queue.Record) *jobLine {
 		Attempts: r.Attempts, Uncounted: r.Uncounted, Reason: r.Reason, StoredAt: r.StoredAt.UTC(), Since: r.Since.UTC(),
 		Digest: r.Digest[:], Headers: r.Headers, Payload: r.Payload,
 		Submitter: r.Submitter, NotBefore: r.Schedule.NotBefore.UTC(), Expires: r.Schedule.Expires.UTC(),
-		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
+		Priority: priority(r.Schedule.Priority), Key: r.Schedule.Key, Place: r.Schedule.Place,
+		CancelRequested: r.CancelRequested, Checkpoint: r.Checkpoint,
 	}
 	for _, a := range r.History {
 		j.History = append(j.History, attemptMember{
@@ -57,7 +59,7 @@ func (j *jobLine) record() (queue.Record, error) {
 		JobRef: queue.JobRef{MessageID: j.ID, StoreSeq: j.Sequence}, Status: j.State, Accepted: j.Acknowledged,
 		Attempts: j.Attempts, Uncounted: j.Uncounted, Reason: j.Reason, StoredAt: j.StoredAt, Since: j.Since,
 		Digest: queue.Digest(j.Digest), Headers: j.Headers, Payload: j.Payload,
-		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key},
+		Schedule:  protocol.Schedule{NotBefore: j.NotBefore, Expires: j.Expires, Priority: protocol.Priority(j.Priority), Key: j.Key, Place: j.Place},
 		Submitter: j.Submitter, CancelRequested: j.CancelRequested, Checkpoint: j.Checkpoint,
 	}
 	for _, a := range j.History {

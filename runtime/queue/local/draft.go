@@ -55,6 +55,13 @@ func (d *draft) put(r *row) {
 
 // apply adds one planned change; job is the encoded bytes of a new entry.
 func (d *draft) apply(c *ledger.Change, job []byte) {
+	stored, dead := c.Growth()
+	d.state.stored += stored
+	d.state.dead += dead
+	if c.Forgets() {
+		d.put(&row{Entry: c.Before, deleted: true})
+		return
+	}
 	r := row{Entry: c.After, fresh: c.New()}
 	if r.Reason != c.Before.Reason {
 		r.Reason = d.fitText(r.Reason)
@@ -65,9 +72,6 @@ func (d *draft) apply(c *ledger.Change, job []byte) {
 	if c.New() && !r.Settled() {
 		r.job = job
 	}
-	stored, dead := c.Growth()
-	d.state.stored += stored
-	d.state.dead += dead
 	d.put(&r)
 }
 

@@ -35,18 +35,41 @@ func (d *draft) attach(attachments ...attachment) {
 
 // applyAttachments adds everything in a plan except its entries. An error changes nothing.
 func (d *draft) applyAttachments(plan *ledger.Plan) error {
-	if len(plan.Checkpoints)+len(plan.Callbacks)+len(plan.Results)+len(plan.History)+len(plan.Audit) == 0 {
+	if len(plan.Checkpoints)+len(plan.Callbacks)+len(plan.Results)+len(plan.History)+len(plan.Audit) == 0 && !d.endsResults(plan.Changes) {
 		return nil
 	}
 	return d.atomically(func() error {
 		// Data that a full volume may drop comes last. Only the first audit line can fail.
-		for _, step := range [...]func(*ledger.Plan) error{d.addCheckpoints, d.addCallbacks, d.addResults, d.addHistory, d.addAudit} {
+		for _, step := range [...]func(*ledger.Plan) error{
+			d.endResults, d.addCheckpoints, d.addCallbacks, d.addResults, d.addHistory, d.addAudit,
+		} {
 			if err := step(plan); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// endsResults reports whether one of the changes may have to remove a result.
+func (d *draft) endsResults(changes []ledger.Change) bool {
+	for i := 0; i < len(changes) && d.state.results.count > 0; i++ {
+		if changes[i].EndsResult() {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *draft) endResults(plan *ledger.Plan) error {
+	for i := 0; i < len(plan.Changes) && d.state.results.count > 0; i++ {
+		if c := &plan.Changes[i]; c.EndsResult() {
+			if err := d.removeResultOf(c.After.MessageID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (d *draft) addCheckpoints(plan *ledger.Plan) error {

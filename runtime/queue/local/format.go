@@ -13,9 +13,12 @@ func (q *Queue) CurrentFormat() uint64 { return q.format.Load() }
 // caller holds the committer.
 func (q *Queue) raiseFormatFor(c *changes) error {
 	format := uint64(Format)
-	if c.extended {
+	switch {
+	case c.extended && c.hasRow((*row).Placed):
+		format = FormatKeyPlaces
+	case c.extended:
 		format = FormatJobFeatures
-	} else if c.large() {
+	case c.hasRow((*row).large):
 		format = FormatLargePayloads
 	}
 	if q.format.Load() >= format {
@@ -31,9 +34,9 @@ func (q *Queue) raiseFormatFor(c *changes) error {
 	return nil
 }
 
-func (c *changes) large() bool {
+func (c *changes) hasRow(matches func(*row) bool) bool {
 	for i := range c.rows {
-		if c.rows[i].large() {
+		if matches(&c.rows[i]) {
 			return true
 		}
 	}

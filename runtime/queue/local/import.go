@@ -178,6 +178,9 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 			if imported.Extended && t.format < FormatJobFeatures {
 				t.raiseFormat(FormatJobFeatures)
 			}
+			if imported.Placed() && t.format < FormatKeyPlaces {
+				t.raiseFormat(FormatKeyPlaces)
+			}
 			r := row{Entry: imported.Entry, fresh: true}
 			if len(imported.Job.Payload) > 0 {
 				r.job = encodeJob(imported.Job)

@@ -34,7 +34,7 @@ func (q *Queue) Load(ctx context.Context, owner string, visit func(queue.Row) er
 	}
 	state, epoch, err := q.takeOwnership(ctx, owner)
 	if err == nil {
-		state.Capabilities, state.DeadKeys = protocol.AllCapabilities, deadKeys
+		state.Capabilities, state.CanReplace, state.DeadKeys = protocol.AllCapabilities, true, deadKeys
 	}
 	return state, epoch, err
 }

@@ -40,8 +40,11 @@ const (
 	// protocol.BasePayloadBytes.
 	FormatLargePayloads = 3
 	// FormatJobFeatures is the format of a queue that has stored a job with options, a cancellation, a
-	// checkpoint, a result or a callback, and the newest that this build reads.
+	// checkpoint, a result or a callback.
 	FormatJobFeatures = 4
+	// FormatKeyPlaces is the format of a queue that has stored a job with a protocol.Schedule.Place, and
+	// the newest that this build reads.
+	FormatKeyPlaces = 5
 
 	// DefaultLockWait is how long Open waits for the directory where Options.LockWait is zero.
 	DefaultLockWait = 10 * time.Second

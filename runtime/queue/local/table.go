@@ -91,9 +91,9 @@ func checkFormat(tx *bolt.Tx) (uint64, error) {
 		return 0, fmt.Errorf("%w: the file is no queue", queue.ErrConflict)
 	}
 	format := binary.BigEndian.Uint64(meta.Get(keyFormat))
-	if format < oldestFormat || format > FormatJobFeatures {
+	if format < oldestFormat || format > FormatKeyPlaces {
 		return 0, fmt.Errorf("%w: the data have format %d, this build reads %d to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, format, oldestFormat, FormatJobFeatures)
+			queue.ErrUnsupportedFormat, format, oldestFormat, FormatKeyPlaces)
 	}
 	t, err := openTable(tx)
 	if err != nil || format < Format {

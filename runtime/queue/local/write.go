@@ -91,7 +91,7 @@ func (q *Queue) applyAudited(
 			return err
 		}
 		line := queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)}
-		if err = d.appendAudit(line); err == nil {
+		if err = d.applyAttachments(&ledger.Plan{Changes: []ledger.Change{change}, Audit: []queue.AuditLine{line}}); err == nil {
 			d.apply(&change, nil)
 		}
 		return err

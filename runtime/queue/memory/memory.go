@@ -124,7 +124,7 @@ func (q *Queue) Load(ctx context.Context, _ string, visit func(queue.Row) error)
 	q.epoch++
 	return queue.State{
 		Cursor: q.cursor, DeadLetters: int64(q.rows.dead), Lost: q.loss.lost(), Secret: q.secret, Workers: slices.Clone(q.workers),
-		Capabilities: protocol.AllCapabilities, DeadKeys: deadKeys,
+		Capabilities: protocol.AllCapabilities, CanReplace: true, DeadKeys: deadKeys,
 	}, q.epoch, nil
 }
 
@@ -149,7 +149,7 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 			if change.Job >= 0 {
 				job = &batch.Stores[change.Job].Job
 			}
-			q.rows.put(change, job)
+			q.put(change, job)
 		}
 		q.keepOutputs(&plan)
 		if workers := checked.Workers(); workers != nil {
@@ -160,6 +160,14 @@ func (q *Queue) Apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		return nil
 	})
 	return result, err
+}
+
+// put writes one planned change.
+func (q *Queue) put(c *ledger.Change, job *protocol.Job) {
+	q.rows.put(c, job)
+	if c.EndsResult() {
+		q.results.removeOf(c.After.MessageID)
+	}
 }
 
 // keepOutputs writes the parts of a plan that are not entries.
@@ -216,7 +224,7 @@ func (q *Queue) applyAudited(ctx context.Context, epoch queue.Epoch, action, tex
 		if err != nil {
 			return err
 		}
-		q.rows.put(&change, nil)
+		q.put(&change, nil)
 		q.audit.add(queue.AuditLine{At: now, Action: action, JobRef: change.After.JobRef, Text: ledger.CutText(text)})
 		return nil
 	})

@@ -22,15 +22,19 @@ type results struct {
 func resultOf(e *list.Element) *queue.StoredResult { return e.Value.(*queue.StoredResult) }
 
 func (r *results) put(result queue.StoredResult) {
-	if earlier := r.byID[result.MessageID]; earlier != nil {
-		r.remove(earlier)
-	}
+	r.removeOf(result.MessageID)
 	if r.byID == nil {
 		r.byID = map[string]*list.Element{}
 	}
 	r.byID[result.MessageID] = r.order.PushBack(&result)
 	r.totals.Results++
 	r.totals.Bytes += ledger.ResultBytes(&result)
+}
+
+func (r *results) removeOf(messageID string) {
+	if e := r.byID[messageID]; e != nil {
+		r.remove(e)
+	}
 }
 
 func (r *results) remove(e *list.Element) {

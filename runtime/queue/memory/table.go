@@ -84,6 +84,10 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	stored, dead := c.Growth()
 	t.stored += int(stored)
 	t.dead += int(dead)
+	if c.Forgets() {
+		t.forget(&c.Before)
+		return
+	}
 	var at handle
 	if c.New() {
 		at = t.pages.add(e.StoreSeq)
@@ -114,6 +118,27 @@ func (t *table) put(c *ledger.Change, job *protocol.Job) {
 	}
 }
 
+// forget removes an entry in any state.
+func (t *table) forget(e *ledger.Entry) {
+	at := t.pages.handleOf(e.StoreSeq)
+	p, i := t.pages.at(at)
+	if p.record(i) != nil {
+		t.release(p.takeRecord(i))
+	} else {
+		t.tombstones.orphan(p.tombs[i])
+	}
+	t.checkpoints.set(e.StoreSeq, nil)
+	t.remove(maphash.String(t.seed, e.MessageID), at)
+}
+
+// remove frees the id, the history and the slot of an entry.
+func (t *table) remove(idSum uint64, at handle) {
+	t.ids.remove(t.hash(idSum), at)
+	p, i := t.pages.at(at)
+	t.histories.remove(p.seq(i))
+	t.pages.remove(at)
+}
+
 // unsettled returns the record of an unsettled job, or nil.
 func (t *table) unsettled(seq int64) *record {
 	p, i := t.pages.find(seq)
@@ -142,15 +167,15 @@ func (t *table) entries(after int64) iter.Seq[ledger.Entry] {
 // expireTombstones deletes up to limit expired tombstones, oldest first, and returns how many.
 func (t *table) expireTombstones(now time.Time, window time.Duration, limit int) int {
 	removed := 0
-	for ; removed < limit; removed++ {
+	for removed < limit {
 		oldest, ok := t.tombstones.first()
 		if !ok || !oldest.expired(now, window) {
 			break
 		}
-		t.ids.remove(t.hash(maphash.Bytes(t.seed, oldest.id)), oldest.job)
-		p, i := t.pages.at(oldest.job)
-		t.histories.remove(p.seq(i))
-		t.pages.remove(oldest.job)
+		if oldest.job != 0 {
+			t.remove(maphash.Bytes(t.seed, oldest.id), oldest.job)
+			removed++
+		}
 		t.tombstones.removeFirst()
 	}
 	return removed

@@ -31,7 +31,7 @@ type block struct {
 
 // tombstone is all that a settled and accepted job leaves behind.
 type tombstone struct {
-	job      handle // in the pages
+	job      handle // in the pages; 0 if the job was replaced
 	digest   queue.Digest
 	status   ledger.Status
 	since    int64 // Unix time in nanoseconds
@@ -90,13 +90,20 @@ func (l *tombstoneLog) addBlock() {
 	l.newest, l.buffer = number, nil
 }
 
-// at reads a tombstone. Its id is valid until the next change.
-func (l *tombstoneLog) at(at handle) tombstone {
+func (l *tombstoneLog) bytesAt(at handle) []byte {
 	b, i, start := l.blocks.at(at.frame()), at.member(), 0
 	if i > 0 {
 		start = int(b.ends[i-1])
 	}
-	raw := b.bytes[start:b.ends[i]]
+	return b.bytes[start:b.ends[i]]
+}
+
+// orphan detaches a tombstone from its job. Its bytes stay until it is the oldest.
+func (l *tombstoneLog) orphan(at handle) { binary.LittleEndian.PutUint32(l.bytesAt(at)[jobAt:], 0) }
+
+// at reads a tombstone. Its id is valid until the next change.
+func (l *tombstoneLog) at(at handle) tombstone {
+	raw := l.bytesAt(at)
 	attempts, n := binary.Uvarint(raw[attemptsAt:])
 	t := tombstone{
 		digest:   queue.Digest(raw[:sinceAt]),

@@ -83,6 +83,9 @@ func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger
 	if extended || totals.Extended {
 		t.flow.format = FormatJobFeatures
 	}
+	if totals.Placed {
+		t.flow.format = FormatKeyPlaces
+	}
 	return totals, cmp.Or(err, t.checkFeatures())
 }
 
@@ -167,7 +170,7 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	}
 	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
 	w.raiseFormat(Format, t.flow.format)
-	if t.flow.format == FormatJobFeatures {
+	if t.flow.format >= FormatJobFeatures {
 		w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
 	}
 	w.audit(s.Audit, audited)

@@ -125,7 +125,7 @@ func (t *transaction) takeOwnership(ctx context.Context, owner string, deadKeys 
 	}
 	m := ownership{epoch: t.flow.epoch + 1, writer: string(random[:]), owner: owner}
 	state := queue.State{Cursor: t.flow.cursor, DeadLetters: t.flow.dead, Format: t.flow.format, Secret: queue.Secret(t.flow.secret)}
-	state.Capabilities, state.DeadKeys = t.sql.capabilities(), deadKeys
+	state.Capabilities, state.CanReplace, state.DeadKeys = t.sql.capabilities(), t.sql.features, deadKeys
 	b := &pgx.Batch{}
 	b.Queue(t.sql.workers, t.q.flow).Query(func(rows pgx.Rows) (err error) {
 		state.Workers, err = pgx.CollectRows(rows, scanWorker)

@@ -40,6 +40,9 @@ const (
 	// FormatJobFeatures is the format of one flow that has stored a job with options, a cancellation,
 	// a checkpoint, a result or a callback. It includes FormatLargePayloads.
 	FormatJobFeatures = 4
+	// FormatKeyPlaces is the format of one flow that has stored a job with a protocol.Schedule.Place. It
+	// includes FormatJobFeatures.
+	FormatKeyPlaces = 5
 
 	// DefaultSchema is the database schema where Options.Schema is empty.
 	DefaultSchema = "workpulling"

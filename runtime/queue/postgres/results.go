@@ -15,17 +15,20 @@ import (
 // resultKey orders the results of a flow.
 type resultKey struct{ turn, place int64 }
 
-// results stores results, replacing those with the same ids, and updates the flow's totals.
-func (w *writer) results(results []queue.StoredResult, turn int64) {
-	if len(results) == 0 {
+// results stores results, removes the earlier ones of their ids and of the ended ids, and updates the
+// flow's totals.
+func (w *writer) results(results []queue.StoredResult, ended []string, turn int64) {
+	if len(results)+len(ended) == 0 {
 		return
 	}
-	ids, total := make([][]byte, len(results)), int64(0)
+	ids, total := bytesOf(ended), int64(0)
 	for i := range results {
-		ids[i], total = []byte(results[i].MessageID), total+ledger.ResultBytes(&results[i])
+		ids, total = append(ids, []byte(results[i].MessageID)), total+ledger.ResultBytes(&results[i])
 	}
 	w.expectRows(1, w.sql.replaceResults, w.flow, ids, len(results), total)
-	w.insertResults(results, resultKey{turn: turn})
+	if len(results) > 0 {
+		w.insertResults(results, resultKey{turn: turn})
+	}
 }
 
 // insertResults inserts results after a key, and returns their size for the flow's limit.

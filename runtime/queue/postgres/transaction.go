@@ -55,13 +55,14 @@ type transaction struct {
 	compaction *compaction
 	compacted  int
 
-	history     []queue.JobAttempt
-	checkpoints map[int64][]byte
-	results     []queue.StoredResult
-	callbacks   []queue.Callback
-	delivered   []int64 // numbers of callbacks
-	trim        trimPlan
-	staged      stagedOutcomes
+	history      []queue.JobAttempt
+	checkpoints  map[int64][]byte
+	results      []queue.StoredResult
+	endedResults []string // ids; see ledger.Change.EndsResult
+	callbacks    []queue.Callback
+	delivered    []int64 // numbers of callbacks
+	trim         trimPlan
+	staged       stagedOutcomes
 
 	serverTime, receivedAt time.Time // see rowCache
 }
@@ -214,9 +215,9 @@ func scanFlow(row pgx.CollectableRow) (flowRow, error) {
 	if n := len(queue.Secret{}); len(f.secret) == n+1 { // see statements.raiseFormat
 		f.secret, f.format = f.secret[:n], uint64(f.secret[n])
 	}
-	if f.format > FormatJobFeatures {
+	if f.format > FormatKeyPlaces {
 		return flowRow{}, fmt.Errorf("%w: the flow has format %d, this build reads up to %d; use the newer build again",
-			queue.ErrUnsupportedFormat, f.format, FormatJobFeatures)
+			queue.ErrUnsupportedFormat, f.format, FormatKeyPlaces)
 	}
 	if epoch < 0 || f.turn < 0 || f.cursor < 0 || f.stored < 0 || f.dead < 0 || f.stored+f.dead > f.cursor || len(f.secret) != len(queue.Secret{}) {
 		return flowRow{}, fmt.Errorf("%w: the flow's row is damaged", queue.ErrConflict)
@@ -259,13 +260,19 @@ func (t *transaction) put(change ledger.Change, b body) {
 	if change.After.PayloadBytes > protocol.BasePayloadBytes {
 		t.flow.format = max(t.flow.format, FormatLargePayloads)
 	}
+	if change.After.Placed() {
+		t.flow.format = FormatKeyPlaces
+	}
+	if change.EndsResult() && t.before.format >= FormatJobFeatures {
+		t.endedResults = append(t.endedResults, change.After.MessageID)
+	}
 	t.view.put(change, b)
 }
 
 // addPlan adds everything in a plan except its changes of entries.
 func (t *transaction) addPlan(plan *ledger.Plan) {
 	if plan.Extended {
-		t.flow.format = FormatJobFeatures
+		t.flow.format = max(t.flow.format, FormatJobFeatures)
 	}
 	for _, line := range plan.Audit {
 		t.addAudit(line)
@@ -296,7 +303,7 @@ func (t *transaction) updateAccepted() {
 	}
 	t.acceptedOrSettled = slices.Clone(before)
 	for _, h := range t.view.order {
-		if h.after.Settled() || h.dirty && h.after.Accepted {
+		if h.after.Settled() || h.forgotten || h.dirty && h.after.Accepted {
 			t.acceptedOrSettled.add(h.after.StoreSeq)
 		}
 	}
@@ -306,7 +313,7 @@ func (t *transaction) updateAccepted() {
 	}
 	t.flow.accepted = slices.Clone(t.before.accepted)
 	for _, h := range t.view.order {
-		if !h.dirty || !h.after.Accepted || h.after.Settled() {
+		if !h.dirty || !h.after.Accepted || h.after.Settled() || h.forgotten {
 			continue
 		}
 		if with := slices.Clone(t.flow.accepted); !with.has(h.after.StoreSeq) {
@@ -338,7 +345,7 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	w.entries(t)
 	w.history(t.history)
 	w.checkpoints(t.checkpoints)
-	w.results(t.results, t.before.turn+1)
+	w.results(t.results, t.endedResults, t.before.turn+1)
 	w.trim(t.trim)
 	w.callbacks(t.callbacks, t.delivered)
 	w.workers(t.workers)

@@ -26,6 +26,7 @@ type trackedEntry struct {
 	inserted    bool // by this transaction
 	wasSettled  bool // it was a tombstone before
 	dirty       bool
+	forgotten   bool // replaced by a later entry of the view; after is its last value
 	needsUpdate bool // flows.accepted alone cannot record the change
 }
 
@@ -60,7 +61,11 @@ func (v *view) add(h *trackedEntry) {
 // put applies a change.
 func (v *view) put(change ledger.Change, b body) {
 	h, before := v.byID[change.After.MessageID], change.Before
-	if h == nil {
+	if change.Forgets() {
+		h.dirty, h.forgotten = true, true
+		return
+	}
+	if h == nil || h.forgotten {
 		before = asInserted(change.After)
 		h = &trackedEntry{after: change.After, body: b, inserted: true}
 		v.add(h)

@@ -58,6 +58,9 @@ func (q *Queue) apply(ctx context.Context, epoch queue.Epoch, batch queue.Batch)
 		bodies[i] = bodyOf(request.Job)
 		op.Bytes += len(bodies[i].headers) + len(bodies[i].payload)
 		op.Body.ids = append(op.Body.ids, request.Job.MessageID)
+		if request.Replaces != nil { // the job may not be cached, and no other operation may name it
+			op.Alone, op.Body.cacheable = true, false
+		}
 	}
 	var result queue.Result
 	op.Body.do = func(t *transaction, now time.Time) error {

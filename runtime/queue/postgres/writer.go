@@ -72,8 +72,9 @@ func (w *writer) commit(t *transaction) {
 func (w *writer) entries(t *transaction) {
 	var newIDs, newJobs, updatedJobs, updatedIDs []*trackedEntry
 	var deletedJobs, settledSeqs []int64
+	w.forget(t.view.order)
 	for _, h := range t.view.order {
-		if !h.dirty {
+		if !h.dirty || h.forgotten {
 			continue
 		}
 		if h.inserted {
@@ -111,6 +112,26 @@ func (w *writer) entries(t *transaction) {
 	w.updateIDs(updatedIDs)
 	if len(settledSeqs) > 0 {
 		w.expectRows(1, w.sql.insertSettlement, w.flow, t.now.UnixNano(), t.before.turn+1, int64(len(settledSeqs)), rangesOf(settledSeqs))
+	}
+}
+
+// forget deletes the rows of the replaced jobs, which frees their ids for the inserts. None has a row
+// in settlements, which holds only confirmed jobs.
+func (w *writer) forget(entries []*trackedEntry) {
+	var ids, jobs []int64
+	for _, h := range entries {
+		if h.forgotten {
+			ids = append(ids, h.after.StoreSeq)
+		}
+		if h.forgotten && !h.wasSettled {
+			jobs = append(jobs, h.after.StoreSeq)
+		}
+	}
+	if len(jobs) > 0 {
+		w.expectRows(len(jobs), w.sql.deleteJobs, w.flow, rangesOf(jobs))
+	}
+	if len(ids) > 0 {
+		w.expectRows(len(ids), w.sql.deleteIDs, w.flow, rangesOf(ids))
 	}
 }
 

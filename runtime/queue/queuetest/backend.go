@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -102,6 +103,7 @@ func Run(t *testing.T, b Backend) {
 		{"Results", results},
 		{"Callbacks", callbacks},
 		{"Combinations", combinations},
+		{"Replacements", needing(protocol.AllCapabilities, replacements())},
 	}
 	if !b.Volatile { // these groups are about stored bytes
 		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots}, group{"FeatureSnapshots", featureSnapshots})

@@ -19,7 +19,7 @@ type basic struct{ queue.WorkQueue }
 
 func (q basic) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
 	state, epoch, err := q.WorkQueue.Load(ctx, owner, visit)
-	state.Capabilities, state.DeadKeys = 0, nil
+	state.Capabilities, state.CanReplace, state.DeadKeys = 0, false, nil
 	return state, epoch, err
 }
 

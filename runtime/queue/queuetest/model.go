@@ -18,6 +18,7 @@ type model struct {
 	workers []protocol.Incarnation
 
 	results      []queue.StoredResult // oldest first
+	endsResults  bool                 // see queue.State.CanReplace
 	callbacks    []queue.Callback
 	lastCallback int64
 	named        []string // the ids that the current batch has named, in order
@@ -204,6 +205,7 @@ func (m *model) drop(r queue.JobRef, now time.Time) error {
 		return queue.ErrNotFound
 	}
 	j.settle(queue.StatusDropped, now)
+	m.endResult(r.MessageID)
 	m.jobs[r.MessageID] = j
 	return nil
 }

@@ -45,11 +45,17 @@ func (m *model) keepResult(b queue.Batch, r queue.JobRef, submitter string, now 
 	}
 }
 
+// endResult removes the result of an earlier job of the id.
+func (m *model) endResult(id string) {
+	m.results = slices.DeleteFunc(slices.Clone(m.results), func(s queue.StoredResult) bool { return m.endsResults && s.MessageID == id })
+}
+
 func (m *model) cancel(b queue.Batch, now time.Time) (err error) {
 	for _, c := range b.Cancels {
 		err = cmp.Or(err, m.withStored(c.JobRef, func(j *modelJob) {
 			if j.cancelRequested = true; c.Final {
 				j.settle(queue.StatusCancelled, now)
+				m.endResult(c.MessageID)
 			}
 		}))
 	}

@@ -82,7 +82,9 @@ func (b *Backlog[J]) OccupyKey(key protocol.KeyHash) { b.index.Occupy(key) }
 func (b *Backlog[J]) VacateKey(key protocol.KeyHash) { b.index.Vacate(key) }
 
 // AddDeadLetter records a dead letter, which may block its key.
-func (b *Backlog[J]) AddDeadLetter(key protocol.KeyHash, seq int64) { b.index.AddDeadLetter(key, seq) }
+func (b *Backlog[J]) AddDeadLetter(key protocol.KeyHash, seq, place int64) {
+	b.index.AddDeadLetter(key, seq, place)
+}
 
 // RemoveDeadLetter forgets a dead letter, if it is known.
 func (b *Backlog[J]) RemoveDeadLetter(seq int64) { b.index.RemoveDeadLetter(seq) }
@@ -214,14 +216,14 @@ func (b *Backlog[J]) indexJob(e *Entry[J]) schedule.Job {
 func (m *Meta) indexJob(messageID string) schedule.Job {
 	return schedule.Job{
 		Seq: m.Seq, Size: m.Size, Attempts: m.Attempts, Uncounted: m.Uncounted, Reloaded: m.Reloaded,
-		Priority: m.Priority, Key: m.Key, Expires: m.Expires, IDHash: hashID(messageID),
+		Priority: m.Priority, Key: m.Key, Place: m.Place, Expires: m.Expires, IDHash: hashID(messageID),
 	}
 }
 
 func metaOfIndexed(j schedule.Job) Meta {
 	return Meta{
 		Seq: j.Seq, Size: j.Size, Attempts: j.Attempts, Uncounted: j.Uncounted, Reloaded: j.Reloaded,
-		Priority: j.Priority, Key: j.Key, Expires: j.Expires,
+		Priority: j.Priority, Key: j.Key, Place: j.Place, Expires: j.Expires,
 	}
 }
 

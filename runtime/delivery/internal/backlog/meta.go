@@ -21,6 +21,7 @@ type Meta struct {
 	// A job with any of these options is never in a Packed.
 	Priority protocol.Priority
 	Key      protocol.KeyHash
+	Place    int64 // see protocol.Schedule
 	// Expires is a wall time in Unix nanoseconds, or 0. Unless retries expire too, it is cleared by
 	// the first counted attempt, or by a try that a drain ends.
 	Expires int64
@@ -31,7 +32,7 @@ func (m *Meta) HasOptions() bool { return m.Ranked() || m.Expires != 0 }
 
 // SetOptions copies the options of a schedule, except for its NotBefore.
 func (m *Meta) SetOptions(s *protocol.Schedule) {
-	m.Priority, m.Key, m.Expires = s.Priority, protocol.HashKey(s.Key), UnixNano(s.Expires)
+	m.Priority, m.Key, m.Place, m.Expires = s.Priority, protocol.HashKey(s.Key), s.Place, UnixNano(s.Expires)
 }
 
 // Ranked reports whether the job has a priority or a key.

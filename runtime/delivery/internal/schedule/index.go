@@ -12,6 +12,8 @@ type ID uint32
 // Job is what an Index keeps of a job.
 type Job struct {
 	Seq int64
+	// Place, unless 0, stands for Seq in the order of the job's key.
+	Place int64
 	// NotBefore and Expires are 0 if the job has no such time.
 	NotBefore, Expires        int64
 	Key                       protocol.KeyHash
@@ -55,7 +57,7 @@ type node struct {
 	size, attempts, uncounted int32
 	idHash                    uint16
 	priority                  protocol.Priority
-	tried, reloaded           bool
+	tried, reloaded, placed   bool
 	state                     state
 	rank                      uint8 // see Index.rank
 }
@@ -133,11 +135,11 @@ func (x *Index) Tried() int { return x.tried }
 // Add enters a job whose sequence is not in the Index.
 func (x *Index) Add(j Job, now int64) ID {
 	k := x.beginEdit(x.keys.enter(j.Key))
-	id := x.nodes.add(node{
+	id := x.nodes.addPlaced(node{
 		seq: j.Seq, notBefore: j.NotBefore, expires: j.Expires, key: k.id,
 		size: j.Size, attempts: j.Attempts, uncounted: j.Uncounted, idHash: j.IDHash,
 		priority: j.Priority, tried: j.Tried, reloaded: j.Reloaded,
-	})
+	}, j.Place)
 	x.bytes += int64(j.Size)
 	if j.Tried {
 		x.tried++
@@ -168,18 +170,22 @@ func (x *Index) Remove(id ID) {
 	if n.tried {
 		x.tried--
 	}
-	x.nodes.remove(id)
+	x.nodes.removePlaced(id)
 	x.endEdit(k)
 }
 
 // Job returns what Add was given.
 func (x *Index) Job(id ID) Job {
 	n := x.nodes.at(id)
-	return Job{
+	j := Job{
 		Seq: n.seq, NotBefore: n.notBefore, Expires: n.expires, Key: x.keys.at(n.key).hash,
 		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, IDHash: n.idHash,
 		Priority: n.priority, Tried: n.tried, Reloaded: n.reloaded,
 	}
+	if n.placed {
+		j.Place = x.nodes.placeOf(n)
+	}
+	return j
 }
 
 // Find returns the job with a sequence, or 0.

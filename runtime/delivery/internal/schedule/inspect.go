@@ -99,7 +99,7 @@ func (x *Index) UntriedUpTo(seq int64) (last ID) {
 	for _, root := range []ID{x.untimed, x.timed} {
 		id, _ := x.nodes.around(bySeq, root, position{seq: seq + 1})
 		for seen := 0; id != 0 && !x.untried(id) && seen < scanLimit; seen++ {
-			id, _ = x.nodes.around(bySeq, root, x.nodes.at(id).position(bySeq))
+			id, _ = x.nodes.around(bySeq, root, x.nodes.position(bySeq, x.nodes.at(id)))
 		}
 		if id != 0 && x.untried(id) && (last == 0 || x.nodes.at(id).seq > x.nodes.at(last).seq) {
 			last = id

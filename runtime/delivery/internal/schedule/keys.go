@@ -43,13 +43,13 @@ func (x *Index) occupy(k *key, n int32) {
 	}
 }
 
-// AddDeadLetter records a dead letter of a key. It ignores one that is known.
-func (x *Index) AddDeadLetter(hash protocol.KeyHash, seq int64) {
+// AddDeadLetter records a dead letter of a key, with its Job.Place. It ignores one that is known.
+func (x *Index) AddDeadLetter(hash protocol.KeyHash, seq, place int64) {
 	if hash == 0 || x.nodes.find(x.deadLetters, seq) != 0 {
 		return
 	}
 	k := x.beginEdit(x.keys.enter(hash))
-	id := x.nodes.add(node{seq: seq, key: k.id, state: deadLetter})
+	id := x.nodes.addPlaced(node{seq: seq, key: k.id, state: deadLetter}, place)
 	x.nodes.insert(bySeq, &x.deadLetters, id)
 	x.nodes.insert(byRank, &k.deadLetters, id)
 	x.endEdit(k)
@@ -64,7 +64,7 @@ func (x *Index) RemoveDeadLetter(seq int64) {
 	k := x.beginEdit(x.nodes.at(id).key)
 	x.nodes.detach(bySeq, &x.deadLetters, id)
 	x.nodes.detach(byRank, &k.deadLetters, id)
-	x.nodes.remove(id)
+	x.nodes.removePlaced(id)
 	x.endEdit(k)
 }
 
@@ -154,11 +154,11 @@ func (x *Index) blockingDeadLetter(k *key) int64 {
 	if k.deadLetters == 0 || k.lane == 0 || !x.strict(k) || x.limits.SkipDeadLetters {
 		return 0
 	}
-	seq := x.nodes.at(x.nodes.first(byRank, k.deadLetters)).seq
-	if seq > x.nodes.at(x.nodes.first(byRank, k.lane)).seq {
+	dead := x.nodes.at(x.nodes.first(byRank, k.deadLetters))
+	if x.nodes.placeOf(dead) > x.nodes.placeOf(x.nodes.at(x.nodes.first(byRank, k.lane))) {
 		return 0
 	}
-	return seq
+	return dead.seq
 }
 
 func (x *Index) inLane(k *key, s state) bool { return s == due || s.waiting() && x.strict(k) }

@@ -11,29 +11,68 @@ const (
 	orders
 )
 
-// position is a node's place in an order.
-type position struct{ value, seq int64 }
+// position is where a node stands in an order. place is set only in byRank.
+type position struct{ value, place, seq int64 }
 
 func (p position) before(q position) bool {
-	return p.value < q.value || p.value == q.value && p.seq < q.seq
+	switch {
+	case p.value != q.value:
+		return p.value < q.value
+	case p.place != q.place:
+		return p.place < q.place
+	}
+	return p.seq < q.seq
 }
 
-func (n *node) position(o order) position {
+func (f *forest) position(o order, n *node) position {
 	switch o {
 	case byRank:
-		return position{int64(n.rank), n.seq}
+		return position{int64(n.rank), f.placeOf(n), n.seq}
 	case byNotBefore:
-		return position{n.notBefore, n.seq}
+		return position{value: n.notBefore, seq: n.seq}
 	case byExpires:
-		return position{n.expires, n.seq}
+		return position{value: n.expires, seq: n.seq}
 	default:
-		return position{0, n.seq}
+		return position{seq: n.seq}
 	}
+}
+
+// placeOf returns the sequence at which a node stands in its key.
+func (f *forest) placeOf(n *node) int64 {
+	if n.placed {
+		return f.places[n]
+	}
+	return n.seq
+}
+
+// addPlaced adds a node with a Job.Place, which may be 0.
+func (f *forest) addPlaced(n node, place int64) ID {
+	n.placed = place != 0
+	id := f.add(n)
+	if n.placed {
+		if f.places == nil {
+			f.places = map[*node]int64{}
+		}
+		f.places[f.at(id)] = place
+	}
+	return id
+}
+
+// removePlaced undoes addPlaced.
+func (f *forest) removePlaced(id ID) {
+	if n := f.at(id); n.placed {
+		delete(f.places, n)
+	}
+	f.remove(id)
 }
 
 // forest holds the nodes. A tree is the ID of its root, and is a treap whose links are part of the
 // nodes. A library's tree would cost a pointer for each job, and an allocation for each key.
-type forest struct{ slab[node, ID] }
+type forest struct {
+	slab[node, ID]
+	// places has the few places that are not the sequence, so that the other nodes need no room for one.
+	places map[*node]int64
+}
 
 const left, right = 0, 1
 
@@ -48,7 +87,7 @@ func height(id ID) uint32 {
 // toward returns the link of a node that leads to p.
 func (f *forest) toward(o order, id ID, p position) *ID {
 	n := f.at(id)
-	if p.before(n.position(o)) {
+	if p.before(f.position(o, n)) {
 		return &n.links[o][left]
 	}
 	return &n.links[o][right]
@@ -56,7 +95,7 @@ func (f *forest) toward(o order, id ID, p position) *ID {
 
 func (f *forest) insert(o order, root *ID, id ID) {
 	n := f.at(id)
-	p, h := n.position(o), height(id)
+	p, h := f.position(o, n), height(id)
 	for *root != 0 && height(*root) > h {
 		root = f.toward(o, *root, p)
 	}
@@ -64,7 +103,7 @@ func (f *forest) insert(o order, root *ID, id ID) {
 	*root = id
 	lower, higher := &n.links[o][left], &n.links[o][right]
 	for rest != 0 {
-		if r := f.at(rest); p.before(r.position(o)) {
+		if r := f.at(rest); p.before(f.position(o, r)) {
 			*higher, higher, rest = rest, &r.links[o][left], r.links[o][left]
 		} else {
 			*lower, lower, rest = rest, &r.links[o][right], r.links[o][right]
@@ -76,7 +115,7 @@ func (f *forest) insert(o order, root *ID, id ID) {
 // detach takes a node out of the tree, which must have it.
 func (f *forest) detach(o order, root *ID, id ID) {
 	n := f.at(id)
-	for p := n.position(o); *root != id; {
+	for p := f.position(o, n); *root != id; {
 		root = f.toward(o, *root, p)
 	}
 	lower, higher := n.links[o][left], n.links[o][right]
@@ -103,7 +142,7 @@ func (f *forest) first(o order, root ID) (id ID) {
 // around returns the last node before p and the first one at or after p. Either may be 0.
 func (f *forest) around(o order, root ID, p position) (lower, higher ID) {
 	for root != 0 {
-		if n := f.at(root); n.position(o).before(p) {
+		if n := f.at(root); f.position(o, n).before(p) {
 			lower, root = root, n.links[o][right]
 		} else {
 			higher, root = root, n.links[o][left]
@@ -116,7 +155,7 @@ func (f *forest) around(o order, root ID, p position) (lower, higher ID) {
 func (f *forest) ascend(o order, root ID, p position, visit func(ID) bool) bool {
 	for root != 0 {
 		n := f.at(root)
-		if !n.position(o).before(p) && !(f.ascend(o, n.links[o][left], p, visit) && visit(root)) {
+		if !f.position(o, n).before(p) && !(f.ascend(o, n.links[o][left], p, visit) && visit(root)) {
 			return false
 		}
 		root = n.links[o][right]

@@ -35,6 +35,7 @@ type submission struct {
 	payloadBytes int
 	schedule     *protocol.Schedule
 	submitter    string
+	replaces     *protocol.Replacement
 }
 
 // Check validates and copies a batch. The error wraps protocol.ErrInvalid if a job exceeds a limit
@@ -49,6 +50,9 @@ func Check(b queue.Batch) (Batch, error) {
 		checked.copied[i] = submissionOf(&b.Stores[i])
 		if s := b.Stores[i].Schedule; s != nil {
 			checked.copied[i].schedule = new(*s)
+		}
+		if r := b.Stores[i].Replaces; r != nil {
+			checked.copied[i].replaces = new(*r)
 		}
 	}
 	checked.accepts = slices.Clone(b.Accepts)
@@ -121,7 +125,9 @@ func (b *Batch) Bytes() (n int) {
 }
 
 func submissionOf(r *queue.StoreRequest) submission {
-	return submission{id: r.Job.MessageID, digest: r.Digest, payloadBytes: len(r.Job.Payload), schedule: r.Schedule, submitter: r.Submitter}
+	return submission{
+		id: r.Job.MessageID, digest: r.Digest, payloadBytes: len(r.Job.Payload), schedule: r.Schedule, submitter: r.Submitter, replaces: r.Replaces,
+	}
 }
 
 func (s *submission) scheduled() bool { return s.schedule != nil && !s.schedule.IsZero() }
@@ -136,7 +142,7 @@ func (b *Batch) submission(i int) submission {
 	return b.copied[i]
 }
 
-// size is the most entries that the batch can touch.
+// size is the most ids that the batch can touch.
 func (b *Batch) size() int {
 	return b.submissions() + len(b.accepts) + len(b.attempts) + len(b.deadLetters) + len(b.confirms) +
 		len(b.history) + len(b.reschedules) + len(b.checkpoints) + len(b.cancels)

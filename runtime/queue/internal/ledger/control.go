@@ -34,7 +34,7 @@ func (p *planner) reschedules(batch *Batch, plan *Plan) error {
 	// The repeat of a batch that moves one job twice ends where it began, and must add no line.
 	plan.Audit = slices.DeleteFunc(plan.Audit, func(line queue.AuditLine) bool {
 		c := p.change(line.JobRef)
-		return !c.New() && c.Before.Details.Value() == c.After.Details.Value()
+		return line.Action == queue.AuditRunNow && !c.New() && c.Before.Details.Value() == c.After.Details.Value()
 	})
 	return nil
 }

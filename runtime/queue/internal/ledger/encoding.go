@@ -19,10 +19,11 @@ const (
 	flagCancel    = 1 << 2
 	flagNotBefore = 1 << 3
 	flagExpires   = 1 << 4
+	flagPlace     = 1 << 5
 )
 
-// AppendDetails appends the key, the submitter, the flags and the times that are set, or nothing
-// for nil. The key is first so that a database can match it as a prefix.
+// AppendDetails appends the key, the submitter, the flags, and the times and the place that are set, or
+// nothing for nil. The key is first so that a database can match it as a prefix.
 func AppendDetails(b []byte, d *Details) []byte {
 	if d == nil {
 		return b
@@ -40,6 +41,10 @@ func AppendDetails(b []byte, d *Details) []byte {
 	if t := d.Schedule.Expires; !t.IsZero() {
 		b[flags] |= flagExpires
 		b = codec.AppendTime(b, t)
+	}
+	if place := d.Schedule.Place; place != 0 {
+		b[flags] |= flagPlace
+		b = binary.AppendUvarint(b, uint64(place))
 	}
 	return b
 }
@@ -59,7 +64,10 @@ func DecodeDetails(b []byte) (*Details, error) {
 		if flags&flagExpires != 0 {
 			d.Schedule.Expires = r.Time()
 		}
-		r.Failed = r.Failed || flags >= flagExpires<<1 || d.Schedule.Priority > protocol.PriorityLow
+		if flags&flagPlace != 0 {
+			d.Schedule.Place = int64(r.Count())
+		}
+		r.Failed = r.Failed || flags >= flagPlace<<1 || d.Schedule.Priority > protocol.PriorityLow
 		return NewDetails(d)
 	})
 }

@@ -103,7 +103,7 @@ func (e *Entry) DeadKey() (queue.DeadKey, bool) {
 	if e.Status != DeadLettered || e.Details == nil || e.Details.Schedule.Key == "" {
 		return queue.DeadKey{}, false
 	}
-	return queue.DeadKey{Key: protocol.HashKey(e.Details.Schedule.Key), StoreSeq: e.StoreSeq}, true
+	return queue.DeadKey{Key: protocol.HashKey(e.Details.Schedule.Key), StoreSeq: e.StoreSeq, Place: e.Details.Schedule.Place}, true
 }
 
 // DeadLetter is the entry as ListDeadLetters reports it.

@@ -41,7 +41,7 @@ func (p *planner) confirms(batch *Batch, plan *Plan) error {
 // dead-letters and confirms has only the later outcome.
 func callbacksOf(changes []Change, now time.Time) (callbacks []queue.Callback) {
 	for i := range changes {
-		if e := &changes[i].After; e.Status != Stored && e.Status != changes[i].Before.Status {
+		if e := &changes[i].After; e.Status != Stored && e.Status != changes[i].Before.Status && !changes[i].Forgets() {
 			callbacks = append(callbacks, queue.Callback{
 				JobRef: e.JobRef, Status: e.Status.String(), Attempts: e.Attempts, Reason: e.Reason,
 				Key: e.Details.Value().Schedule.Key, At: now,

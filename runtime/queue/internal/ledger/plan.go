@@ -191,6 +191,7 @@ type planner struct {
 	slots   []int32 // open-addressed hash table by id: the index in touched plus one, or 0 if free
 
 	submitters submitters
+	forgotten  []int64 // sequences of the replaced jobs
 }
 
 // seed prevents submitters from choosing ids that collide. No plan depends on it.
@@ -199,6 +200,7 @@ var seed = maphash.MakeSeed()
 func newPlanner(view View, cursor int64, batch *Batch, now time.Time) *planner {
 	p, size := planners.Get().(*planner), batch.size()
 	p.view, p.now, p.start, p.cursor = view, normalizeTime(now), cursor, cursor
+	p.forgotten = p.forgotten[:0]
 	p.touched, p.altered = slices.Grow(p.touched[:0], size), slices.Grow(p.altered[:0], size)
 	if slots := 2 << bits.Len(uint(size)); slots <= cap(p.slots) {
 		p.slots = p.slots[:slots]
@@ -222,7 +224,7 @@ func (p *planner) stores(batch *Batch, plan *Plan) ([]queue.StoreResult, error) 
 		if err != nil {
 			return nil, err
 		}
-		if n != notFound {
+		if n != notFound && !p.replace(n, s.replaces, plan) {
 			known := &p.touched[n].After
 			results = append(results, queue.StoreResult{StoreSeq: known.StoreSeq, Verdict: known.verdict(s.digest)})
 			continue
@@ -330,6 +332,9 @@ func (p *planner) touch(slot *int32) *Change {
 func (p *planner) sequenceExists(seq int64) (bool, error) {
 	if seq > p.start && seq <= p.cursor { // issued by this batch
 		return true, nil
+	}
+	if slices.Contains(p.forgotten, seq) {
+		return false, nil
 	}
 	_, ok, err := p.view.BySequence(seq)
 	return ok, err

@@ -43,6 +43,8 @@ type ImportTotals struct {
 	LargestPayload int
 	// Extended is as in Plan.
 	Extended bool
+	// Placed is set if an entry is Placed.
+	Placed bool
 }
 
 const (
@@ -74,7 +76,10 @@ func ImportBatches(ctx context.Context, s queue.Snapshot, write func([]Imported)
 		previous = r.StoreSeq
 		change := Change{After: entryOf(&r)}
 		stored, dead := change.Growth()
-		totals = ImportTotals{totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload)), totals.Extended || extended(&r)}
+		totals = ImportTotals{
+			totals.Stored + stored, totals.Dead + dead, max(totals.LargestPayload, len(r.Payload)),
+			totals.Extended || extended(&r), totals.Placed || change.After.Placed(),
+		}
 		batch = append(batch, Imported{change.After, r.Job(), historyOf(&r), extended(&r)})
 		bytes += importEntryBytes + len(r.MessageID) + len(r.Reason) + len(r.Payload) + len(r.Checkpoint) + len(r.Submitter) +
 			len(r.History)*importAttemptBytes

@@ -1,0 +1,99 @@
+package delivery
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// A submission can replace an earlier job of its id. The queue forgets that job and stores the new one
+// in one write. If the earlier job waits, it is settling as cancelled meanwhile, so that nothing starts
+// it and its key stays occupied. It returns to the backlog unless the write has replaced it.
+
+// replacement is the part of a handshake that replaces a job.
+type replacement struct {
+	protocol.Replacement
+	waiting *job // the earlier job, while it is kept out of the backlog
+	due     Now  // the end of its delay, or 0
+}
+
+// mustWait says why a job cannot be replaced just now, or is empty.
+func (s *settler) mustWait(j *job, r *protocol.Replacement) string {
+	switch {
+	case (j != nil) != (r.Status == queue.StatusStored):
+		return "the job to replace has just changed its state"
+	case j == nil || j.place == bound:
+		return ""
+	case j.place == settling || j.cancel != notCancelled || j.dirty || j.unwritten != nil:
+		return "a change of the job to replace is being stored"
+	case len(s.barrier.awaited) > 0 && (j.Reloaded || j.dispatched):
+		return "a worker may still run the job to replace, because the producer has restarted"
+	}
+	return ""
+}
+
+// beginReplacement takes the job that a submission replaces out of the backlog. It returns nil if a
+// worker holds that job, so that the submission is an ordinary repeat, and a reason to try again later.
+func (s *settler) beginReplacement(m *protocol.Produced) (_ *replacement, retry string) {
+	j := s.jobs.find(queue.JobRef{MessageID: m.Job.MessageID, StoreSeq: m.Replaces.StoreSeq})
+	if retry := s.mustWait(j, m.Replaces); retry != "" || j != nil && j.place == bound {
+		return nil, retry
+	}
+	if s.cfg.StrictKeys && m.Schedule != nil {
+		m.Schedule = new(*m.Schedule)
+		m.Schedule.Place = m.Replaces.Place
+	}
+	r := &replacement{Replacement: *m.Replaces, waiting: j}
+	if j == nil {
+		return r, ""
+	}
+	if j.Delayed() {
+		r.due = j.Due()
+	}
+	s.jobs.withdraw(j)
+	s.jobs.unload(j)
+	j.place, j.cancel = settling, cancelFinal
+	s.settling++
+	s.replacing[j] = r
+	return r, ""
+}
+
+// replaced ends the earlier job, now that the new one is stored.
+func (s *settler) replaced(now Now, r *replacement) {
+	switch j := r.waiting; {
+	case j != nil:
+		delete(s.replacing, j)
+		s.ended(now, j)
+		r.waiting = nil
+	case r.Status == queue.StatusDeadLettered:
+		s.jobs.deadLetters--
+		s.jobs.backlog.RemoveDeadLetter(r.StoreSeq)
+	}
+}
+
+// undoReplacement returns the earlier job to the backlog, unless it was replaced. r may be nil.
+func (s *settler) undoReplacement(r *replacement) {
+	if r == nil || r.waiting == nil {
+		return
+	}
+	j := r.waiting
+	delete(s.replacing, j)
+	r.waiting, j.cancel = nil, notCancelled
+	s.settling--
+	if r.due != 0 {
+		s.jobs.delay(j, r.due)
+	} else {
+		s.jobs.requeue(j)
+	}
+}
+
+// undoReplacements ends a session. The order is fixed, because it decides the turns of the keys.
+func (s *settler) undoReplacements() {
+	bySeq := func(a, b *replacement) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) }
+	for _, r := range slices.SortedFunc(maps.Values(s.replacing), bySeq) {
+		s.undoReplacement(r)
+	}
+}

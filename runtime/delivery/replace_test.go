@@ -1,0 +1,130 @@
+package delivery
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// replace submits a corrected job in the place of the one that has its id now, as the host does.
+func (p *testProducer) replace(id, options string) {
+	p.w.t.Helper()
+	old, _, err := p.w.queue.Inspect(p.w.t.Context(), id)
+	if err != nil {
+		p.w.t.Fatal(err)
+	}
+	j := optionJob(id, options)
+	j.Payload = fmt.Append(nil, "correction of ", old.StoreSeq)
+	schedule, _ := protocol.ParseSchedule(j.Headers, p.w.ctl.wall(p.w.now))
+	r := &protocol.Replacement{StoreSeq: old.StoreSeq, Status: old.Status, Place: old.StoreSeq}
+	if old.Schedule.Place != 0 {
+		r.Place = old.Schedule.Place
+	}
+	p.used++
+	p.send(protocol.Produced{Session: p.session, Token: p.used, Job: j, Schedule: schedule, Replaces: r}, digestOf(j))
+	p.w.run()
+}
+
+func (p *testProducer) lastVerdict() protocol.StoreVerdict { return p.stored[len(p.stored)-1].Verdict }
+
+func TestAReplacementKeepsItsPlaceInAStrictKey(t *testing.T) {
+	for name, prepare := range map[string]func(*world, *testProducer){
+		"a scheduled job": func(_ *world, p *testProducer) { p.submit(optionJob("1", "key=k delay=1h")) },
+		"replaced before": func(_ *world, p *testProducer) {
+			p.submit(optionJob("1", "key=k delay=1h"))
+			p.replace("1", "key=k delay=2h")
+		},
+		"a dead letter": func(w *world, p *testProducer) {
+			p.submit(optionJob("1", "key=k expires=1s"))
+			w.advance(time.Second)
+		},
+	} {
+		for _, restart := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", restart ", restart), func(t *testing.T) {
+				w := newWorld(t, strictKeys)
+				p := w.producer(10)
+				prepare(w, p)
+				p.submit(optionJob("2", "key=k"), optionJob("3", "key=k"))
+				p.replace("1", "key=k")
+				w.equal("verdict", p.lastVerdict(), protocol.StoredNew)
+				if restart {
+					w.boot(strictKeys)
+				}
+				a := w.worker("a", nil).serve(confirmAll)
+				w.advance(3 * time.Hour)
+				st := w.ctl.Stats()
+				w.equal("order, dead letters, unsettled", []any{a.order, st.DeadLetters, st.DirtyConfirms}, []any{[]string{"1", "2", "3"}, 0, 0})
+				w.equal("the corrected payload runs", string(a.starts[0].Job.Payload[:10]), "correction")
+			})
+		}
+	}
+}
+
+func TestAFailedReplacementBlocksItsKeyAgain(t *testing.T) {
+	w := newWorld(t, strictKeys)
+	p := w.producer(10)
+	p.submit(optionJob("1", "key=k delay=1h"), optionJob("2", "key=k"))
+	p.replace("1", "key=k")
+	a := w.worker("a", nil)
+	a.finish("1", protocol.Rejected)
+	w.advance(time.Minute)
+	w.equal("starts and blocked keys", []any{a.order, w.ctl.Stats().BlockedKeys}, []any{[]string{"1"}, 1})
+	w.reload()
+	w.advance(time.Minute)
+	w.equal("after a load", []any{a.order, w.ctl.Stats().BlockedKeys}, []any{[]string{"1"}, 1})
+}
+
+func TestARunningJobIsNotReplaced(t *testing.T) {
+	w := newWorld(t, nil)
+	a, p := w.worker("a", nil), w.producer(10)
+	p.submit(newJob("1"))
+	w.advance(time.Second)
+	p.replace("1", "")
+	w.equal("verdict", p.lastVerdict(), protocol.BodyMismatch)
+
+	w.restart()
+	p = w.producer(10)
+	p.replace("1", "")
+	w.equal("while its worker is awaited", p.refused[0].Code, protocol.RefusedUnavailable)
+	a.connect()
+	a.finish("1", protocol.Confirmed)
+	w.advance(time.Minute)
+	w.equal("starts, confirmed", []any{a.order, w.ctl.Stats().Confirmed}, []any{[]string{"1"}, 1})
+}
+
+func TestAJobWhoseReplacementFailsRunsOnce(t *testing.T) {
+	for name, tc := range map[string]struct {
+		err     error
+		written bool
+	}{
+		"the queue is full":    {err: queue.ErrFull},
+		"the queue is down":    {err: errors.New("down")},
+		"the answers are lost": {err: errors.New("timeout"), written: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			p := w.producer(10)
+			p.submit(optionJob("1", "delay=1m"))
+			w.advance(time.Second)
+			fail := func(queue.Batch) error { return tc.err }
+			if tc.written {
+				w.lostReply = fail
+			} else {
+				w.applyErr = fail
+			}
+			p.replace("1", "delay=1m")
+			w.advance(10 * time.Second)
+			w.applyErr, w.lostReply = nil, nil
+			a := w.worker("a", nil).serve(confirmAll)
+			w.advance(40 * time.Second)
+			w.equal("starts before the delay is over", len(a.starts), 0)
+			w.advance(time.Hour)
+			w.equal("starts, and whether the correction ran", []any{a.order, a.starts[0].StoreSeq == 2}, []any{[]string{"1"}, tc.written})
+			w.equal("unsettled", w.ctl.Stats().DirtyConfirms, 0)
+		})
+	}
+}
