@@ -85,7 +85,23 @@ func (p Progress) Clip() Progress {
 type CancelJobs struct {
 	BindingID  string
 	WorkerSeqs []int64
+	// Force makes the worker abandon the running ones, and apply its HangPolicy at once.
+	Force bool
 }
+
+// HangPolicy is what a worker does about a handler that does not stop. It is empty for a worker that
+// cannot force a cancellation.
+type HangPolicy string
+
+// The hang policies of a WorkerPool.
+const (
+	HangRestart    HangPolicy = "Restart"
+	HangDisconnect HangPolicy = "Disconnect"
+	HangWait       HangPolicy = "Wait"
+)
+
+// CanForce reports whether the policy frees the slot of a handler that does not answer.
+func (p HangPolicy) CanForce() bool { return p == HangRestart || p == HangDisconnect }
 
 // JobReport carries the progress or the checkpoint of a running delivery, or both. Like a
 // Settlement, it counts only if sequence, MessageID and attempt all match.

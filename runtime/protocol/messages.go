@@ -211,6 +211,8 @@ type Slots struct {
 	ReceivedSeq int64
 	// Terminating says that the worker is about to be stopped, so that its loss costs no attempt.
 	Terminating bool
+	// HangPolicy says what a forced cancellation does to the worker.
+	HangPolicy HangPolicy
 }
 
 // Request is demand (G-063): the worker accepts worker sequences up to RequestUpTo. It also carries the settled watermark
@@ -305,6 +307,9 @@ type Delivery struct {
 	// StartWithin is how long after its arrival the job may still start; 0 means no limit. After that
 	// the worker hands it back.
 	StartWithin time.Duration
+	// Expires is the end of StartWithin on the producer's clock. It only informs the handler, and is
+	// zero from producers up to the release f4f183ce.
+	Expires time.Time
 	// MaxResultBytes is the largest result that the flow keeps, or 0 if it keeps none.
 	MaxResultBytes int
 	// Broken says what of a received envelope has no value here at all; empty where nothing is amiss. It is never sent.

@@ -607,7 +607,10 @@ type JobFilter struct {
 	// after is the next of the previous page.
 	After int64 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
 	// limit is 100 by default and at most 1,000. For cancelling, both are 10,000.
-	Limit         int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// id_prefix is the start of the full id. Producers up to the release f4f183ce ignore it; see
+	// ListJobsResponse.id_prefix and CancelMatchingJobsRequest.prefix_filter.
+	IdPrefix      string `protobuf:"bytes,5,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +673,13 @@ func (x *JobFilter) GetLimit() int32 {
 	return 0
 }
 
+func (x *JobFilter) GetIdPrefix() string {
+	if x != nil {
+		return x.IdPrefix
+	}
+	return ""
+}
+
 type ListJobsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Filter        *JobFilter             `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
@@ -718,7 +728,9 @@ type ListJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []*JobStatus           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// next is 0 on the last page. An empty page can have a successor.
-	Next          int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	Next int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	// id_prefix repeats that of the filter. If it does not, the producer has ignored the prefix.
+	IdPrefix      string `protobuf:"bytes,3,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +777,13 @@ func (x *ListJobsResponse) GetNext() int64 {
 		return x.Next
 	}
 	return 0
+}
+
+func (x *ListJobsResponse) GetIdPrefix() string {
+	if x != nil {
+		return x.IdPrefix
+	}
+	return ""
 }
 
 type ListKeysRequest struct {
@@ -1087,7 +1106,9 @@ type CancelJobRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// reason is for the audit trail.
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// force applies the pool's hang policy to a running handler at once. It needs the verb cancel.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1136,14 +1157,24 @@ func (x *CancelJobRequest) GetReason() string {
 	return ""
 }
 
+func (x *CancelJobRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 type CancelJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// cancelled is false while a worker may still run the job, which can then succeed.
 	Cancelled bool `protobuf:"varint,1,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// handler_not_told is set if that worker does not support cancelling.
 	HandlerNotTold bool `protobuf:"varint,2,opt,name=handler_not_told,json=handlerNotTold,proto3" json:"handler_not_told,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// hang_policy is Restart or Disconnect if force applied it. After Disconnect the handler may still
+	// run. If it is empty and cancelled is false, the producer is too old and has ignored force.
+	HangPolicy    string `protobuf:"bytes,3,opt,name=hang_policy,json=hangPolicy,proto3" json:"hang_policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelJobResponse) Reset() {
@@ -1190,11 +1221,21 @@ func (x *CancelJobResponse) GetHandlerNotTold() bool {
 	return false
 }
 
+func (x *CancelJobResponse) GetHangPolicy() string {
+	if x != nil {
+		return x.HangPolicy
+	}
+	return ""
+}
+
 type CancelMatchingJobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// filter needs a state or a key. The state stored matches every unfinished job.
-	Filter        *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	Reason        string     `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	Reason string     `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// prefix_filter takes the place of filter, which must have no id_prefix. A producer that would
+	// ignore the prefix thus finds no filter, and refuses the request.
+	PrefixFilter  *JobFilter `protobuf:"bytes,3,opt,name=prefix_filter,json=prefixFilter,proto3" json:"prefix_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1241,6 +1282,13 @@ func (x *CancelMatchingJobsRequest) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *CancelMatchingJobsRequest) GetPrefixFilter() *JobFilter {
+	if x != nil {
+		return x.PrefixFilter
+	}
+	return nil
 }
 
 type CancelMatchingJobsResponse struct {
@@ -1729,17 +1777,19 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\tJobOutput\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x03R\x04size\"_\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"|\n" +
 	"\tJobFilter\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x03R\x05after\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x05R\x05limit\"D\n" +
+	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12\x1b\n" +
+	"\tid_prefix\x18\x05 \x01(\tR\bidPrefix\"D\n" +
 	"\x0fListJobsRequest\x121\n" +
-	"\x06filter\x18\x01 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\"U\n" +
+	"\x06filter\x18\x01 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\"r\n" +
 	"\x10ListJobsResponse\x12-\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x19.workpulling.v1.JobStatusR\x04jobs\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x03R\x04next\"'\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next\x12\x1b\n" +
+	"\tid_prefix\x18\x03 \x01(\tR\bidPrefix\"'\n" +
 	"\x0fListKeysRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\"A\n" +
 	"\x10ListKeysResponse\x12-\n" +
@@ -1763,17 +1813,21 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x10GetResultRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12-\n" +
-	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"I\n" +
+	"\x04wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"_\n" +
 	"\x10CancelJobRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"[\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"|\n" +
 	"\x11CancelJobResponse\x12\x1c\n" +
 	"\tcancelled\x18\x01 \x01(\bR\tcancelled\x12(\n" +
-	"\x10handler_not_told\x18\x02 \x01(\bR\x0ehandlerNotTold\"f\n" +
+	"\x10handler_not_told\x18\x02 \x01(\bR\x0ehandlerNotTold\x12\x1f\n" +
+	"\vhang_policy\x18\x03 \x01(\tR\n" +
+	"hangPolicy\"\xa6\x01\n" +
 	"\x19CancelMatchingJobsRequest\x121\n" +
 	"\x06filter\x18\x01 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"l\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12>\n" +
+	"\rprefix_filter\x18\x03 \x01(\v2\x19.workpulling.v1.JobFilterR\fprefixFilter\"l\n" +
 	"\x1aCancelMatchingJobsResponse\x12\x1c\n" +
 	"\tcancelled\x18\x01 \x01(\x03R\tcancelled\x12\x1c\n" +
 	"\trequested\x18\x02 \x01(\x03R\trequested\x12\x12\n" +
@@ -1881,37 +1935,38 @@ var file_protocol_v1_jobs_proto_depIdxs = []int32{
 	28, // 12: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
 	30, // 13: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
 	8,  // 14: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	25, // 15: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	29, // 16: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
-	1,  // 17: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	3,  // 18: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	9,  // 19: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	11, // 20: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	14, // 21: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	16, // 22: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	17, // 23: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	19, // 24: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	21, // 25: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	23, // 26: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	26, // 27: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	26, // 28: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	2,  // 29: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	4,  // 30: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	10, // 31: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	12, // 32: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	15, // 33: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	7,  // 34: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	18, // 35: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	20, // 36: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	22, // 37: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	24, // 38: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	27, // 39: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	27, // 40: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	29, // [29:41] is the sub-list for method output_type
-	17, // [17:29] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	8,  // 15: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
+	25, // 16: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	29, // 17: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	1,  // 18: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	3,  // 19: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	9,  // 20: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	11, // 21: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	14, // 22: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	16, // 23: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	17, // 24: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	19, // 25: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	21, // 26: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	23, // 27: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	26, // 28: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	26, // 29: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	2,  // 30: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	4,  // 31: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	10, // 32: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	12, // 33: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	15, // 34: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	7,  // 35: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	18, // 36: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	20, // 37: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	22, // 38: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	24, // 39: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	27, // 40: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	27, // 41: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	30, // [30:42] is the sub-list for method output_type
+	18, // [18:30] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }

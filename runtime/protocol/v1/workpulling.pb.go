@@ -2120,7 +2120,9 @@ type Slots struct {
 	// with window_bytes.
 	ReceivedSeq int64 `protobuf:"varint,15,opt,name=received_seq,json=receivedSeq,proto3" json:"received_seq,omitempty"`
 	// terminating says that the worker is about to be stopped, so that its loss costs no attempt.
-	Terminating   bool `protobuf:"varint,20,opt,name=terminating,proto3" json:"terminating,omitempty"`
+	Terminating bool `protobuf:"varint,20,opt,name=terminating,proto3" json:"terminating,omitempty"`
+	// hang_policy is Restart, Disconnect or Wait, or empty if the worker cannot force a cancellation.
+	HangPolicy    string `protobuf:"bytes,21,opt,name=hang_policy,json=hangPolicy,proto3" json:"hang_policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2209,6 +2211,13 @@ func (x *Slots) GetTerminating() bool {
 		return x.Terminating
 	}
 	return false
+}
+
+func (x *Slots) GetHangPolicy() string {
+	if x != nil {
+		return x.HangPolicy
+	}
+	return ""
 }
 
 type Settlement struct {
@@ -2615,9 +2624,11 @@ func (x *CheckpointAck) GetCode() string {
 }
 
 type CancelJobs struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
-	WorkerSeqs    []int64                `protobuf:"varint,2,rep,packed,name=worker_seqs,json=workerSeqs,proto3" json:"worker_seqs,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	BindingId  string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
+	WorkerSeqs []int64                `protobuf:"varint,2,rep,packed,name=worker_seqs,json=workerSeqs,proto3" json:"worker_seqs,omitempty"`
+	// force asks the worker to apply its hang policy to these deliveries at once.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2664,6 +2675,13 @@ func (x *CancelJobs) GetWorkerSeqs() []int64 {
 		return x.WorkerSeqs
 	}
 	return nil
+}
+
+func (x *CancelJobs) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type Ack struct {
@@ -2814,8 +2832,10 @@ type Delivery struct {
 	StartWithinMilliseconds int64  `protobuf:"varint,7,opt,name=start_within_milliseconds,json=startWithinMilliseconds,proto3" json:"start_within_milliseconds,omitempty"`
 	MaxResultBytes          int32  `protobuf:"varint,8,opt,name=max_result_bytes,json=maxResultBytes,proto3" json:"max_result_bytes,omitempty"`
 	Checkpoint              []byte `protobuf:"bytes,9,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// expires_unix_nanoseconds is the job's expiry, or 0 if this delivery is not subject to one.
+	ExpiresUnixNanoseconds int64 `protobuf:"varint,10,opt,name=expires_unix_nanoseconds,json=expiresUnixNanoseconds,proto3" json:"expires_unix_nanoseconds,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
@@ -2909,6 +2929,13 @@ func (x *Delivery) GetCheckpoint() []byte {
 		return x.Checkpoint
 	}
 	return nil
+}
+
+func (x *Delivery) GetExpiresUnixNanoseconds() int64 {
+	if x != nil {
+		return x.ExpiresUnixNanoseconds
+	}
+	return 0
 }
 
 type SequencedMessage struct {
@@ -5958,7 +5985,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"startedSeq\x12\x1f\n" +
 	"\vvia_timeout\x18\x06 \x01(\bR\n" +
 	"viaTimeout\x12+\n" +
-	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\xf0\x01\n" +
+	"\x05slots\x18\a \x01(\v2\x15.workpulling.v1.SlotsR\x05slots\"\x91\x02\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x12\n" +
 	"\x04hung\x18\x02 \x01(\rR\x04hung\x12\x16\n" +
@@ -5967,7 +5994,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0erestart_wanted\x18\x05 \x01(\bR\rrestartWanted\x12!\n" +
 	"\fwindow_bytes\x18\x0e \x01(\x03R\vwindowBytes\x12!\n" +
 	"\freceived_seq\x18\x0f \x01(\x03R\vreceivedSeq\x12 \n" +
-	"\vterminating\x18\x14 \x01(\bR\vterminating\"\xae\x03\n" +
+	"\vterminating\x18\x14 \x01(\bR\vterminating\x12\x1f\n" +
+	"\vhang_policy\x18\x15 \x01(\tR\n" +
+	"hangPolicy\"\xae\x03\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -6008,13 +6037,14 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12#\n" +
 	"\rcheckpoint_id\x18\x02 \x01(\x04R\fcheckpointId\x12\x12\n" +
-	"\x04code\x18\x03 \x01(\tR\x04code\"L\n" +
+	"\x04code\x18\x03 \x01(\tR\x04code\"b\n" +
 	"\n" +
 	"CancelJobs\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x1f\n" +
 	"\vworker_seqs\x18\x02 \x03(\x03R\n" +
-	"workerSeqs\"\xc8\x01\n" +
+	"workerSeqs\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xc8\x01\n" +
 	"\x03Ack\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x16\n" +
@@ -6028,7 +6058,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\xc7\x02\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\x81\x03\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -6041,7 +6071,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x10max_result_bytes\x18\b \x01(\x05R\x0emaxResultBytes\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\t \x01(\fR\n" +
-	"checkpoint\"k\n" +
+	"checkpoint\x128\n" +
+	"\x18expires_unix_nanoseconds\x18\n" +
+	" \x01(\x03R\x16expiresUnixNanoseconds\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +

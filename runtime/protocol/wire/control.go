@@ -53,7 +53,7 @@ func decodeReport(m *pb.JobReport) (protocol.FromWorker, error) {
 func encodeCancel(m protocol.CancelJobs) []*pb.ControllerFrame {
 	var frames []*pb.ControllerFrame
 	for seqs := range slices.Chunk(m.WorkerSeqs, maxItems) {
-		cancel := &pb.CancelJobs{BindingId: m.BindingID, WorkerSeqs: seqs}
+		cancel := &pb.CancelJobs{BindingId: m.BindingID, WorkerSeqs: seqs, Force: m.Force}
 		frames = append(frames, &pb.ControllerFrame{Message: &pb.ControllerFrame_Cancel{Cancel: cancel}})
 	}
 	return frames
@@ -63,6 +63,6 @@ func decodeCancel(m *pb.CancelJobs) (protocol.ToWorker, error) {
 	if err := protocol.CheckID("binding id", m.GetBindingId()); err != nil {
 		return nil, err
 	}
-	return protocol.CancelJobs{BindingID: m.GetBindingId(), WorkerSeqs: m.GetWorkerSeqs()},
+	return protocol.CancelJobs{BindingID: m.GetBindingId(), WorkerSeqs: m.GetWorkerSeqs(), Force: m.GetForce()},
 		checkSeqs("cancelled sequences", m.GetWorkerSeqs())
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -61,7 +62,10 @@ func (f *controllerFrames) sequence(m protocol.SequencedMessage) {
 func encodeDelivery(out *pb.Delivery, d *protocol.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.WorkerSeq, d.StoreSeq, int32(d.Attempt), d.Redelivered
 	out.StartWithinMilliseconds, out.MaxResultBytes = milliseconds(d.StartWithin), int32(d.MaxResultBytes)
-	out.Checkpoint = d.Job.Checkpoint
+	out.Checkpoint, out.ExpiresUnixNanoseconds = d.Job.Checkpoint, 0
+	if !d.Expires.IsZero() {
+		out.ExpiresUnixNanoseconds = d.Expires.UnixNano()
+	}
 	if !d.Ticket.IsZero() {
 		out.Ticket = append(out.Ticket, d.Ticket[:]...)
 	}
@@ -203,6 +207,9 @@ func decodeDelivery(out *protocol.Delivery, d *pb.Delivery) {
 	out.WorkerSeq, out.StoreSeq, out.Attempt, out.Redelivered = d.GetWorkerSeq(), d.GetStoreSeq(), int(d.GetAttempt()), d.GetRedelivered()
 	out.Job.MessageID, out.Job.Headers, out.Job.Payload = job.GetMessageId(), job.GetHeaders(), job.GetPayload()
 	out.Job.Checkpoint, out.MaxResultBytes = d.GetCheckpoint(), int(d.GetMaxResultBytes())
+	if at := d.GetExpiresUnixNanoseconds(); at != 0 {
+		out.Expires = time.Unix(0, at).UTC()
+	}
 	var err error
 	if out.StartWithin, err = duration("start-within", d.GetStartWithinMilliseconds()); err != nil {
 		out.Broken = "the time to start within is negative"

@@ -43,13 +43,14 @@ func encodeSlots(s protocol.Slots) *pb.Slots {
 	}
 	return &pb.Slots{
 		Total: uint32(s.Total), Hung: uint32(s.Hung), Shared: uint32(s.Shared), Closed: s.Closed, RestartWanted: s.RestartWanted,
+		HangPolicy:  string(s.HangPolicy),
 		WindowBytes: s.WindowBytes, ReceivedSeq: s.ReceivedSeq, Terminating: s.Terminating,
 	}
 }
 
 func decodeSlots(s *pb.Slots) protocol.Slots {
 	return protocol.Slots{
-		Total: int(s.GetTotal()), Hung: int(s.GetHung()), Shared: int(s.GetShared()),
+		Total: int(s.GetTotal()), Hung: int(s.GetHung()), Shared: int(s.GetShared()), HangPolicy: protocol.HangPolicy(s.GetHangPolicy()),
 		Closed: s.GetClosed(), RestartWanted: s.GetRestartWanted(),
 		WindowBytes: s.GetWindowBytes(), ReceivedSeq: s.GetReceivedSeq(), Terminating: s.GetTerminating(),
 	}

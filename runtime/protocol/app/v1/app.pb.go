@@ -1026,13 +1026,15 @@ func (x *Report) GetCheckpoint() []byte {
 	return nil
 }
 
-// Progress is shown when somebody looks the job up.
+// Progress is shown when somebody looks the job up. A percent of 0 and an empty message keep the earlier values.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// percent is between 0 and 100.
 	Percent float64 `protobuf:"fixed64,1,opt,name=percent,proto3" json:"percent,omitempty"`
 	// message is a short text for people. At most 256 bytes are kept.
-	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// reset_percent makes a percent of 0 count.
+	ResetPercent  bool `protobuf:"varint,3,opt,name=reset_percent,json=resetPercent,proto3" json:"reset_percent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1079,6 +1081,13 @@ func (x *Progress) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *Progress) GetResetPercent() bool {
+	if x != nil {
+		return x.ResetPercent
+	}
+	return false
 }
 
 // CheckpointReply answers a checkpoint. The replies of one delivery come in the order of its checkpoints.
@@ -1286,10 +1295,11 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x04 \x01(\fH\x00R\n" +
 	"checkpoint\x88\x01\x01B\r\n" +
-	"\v_checkpoint\">\n" +
+	"\v_checkpoint\"c\n" +
 	"\bProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"Z\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12#\n" +
+	"\rreset_percent\x18\x03 \x01(\bR\fresetPercent\"Z\n" +
 	"\x0fCheckpointReply\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x12\x12\n" +
