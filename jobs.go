@@ -41,7 +41,7 @@ func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
 func (c jobClient) ListJobs(ctx context.Context, filter JobFilter) (page []JobStatus, next int64, err error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	response, err := c.jobs.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter.encode()})
+	response, err := c.jobs.List(ctx, filter.encode())
 	for _, job := range response.GetJobs() {
 		page = append(page, jobStatusOf(job))
 	}
@@ -106,12 +106,12 @@ func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation,
 	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
 }
 
-// CancelJobs cancels one page of jobs. The filter needs a State or a Key; StateStored matches every
-// unfinished job.
+// CancelJobs cancels one page of jobs. The filter needs a State, a Key or an IDPrefix; StateStored
+// matches every unfinished job.
 func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	response, err := c.jobs.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter.encode(), Reason: protocol.ClipReason(reason)})
+	response, err := c.jobs.CancelMatching(ctx, filter.encode(), protocol.ClipReason(reason))
 	return BulkCancellation{
 		Cancelled: int(response.GetCancelled()), Requested: int(response.GetRequested()), Next: response.GetNext(),
 	}, callError(ctx, err)

@@ -85,6 +85,8 @@ type JobFilter struct {
 	// State is a state or a phase.
 	State State
 	Key   string
+	// IDPrefix is the start of the ID.
+	IDPrefix string
 	// After is the cursor that the previous page returned.
 	After int64
 	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000.
@@ -118,7 +120,7 @@ type BulkCancellation struct {
 }
 
 func (f JobFilter) encode() *pb.JobFilter {
-	return &pb.JobFilter{State: string(f.State), Key: f.Key, After: f.After, Limit: limit32(f.Limit)}
+	return &pb.JobFilter{State: string(f.State), Key: f.Key, IdPrefix: f.IDPrefix, After: f.After, Limit: limit32(f.Limit)}
 }
 
 func limit32(limit int) int32 { return int32(min(max(limit, 0), math.MaxInt32)) }

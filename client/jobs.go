@@ -25,9 +25,13 @@ type JobFilter struct {
 	// State is a state or a phase.
 	State string
 	Key   string
+	// IDPrefix is the start of Job.ID. A producer that is too old for it answers ErrInvalid.
+	IDPrefix string
 }
 
-func (f JobFilter) query() url.Values { return queryOf("state", f.State, "key", f.Key) }
+func (f JobFilter) query() url.Values {
+	return queryOf("state", f.State, "key", f.Key, "id", f.IDPrefix)
+}
 
 // Cancellation counts the jobs of a request to cancel.
 type Cancellation struct {

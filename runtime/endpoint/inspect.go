@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -109,10 +110,18 @@ func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
 	if q.State != "" && !slices.Contains(jobStatuses, q.State) && !isPhase(q.State) {
 		return JobPage{}, fmt.Errorf("%w: state %q is none of %v and %v", protocol.ErrInvalid, q.State, jobPhases, jobStatuses)
 	}
+	read, limit := jq.scanJobs, q.Limit
 	if isPhase(q.State) || q.State == queue.StatusStored {
-		return jq.listStored(ctx, q)
+		read = jq.listStored
 	}
-	return jq.scanJobs(ctx, q)
+	if q.IDPrefix != "" {
+		q.Limit = maxPage // so that a small limit does not take a request for every few jobs
+	}
+	page, err := read(ctx, q)
+	if len(page.Jobs) > limit {
+		page = JobPage{Jobs: page.Jobs[:limit], Next: page.Jobs[limit-1].StoreSeq}
+	}
+	return page, err
 }
 
 func isPhase(state string) bool { return slices.Contains(jobPhases, delivery.JobPhase(state)) }
@@ -128,6 +137,7 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
+	infos = slices.DeleteFunc(infos, func(info queue.JobInfo) bool { return !q.matches(info) })
 	jobs := make([]JobSummary, len(infos))
 	if err := jq.loop.call(ctx, func() {
 		for i, info := range infos {
@@ -161,11 +171,17 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	page := JobPage{Next: next}
 	for i, info := range infos {
 		// The job may have ended meanwhile, and two keys may have one hash.
-		if info.Status == queue.StatusStored && (q.Key == "" || info.Schedule.Key == q.Key) {
+		if info.Status == queue.StatusStored && q.matches(info) {
 			page.Jobs = append(page.Jobs, summaryOf(info, listed[i]))
 		}
 	}
 	return page, nil
+}
+
+// matches reports whether a job has the key and the id prefix. No index knows the ids, so a prefix
+// thins a page out after it is read.
+func (q JobQuery) matches(info queue.JobInfo) bool {
+	return (q.Key == "" || info.Schedule.Key == q.Key) && strings.HasPrefix(info.MessageID, q.IDPrefix)
 }
 
 func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {

@@ -13,6 +13,8 @@ type JobQuery struct {
 	// State is a delivery.JobPhase or one of the queue's Status constants.
 	State string
 	Key   string
+	// IDPrefix is the start of the full id.
+	IDPrefix string
 	// After is the sequence to continue after.
 	After int64
 	// Limit is the most jobs of one page.

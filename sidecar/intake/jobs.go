@@ -131,11 +131,11 @@ func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) 
 	if err != nil || limit == 0 {
 		return endpoint.JobQuery{}, malformed("the parameter limit must be a number in 1…%d", maxLimit)
 	}
-	return endpoint.JobQuery{State: query.Get("state"), Key: query.Get("key"), After: after, Limit: int(limit)}, nil
+	return endpoint.JobQuery{State: query.Get("state"), Key: query.Get("key"), IDPrefix: query.Get("id"), After: after, Limit: int(limit)}, nil
 }
 
 func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "after", "limit")
+	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "after", "limit")
 	if err != nil {
 		return err
 	}
@@ -227,15 +227,15 @@ func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Servic
 }
 
 func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "all", "after", "limit")
+	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "all", "after", "limit")
 	if err != nil {
 		return err
 	}
-	switch all, filtered := r.URL.Query().Get("all"), filter.State != "" || filter.Key != ""; {
+	switch all, filtered := r.URL.Query().Get("all"), filter.State != "" || filter.Key != "" || filter.IDPrefix != ""; {
 	case all == "true" && !filtered:
 		filter.State = queue.StatusStored
 	case all != "" || !filtered:
-		return malformed("choose the jobs either by state and key, or with all=true")
+		return malformed("choose the jobs either by state, key and id, or with all=true")
 	}
 	reason, err := reasonOf(w, r)
 	if err != nil {

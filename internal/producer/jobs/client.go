@@ -56,6 +56,29 @@ type Client struct {
 	pb.DeadLettersClient
 }
 
+var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
+
+// List is ListJobs, but fails if the producer has ignored the id prefix.
+func (c Client) List(ctx context.Context, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
+	response, err := c.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter})
+	if err == nil && response.GetIdPrefix() != filter.GetIdPrefix() {
+		return nil, errNoIDPrefix
+	}
+	return response, err
+}
+
+// CancelMatching is CancelMatchingJobs, but cancels nothing if the producer would ignore the id prefix.
+func (c Client) CancelMatching(ctx context.Context, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
+	if filter.GetIdPrefix() == "" {
+		return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter, Reason: reason})
+	}
+	response, err := c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{PrefixFilter: filter, Reason: reason})
+	if errors.Is(err, protocol.ErrInvalid) && strings.Contains(err.Error(), "choose the jobs by state or key") {
+		return nil, errNoIDPrefix // only such a producer finds no filter
+	}
+	return response, err
+}
+
 func newClient(conn unaryConn) Client {
 	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn)}
 }

@@ -3,6 +3,7 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -79,7 +80,7 @@ func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJ
 		return nil, err
 	}
 	page, err := service.Producer.ListJobs(ctx, queryOf(r.GetFilter()))
-	response := &pb.ListJobsResponse{Next: page.Next}
+	response := &pb.ListJobsResponse{Next: page.Next, IdPrefix: r.GetFilter().GetIdPrefix()}
 	for _, job := range page.Jobs {
 		response.Jobs = append(response.Jobs, statusOf(job))
 	}
@@ -141,7 +142,10 @@ func (s *Server) CancelMatchingJobs(ctx context.Context, r *pb.CancelMatchingJob
 	if err != nil {
 		return nil, err
 	}
-	done, err := service.CancelMany(ctx, queryOf(r.GetFilter()), r.GetReason())
+	if r.GetFilter().GetIdPrefix() != "" || r.GetFilter() != nil && r.GetPrefixFilter() != nil {
+		return nil, fmt.Errorf("%w: send a filter with an id_prefix as prefix_filter, and leave filter out", protocol.ErrInvalid)
+	}
+	done, err := service.CancelMany(ctx, queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter())), r.GetReason())
 	return &pb.CancelMatchingJobsResponse{Cancelled: int64(done.Cancelled), Requested: int64(done.Requested), Next: done.Next}, err
 }
 
@@ -197,7 +201,7 @@ func (s *Server) decide(ctx context.Context, rights Rights, decision Decision, r
 
 func queryOf(f *pb.JobFilter) endpoint.JobQuery {
 	after := min(max(f.GetAfter(), 0), protocol.MaxSequence)
-	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), After: after, Limit: int(f.GetLimit())}
+	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), After: after, Limit: int(f.GetLimit())}
 }
 
 func statusOf(job endpoint.JobSummary) *pb.JobStatus {

@@ -115,15 +115,16 @@ func (s Service) Cancel(ctx context.Context, reason string, ids ...string) (endp
 	return done, job.JobRef, err
 }
 
-// CancelMany cancels one page of jobs. A query without a state or key is refused as a likely mistake.
+// CancelMany cancels one page of jobs. A query without a filter is refused as a likely mistake.
 func (s Service) CancelMany(ctx context.Context, q endpoint.JobQuery, reason string) (endpoint.BulkCancellation, error) {
-	if q.State == "" && q.Key == "" {
+	if q.State == "" && q.Key == "" && q.IDPrefix == "" {
 		return endpoint.BulkCancellation{}, fmt.Errorf(
-			"%w: choose the jobs by state or key; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
+			"%w: choose the jobs by state, key or id prefix; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
 	}
 	done, err := s.Producer.CancelJobs(ctx, q, s.Caller.audit(reason))
 	if err == nil {
-		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "cancelled", done.Cancelled, "requested", done.Requested)
+		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "idPrefix", q.IDPrefix,
+			"cancelled", done.Cancelled, "requested", done.Requested)
 	}
 	return done, err
 }
