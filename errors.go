@@ -144,6 +144,8 @@ func callError(ctx context.Context, err error) error {
 			return &DeadLetterError{Reason: e.Text}
 		case jobs.AlreadyFinished:
 			return fmt.Errorf("%w: %s", ErrFinished, e.Text)
+		case jobs.CannotForce:
+			return fmt.Errorf("%w: %s", ErrCannotForce, e.Text)
 		case jobs.ResultsOff, jobs.ResultExpired, jobs.ResultTooLarge, jobs.ResultOmitted:
 			return fmt.Errorf("%w: %s", ErrNoResult, e.Text)
 		default:

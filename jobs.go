@@ -3,6 +3,7 @@ package workpulling
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -11,6 +12,9 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
+
+// ErrCannotForce refuses ForceCancel: the pool's hang policy is Wait, or the job's worker has none.
+var ErrCannotForce = errors.New("workpulling: nothing was cancelled")
 
 // jobClient has the operations on stored jobs that Producer and Client have in common. Besides the
 // errors that each method names, all can return ErrUnavailable, ErrUnsupported, ErrInvalid and, in a
@@ -104,6 +108,20 @@ func (c jobClient) Cancel(ctx context.Context, id, reason string) (Cancellation,
 	defer release()
 	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason)})
 	return Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold()}, callError(ctx, err)
+}
+
+// ForceCancel is Cancel, and applies the pool's hang policy to a running handler at once. It needs the
+// verb cancel. After ErrCannotForce nothing has changed. A producer that is too old cancels without
+// force, and the error is ErrUnsupported.
+func (c jobClient) ForceCancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	response, err := c.jobs.CancelJob(ctx, &pb.CancelJobRequest{MessageId: id, Reason: protocol.ClipReason(reason), Force: true})
+	done := Cancellation{Cancelled: response.GetCancelled(), HandlerNotTold: response.GetHandlerNotTold(), HangPolicy: response.GetHangPolicy()}
+	if err == nil && !done.Cancelled && done.HangPolicy == "" {
+		return done, fmt.Errorf("%w by this producer: its release is too old, so it cancelled the job without force; upgrade it", ErrUnsupported)
+	}
+	return done, callError(ctx, err)
 }
 
 // CancelJobs cancels one page of jobs. The filter needs a State, a Key or an IDPrefix; StateStored

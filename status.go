@@ -109,6 +109,9 @@ type Cancellation struct {
 	Cancelled bool
 	// HandlerNotTold is set if that worker does not support cancelling.
 	HandlerNotTold bool
+	// HangPolicy is "Restart" or "Disconnect" if ForceCancel applied it. After "Disconnect" the handler
+	// may still run.
+	HangPolicy string
 }
 
 // BulkCancellation says what CancelJobs achieved.

@@ -49,6 +49,8 @@ type Delivery struct {
 	Sequence int64
 	// Checkpoint is what an earlier attempt gave to SaveCheckpoint last, or empty.
 	Checkpoint []byte
+	// Expires is the time by which this attempt had to start, or zero. It does not end the attempt.
+	Expires time.Time
 }
 
 // deliveryOf copies the job, so that a handler cannot change what a later attempt receives.
@@ -56,6 +58,7 @@ func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
 		Job:  Job{ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: bytes.Clone(d.Job.Data())},
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
+		Expires: d.Expires,
 	}
 }
 

@@ -40,6 +40,10 @@ type Cancellation struct {
 	Requested int `json:"requested"`
 	// HandlerNotTold is set if the job's worker does not support cancelling. Only Cancel reports it.
 	HandlerNotTold bool `json:"handlerNotTold,omitempty"`
+	// Restarted and Disconnected count the jobs to which ForceCancel applied that hang policy. The
+	// handler of a disconnected job may still run.
+	Restarted    int `json:"restarted,omitempty"`
+	Disconnected int `json:"disconnected,omitempty"`
 }
 
 // Jobs returns one page of the jobs with a sequence above after. A limit of 0 means 100, and a page
@@ -106,13 +110,40 @@ func (f *Flow) Result(ctx context.Context, id string) (Content, error) {
 // other methods, reason is optional and goes into the audit trail with the caller's name.
 func (f *Flow) Cancel(ctx context.Context, id, reason string) (Cancellation, error) {
 	job, err := decode[jobjson.Cancellation](f.onOwnJob(ctx, id, request{method: http.MethodDelete, reason: &reason}))
-	switch {
-	case err != nil:
+	if err != nil {
 		return Cancellation{}, err
-	case job.CancelRequested:
-		return Cancellation{Requested: 1, HandlerNotTold: job.HandlerNotTold}, nil
 	}
-	return Cancellation{Cancelled: 1}, nil
+	return cancellationOf(job), nil
+}
+
+// ForceCancel is Cancel, and applies the pool's hang policy to a running handler at once. It needs the
+// admin role. If the policy is Wait or the worker has none, it changes nothing and returns ErrConflict.
+// A producer that is too old cancels without force, and the error is ErrUnsupported.
+func (f *Flow) ForceCancel(ctx context.Context, id, reason string) (Cancellation, error) {
+	job, err := decode[jobjson.Cancellation](f.onJob(ctx, id, request{
+		role: access.Admin, method: http.MethodDelete, query: queryOf("force", "true"), reason: &reason,
+	}))
+	if err != nil {
+		return Cancellation{}, err
+	}
+	if job.CancelRequested && job.HangPolicy == "" {
+		return cancellationOf(job), errorf(ErrUnsupported,
+			"job %q was cancelled without force, because the producer of flow %s is of an older release; upgrade it", job.ID, f.name)
+	}
+	return cancellationOf(job), nil
+}
+
+func cancellationOf(job jobjson.Cancellation) Cancellation {
+	done := Cancellation{Cancelled: 1}
+	if job.CancelRequested {
+		done = Cancellation{Requested: 1, HandlerNotTold: job.HandlerNotTold}
+	}
+	if job.HandlerMayStillRun {
+		done.Disconnected = 1
+	} else if job.HangPolicy != "" {
+		done.Restarted = 1
+	}
+	return done
 }
 
 // CancelJobs cancels all matching jobs. An empty filter is ErrInvalid; the state "stored" matches
@@ -167,7 +198,7 @@ func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error)
 	if sourceErr != nil {
 		return Content{}, err
 	}
-	r.query = queryOf("source", source, "wait", r.query.Get("wait"), "timeout", r.query.Get("timeout"))
+	r.query = queryOf("source", source, "wait", r.query.Get("wait"), "timeout", r.query.Get("timeout"), "force", r.query.Get("force"))
 	content, err = f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
 		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window"

@@ -347,6 +347,7 @@ type WorkerRuntimeSpec struct {
 // by a rollout. Other changes replace no worker: running jobs end as they began.
 //
 // +kubebuilder:validation:XValidation:rule="[has(self.http), has(self.stream), has(self.command)].exists_one(set, set)",message="exactly one handler must be set: http or stream or command; to replace the default, set http to null"
+// +kubebuilder:validation:XValidation:rule="!has(self.forceCancelAfterSeconds) || !has(self.hangPolicy) || self.hangPolicy != 'Wait'",message="forceCancelAfterSeconds needs the hangPolicy Restart or Disconnect"
 type HandlerSpec struct {
 	// http posts each job to the app as a CloudEvent in binary mode. A 2xx answer
 	// confirms the job.
@@ -376,6 +377,16 @@ type HandlerSpec struct {
 	//
 	// +optional
 	HangPolicy HangPolicy `json:"hangPolicy,omitempty"`
+
+	// forceCancelAfterSeconds forces every cancellation: hangPolicy applies to a
+	// handler that has not answered this long after it was told to stop. Under Restart,
+	// anybody who may cancel a job can then replace a worker. Absent means that a
+	// cancelled handler may run until its timeout.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=86400
+	ForceCancelAfterSeconds int32 `json:"forceCancelAfterSeconds,omitempty"`
 }
 
 // HangPolicy is what happens to a handler that does not answer after its timeout.

@@ -21,6 +21,7 @@ func WorkerDocument(pool *v1alpha1.WorkerPool) runtimeconfig.Worker {
 		DedupMaxProducers: int(ptr.Deref(pool.Spec.Dedup.MaxProducers, v1alpha1.DefaultMaxProducers)),
 		DedupIdleSec:      int64(ptr.Deref(pool.Spec.Dedup.ProducerIdleSeconds, v1alpha1.DefaultProducerIdleSeconds)),
 	}
+	doc.ForceCancelAfterSec = int64(pool.Spec.Handler.ForceCancelAfterSeconds)
 	if http := pool.Spec.Handler.HTTP; http != nil {
 		doc.HandlerPort, doc.HandlerPath, doc.HandlerTimeoutSec = http.Port, http.Path, int64(http.TimeoutSeconds)
 	}

@@ -144,6 +144,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/JobLimit'}
       responses:
@@ -172,6 +173,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/All'}
         - {$ref: '#/components/parameters/After'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
@@ -244,6 +246,11 @@ paths:
       security: *jobs
       summary: Cancel a job
       description: Needs the verb `cancel`, or `create` for the caller's own job. It can be repeated.
+      parameters:
+        - name: force
+          in: query
+          description: Applies the pool's hang policy at once, or answers 409 if the worker cannot. Needs the verb `cancel`.
+          schema: {type: boolean}
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses:
         '200':
@@ -1011,6 +1018,8 @@ components:
         state: {enum: [cancelled, stored]}
         cancelRequested: {type: boolean}
         handlerNotTold: {type: boolean, description: 'The worker that runs the job does not support cancelling.'}
+        hangPolicy: {enum: [Restart, Disconnect], description: 'The policy that force applied.'}
+        handlerMayStillRun: {type: boolean, description: 'Force only disconnected the handler.'}
     CloudEvent:
       type: object
       required: [specversion, id, source, type]

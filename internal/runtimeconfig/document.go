@@ -127,6 +127,8 @@ type Worker struct {
 	HandlerTimeoutSec int64  `json:"handlerTimeoutSeconds"`
 	// HangPolicy is the pool's spec.handler.hangPolicy. Empty means Restart.
 	HangPolicy string `json:"hangPolicy,omitempty"`
+	// ForceCancelAfterSec is the pool's spec.handler.forceCancelAfterSeconds.
+	ForceCancelAfterSec int64 `json:"forceCancelAfterSeconds,omitempty"`
 	// DrainSignal is the pool's spec.handler.command.drainSignal.
 	DrainSignal string `json:"drainSignal,omitempty"`
 	// LeaseRenewSec is how often the sidecar renews the Lease of its pod.

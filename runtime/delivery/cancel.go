@@ -63,6 +63,9 @@ func (s *settler) cancel(now Now, ev CancelRequested, recovering bool) {
 			break
 		}
 		j := s.jobs.find(ref)
+		if j != nil && ev.Force {
+			s.force(j)
+		}
 		if j == nil || j.place == settling || j.cancel != notCancelled {
 			continue
 		}
@@ -83,6 +86,14 @@ func (s *settler) cancel(now Now, ev CancelRequested, recovering bool) {
 	}
 	if len(ev.Refs) > 1 && ev.Audit != "" {
 		line.text = fmt.Sprintf("%d jobs in bulk: %s", count, ev.Audit)
+	}
+}
+
+// force marks a job, and tells its worker at once if the cancellation is durable already.
+func (s *settler) force(j *job) {
+	j.forced = true
+	if j.place == bound && j.cancel == cancelStored {
+		s.bindings.repeatCancels(j.binding)
 	}
 }
 
@@ -156,14 +167,20 @@ func (s *bindingSet) repeatCancels(b *binding) {
 }
 
 func (s *bindingSet) sendCancels(b *binding) {
-	var seqs []int64
+	var seqs, forced []int64
 	for seq := b.slots.First(); seq <= b.current; seq++ {
 		if j := b.find(seq); j != nil && j.place == bound && j.cancel == cancelStored {
 			seqs = append(seqs, seq)
+			if j.forced {
+				forced = append(forced, seq)
+			}
 		}
 	}
 	if b.cancelling = len(seqs) > 0; b.cancelling {
 		s.toWorker(b.conn.conn, protocol.CancelJobs{BindingID: b.id, WorkerSeqs: seqs})
+	}
+	if len(forced) > 0 {
+		s.toWorker(b.conn.conn, protocol.CancelJobs{BindingID: b.id, WorkerSeqs: forced, Force: true})
 	}
 }
 
@@ -207,4 +224,26 @@ func (c *Controller) Requests(ref queue.JobRef) RequestState {
 	state.HandlerNotTold = j.place == bound && j.workerSeq <= j.binding.started && !j.binding.capabilities.Has(protocol.CanCancel)
 	state.Rescheduling = j.unwritten != nil && !j.unwritten.notBefore.IsZero()
 	return state
+}
+
+// Holder describes the worker that a forced cancellation would reach.
+type Holder struct {
+	// Unknown is set while a worker may still claim the job, or has not reported its policy.
+	Unknown bool
+	// Bound is set if a worker holds the job.
+	Bound      bool
+	HangPolicy protocol.HangPolicy
+}
+
+// HolderOf returns the holder of a job, or the zero value if no worker can be running it.
+func (c *Controller) HolderOf(ref queue.JobRef) Holder {
+	j := c.jobs.find(ref)
+	switch {
+	case j == nil || j.place == settling:
+		return Holder{}
+	case j.place != bound:
+		return Holder{Unknown: len(c.barrier.awaited) > 0 && (j.Reloaded || j.dispatched)}
+	}
+	b := j.binding
+	return Holder{Unknown: b.reported.Total == 0 && b.capabilities.Has(protocol.CanCancel), Bound: true, HangPolicy: b.reported.HangPolicy}
 }

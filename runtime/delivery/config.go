@@ -111,6 +111,11 @@ type ConsumerConfig struct {
 	// RestartHung makes the worker stop taking jobs and ask for a restart when an abandoned handler
 	// has not answered within HangGrace (off). Set it only if the host can restart the app.
 	RestartHung bool
+	// HangPolicy tells the producer what the host does about an abandoned handler. A cancellation
+	// can be forced only if the policy allows it (none).
+	HangPolicy protocol.HangPolicy
+	// ForceCancelAfter forces every cancellation after that time (0 = never).
+	ForceCancelAfter time.Duration
 	// ConfirmDelay is the longest that a settlement waits for company (5 ms).
 	ConfirmDelay time.Duration
 	// MaxProducers is how many producers are remembered (1,024; 0 = no limit), ProducerIdle for how long a silent one is (5 min; 0 = for

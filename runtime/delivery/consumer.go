@@ -182,7 +182,7 @@ func (c *Consumer) fromController(now Now, message protocol.ToWorker) {
 		}
 	case protocol.CancelJobs:
 		if c.ours(now, m.BindingID) {
-			c.cancelJobs(now, m.WorkerSeqs)
+			c.cancelJobs(now, m)
 		}
 	case protocol.CheckpointAck:
 		if r := c.checkpoints[m.CheckpointID]; c.ours(now, m.BindingID) && r != nil {

@@ -12,8 +12,8 @@ const expiryScan = 100 * time.Millisecond
 
 // cancelJobs hands back the named deliveries that have not started, and tells the handlers of the
 // others. It ignores a sequence that has not arrived, because the controller repeats the message.
-func (c *Consumer) cancelJobs(now Now, seqs []int64) {
-	for _, seq := range seqs {
+func (c *Consumer) cancelJobs(now Now, m protocol.CancelJobs) {
+	for _, seq := range m.WorkerSeqs {
 		switch e := c.sub.at(seq); {
 		case e == nil:
 		case e.state == bufferedEntry:
@@ -21,7 +21,21 @@ func (c *Consumer) cancelJobs(now Now, seqs []int64) {
 		case e.state == runningEntry && !e.run.cancelled:
 			e.run.cancelled = true
 			c.emit(NotifyCancelled{e.run.id})
+			if grace := c.cfg.ForceCancelAfter; grace > 0 {
+				c.forceAt(now+grace, e.run)
+			}
 		}
+		if e := c.sub.at(seq); m.Force && e != nil && e.state == runningEntry {
+			c.forceAt(now, e.run)
+		}
+	}
+}
+
+// forceAt brings the timeout of a cancelled handler forward, and takes its grace period away.
+func (c *Consumer) forceAt(at Now, r *run) {
+	if c.cfg.HangPolicy.CanForce() && (!r.timeout.armed() || at <= r.timeout.at) {
+		r.forced = true
+		c.timers.set(r.timeout, at)
 	}
 }
 

@@ -48,6 +48,8 @@ type (
 	HandlerProgress struct {
 		Run      RunID
 		Progress protocol.Progress
+		// KeepPercent and KeepMessage leave that member as the run reported it last.
+		KeepPercent, KeepMessage bool
 	}
 	// ExtendTimeout moves a handler's deadline to at least By from now. It has no effect once the
 	// attempt is abandoned or its job is cancelled.
@@ -128,7 +130,11 @@ type (
 	}
 	// CancelHandler asks the host to give up waiting politely (the attempt is past its timeout and abandoned). The slot stays
 	// taken until HandlerDone.
-	CancelHandler struct{ Run RunID }
+	CancelHandler struct {
+		Run RunID
+		// Forced says that a forced cancellation is the cause, so the hang policy applies at once.
+		Forced bool
+	}
 	// NotifyCancelled asks the host to tell a handler that its job is cancelled, once for each run. The
 	// handler's outcome still counts, and its timeout still applies.
 	NotifyCancelled struct{ Run RunID }

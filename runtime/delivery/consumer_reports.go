@@ -35,12 +35,18 @@ func (c *Consumer) reportsOf(r *run) *reports {
 	return r.reports
 }
 
-func (c *Consumer) noteProgress(now Now, r *run, progress protocol.Progress) {
+func (c *Consumer) noteProgress(now Now, r *run, ev HandlerProgress) {
 	if r.abandoned {
 		return
 	}
 	p := c.reportsOf(r)
-	progress = progress.Clip()
+	progress := ev.Progress.Clip()
+	if p.progress != nil && ev.KeepPercent {
+		progress.Percent = p.progress.Percent
+	}
+	if p.progress != nil && ev.KeepMessage {
+		progress.Message = p.progress.Message
+	}
 	p.progress, p.progressUnsent = &progress, true
 	c.sendReports(now, r)
 }

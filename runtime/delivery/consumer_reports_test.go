@@ -250,3 +250,22 @@ func TestCheckpointIsAlwaysAnswered(t *testing.T) {
 		r.want(name+": answers", []protocol.RefusalCode{c.want}, r.answers)
 	}
 }
+
+func TestProgressKeepsOmittedMembers(t *testing.T) {
+	r := newFeatureRig(t, 1)
+	r.deliver("f", "a")
+	for _, ev := range []HandlerProgress{
+		{Progress: protocol.Progress{Percent: 40}, KeepMessage: true},
+		{Progress: protocol.Progress{Message: "frames"}, KeepPercent: true},
+		{KeepMessage: true},
+	} {
+		ev.Run = r.running["a"].Run
+		r.step(ev)
+		r.advance(progressInterval)
+	}
+	var got []protocol.Progress
+	for _, report := range takeSaid[protocol.JobReport](r) {
+		got = append(got, *report.Progress)
+	}
+	r.want("reports", []protocol.Progress{{Percent: 40}, {Percent: 40, Message: "frames"}, {Message: "frames"}}, got)
+}

@@ -13,7 +13,7 @@ func HangGrace(handlerTimeout time.Duration) time.Duration { return min(handlerT
 func (c *Consumer) slots() protocol.Slots {
 	g := c.group
 	return c.withBudget(protocol.Slots{
-		Total: c.cfg.Concurrency, Hung: c.running.abandoned,
+		Total: c.cfg.Concurrency, Hung: c.running.abandoned, HangPolicy: c.cfg.HangPolicy,
 		Shared: c.running.len() - c.running.abandoned - (c.runs - c.detached),
 		Closed: !g.appReady || g.blocked(), RestartWanted: g.restartWanted(), Terminating: g.terminating,
 	})

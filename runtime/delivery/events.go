@@ -136,6 +136,8 @@ type (
 	CancelRequested struct {
 		Refs  []queue.JobRef
 		Audit string
+		// Force also applies to jobs that are cancelled already. It lasts for the session.
+		Force bool
 	}
 	// RunNowRequested asks to end the delay of a job. The host repeats it in each new session until
 	// Controller.Requests shows that it is durable.

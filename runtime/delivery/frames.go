@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"slices"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -21,6 +22,9 @@ func (s *bindingSet) frame(j *job, body protocol.Job) {
 		WorkerSeq: j.workerSeq, StoreSeq: j.Seq, Attempt: j.attempt(), Redelivered: j.redelivered, Job: j.withCheckpoint(body),
 		Ticket: s.ticket(b, j), MaxResultBytes: s.resultLimit(), StartWithin: s.startWithin(j),
 	})
+	if j.Expires != 0 {
+		b.out[len(b.out)-1].Expires = time.Unix(0, j.Expires).UTC()
+	}
 	s.repeatCancels(b) // a worker ignores the cancellation of a delivery that it has missed
 	s.mark(b)
 }

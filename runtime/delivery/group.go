@@ -101,7 +101,7 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		}
 	case HandlerProgress:
 		if r := g.run(ev.Run); r != nil {
-			r.consumer.noteProgress(now, r, ev.Progress)
+			r.consumer.noteProgress(now, r, ev)
 		}
 	case ExtendTimeout:
 		if r := g.run(ev.Run); r != nil {

@@ -34,6 +34,7 @@ type job struct {
 	place       place
 	cancel      cancelState
 
+	forced      bool // its cancellation applies the worker's hang policy; not stored
 	dispatched  bool // by this process
 	mayHaveRun  bool // one of those deliveries may have started
 	redelivered bool // the current delivery is not the first

@@ -38,6 +38,7 @@ type run struct {
 	startedAt      Now
 	maxResultBytes int
 	cancelled      bool
+	forced         bool // timeout is that of a forced cancellation
 	extended       bool
 	reports        *reports // nil until the handler reports something
 }
@@ -151,7 +152,8 @@ func (c *Consumer) attach(e *entry, r *run) {
 	e.delivery.Job.Headers, e.delivery.Job.Payload, e.delivery.Job.Checkpoint = nil, nil, nil
 }
 
-// abandon gives an attempt up that runs past its timeout. Its slot stays taken until the handler answers.
+// abandon gives an attempt up that runs past its timeout, or whose cancellation is forced. Its slot
+// stays taken until the handler answers.
 func (c *Consumer) abandon(now Now, r *run) {
 	if r.abandoned {
 		c.markOverdue(r)
@@ -159,17 +161,21 @@ func (c *Consumer) abandon(now Now, r *run) {
 	}
 	r.abandoned = true
 	c.running.abandoned++
-	allowed := r.timeout.at - r.startedAt
+	reason := "the handler ran past its timeout of " + (r.timeout.at - r.startedAt).Round(time.Millisecond).String()
 	c.endReports(r)
 	c.timers.set(r.timeout, now+HangGrace(r.limit))
-	c.emit(CancelHandler{r.id})
+	c.emit(CancelHandler{Run: r.id, Forced: r.forced})
+	if r.forced {
+		reason = "the cancellation was forced"
+		if c.cfg.RestartHung {
+			c.timers.stop(r.timeout)
+			c.markOverdue(r)
+		}
+	}
 	if e := r.entry; e != nil {
 		r.entry = nil
 		c.detached++
-		c.settleWith(now, e, protocol.Settlement{
-			Outcome: protocol.Abandoned, Reason: "the handler ran past its timeout of " + allowed.Round(time.Millisecond).String(),
-			Duration: now - r.startedAt,
-		})
+		c.settleWith(now, e, protocol.Settlement{Outcome: protocol.Abandoned, Reason: reason, Duration: now - r.startedAt})
 	}
 }
 

@@ -24,6 +24,8 @@ type attempt struct {
 	stop  context.CancelCauseFunc
 	ended bool
 	cause error
+	// forced is set if a forced cancellation has abandoned the attempt.
+	forced bool
 	// afterCancel is the context that AfterCancel returns. It is nil until the job is cancelled.
 	afterCancel *attempt
 	output      *protocol.Output
@@ -85,6 +87,14 @@ func (a *attempt) end(cause error) {
 	if rest != nil {
 		rest.end(cause)
 	}
+}
+
+// abandon ends the context because the worker has given the attempt up.
+func (a *attempt) abandon(forced bool) {
+	a.mu.Lock()
+	a.forced = forced
+	a.mu.Unlock()
+	a.end(ErrAbandoned)
 }
 
 // notify tells a Starter that the context has ended.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -46,6 +48,16 @@ func (t Attempt) afterCancel() *attempt {
 // Cancelled reports whether the job was cancelled.
 func (t Attempt) Cancelled() bool { return t.afterCancel() != nil }
 
+// Forced reports whether a forced cancellation has abandoned the attempt.
+func (t Attempt) Forced() bool {
+	if t.a == nil {
+		return false
+	}
+	t.a.mu.Lock()
+	defer t.a.mu.Unlock()
+	return t.a.forced
+}
+
 // SetOutput sets the job's output. An output in the handler's Result takes precedence.
 func (t Attempt) SetOutput(output protocol.Output) {
 	if t.a == nil {
@@ -58,8 +70,16 @@ func (t Attempt) SetOutput(output protocol.Output) {
 
 // ReportProgress replaces the job's progress. The producer hears of it at most once a second.
 func (t Attempt) ReportProgress(progress protocol.Progress) {
-	if t.a != nil {
-		t.post(delivery.HandlerProgress{Run: t.a.run, Progress: progress})
+	t.UpdateProgress(&progress.Percent, &progress.Message)
+}
+
+// UpdateProgress is ReportProgress, but keeps a member that is nil. It does nothing if both are.
+func (t Attempt) UpdateProgress(percent *float64, message *string) {
+	if t.a != nil && (percent != nil || message != nil) {
+		t.post(delivery.HandlerProgress{
+			Run: t.a.run, Progress: protocol.Progress{Percent: ptr.Deref(percent, 0), Message: ptr.Deref(message, "")},
+			KeepPercent: percent == nil, KeepMessage: message == nil,
+		})
 	}
 }
 

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -13,6 +14,9 @@ import (
 
 // maxCancelPage is the default and the bound of JobQuery.Limit in CancelJobs.
 const maxCancelPage = 10_000
+
+// ErrCannotForce refuses to force the cancellation of a job whose worker would not stop it.
+var ErrCannotForce = errors.New("the cancellation cannot be forced")
 
 // jobRequests passes requests about stored jobs to the Controller, and waits until they are durable.
 type jobRequests struct {
@@ -34,6 +38,44 @@ func (r *jobRequests) cancel(ctx context.Context, ref queue.JobRef, audit string
 		return Cancellation{}, err
 	}
 	return Cancellation{Status: status, HandlerNotTold: state.HandlerNotTold}, nil
+}
+
+func (r *jobRequests) forceCancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
+	if err := r.queue.require(protocol.CanCancel); err != nil {
+		return Cancellation{}, err
+	}
+	var holder delivery.Holder // as of the request, because the job may end before the answer
+	var refusal error
+	status, err := r.request(ctx, ref, "forcing a cancellation", func() (held, done bool) {
+		if !holder.Bound || holder.Unknown {
+			holder = r.controller.HolderOf(ref)
+		}
+		if holder.Unknown {
+			return true, false
+		}
+		refusal = refuseForce(holder)
+		if refusal != nil {
+			return true, true
+		}
+		r.step(delivery.CancelRequested{Refs: []queue.JobRef{ref}, Audit: audit, Force: true})
+		state := r.controller.Requests(ref)
+		return state.Held, state.CancelStored
+	})
+	if err := cmp.Or(err, refusal); err != nil {
+		return Cancellation{}, err
+	}
+	return Cancellation{Status: status, HangPolicy: holder.HangPolicy}, nil
+}
+
+func refuseForce(holder delivery.Holder) error {
+	switch {
+	case !holder.Bound || holder.HangPolicy.CanForce():
+		return nil
+	case holder.HangPolicy == protocol.HangWait:
+		return fmt.Errorf("%w: the pool's spec.handler.hangPolicy is Wait; cancel without force, or choose Restart or Disconnect", ErrCannotForce)
+	}
+	return fmt.Errorf("%w: the job's worker is of an older release, or uses the Go API and has no hang policy; "+
+		"cancel without force, or stop that worker", ErrCannotForce)
 }
 
 func (r *jobRequests) runNow(ctx context.Context, ref queue.JobRef, audit string) error {

@@ -60,6 +60,8 @@ type Cancellation struct {
 	Status string
 	// HandlerNotTold is set if the job runs on a worker that does not support cancelling.
 	HandlerNotTold bool
+	// HangPolicy is the policy that ForceCancel applied, or empty if no worker held the job.
+	HangPolicy protocol.HangPolicy
 }
 
 // BulkCancellation says what one page of a bulk cancellation achieved.

@@ -31,6 +31,12 @@ func (p *Producer) Cancel(ctx context.Context, ref queue.JobRef, audit string) (
 	return p.requests.cancel(ctx, ref, audit)
 }
 
+// ForceCancel is Cancel, and makes the job's worker apply its hang policy at once. If the worker
+// cannot, nothing changes and the error wraps ErrCannotForce.
+func (p *Producer) ForceCancel(ctx context.Context, ref queue.JobRef, audit string) (Cancellation, error) {
+	return p.requests.forceCancel(ctx, ref, audit)
+}
+
 // CancelJobs cancels one page of stored jobs, at most 10,000, and returns when that is durable. The
 // audit line counts them. A state of finished jobs is an error that wraps protocol.ErrInvalid.
 func (p *Producer) CancelJobs(ctx context.Context, q JobQuery, audit string) (BulkCancellation, error) {

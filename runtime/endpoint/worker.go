@@ -347,7 +347,7 @@ func (w *Worker) execute(todo *delivery.ConsumerTodo) {
 			w.options.Running.End(a.MessageID)
 		case delivery.CancelHandler:
 			if attempt, ok := w.runs[a.Run]; ok {
-				attempt.end(ErrAbandoned)
+				attempt.abandon(a.Forced)
 				attempt.notify()
 			}
 		case delivery.NotifyCancelled:

@@ -115,7 +115,7 @@ func (c *connection) exchangeOrDisconnect(
 	if grace > 0 {
 		stop = context.AfterFunc(ctx, func() {
 			<-endpoint.AfterCancel(ctx).Done()
-			time.AfterFunc(grace, func() { c.Close() })
+			time.AfterFunc(disconnectGrace(ctx, grace), func() { c.Close() })
 		})
 	}
 	result, reusable, err = c.exchange(d, source)

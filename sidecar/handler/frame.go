@@ -39,7 +39,7 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.Attempt = int32(d.Attempt)
 	out.Redelivered = d.Redelivered
 	out.StoreSequence = d.StoreSeq
-	out.Headers = forwardedHeaders(d.Job.Headers)
+	out.Headers = forwardedHeaders(d.Job.Headers, expiryOf(d))
 	out.Payload = d.Job.Data()
 	out.TimeoutMilliseconds = milliseconds(left)
 	out.Checkpoint = d.Job.Checkpoint
@@ -55,8 +55,8 @@ func milliseconds(d time.Duration) int64 {
 }
 
 // forwardedHeaders is headers without those that an app has no business with.
-func forwardedHeaders(headers map[string]string) []*appv1.Header {
-	if len(headers) == 0 {
+func forwardedHeaders(headers map[string]string, expires string) []*appv1.Header {
+	if len(headers) == 0 && expires == "" {
 		return nil
 	}
 	out, room := make([]*appv1.Header, 0, len(headers)), make([]appv1.Header, len(headers))
@@ -64,6 +64,9 @@ func forwardedHeaders(headers map[string]string) []*appv1.Header {
 		if forwarded(key) {
 			header := &room[len(out)]
 			header.Key, header.Value = key, value
+			if expires != "" && key == attributeExpires {
+				header.Value = expires
+			}
 			out = append(out, header)
 		}
 	}
@@ -71,6 +74,9 @@ func forwardedHeaders(headers map[string]string) []*appv1.Header {
 		if value := option.of(headers); value != "" {
 			out = append(out, &appv1.Header{Key: option.key, Value: value})
 		}
+	}
+	if expires != "" {
+		out = append(out, &appv1.Header{Key: protocol.HeaderExpires, Value: expires})
 	}
 	return out
 }

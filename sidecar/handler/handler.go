@@ -140,6 +140,17 @@ func (h *HTTP) Handle(ctx context.Context, d protocol.Delivery) endpoint.Result 
 	}
 }
 
+// forcedGrace lets the notice of a forced cancellation reach the app before the sidecar disconnects.
+const forcedGrace = 250 * time.Millisecond
+
+// disconnectGrace is how long the answer to an abandoned attempt is awaited.
+func disconnectGrace(ctx context.Context, usual time.Duration) time.Duration {
+	if endpoint.AttemptOf(ctx).Forced() {
+		return min(usual, forcedGrace)
+	}
+	return usual
+}
+
 // where is the address to post to.
 func (h *HTTP) where() (*address, error) {
 	target := h.target()
@@ -176,6 +187,18 @@ var options = [...]struct {
 		}
 		return ""
 	}},
+}
+
+// attributeExpires is the spelling of protocol.HeaderExpires as a CloudEvents extension.
+const attributeExpires = protocol.HeaderCloudEvent + "workpullingexpires"
+
+// expiryOf returns the value of protocol.HeaderExpires that the app is told, or "". It also replaces
+// attributeExpires, because a flow refuses headers that are passed on to it if the two differ.
+func expiryOf(d *protocol.Delivery) string {
+	if d.Expires.IsZero() {
+		return ""
+	}
+	return d.Expires.UTC().Format(time.RFC3339Nano)
 }
 
 // clampDelay bounds how long an app may put a job off, whichever way it says so.

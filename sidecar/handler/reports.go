@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -163,7 +161,7 @@ func (r openRequest) answerState(w http.ResponseWriter, notice drainnotice.Notic
 // progressReport is the body of a progress report. Every member is optional.
 type progressReport struct {
 	Percent              *float64 `json:"percent"`
-	Message              string   `json:"message"`
+	Message              *string  `json:"message"`
 	ExtendTimeoutSeconds float64  `json:"extendTimeoutSeconds"`
 }
 
@@ -192,9 +190,7 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	control := endpoint.AttemptOf(request.ctx)
-	if report.Percent != nil || report.Message != "" {
-		control.ReportProgress(protocol.Progress{Percent: ptr.Deref(report.Percent, 0), Message: report.Message})
-	}
+	control.UpdateProgress(report.Percent, report.Message)
 	if report.ExtendTimeoutSeconds > 0 {
 		control.ExtendTimeout(time.Duration(report.ExtendTimeoutSeconds * float64(time.Second)))
 	}

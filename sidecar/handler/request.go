@@ -49,10 +49,16 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery, source string) 
 	to = append(to, c.to.head...)
 	to = strconv.AppendInt(to, int64(len(d.Job.Data())), 10)
 	to = append(to, "\r\n"...)
-	headers := d.Job.Headers
+	headers, expires := d.Job.Headers, expiryOf(d)
+	if expires != "" {
+		to = appendHeader(to, protocol.HeaderExpires, expires)
+	}
 	for key, value := range headers {
 		if own[key] || !forwarded(key) {
 			continue
+		}
+		if expires != "" && key == attributeExpires {
+			value = expires
 		}
 		if strings.HasPrefix(key, protocol.HeaderCloudEvent) {
 			value = Attribute(value)

@@ -30,12 +30,23 @@ func (st *stream) report(report *appv1.Report) error {
 	control, err := st.acceptReport(report)
 	// These calls may wait for the worker's loop, so they hold no lock.
 	if p := report.GetProgress(); p != nil {
-		control.ReportProgress(protocol.Progress{Percent: p.GetPercent(), Message: p.GetMessage()})
+		control.UpdateProgress(membersOf(p))
 	}
 	if ms := report.GetExtendTimeoutMilliseconds(); ms > 0 {
 		control.ExtendTimeout(time.Duration(min(ms, math.MaxInt32)) * time.Millisecond)
 	}
 	return err
+}
+
+// membersOf returns nil for each member that the app has left out. On the wire, that is a zero.
+func membersOf(p *appv1.Progress) (percent *float64, message *string) {
+	if p.GetPercent() != 0 || p.GetResetPercent() {
+		percent = &p.Percent
+	}
+	if p.GetMessage() != "" {
+		message = &p.Message
+	}
+	return percent, message
 }
 
 // acceptReport finds the attempt of a report, and queues its checkpoint. The attempt of an answered

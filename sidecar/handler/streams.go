@@ -322,7 +322,7 @@ func (s *Streams) cancel(a *attempt, reason appv1.CancelReason) {
 func (s *Streams) awaitAbandoned(a *attempt) endpoint.Result {
 	var expired <-chan time.Time
 	if grace := s.options.DisconnectAfter(); grace > 0 {
-		expired = s.options.Clock.After(grace)
+		expired = s.options.Clock.After(disconnectGrace(a.ctx, grace))
 	}
 	select {
 	case result := <-a.answer:

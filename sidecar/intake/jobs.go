@@ -207,12 +207,16 @@ func download(w http.ResponseWriter, contentType, name string, body []byte) {
 }
 
 func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
+	force := r.URL.Query()["force"]
+	if len(force) > 1 || len(force) == 1 && force[0] != "true" && force[0] != "false" {
+		return malformed("the parameter force must be true or false")
+	}
 	reason, err := reasonOf(w, r)
 	if err != nil {
 		return err
 	}
 	extendDeadline(w, i.options.StoreTimeout)
-	done, ref, err := s.Cancel(r.Context(), reason, ids...)
+	done, ref, err := s.Cancel(r.Context(), reason, slices.Contains(force, "true"), ids...)
 	if err != nil {
 		return err
 	}
@@ -222,11 +226,15 @@ func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Servic
 	}
 	writeJSON(w, status, typeJSON, jobjson.Cancellation{
 		ID: ref.MessageID, Sequence: ref.StoreSeq, State: done.Status, CancelRequested: pending, HandlerNotTold: done.HandlerNotTold,
+		HangPolicy: string(done.HangPolicy), HandlerMayStillRun: done.HangPolicy == protocol.HangDisconnect,
 	})
 	return nil
 }
 
 func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	if r.URL.Query().Has("force") {
+		return malformed("force can restart a worker, so it takes one job at a time; cancel the jobs, and then force those that still run")
+	}
 	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "all", "after", "limit")
 	if err != nil {
 		return err

@@ -250,7 +250,11 @@ func TestSubmittersReachOnlyTheirOwnJobs(t *testing.T) {
 		{"blind", "GET jobs/s|2/result", 409, "cancelled"},
 		{"alice", event + "3 mine", 201, ""},
 		{"reader", "DELETE jobs/s|3", 403, ""},
+		{"alice", "DELETE jobs/s|3?force=true", 403, "may not cancel"},
+		{"canceller", "DELETE jobs/s|3?force=yes", 400, "true or false"},
+		{"canceller", "DELETE jobs?all=true&force=true", 400, "one job at a time"},
 		{"canceller", "DELETE jobs/s|3", 200, "cancelled"},
+		{"canceller", "DELETE jobs/s|3?force=true", 200, "cancelled"},
 
 		// Another's id does not hide the caller's own key.
 		{"bob", later + "s|1 his", 201, ""},

@@ -99,6 +99,8 @@ var (
 			"It has no result yet. Ask again, with wait=confirmed to wait for it."),
 		jobs.AlreadyFinished: kind(http.StatusConflict, string(jobs.AlreadyFinished), "The job has finished",
 			"Nothing was changed. Look the job up to see how it ended. A dead letter can be redriven or dropped."),
+		jobs.CannotForce: kind(http.StatusConflict, string(jobs.CannotForce), "The cancellation cannot be forced",
+			"Nothing was changed. The pool's hangPolicy is Wait, or the job's worker does not support force. Cancel without it."),
 		jobs.ResultsOff: kind(http.StatusNotFound, string(jobs.ResultsOff), "The flow keeps no results",
 			"Set spec.results in the flow to keep those of later jobs."),
 		jobs.ResultExpired: kind(http.StatusGone, string(jobs.ResultExpired), "The result is no longer stored",

@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/sidecar/control"
@@ -51,14 +52,20 @@ func (s *sidecar) peer(at int, flow runtimeconfig.WorkerFlow) transport.Peer {
 
 // consumerConfig translates the document; zero values mean the protocol's defaults.
 func consumerConfig(document runtimeconfig.Worker) delivery.ConsumerConfig {
+	policy := protocol.HangRestart
+	if document.HangPolicy == runtimeconfig.HangDisconnect || document.HangPolicy == runtimeconfig.HangWait {
+		policy = protocol.HangPolicy(document.HangPolicy)
+	}
 	return delivery.ConsumerConfig{
-		Window:         document.Window,
-		Concurrency:    document.Concurrency,
-		ResendInterval: time.Duration(max(document.ResendIntervalMS, 0)) * time.Millisecond,
-		HandlerTimeout: handlerTimeout(&document),
-		RestartHung:    document.HangPolicy != runtimeconfig.HangDisconnect && document.HangPolicy != runtimeconfig.HangWait,
-		MaxProducers:   document.DedupMaxProducers,
-		ProducerIdle:   time.Duration(document.DedupIdleSec) * time.Second,
+		Window:           document.Window,
+		Concurrency:      document.Concurrency,
+		ResendInterval:   time.Duration(max(document.ResendIntervalMS, 0)) * time.Millisecond,
+		HandlerTimeout:   handlerTimeout(&document),
+		RestartHung:      policy == protocol.HangRestart,
+		HangPolicy:       policy,
+		ForceCancelAfter: time.Duration(document.ForceCancelAfterSec) * time.Second,
+		MaxProducers:     document.DedupMaxProducers,
+		ProducerIdle:     time.Duration(document.DedupIdleSec) * time.Second,
 	}.WithDefaults()
 }
 

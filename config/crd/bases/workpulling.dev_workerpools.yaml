@@ -277,6 +277,16 @@ spec:
                     required:
                     - argv
                     type: object
+                  forceCancelAfterSeconds:
+                    description: 'forceCancelAfterSeconds forces every cancellation:
+                      hangPolicy applies to a handler that has not answered this long
+                      after it was told to stop. Under Restart, anybody who may cancel
+                      a job can then replace a worker. Absent means that a cancelled
+                      handler may run until its timeout.'
+                    format: int32
+                    maximum: 86400
+                    minimum: 1
+                    type: integer
                   hangPolicy:
                     description: hangPolicy is what happens when a handler has not
                       answered a grace period after its timeout (the timeout again,
@@ -343,6 +353,10 @@ spec:
                     to replace the default, set http to null'
                   rule: '[has(self.http), has(self.stream), has(self.command)].exists_one(set,
                     set)'
+                - message: forceCancelAfterSeconds needs the hangPolicy Restart or
+                    Disconnect
+                  rule: '!has(self.forceCancelAfterSeconds) || !has(self.hangPolicy)
+                    || self.hangPolicy != ''Wait'''
               paused:
                 default: Disabled
                 description: paused holds every rollout of the pool while it is Enabled.

@@ -151,6 +151,17 @@ type cancellation struct {
 }
 
 func (c cancellation) String() string {
+	text := c.counts()
+	if c.Restarted > 0 {
+		text += fmt.Sprintf("Forced %s: a worker restarts once its other jobs have finished.\n", plural(c.Restarted, "job"))
+	}
+	if c.Disconnected > 0 {
+		text += fmt.Sprintf("Forced %s by disconnecting: a handler that ignores this may still run.\n", plural(c.Disconnected, "job"))
+	}
+	return text
+}
+
+func (c cancellation) counts() string {
 	switch {
 	case c.Matched == 0:
 		return "No unfinished job matches.\n"
@@ -175,6 +186,9 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 		Long: "A waiting job never runs. The handler of a running job is told to stop, and the job is not retried.",
 		Example: `  workpulling jobs cancel orders order-17
 
+  # Stop a handler that does not react, by the pool's hangPolicy
+  workpulling jobs cancel orders order-17 --force
+
   # Count a customer's jobs, then cancel them
   workpulling jobs cancel orders --key acme --dry-run
   workpulling jobs cancel orders --key acme --note 'account closed'`,
@@ -182,10 +196,18 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	checkFilter := addJobFilter(cmd, &filter, unfinishedStates)
 	flags.add(cmd, "unfinished jobs")
 	confirm.add(cmd)
+	force := cmd.Flags().Bool("force", false, "apply the pool's hangPolicy to running handlers at once, which can restart workers; needs IDs")
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
 		ctx, ids, report := cmd.Context(), distinct(args[1:]), cancellation{DryRun: flags.dryRun}
 		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state, --key or --id-prefix")); err != nil {
 			return err
+		}
+		verb, cancelOne := "Cancel", flow.Cancel
+		if *force {
+			if len(ids) == 0 {
+				return usagef("--force can restart workers, so it needs IDs; cancel without it, and then force the jobs that still run")
+			}
+			verb, cancelOne = "Force the cancellation of", flow.ForceCancel
 		}
 		filter.State = cmp.Or(filter.State, queue.StatusStored)
 		if report.Matched, err = countCancellable(ctx, flow, ids, filter); err != nil {
@@ -196,10 +218,14 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 			if len(ids) == 0 {
 				what = fmt.Sprintf("all matching jobs (now %d)", report.Matched)
 			}
-			if err := confirm.ask(cmd, fmt.Sprintf("Cancel %s of flow %s?", what, args[0])); err != nil {
+			if err := confirm.ask(cmd, fmt.Sprintf("%s %s of flow %s?", verb, what, args[0])); err != nil {
 				return err
 			}
-			report.Cancellation, err = cancelJobs(ctx, flow, ids, filter, *flags.note)
+			if len(ids) == 0 {
+				report.Cancellation, err = flow.CancelJobs(ctx, filter, *flags.note)
+			} else {
+				report.Cancellation, err = cancelEach(ids, func(id string) (client.Cancellation, error) { return cancelOne(ctx, id, *flags.note) })
+			}
 		}
 		return errors.Join(err, flags.output.printOr(cmd.OutOrStdout(), report, report.String()))
 	})
@@ -223,14 +249,12 @@ func countCancellable(ctx context.Context, flow *client.Flow, ids []string, filt
 	return len(ids), nil
 }
 
-func cancelJobs(ctx context.Context, flow *client.Flow, ids []string, filter client.JobFilter, note string) (total client.Cancellation, err error) {
-	if len(ids) == 0 {
-		return flow.CancelJobs(ctx, filter, note)
-	}
+func cancelEach(ids []string, cancel func(id string) (client.Cancellation, error)) (total client.Cancellation, err error) {
 	for _, id := range ids {
-		one, failure := flow.Cancel(ctx, id, note)
+		one, failure := cancel(id)
 		total.Cancelled, total.Requested, err = total.Cancelled+one.Cancelled, total.Requested+one.Requested, errors.Join(err, failure)
 		total.HandlerNotTold = total.HandlerNotTold || one.HandlerNotTold
+		total.Restarted, total.Disconnected = total.Restarted+one.Restarted, total.Disconnected+one.Disconnected
 	}
 	return total, err
 }

@@ -124,6 +124,9 @@ type Cancellation struct {
 	State           string `json:"state"`
 	CancelRequested bool   `json:"cancelRequested,omitempty"`
 	HandlerNotTold  bool   `json:"handlerNotTold,omitempty"`
+	// HangPolicy is the policy that force applied. HandlerMayStillRun is set for Disconnect.
+	HangPolicy         string `json:"hangPolicy,omitempty"`
+	HandlerMayStillRun bool   `json:"handlerMayStillRun,omitempty"`
 }
 
 // BulkCancellation is the answer to the cancellation of one page of jobs.

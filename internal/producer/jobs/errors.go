@@ -12,6 +12,7 @@ type Problem string
 const (
 	NotFinished     Problem = "not-finished"
 	AlreadyFinished Problem = "already-finished"
+	CannotForce     Problem = "cannot-force"
 	DeadLettered    Problem = "dead-lettered"
 	Cancelled       Problem = "cancelled"
 	Damaged         Problem = "damaged"

@@ -132,8 +132,10 @@ func (s *Server) CancelJob(ctx context.Context, r *pb.CancelJobRequest) (*pb.Can
 	if err != nil {
 		return nil, err
 	}
-	done, _, err := service.Cancel(ctx, r.GetReason(), r.GetMessageId())
-	return &pb.CancelJobResponse{Cancelled: done.Status == queue.StatusCancelled, HandlerNotTold: done.HandlerNotTold}, err
+	done, _, err := service.Cancel(ctx, r.GetReason(), r.GetForce(), r.GetMessageId())
+	return &pb.CancelJobResponse{
+		Cancelled: done.Status == queue.StatusCancelled, HandlerNotTold: done.HandlerNotTold, HangPolicy: string(done.HangPolicy),
+	}, err
 }
 
 // CancelMatchingJobs implements pb.JobsServer.

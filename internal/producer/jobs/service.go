@@ -101,13 +101,25 @@ func (s Service) Result(ctx context.Context, wait time.Duration, ids ...string) 
 }
 
 // Cancel cancels a job, and returns when the request is durable. Cancelling twice is no error.
-func (s Service) Cancel(ctx context.Context, reason string, ids ...string) (endpoint.Cancellation, queue.JobRef, error) {
+// force can restart a worker, so it needs the verb cancel even for the caller's own job.
+func (s Service) Cancel(ctx context.Context, reason string, force bool, ids ...string) (endpoint.Cancellation, queue.JobRef, error) {
+	cancel, audit := s.Producer.Cancel, s.Caller.audit(reason)
+	if force {
+		if err := s.Caller.check(transport.VerbCancel); err != nil {
+			return endpoint.Cancellation{}, queue.JobRef{}, err
+		}
+		cancel, audit = s.Producer.ForceCancel, "forced "+audit
+	}
 	job, err := s.find(ctx, transport.VerbCancel, ids)
 	done := endpoint.Cancellation{Status: job.Status}
 	if err == nil && job.Status == queue.StatusStored {
-		if done, err = s.Producer.Cancel(ctx, job.JobRef, s.Caller.audit(reason)); err == nil {
-			s.logDecision("A job's cancellation was requested", reason, "messageID", job.MessageID, "sequence", job.StoreSeq, "state", done.Status)
+		if done, err = cancel(ctx, job.JobRef, audit); err == nil {
+			s.logDecision("A job's cancellation was requested", reason, "messageID", job.MessageID, "sequence", job.StoreSeq, "state", done.Status,
+				"force", force)
 		}
+	}
+	if errors.Is(err, endpoint.ErrCannotForce) {
+		err = &Error{CannotForce, err.Error(), job.JobRef}
 	}
 	if err == nil && done.Status != queue.StatusStored && done.Status != queue.StatusCancelled {
 		err = finished(job.JobRef, done.Status)

@@ -34,6 +34,7 @@ func environment(inherited []string, d *appv1.Delivery, helper helperVariables) 
 		"WORKPULLING_CONTENT_TYPE": headers[protocol.HeaderContentType],
 		"WORKPULLING_KEY":          protocol.KeyOf(headers),
 		"WORKPULLING_PRIORITY":     protocol.PriorityOf(headers).String(),
+		"WORKPULLING_EXPIRES":      headers[protocol.HeaderExpires],
 		"TRACEPARENT":              headers[protocol.HeaderTraceParent],
 		"TRACESTATE":               headers[protocol.HeaderTraceState],
 		"PATH":                     helper.dir,

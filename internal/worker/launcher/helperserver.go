@@ -115,7 +115,7 @@ func (s *helperServer) apply(request helperRequest) (output []byte, err error) {
 	}
 	switch request.Verb {
 	case verbProgress:
-		a.report(&appv1.Report{Progress: &appv1.Progress{Percent: request.Percent, Message: request.Message}})
+		a.report(&appv1.Report{Progress: &appv1.Progress{Percent: request.Percent, ResetPercent: request.Percent == 0, Message: request.Message}})
 	case verbExtend:
 		a.report(&appv1.Report{ExtendTimeoutMilliseconds: request.Duration.Milliseconds()})
 	case verbRetry:

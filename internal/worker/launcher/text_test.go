@@ -26,7 +26,7 @@ func TestAJobSetsOnlyItsOwnVariables(t *testing.T) {
 	want := []string{
 		"HOME=/", "PATH=/bin:/helper", "TRACEPARENT=", "TRACESTATE=", "WORKPULLING_ATTEMPT=2", "WORKPULLING_CE_PATH=/job",
 		"WORKPULLING_CE_WIDTH=a=b\uFFFD", "WORKPULLING_CE_WORKPULLINGPRIORITY=high", "WORKPULLING_CONTENT_TYPE=text/csv",
-		"WORKPULLING_FLOW=orders", "WORKPULLING_JOB_SOCKET=/j", "WORKPULLING_JOB_TOKEN=t", "WORKPULLING_KEY=tenant",
+		"WORKPULLING_EXPIRES=", "WORKPULLING_FLOW=orders", "WORKPULLING_JOB_SOCKET=/j", "WORKPULLING_JOB_TOKEN=t", "WORKPULLING_KEY=tenant",
 		"WORKPULLING_MESSAGE_ID=m", "WORKPULLING_NAMESPACE=shop", "WORKPULLING_PRIORITY=high", "WORKPULLING_REDELIVERED=true",
 	}
 	if diff := cmp.Diff(want, environment(inherited, d, helperVariables{"/helper", "/j", "t"})); diff != "" {
