@@ -1,0 +1,49 @@
+package client
+
+import (
+	"context"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	authorizationv1client "k8s.io/client-go/kubernetes/typed/authorization/v1"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/access"
+)
+
+// Rights say what the caller may do with a flow, besides looking at it.
+type Rights struct {
+	// Submit allows submitting jobs, and cancelling one's own.
+	Submit bool
+	// Manage allows reading payloads, and every operation on any job or dead letter.
+	Manage bool
+	// Suspend allows Suspend and Resume.
+	Suspend bool
+}
+
+// Rights asks the API server what the caller may do. Only a producer knows the verbs of an
+// Options.ServiceAccount, so with one, Submit and Manage are true and a call can still be refused.
+func (f *Flow) Rights(ctx context.Context) (Rights, error) {
+	c, inCluster := f.client.backend.(*cluster)
+	if !inCluster {
+		return Rights{Submit: true, Manage: true, Suspend: true}, nil
+	}
+	authorization, err := authorizationv1client.NewForConfig(c.config)
+	allowed := func(attributes authorizationv1.ResourceAttributes) bool {
+		if err != nil {
+			return false
+		}
+		attributes.Namespace = c.namespace
+		review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &attributes}}
+		review, err = authorization.SelfSubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
+		return err == nil && review.Status.Allowed
+	}
+	hasRole := func(role access.Role) bool {
+		return allowed(authorizationv1.ResourceAttributes{Verb: "create", Resource: "serviceaccounts", Subresource: "token", Name: role.Name()})
+	}
+	var rights Rights
+	rights.Manage = c.options.ServiceAccount != "" || hasRole(access.Admin)
+	rights.Submit = rights.Manage || hasRole(access.Submitter)
+	rights.Suspend = allowed(authorizationv1.ResourceAttributes{Verb: "patch", Group: v1alpha1.GroupVersion.Group, Resource: resourceFlows, Name: f.name})
+	return rights, c.explain(ctx, err, "create selfsubjectaccessreviews", "")
+}
