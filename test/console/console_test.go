@@ -141,9 +141,9 @@ func TestActionsAskFirstAndTakeEffect(t *testing.T) {
 	b.sees("#job-state", "confirmed")
 	b.click(".facts a")
 	b.click("#cancel-matching")
-	b.confirm("Cancel all unfinished jobs of orders with this key?")
+	b.confirm("Cancel 59 jobs of orders?")
 	b.sees("#toasts", "Cancelled 59 jobs.")
-	b.sees("#jobs", "No unfinished jobs with this key")
+	b.sees("#jobs", "No unfinished jobs match this filter")
 
 	b.expected = []string{"status of 409", "status of 502"}
 	b.press("4")
@@ -230,6 +230,15 @@ func TestPagesFitTheWindow(t *testing.T) {
 	b.checkPages(r.origin, "orders", "shop|"+long)
 }
 
+func (b *tab) screenshot(name string) {
+	b.t.Helper()
+	if *screenshots != "" {
+		picture, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
+		b.Expect(err).NotTo(HaveOccurred())
+		b.Expect(os.WriteFile(filepath.Join(*screenshots, name+".png"), picture, 0o600)).To(Succeed())
+	}
+}
+
 // checkPages looks for content that is wider than the window or cut off, and takes the screenshots.
 func (b *tab) checkPages(origin, flow, id string) {
 	b.t.Helper()
@@ -247,12 +256,8 @@ func (b *tab) checkPages(origin, flow, id string) {
 			"dead-letters": base + "/dead-letters", "submit": base + "/submit",
 		} {
 			b.do(chromedp.Navigate(origin + path))
-			b.awaits("!!document.querySelector('main .card') && !document.querySelector('.loading, [data-load]:empty')", Equal("true"))
-			if *screenshots != "" {
-				picture, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
-				b.Expect(err).NotTo(HaveOccurred())
-				b.Expect(os.WriteFile(filepath.Join(*screenshots, fmt.Sprintf("%s-%s-%d.png", name, look.theme, look.width)), picture, 0o600)).To(Succeed())
-			}
+			b.awaits("!!document.querySelector('main .card') && !document.querySelector('.loading, [data-load]:empty:not(details *)')", Equal("true"))
+			b.screenshot(fmt.Sprintf("%s-%s-%d", name, look.theme, look.width))
 			b.awaits("[...document.querySelectorAll('html, .card')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)", BeEmpty())
 		}
 	}

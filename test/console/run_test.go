@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -209,6 +210,14 @@ func (r *run) submit(jobs ...job) {
 	r.Expect(err).NotTo(HaveOccurred())
 	request.Header.Set("Content-Type", "application/cloudevents-batch+json")
 	r.Expect(send(r.intake, request)).Error().NotTo(HaveOccurred())
+}
+
+func (r *run) cancel(id string) error {
+	request, err := http.NewRequest(http.MethodDelete, "http://localhost/v1/flows/orders/jobs/"+url.PathEscape(id), http.NoBody)
+	if err == nil {
+		_, err = send(r.intake, request)
+	}
+	return err
 }
 
 // numbered returns n copies of a job, with the ids <ID>-0 and up.

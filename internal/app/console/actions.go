@@ -32,12 +32,17 @@ func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxPayloadBytes)
 	done, err := act(r, s.client.Flow(r.PathValue("flow")))
 	s.cache.expire(r.PathValue("flow")) // a bulk action can fail halfway
+	respond(w, done, err)
+}
+
+// respond sends the script an answer as JSON, or an error as text.
+func respond[T outcome | question](w http.ResponseWriter, answer T, err error) {
 	if err != nil {
 		http.Error(w, terminal.Line(err.Error()), statusOf(err))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(done) // the tab may be closed
+	_ = json.NewEncoder(w).Encode(answer) // the tab may be closed
 }
 
 func act(r *http.Request, flow *client.Flow) (outcome, error) {
@@ -54,7 +59,13 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 	case "cancel":
 		return cancelled(flow.Cancel(ctx, id, reason))
 	case "cancel-matching":
-		return cancelled(flow.CancelJobs(ctx, jobFilterOf(r), reason))
+		return cancelled(flow.CancelJobs(ctx, jobFilterOf(r).JobFilter, reason))
+	case "cancel-selected":
+		return cancelled(cancelSelected(ctx, r, flow))
+	case "redrive-selected":
+		return decideSelected(ctx, r, flow, "Redrove", flow.Redrive)
+	case "drop-selected":
+		return decideSelected(ctx, r, flow, "Dropped", flow.Drop)
 	case "redrive":
 		return decide(ctx, r, "Redrove", flow.Redrive)
 	case "drop":
@@ -81,7 +92,7 @@ func cancelled(c client.Cancellation, err error) (outcome, error) {
 }
 
 // decide redrives or drops one dead letter, or those before a cut-off.
-func decide(ctx context.Context, r *http.Request, verb string, apply func(context.Context, client.DeadLetterFilter, string) (int, error)) (outcome, error) {
+func decide(ctx context.Context, r *http.Request, verb string, apply decision) (outcome, error) {
 	query := r.URL.Query()
 	filter := client.DeadLetterFilter{ID: query.Get("id"), Group: query.Get("group")}
 	if filter.ID == "" {
@@ -91,6 +102,10 @@ func decide(ctx context.Context, r *http.Request, verb string, apply func(contex
 		}
 	}
 	n, err := apply(ctx, filter, query.Get("reason"))
+	return decided(verb, n, err)
+}
+
+func decided(verb string, n int, err error) (outcome, error) {
 	return counted(verb+" "+plural(n, "dead letter")+".", n, err)
 }
 

@@ -18,6 +18,7 @@ const (
 	// scanRestFactor keeps a flow busy with a scan for at most a fiftieth of the time.
 	scanRestFactor = 50
 	maxScanRest    = 10 * time.Minute
+	reviewRest     = time.Minute
 	// staleLimit is how long after its expiry an answer may stand in for one that is being loaded.
 	staleLimit = 10 * time.Second
 )
@@ -31,6 +32,8 @@ type cost int
 const (
 	lookup cost = iota
 	scan
+	// review is a lookup of rights, which seldom change.
+	review
 )
 
 func (c cost) timeout() time.Duration {
@@ -110,6 +113,8 @@ func (c *cache) refresh(key cacheKey, cost cost, load func(context.Context) (any
 		rest := refreshInterval
 		if cost == scan && err == nil {
 			rest = min(max(rest, scanRestFactor*c.clock.Since(start)), maxScanRest)
+		} else if cost == review {
+			rest = reviewRest
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -7,7 +7,10 @@ import (
 	"net/http"
 	"slices"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 const (
@@ -39,6 +42,36 @@ type flowPage struct {
 	// Tab is the path of the current tab.
 	Tab    string
 	Status answer[flowStatus]
+	Denied denials
+}
+
+// denials say why the reader lacks each of the client.Rights, and are empty for the others.
+type denials struct{ Submit, Manage, Suspend string }
+
+// denialsOf denies nothing while the rights are unknown, because a refusal explains itself.
+func denialsOf(rights answer[client.Rights]) (d denials) {
+	if rights.Err != nil {
+		return d
+	}
+	if !rights.Value.Submit {
+		d.Submit = "This needs the role " + access.Submitter.Name() + " or " + access.Admin.Name() + "."
+	}
+	if !rights.Value.Manage {
+		d.Manage = "This needs the role " + access.Admin.Name() + "."
+	}
+	if !rights.Value.Suspend {
+		d.Suspend = "This needs the right to patch the flow, which the role " + access.Admin.Name() + " has."
+	}
+	return d
+}
+
+// Count returns how many jobs have a state, or 0 if the flow does not count them.
+func (p flowPage) Count(state string) int64 {
+	c := ptr.Deref(p.Status.Value.Counts, client.Counts{})
+	return map[string]int64{
+		"stored": c.Running + c.Waiting(), "running": c.Running, "runnable": c.Runnable, "blocked": c.Blocked,
+		"scheduled": c.Scheduled, "dead-lettered": c.DeadLetters,
+	}[state]
 }
 
 type flowStatus struct {
@@ -62,7 +95,8 @@ func (s *Server) flowPage(r *http.Request, tab string) flowPage {
 		}
 		return flowStatus{status, s.history.record(status)}, nil
 	})
-	return flowPage{Flow: name, Tab: tab, Status: status}
+	rights := cached(r.Context(), s.cache, cacheKey{flow: name, kind: "rights"}, review, s.client.Flow(name).Rights)
+	return flowPage{Flow: name, Tab: tab, Status: status, Denied: denialsOf(rights)}
 }
 
 type overviewPage struct {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"golang.org/x/text/language"
@@ -47,17 +46,4 @@ func formatSeconds(seconds float64) string {
 		return "decades"
 	}
 	return duration.HumanDuration(time.Duration(seconds * float64(time.Second)))
-}
-
-// span is text, and the code that follows it between backquotes.
-type span struct{ Text, Code string }
-
-func spansOf(s string) (spans []span) {
-	for {
-		parts := strings.SplitN(s, "`", 3)
-		if len(parts) < 3 {
-			return append(spans, span{Text: s})
-		}
-		spans, s = append(spans, span{parts[0], parts[1]}), parts[2]
-	}
 }

@@ -20,13 +20,15 @@ const (
 
 type jobPage struct {
 	flowPage
+	// ID is what the reader asked for.
+	ID       string
 	Job      answer[client.Job]
 	Timeline []timelineEntry
 }
 
 func (s *Server) jobView(r *http.Request) (string, any) {
-	page := jobPage{flowPage: s.flowPage(r, "jobs")}
-	flow, id := s.client.Flow(page.Flow), r.URL.Query().Get("id")
+	page := jobPage{flowPage: s.flowPage(r, "jobs"), ID: r.URL.Query().Get("id")}
+	flow, id := s.client.Flow(page.Flow), page.ID
 	page.Job = cached(r.Context(), s.cache, cacheKey{page.Flow, "job", id}, lookup, func(ctx context.Context) (client.Job, error) {
 		return flow.Job(ctx, id)
 	})

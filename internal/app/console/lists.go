@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -14,12 +15,12 @@ const (
 	maxGroups = 20
 )
 
-// jobStates are the filters of the list of jobs, after "all unfinished".
-var jobStates = []string{"running", "runnable", "blocked", "scheduled", "confirmed", "cancelled", "dead-lettered"}
+// jobStates are the filters of the list of jobs.
+var jobStates = []string{"stored", "running", "runnable", "blocked", "scheduled", "confirmed", "cancelled", "dead-lettered"}
 
 type jobsPage struct {
 	flowPage
-	Filter client.JobFilter
+	Filter jobFilter
 	States []string
 	After  int64
 	Jobs   answer[client.Page[client.Job]]
@@ -35,18 +36,34 @@ func (s *Server) jobsView(r *http.Request) (string, any) {
 	flow, filter, after := s.client.Flow(page.Flow), page.Filter, page.After
 	page.Jobs = cached(r.Context(), s.cache, cacheKey{page.Flow, "jobs", r.URL.RawQuery}, scan, func(ctx context.Context) (client.Page[client.Job], error) {
 		return fillPage(s, after, func(after int64, limit int) (client.Page[client.Job], error) {
-			return flow.Jobs(ctx, filter, after, limit)
+			return flow.Jobs(ctx, filter.JobFilter, after, limit)
 		})
 	})
 	return "jobs", page
 }
 
-func jobFilterOf(r *http.Request) client.JobFilter {
-	filter := client.JobFilter{State: r.URL.Query().Get("state"), Key: r.URL.Query().Get("key")}
-	if filter.State == "" {
-		filter.State = "stored"
+// jobFilter is the filter of the list of jobs, which its links, questions and actions all carry.
+type jobFilter struct{ client.JobFilter }
+
+func jobFilterOf(r *http.Request) jobFilter {
+	query := r.URL.Query()
+	return jobFilter{client.JobFilter{State: cmp.Or(query.Get("state"), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix")}}
+}
+
+// Link returns the path of a page or an action with the filter. The pairs add to it or replace parts.
+func (f jobFilter) Link(flow, page string, pairs ...string) string {
+	return link(flow, page, append([]string{"state", f.State, "key", f.Key, "prefix", f.IDPrefix}, pairs...)...)
+}
+
+// Narrowed reports whether the filter selects by more than the state.
+func (f jobFilter) Narrowed() bool { return f.Key != "" || f.IDPrefix != "" }
+
+// StateName returns the state as the pages call it.
+func (f jobFilter) StateName() string {
+	if f.State == "stored" {
+		return "unfinished"
 	}
-	return filter
+	return f.State
 }
 
 func afterOf(r *http.Request) int64 {

@@ -109,6 +109,7 @@ func (s *Server) handler() http.Handler {
 	}
 	mux.Handle("GET /view/flows/{flow}/content/{part}", s.requireToken(view(s.contentView)))
 	mux.Handle("GET /download/flows/{flow}/{part}", s.requireToken(http.HandlerFunc(s.serveDownload)))
+	mux.Handle("GET /question/flows/{flow}/cancel", s.requireToken(http.HandlerFunc(s.serveCancelQuestion)))
 	mux.Handle("POST /action/flows/{flow}/{action}", s.requireToken(http.HandlerFunc(s.serveAction)))
 	return requireSameOrigin(mux)
 }

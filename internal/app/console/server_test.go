@@ -38,6 +38,8 @@ func TestRequestsNeedTokenHostAndOrigin(t *testing.T) {
 		"token of another launch":    {"GET", own + "/view/flows/a", earlier.token, "", 401},
 		"content without a token":    {"GET", own + "/view/flows/a/content/payload?id=1", "", "", 401},
 		"download without a token":   {"GET", own + "/download/flows/a/payload?id=1", "", "", 401},
+		"question without a token":   {"GET", own + "/question/flows/a/cancel", "", "", 401},
+		"cancel without a selection": {"POST", own + "/action/flows/a/cancel-selected", s.token, own, 400},
 		"action without a token":     {"POST", own + "/action/flows/a/suspend", "", own, 401},
 		"action":                     {"POST", own + "/action/flows/a/suspend", s.token, own, 502},
 		"action by GET":              {"GET", own + "/action/flows/a/suspend", s.token, "", 405},

@@ -31,16 +31,16 @@ func pagesWith(text string) map[string]any {
 		ID: text, State: "stored", Phase: "running", Key: text, Worker: text, Reason: text, Progress: client.Progress{Message: text},
 		History: []client.Attempt{{Outcome: "nacked", Reason: text, Worker: text, Output: &client.Output{Text: text}}},
 	}
-	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1}}}}
+	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)
-	jobs := jobsPage{flowPage: page, Filter: client.JobFilter{State: "stored", Key: text}}
+	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text}}}
 	jobs.Jobs.Value.Items = []client.Job{job}
 	letters := deadLettersPage{flowPage: page, Group: text}
 	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text}}
 	letters.Groups.Value = summarizeGroups([]client.DeadLetterGroup{{Reason: text, Count: 1}}, epoch)
 	return map[string]any{
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
-		"job": jobPage{page, answer[client.Job]{Value: job}, timelineOf(job)}, "dead-letters": letters,
+		"job": jobPage{page, text, answer[client.Job]{Value: job}, timelineOf(job)}, "dead-letters": letters,
 		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},
 		"content": contentPage{answer: answer[preview]{Value: previewOf(client.Content{ContentType: text, Body: []byte("x" + text)})}},
 	}

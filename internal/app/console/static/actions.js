@@ -1,42 +1,80 @@
 // Runs the actions of buttons and forms, and reports how they went.
 
 import { navigate, refresh } from "./page.js";
+import { selectedRows } from "./selection.js";
 import { request } from "./server.js";
 
 const dialog = /** @type {HTMLDialogElement} */ (document.getElementById("confirm"));
 document.getElementById("back").addEventListener("click", () => dialog.close());
 
 /**
- * Asks the question of a button.
- * @param {HTMLElement} button
- * @param {(reason: string) => void} agree gets the reason for the audit trail if the reader agrees
+ * @typedef {object} Question
+ * @property {string} action the path to post to
+ * @property {string} [question]
+ * @property {string} [subject]
+ * @property {string} [consequence]
+ * @property {number[]} [sequences] the only jobs to act on
  */
-function confirmAction(button, agree) {
+
+/**
+ * Asks a question, and runs its action if the reader agrees.
+ * @param {HTMLElement} button
+ * @param {Question} question a copy, because a refresh can change the button meanwhile
+ */
+function confirmAction(button, question) {
   const form = dialog.querySelector("form");
   form.reset();
   for (const part of ["question", "subject", "consequence"]) {
-    document.getElementById(part).textContent = button.dataset[part] ?? "";
+    document.getElementById(part).textContent = question[part] ?? "";
   }
   document.getElementById("audit").hidden = "unaudited" in button.dataset;
   const proceed = document.getElementById("proceed");
   proceed.textContent = button.textContent;
   proceed.className = button.classList.contains("danger") ? "primary danger" : "primary";
   // The dialog's close event waits for the next frame, when another question can be open already.
-  form.onsubmit = () => agree(form.elements.reason.value);
+  form.onsubmit = () => {
+    const address = new URL("/action" + question.action, location.href);
+    address.searchParams.set("reason", form.elements.reason.value);
+    post(address.href, JSON.stringify(question.sequences));
+  };
   dialog.showModal();
 }
 
 /** @param {HTMLElement} button */
 export function runAction(button) {
-  // A refresh can change the button while its question is open.
-  const address = new URL("/action" + button.dataset.action, location.href);
-  if (!button.dataset.question) {
-    post(address.href);
-    return;
+  const { action, question, selected, verb } = button.dataset;
+  if (selected) {
+    const rows = selectedRows();
+    confirmAction(button, {
+      ...button.dataset,
+      question: `${verb} ${rows.length} selected ${selected}${rows.length === 1 ? "" : "s"}?`,
+      subject: rows.map((row) => row.id).join("\n"),
+      sequences: rows.map((row) => row.sequence),
+    });
+  } else if (question) {
+    confirmAction(button, { ...button.dataset });
+  } else {
+    post("/action" + action);
   }
-  confirmAction(button, (reason) => {
-    address.searchParams.set("reason", reason);
-    post(address.href);
+}
+
+/**
+ * Applies the filter as it is typed, and asks about the jobs that match it.
+ * @param {HTMLElement} button
+ */
+export function askAboutFilter(button) {
+  const form = /** @type {HTMLFormElement} */ (document.getElementById("filter"));
+  const query = new URLSearchParams(new FormData(form));
+  const edited = [...form.querySelectorAll("input")].some((input) => input.value !== input.defaultValue);
+  if (edited) navigate(`${form.getAttribute("action")}?${query}`);
+  const asked = location.href;
+  return report(`/question${button.dataset.ask}?${query}`, {}, async (response) => {
+    /** @type {Question} */
+    const question = await response.json();
+    if (!question.action) return "No job matches this filter.";
+    // Counting takes time, and must not replace a question that the reader is about to answer.
+    if (location.href === asked && !dialog.open) confirmAction(button, question);
+    return "";
   });
 }
 
@@ -87,7 +125,7 @@ export function download(button) {
  * Shows a message while a request runs, and then its outcome. An error stays until it is dismissed.
  * @param {string} address
  * @param {RequestInit} options
- * @param {(response: Response) => Promise<string>} succeed returns the message
+ * @param {(response: Response) => Promise<string>} succeed returns the message, if any
  */
 async function report(address, options, succeed) {
   const toast = Object.assign(document.createElement("button"), { className: "toast", textContent: "Working…", title: "Dismiss" });
@@ -102,7 +140,7 @@ async function report(address, options, succeed) {
     if (!response.ok) throw new Error(await response.text());
     toast.textContent = await succeed(response);
     toast.classList.add("OK");
-    setTimeout(() => toast.remove(), 6000);
+    setTimeout(() => toast.remove(), toast.textContent ? 6000 : 0);
   } catch (error) {
     toast.textContent = error.message;
     toast.classList.add("Error");

@@ -1,8 +1,9 @@
 // Starts the console, and connects clicks, forms and keys to what they do.
 
-import { download, runAction, submitJob } from "./actions.js";
+import { askAboutFilter, download, runAction, submitJob } from "./actions.js";
 import { drawCharts } from "./charts.js";
 import { navigate, poll, refresh, togglePause } from "./page.js";
+import { selectAll, showSelection } from "./selection.js";
 import { takeToken } from "./server.js";
 
 function start() {
@@ -26,9 +27,11 @@ document.getElementById("theme").addEventListener("click", () => {
 });
 
 document.addEventListener("click", (event) => {
-  const target = /** @type {HTMLElement | null} */ (event.target.closest("a[href], [data-action], [data-download]"));
+  const target = /** @type {HTMLElement | null} */ (event.target.closest("a[href], [data-action], [data-ask], [data-download]"));
   if (target?.dataset.action) {
     runAction(target);
+  } else if (target?.dataset.ask) {
+    askAboutFilter(target);
   } else if (target?.dataset.download) {
     download(target);
   } else if (target && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
@@ -36,6 +39,14 @@ document.addEventListener("click", (event) => {
     navigate(target.getAttribute("href"));
   }
 });
+
+document.addEventListener("change", (event) => {
+  if (event.target.id === "select-all") selectAll(event.target.checked);
+  showSelection();
+});
+
+// A refresh loads the preview that has been opened. The event does not bubble.
+document.addEventListener("toggle", (event) => event.target.matches("details[open]") && refresh(), true);
 
 document.addEventListener("submit", (event) => {
   const form = /** @type {HTMLFormElement} */ (event.target);
@@ -47,7 +58,7 @@ document.addEventListener("submit", (event) => {
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]")) return;
-  if (event.target.matches("input, textarea, select")) {
+  if (event.target.matches("input:not([type=checkbox]), textarea, select")) {
     if (event.key === "Escape") event.target.blur();
     return;
   }

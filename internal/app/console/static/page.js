@@ -1,6 +1,7 @@
 // Shows the page of the current address, and keeps it up to date.
 
 import { drawCharts } from "./charts.js";
+import { showSelection } from "./selection.js";
 import { loadView } from "./server.js";
 
 const refreshInterval = 2000;
@@ -91,10 +92,12 @@ function show(address, content) {
     shown = address;
   }
   drawCharts(page);
+  showSelection();
 }
 
 /**
- * Spares the elements whose content comes from the reader or a script: forms, charts and payloads.
+ * Spares the elements whose content comes from the reader or a script: forms, check boxes, charts
+ * and payloads.
  * @param {Node} current
  * @param {Node} next
  * @returns {boolean} whether to morph the node
@@ -106,10 +109,12 @@ function keepOwnContent(current, next) {
 }
 
 /**
- * Fills an element with the view that it names, until that has a lasting answer.
+ * Fills an element with the view that it names, until that has a lasting answer. The producer logs
+ * each read of a payload, so a closed preview stays empty.
  * @param {HTMLElement} element
  */
 async function loadOnce(element) {
+  if (element.closest("details:not([open])")) return;
   if (element.firstElementChild && !element.querySelector(".loading, .unavailable")) return;
   element.replaceChildren((await loadView(element.dataset.load)) ?? "");
 }

@@ -1,0 +1,165 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/terminal"
+)
+
+const (
+	// maxCounted bounds the jobs that a question counts, and that are then cancelled one by one.
+	maxCounted = 10_000
+	// scanPageSize is the largest page of a producer.
+	scanPageSize = 1000
+	// cancelsAtOnce lets the producer write several cancellations in one commit.
+	cancelsAtOnce = 16
+)
+
+// question is what the reader confirms before a bulk action.
+type question struct {
+	Question    string `json:"question"`
+	Subject     string `json:"subject"`
+	Consequence string `json:"consequence"`
+	// Action is empty if nothing matches. Sequences are the body of its request.
+	Action    string  `json:"action,omitempty"`
+	Sequences []int64 `json:"sequences,omitempty"`
+}
+
+func (s *Server) serveCancelQuestion(w http.ResponseWriter, r *http.Request) {
+	name, filter := r.PathValue("flow"), jobFilterOf(r)
+	var sequences []int64
+	err := walk(0, func(after int64) (client.Page[client.Job], error) {
+		return s.client.Flow(name).Jobs(r.Context(), filter.JobFilter, after, scanPageSize)
+	}, func(job client.Job) bool {
+		sequences = append(sequences, job.Sequence)
+		return len(sequences) <= maxCounted
+	})
+	respond(w, cancelQuestion(name, filter, sequences), err)
+}
+
+// cancelQuestion offers to cancel exactly the counted jobs. If there are too many, it leaves the
+// matching to the producer, which cannot leave out later jobs, and says so.
+func cancelQuestion(flow string, filter jobFilter, sequences []int64) question {
+	q := question{Subject: "State: " + terminal.Line(filter.StateName()) + "\nKey: "}
+	if filter.Key == "" {
+		q.Subject += "any"
+	} else {
+		q.Subject += `"` + terminal.Line(filter.Key) + `"`
+	}
+	if filter.IDPrefix != "" {
+		q.Subject += "\nId starts with: \"" + terminal.Line(filter.IDPrefix) + `"`
+	}
+	switch n := len(sequences); {
+	case n > maxCounted:
+		q.Question, q.Action = "Cancel at least "+plural(maxCounted, "job")+" of "+flow+"?", filter.Link(flow, "cancel-matching")
+		q.Consequence = "Counting stopped there. Every matching job is cancelled, including those that arrive before this ends."
+	case n > 0:
+		q.Question, q.Action = "Cancel "+plural(n, "job")+" of "+flow+"?", filter.Link(flow, "cancel-selected")
+		q.Consequence, q.Sequences = "This includes the jobs on other pages, but none that arrives from now on.", sequences
+	}
+	q.Consequence += " A cancelled job never runs again."
+	return q
+}
+
+// walk visits the items of a list after a sequence, until visit returns false.
+func walk[T any](after int64, list func(after int64) (client.Page[T], error), visit func(T) bool) error {
+	for {
+		page, err := list(after)
+		if err != nil {
+			return err
+		}
+		for _, item := range page.Items {
+			if !visit(item) {
+				return nil
+			}
+		}
+		if page.Next == 0 {
+			return nil
+		}
+		after = page.Next
+	}
+}
+
+// selectedIDs returns the ids for the sequences in the request's body that are still in a list.
+// The browser sends sequences, because a later job can have the id of one that the reader saw.
+func selectedIDs[T any](r *http.Request, list func(after int64) (client.Page[T], error), identify func(T) (int64, string)) ([]string, error) {
+	var sequences []int64
+	if err := json.NewDecoder(r.Body).Decode(&sequences); err != nil || len(sequences) == 0 {
+		return nil, invalid("select at least one job")
+	}
+	slices.Sort(sequences)
+	var ids []string
+	err := walk(sequences[0]-1, list, func(item T) bool {
+		sequence, id := identify(item)
+		if _, selected := slices.BinarySearch(sequences, sequence); selected {
+			ids = append(ids, id)
+		}
+		return sequence < sequences[len(sequences)-1]
+	})
+	return ids, err
+}
+
+// unlessGone ignores that a job has finished, or that somebody else has acted on it.
+func unlessGone(err error) error {
+	if errors.Is(err, client.ErrNotFound) || errors.Is(err, client.ErrConflict) {
+		return nil
+	}
+	return err
+}
+
+func cancelSelected(ctx context.Context, r *http.Request, flow *client.Flow) (client.Cancellation, error) {
+	var (
+		mu    sync.Mutex
+		total client.Cancellation
+	)
+	ids, err := selectedIDs(r, func(after int64) (client.Page[client.Job], error) {
+		return flow.Jobs(ctx, jobFilterOf(r).JobFilter, after, scanPageSize)
+	}, func(job client.Job) (int64, string) { return job.Sequence, job.ID })
+	if err != nil {
+		return total, err
+	}
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(cancelsAtOnce)
+	// Newest first, because cancelling the oldest job of a key lets the next one start.
+	for _, id := range slices.Backward(ids) {
+		if failed.Err() != nil {
+			break
+		}
+		group.Go(func() error {
+			c, err := flow.Cancel(ctx, id, r.URL.Query().Get("reason"))
+			mu.Lock()
+			defer mu.Unlock()
+			total.Cancelled += c.Cancelled
+			total.Requested += c.Requested
+			return unlessGone(err)
+		})
+	}
+	err = group.Wait()
+	return total, err
+}
+
+// decision redrives or drops the matching dead letters, and returns how many.
+type decision func(ctx context.Context, filter client.DeadLetterFilter, reason string) (int, error)
+
+func decideSelected(ctx context.Context, r *http.Request, flow *client.Flow, verb string, apply decision) (outcome, error) {
+	ids, err := selectedIDs(r, func(after int64) (client.Page[client.DeadLetter], error) {
+		return flow.DeadLetters(ctx, client.DeadLetterFilter{}, after, scanPageSize)
+	}, func(letter client.DeadLetter) (int64, string) { return letter.Sequence, letter.ID })
+	done := 0
+	for _, id := range ids {
+		if err != nil {
+			break
+		}
+		n, applyErr := apply(ctx, client.DeadLetterFilter{ID: id}, r.URL.Query().Get("reason"))
+		done, err = done+n, unlessGone(applyErr)
+	}
+	return decided(verb, done, err)
+}

@@ -1,0 +1,65 @@
+package console
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/client"
+)
+
+// span is a part of a sentence: plain text, code, or a link.
+type span struct {
+	Text, Link string
+	Code       bool
+}
+
+// commandPages are the pages that do the work of a command in a remedy.
+var commandPages = []struct{ command, text, page string }{
+	{"jobs list", "the list of jobs", "jobs"},
+	{"jobs retry", "Run now on the job's page", "jobs"},
+	{"dead-letters list", "the list of dead letters", "dead-letters"},
+	{"resume", "the Resume button", ""},
+}
+
+// quotedJob finds the id in the cause of a problem that is about one job.
+var quotedJob = regexp.MustCompile(`[Jj]ob ("(?:[^"\\]|\\.)+")`)
+
+// proseOf returns a diagnosis as a sentence that links to the job and the pages that it names.
+func proseOf(flow string, d client.Diagnosis) []span {
+	spans := spansOf(d.Cause)
+	found := quotedJob.FindStringSubmatch(d.Cause)
+	if found != nil && (d.Reason == v1alpha1.ReasonJobTimesOut || d.Reason == "JobHeldBack") {
+		if id, err := strconv.Unquote(found[1]); err == nil {
+			before, after, _ := strings.Cut(d.Cause, found[1])
+			spans = []span{{Text: before}, {Text: found[1], Link: link(flow, "job", "id", id)}, {Text: after}}
+		}
+	}
+	if d.Remedy != "" {
+		for _, s := range spansOf("; " + d.Remedy) {
+			spans = append(spans, linkToPage(flow, s))
+		}
+	}
+	return append(spans, span{Text: "."})
+}
+
+func linkToPage(flow string, s span) span {
+	for _, p := range commandPages {
+		if s.Code && strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
+			return span{Text: p.text, Link: link(flow, p.page)}
+		}
+	}
+	return s
+}
+
+// spansOf makes code of the text between backquotes.
+func spansOf(s string) (spans []span) {
+	for {
+		parts := strings.SplitN(s, "`", 3)
+		if len(parts) < 3 {
+			return append(spans, span{Text: s})
+		}
+		spans, s = append(spans, span{Text: parts[0]}, span{Text: parts[1], Code: true}), parts[2]
+	}
+}

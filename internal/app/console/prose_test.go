@@ -1,0 +1,31 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/client"
+)
+
+func TestDiagnosisLinksToPages(t *testing.T) {
+	for want, d := range map[string]client.Diagnosis{
+		`Keys fail; find them with <a href="/flows/f/jobs">the list of jobs</a>.`: {
+			Cause: "Keys fail", Remedy: "find them with `kubectl workpulling jobs list f -n shop`",
+		},
+		`Stuck; see <a href="/flows/f/dead-letters">the list of dead letters</a>.`: {Cause: "Stuck", Remedy: "see `workpulling dead-letters list f`"},
+		`Stuck; read <code>workpulling logs f</code>.`:                             {Cause: "Stuck", Remedy: "read `workpulling logs f`"},
+		`The app said <code>workpulling jobs list f</code>.`:                       {Cause: "The app said `workpulling jobs list f`"},
+		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`:      {Reason: v1alpha1.ReasonJobTimesOut, Cause: `Job "a\"b" is slow`},
+	} {
+		var got strings.Builder
+		if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", d)); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, got.String()); diff != "" {
+			t.Error(diff)
+		}
+	}
+}

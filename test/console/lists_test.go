@@ -1,0 +1,103 @@
+//go:build browser
+
+package console
+
+import (
+	"testing"
+
+	"github.com/chromedp/chromedp/kb"
+	. "github.com/onsi/gomega"
+)
+
+func TestCancelAllActsOnTheTypedFilterAndTheCountedJobs(t *testing.T) {
+	r := startRun(t, "")
+	r.submit(numbered(5, job{ID: "a", Key: "acme", Delay: "1h", Payload: []byte("ok")})...)
+	r.submit(numbered(20, job{ID: "b", Key: "other", Delay: "1h", Payload: []byte("ok")})...)
+	b := openBrowser(t, r.origin+"/flows/orders/jobs#token="+r.token)
+	b.sees("#tab-jobs", "25")
+	b.sees("#state-scheduled", "25")
+
+	b.click("#filter [name=key]")
+	b.press("acme")
+	b.click("#cancel-matching")
+	b.sees("#subject", "State: unfinished\nKey: \"acme\"")
+	r.submit(job{ID: "after-the-question", Key: "acme", Delay: "1h", Payload: []byte("ok")})
+	b.sees("#jobs", "after-the-question")
+	b.screenshot("cancel-all")
+	b.confirm("Cancel 5 jobs of orders?")
+	b.sees("#toasts", "Cancelled 5 jobs.")
+	b.sees("#tab-jobs", "21")
+
+	b.press("/shop|b-1x" + kb.Enter)
+	b.click("#find-prefix")
+	b.sees("#jobs", "No unfinished jobs match this filter")
+	b.click("#filter [name=prefix]")
+	b.press(kb.End + kb.Backspace + kb.Enter)
+	b.click("#cancel-matching")
+	b.sees("#subject", `Id starts with: "shop|b-1"`)
+	b.confirm("Cancel 11 jobs of orders?")
+	b.sees("#tab-jobs", "10")
+}
+
+func TestCancelAllSaysWhenItStoppedCounting(t *testing.T) {
+	r := startRun(t, "backlog: {maxJobs: 20000}")
+	for _, id := range "abcdefghijk" {
+		r.submit(numbered(1000, job{ID: string(id), Key: "acme", Delay: "1h", Payload: []byte("ok")})...)
+	}
+	r.submit(job{ID: "kept", Key: "other", Delay: "1h", Payload: []byte("ok")})
+	b := openBrowser(t, r.origin+"/flows/orders/jobs?key=acme#token="+r.token)
+	b.click("#cancel-matching")
+	b.sees("#consequence", "including those that arrive")
+	b.confirm("Cancel at least 10,000 jobs of orders?")
+	b.sees("#toasts", "Cancelled 11,000 jobs.")
+}
+
+func TestSelectionAndPreviewSurviveRefreshes(t *testing.T) {
+	r := startRun(t, "")
+	r.submit(numbered(4, job{ID: "later", Key: "acme", Delay: "1h", Payload: []byte(`{"order":17}`)})...)
+	r.submit(numbered(3, job{ID: "bad", Payload: []byte("reject no stock")})...)
+	b := openBrowser(t, r.origin+"/flows/orders/jobs#token="+r.token)
+	b.sees("#tab-dead-letters", "3")
+	b.click("#select-2")
+	b.click("#select-4")
+	b.click("#job-2 summary")
+	b.sees("#job-2 pre", `"order": 17`)
+	reads := func() (found []string) {
+		b.Expect(b.requested()).To(ContainElement(ContainSubstring("content/payload"), &found))
+		return found
+	}
+	before := reads()
+	b.Expect(before).To(HaveEach(HaveSuffix("sequence=2")))
+
+	// One row leaves above the selection, and one arrives below it.
+	b.Expect(r.cancel("shop|later-0")).To(Succeed())
+	r.submit(job{ID: "new", Delay: "1h", Payload: []byte("ok")})
+	b.sees("#jobs", "shop|new")
+	b.sees("#job-2 pre", `"order": 17`)
+	b.Expect(reads()).To(Equal(before))
+	b.sees("#selected-count", "2 selected")
+	b.screenshot("selected-jobs")
+	b.click("#cancel-selected")
+	b.sees("#subject", "shop|later-1\nshop|later-3")
+	b.confirm("Cancel 2 selected jobs?")
+	b.awaits("[...document.querySelectorAll('a.row')].map(a => a.textContent)", Equal("shop|later-2,shop|new"))
+
+	b.press("1")
+	b.sees("#diagnosis", "read why with the list of dead letters")
+	b.screenshot("banner")
+	b.click("#diagnosis a")
+	b.click("#groups a.row")
+	b.sees("#letters", "Jobs with the selected reason")
+	b.awaits("document.querySelector('#drop-all, #redrive-all')", Equal("null"))
+	b.click("#select-all")
+	b.click("#select-5")
+	b.screenshot("selected-dead-letters")
+	b.click("#drop-selected")
+	b.confirm("Drop 2 selected dead letters?")
+	b.sees("#toasts", "Dropped 2 dead letters.")
+	r.fixHandler()
+	b.click("#select-5")
+	b.click("#redrive-selected")
+	b.confirm("Redrive 1 selected dead letter?")
+	b.sees("#letters", "None are left.")
+}
