@@ -144,6 +144,12 @@ func callError(ctx context.Context, err error) error {
 			return &DeadLetterError{Reason: e.Text}
 		case jobs.AlreadyFinished:
 			return fmt.Errorf("%w: %s", ErrFinished, e.Text)
+		case jobs.Mismatch:
+			return fmt.Errorf("%w: %s", ErrConflict, e.Text)
+		case jobs.NoCredit:
+			return &BackPressureError{RetryAfter: time.Second}
+		case jobs.Suspended:
+			return ErrSuspended
 		case jobs.CannotForce:
 			return fmt.Errorf("%w: %s", ErrCannotForce, e.Text)
 		case jobs.ResultsOff, jobs.ResultExpired, jobs.ResultTooLarge, jobs.ResultOmitted:

@@ -32,7 +32,25 @@ func (c jobClient) Capabilities(ctx context.Context) ([]string, error) {
 	return response.GetCapabilities(), callError(ctx, err)
 }
 
-// Lookup describes a job. A finished one is known until the deduplication window has passed.
+// Replace is Submit, but puts the job in the place of an earlier one with its ID that waits, was
+// cancelled or is a dead letter. A job that a worker holds, or whose success is on record, is left alone:
+// the verdict is then that of a repeat, and the error ErrConflict if the content differs.
+func (c jobClient) Replace(ctx context.Context, job Job) (Receipt, error) {
+	ctx, release := c.life.bound(ctx)
+	defer release()
+	wire := protocol.Job{MessageID: job.ID, Headers: job.Options.addTo(job.Headers), Payload: job.Payload}
+	if err := wire.Validate(protocol.MaxPayloadBytes); err != nil {
+		return Receipt{}, translated(err)
+	}
+	response, err := c.jobs.ReplaceJob(ctx, &pb.ReplaceJobRequest{MessageId: wire.MessageID, Headers: wire.Headers, Payload: wire.Payload})
+	if err != nil {
+		return Receipt{}, callError(ctx, err)
+	}
+	return Receipt{ID: job.ID, Sequence: response.GetSequence(), Verdict: verdicts[protocol.StoreVerdict(response.GetVerdict())]}, nil
+}
+
+// Lookup describes a job. A finished one is known until the deduplication window has passed, or for as
+// long as its result is kept.
 func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()

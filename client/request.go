@@ -39,6 +39,8 @@ type request struct {
 	patient bool
 	// timeout replaces callTimeout.
 	timeout time.Duration
+	// replace makes the jobs of a submission replace earlier ones.
+	replace bool
 
 	contentType string
 	body        io.Reader
@@ -59,6 +61,9 @@ func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
 	}
 	if r.contentType != "" {
 		out.Header.Set("Content-Type", r.contentType)
+	}
+	if r.replace {
+		out.Header.Set("Workpulling-Replace", "true")
 	}
 	response, err := f.client.backend.send(f.name, r.role, out)
 	if err == nil {

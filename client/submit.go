@@ -39,6 +39,9 @@ type SubmitOptions struct {
 	// Source is the CloudEvents source of the jobs, and the scope of their ids. The default is the
 	// caller's name, so that two people never collide unless they choose the same source.
 	Source string
+	// Replace puts each job in the place of an earlier one with its id that waits, was cancelled or is a
+	// dead letter. Its receipt is then New. A job that runs, or whose success is on record, is left alone.
+	Replace bool
 	// OnReceipt receives the answer to each job, in the order of the jobs.
 	OnReceipt func(Receipt)
 	// OnWait is told why Submit is about to wait, such as for room in the backlog.

@@ -163,10 +163,9 @@ func (s *submitter) report(l *line) {
 
 // send sends lines once, and calls progress after each final answer. It returns nil if all have one.
 func (s *submitter) send(ctx context.Context, lines []*line, progress func()) error {
-	if slices.ContainsFunc(lines, func(l *line) bool { return l.scheduled }) {
-		if err := s.flow.checkScheduling(ctx); err != nil {
-			return err
-		}
+	scheduled := slices.ContainsFunc(lines, func(l *line) bool { return l.scheduled })
+	if err := s.flow.checkCapabilities(ctx, scheduled, s.options.Replace); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -174,7 +173,7 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 	var broken, deferred error
 	go func() {
 		defer close(answers)
-		broken = s.flow.postLines(ctx, lines, answers)
+		broken = s.flow.postLines(ctx, lines, s.options.Replace, answers)
 	}()
 	clock := s.flow.client.clock
 	ticker := clock.NewTicker(slowAnswer)
@@ -225,7 +224,7 @@ func (l *line) take(answer lineAnswer) *Error {
 }
 
 // postLines sends lines as one stream and passes the answers on. answers has room for all of them.
-func (f *Flow) postLines(ctx context.Context, lines []*line, answers chan<- lineAnswer) error {
+func (f *Flow) postLines(ctx context.Context, lines []*line, replace bool, answers chan<- lineAnswer) error {
 	role, err := f.client.ownerRole(ctx)
 	if err != nil {
 		return err
@@ -236,7 +235,7 @@ func (f *Flow) postLines(ctx context.Context, lines []*line, answers chan<- line
 	}
 	response, err := f.open(ctx, request{
 		role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson",
-		body: bytes.NewReader(bytes.Join(parts, nil)),
+		body: bytes.NewReader(bytes.Join(parts, nil)), replace: replace,
 	})
 	if err != nil {
 		return err
@@ -258,13 +257,22 @@ func (f *Flow) postLines(ctx context.Context, lines []*line, answers chan<- line
 	return nil
 }
 
-// checkScheduling refuses a producer that would ignore a job's options and run it at once.
-func (f *Flow) checkScheduling(ctx context.Context) error {
+// checkCapabilities refuses a producer that would ignore a job's options and run it at once, or that
+// would take a replacement for a repeat.
+func (f *Flow) checkCapabilities(ctx context.Context, scheduled, replace bool) error {
+	if !scheduled && !replace {
+		return nil
+	}
 	supported, err := fetch[struct {
 		Capabilities []string `json:"capabilities"`
 	}](ctx, f, request{role: access.Submitter, path: "capabilities"})
-	if err == nil && !slices.Contains(supported.Capabilities, "scheduling") {
+	switch {
+	case err != nil:
+		return err
+	case scheduled && !slices.Contains(supported.Capabilities, "scheduling"):
 		return errorf(ErrUnsupported, "the queue of flow %s does not support scheduling options", f.name)
+	case replace && !slices.Contains(supported.Capabilities, "replace"):
+		return errorf(ErrUnsupported, "flow %s cannot replace jobs, because its producer or its queue is of an older release; upgrade it", f.name)
 	}
-	return err
+	return nil
 }

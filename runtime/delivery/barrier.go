@@ -93,3 +93,8 @@ func (r *recoveryBarrier) open() {
 	r.timers.stop(r.timer)
 	r.jobs.backlog.Unhold()
 }
+
+// mayBeClaimed reports whether an awaited worker may be running a job of the backlog.
+func (r *recoveryBarrier) mayBeClaimed(j *job) bool {
+	return len(r.awaited) > 0 && (j.Reloaded || j.dispatched)
+}

@@ -52,14 +52,14 @@ func (j *job) returnCancelAudit() {
 	}
 }
 
-// cancel takes a request to cancel jobs. recovering says that workers may still claim reloaded jobs.
-func (s *settler) cancel(now Now, ev CancelRequested, recovering bool) {
+// cancel takes a request to cancel jobs.
+func (s *settler) cancel(now Now, ev CancelRequested) {
 	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanCancel) {
 		return
 	}
 	line, count := &auditLine{text: ev.Audit}, 0
 	for _, ref := range ev.Refs {
-		if recovering && len(s.unclaimed) >= maxUnclaimed {
+		if len(s.barrier.awaited) > 0 && len(s.unclaimed) >= maxUnclaimed {
 			break
 		}
 		j := s.jobs.find(ref)
@@ -77,7 +77,7 @@ func (s *settler) cancel(now Now, ev CancelRequested, recovering bool) {
 		switch {
 		case j.place == bound:
 			s.writes.queueParts(j)
-		case recovering && (j.Reloaded || j.dispatched):
+		case s.barrier.mayBeClaimed(j):
 			s.writes.queueParts(j)
 			s.awaitClaim(now, j)
 		default:
@@ -242,7 +242,7 @@ func (c *Controller) HolderOf(ref queue.JobRef) Holder {
 	case j == nil || j.place == settling:
 		return Holder{}
 	case j.place != bound:
-		return Holder{Unknown: len(c.barrier.awaited) > 0 && (j.Reloaded || j.dispatched)}
+		return Holder{Unknown: c.barrier.mayBeClaimed(j)}
 	}
 	b := j.binding
 	return Holder{Unknown: b.reported.Total == 0 && b.capabilities.Has(protocol.CanCancel), Bound: true, HangPolicy: b.reported.HangPolicy}

@@ -257,7 +257,7 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.recovery.claimsResolved(now, ev)
 		c.streams.tellResolved(ev)
 	case CancelRequested:
-		c.settler.cancel(now, ev, len(c.barrier.awaited) > 0)
+		c.settler.cancel(now, ev)
 	case RunNowRequested:
 		c.settler.runNow(now, ev)
 	case Redriven:

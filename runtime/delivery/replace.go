@@ -29,7 +29,7 @@ func (s *settler) mustWait(j *job, r *protocol.Replacement) string {
 		return ""
 	case j.place == settling || j.cancel != notCancelled || j.dirty || j.unwritten != nil:
 		return "a change of the job to replace is being stored"
-	case len(s.barrier.awaited) > 0 && (j.Reloaded || j.dispatched):
+	case s.barrier.mayBeClaimed(j):
 		return "a worker may still run the job to replace, because the producer has restarted"
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -652,7 +653,7 @@ func (tw *testWorker) start(a StartHandler) {
 	if _, ok := tw.running[id]; ok {
 		tw.w.t.Fatalf("I-9: %s runs twice on %s", id, tw.name)
 	}
-	if string(a.Delivery.Job.Payload) != "payload of "+id {
+	if payload := string(a.Delivery.Job.Payload); payload != "payload of "+id && !strings.HasPrefix(payload, "correction of ") {
 		tw.w.t.Fatalf("I-7: %s got payload %q", id, a.Delivery.Job.Payload)
 	}
 	tw.running[id] = a

@@ -14,6 +14,9 @@ type Submission struct {
 	Digest queue.Digest // usually Digest(Job)
 	// Submitter is the Owner of the authenticated caller, if there is one. A Client does not send it.
 	Submitter string
+	// Replaces, unless nil, is the job whose id this one takes over. A Client does not send it, because
+	// the caller has to check the submitter's rights.
+	Replaces *protocol.Replacement
 	// Reply takes the answer of Post; SubmitBatch returns it instead.
 	Reply Reply
 }
@@ -99,6 +102,10 @@ func (entry *Submission) valid(check func(*submission) error) *submission {
 // check validates a submission and sets its schedule.
 func (p *Producer) check(s *submission) (err error) {
 	if err := s.entry.Job.Validate(0); err != nil {
+		return err
+	}
+	if s.entry.Replaces != nil { // not a repeat, so its options must be valid
+		s.schedule, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now())
 		return err
 	}
 	s.schedule, err = p.scheduleOf(s.entry.Job)

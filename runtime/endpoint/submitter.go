@@ -183,6 +183,7 @@ func (sb *submitter) advance() {
 		sb.open[token] = s
 		sb.host.produce(protocol.Produced{
 			Session: sb.session, Token: s.token, Job: s.entry.Job, Schedule: s.schedule, Submitter: s.entry.Submitter,
+			Replaces: s.entry.Replaces,
 		}, s.entry.Digest)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"mime"
 	"net/http"
 
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -55,8 +56,9 @@ func decodeJobs(header http.Header, kind, scope string, body []byte) ([]decoded,
 
 // decoded is one job of a request, or why it is none.
 type decoded struct {
-	job protocol.Job
-	err error
+	job  protocol.Job
+	err  error
+	plan jobs.ReplacementPlan
 	// raw is the event in JSON format, or the body that came with the headers in binary. It is kept for
 	// legacyJob and is valid as long as the request's body.
 	raw    []byte

@@ -35,7 +35,7 @@ type stream struct {
 	intake  *Intake
 	reader  *reader // of the second stage
 	header  http.Header
-	owner   string
+	from    sender
 	wait    time.Duration
 	writer  http.ResponseWriter
 	control *http.ResponseController
@@ -63,7 +63,7 @@ type storedLine struct {
 	waitUntil time.Time
 }
 
-func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner string, wait time.Duration) error {
+func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, from sender, wait time.Duration) error {
 	if err := checkCoding(w, r); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (i *Intake) submitLines(w http.ResponseWriter, r *http.Request, owner strin
 	defer release()
 	limit := i.bodyLimit(typeEvent)
 	s := &stream{
-		intake: i, reader: newReader(r.Header), header: r.Header, owner: owner, wait: wait, writer: w, control: http.NewResponseController(w),
+		intake: i, reader: newReader(r.Header), header: r.Header, from: from, wait: wait, writer: w, control: http.NewResponseController(w),
 		window: semaphore.NewWeighted(int64(max(windowBytes, limit))), limit: limit,
 		arrived: make(chan arrival, windowLines), stored: make(chan storedLine, windowLines),
 	}
@@ -251,7 +251,7 @@ func (s *stream) storeGroup(ctx context.Context, group []arrival) {
 		}
 	}
 	spans := s.intake.startSpans(ctx, s.header, jobs)
-	answers := s.intake.store(ctx, s.owner, jobs)
+	answers := s.intake.store(ctx, s.from, jobs)
 	for next := 0; ; {
 		for next < len(group) && (retrying.Err() != nil || !isNoCredit(answers[next].err)) {
 			s.noteFullKey(answers[next])
@@ -276,7 +276,7 @@ func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer)
 			waiting, at = append(waiting, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range s.intake.submitJobs(ctx, s.owner, waiting) {
+	for n, a := range s.intake.submitJobs(ctx, s.from.owner, waiting) {
 		answers[at[n]] = a
 	}
 }

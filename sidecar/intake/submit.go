@@ -31,16 +31,20 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 	if err := checkRequestOptions(r.Header); err != nil {
 		return err
 	}
+	from, err := i.senderOf(r, by)
+	if err != nil {
+		return err
+	}
 	kind := mediaType(r.Header)
 	if kind == typeLines {
 		r = r.WithContext(r.Context()) // a copy, because isStream replaces the body
 		if stream, err := i.isStream(r); err != nil {
 			return err
 		} else if stream {
-			return i.submitLines(w, r, by.Owner(), wait)
+			return i.submitLines(w, r, from, wait)
 		}
 	}
-	answers, err := i.readAndStore(w, r, kind, by.Owner(), wait)
+	answers, err := i.readAndStore(w, r, kind, from, wait)
 	if err != nil {
 		return err
 	}
@@ -58,19 +62,19 @@ func (i *Intake) submit(w http.ResponseWriter, r *http.Request, by jobs.Caller) 
 
 // readAndStore stores the jobs of a request. It releases the body's memory on return, so that a wait
 // for confirmation, which can take minutes, does not block other submitters.
-func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind, owner string, wait time.Duration) ([]answer, error) {
+func (i *Intake) readAndStore(w http.ResponseWriter, r *http.Request, kind string, from sender, wait time.Duration) ([]answer, error) {
 	body, release, err := i.read(w, r, kind)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	jobs, err := decodeJobs(r.Header, kind, owner, body)
+	jobs, err := decodeJobs(r.Header, kind, from.owner, body)
 	if err != nil {
 		return nil, err
 	}
 	extendDeadline(w, wait+i.options.StoreTimeout)
 	spans := i.startSpans(r.Context(), r.Header, jobs)
-	answers := i.store(r.Context(), owner, jobs)
+	answers := i.store(r.Context(), from, jobs)
 	for n := range spans {
 		spans.end(n, &answers[n])
 	}
@@ -116,7 +120,7 @@ type answer struct {
 }
 
 // store submits jobs, and recognises the repeats among them that were stored in their legacy form.
-func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answer {
+func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answer {
 	ctx, cancel := context.WithTimeout(ctx, i.options.StoreTimeout)
 	defer cancel()
 	for n := range jobs {
@@ -124,7 +128,8 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 			i.useLegacyForm(ctx, &jobs[n])
 		}
 	}
-	answers := i.submitAndResolveRepeats(ctx, owner, jobs)
+	from.planReplacements(ctx, jobs)
+	answers := i.submitAndResolveRepeats(ctx, from.owner, jobs)
 	var repeats []decoded
 	var at []int
 	for n := range answers {
@@ -133,8 +138,13 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 			repeats, at = append(repeats, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range i.submitAndResolveRepeats(ctx, owner, repeats) {
+	for n, a := range i.submitAndResolveRepeats(ctx, from.owner, repeats) {
 		answers[at[n]] = a
+	}
+	for n := range answers {
+		if from.replacer != nil && answers[n].stored.Verdict == protocol.BodyMismatch {
+			answers[n].err = errNotReplaced
+		}
 	}
 	return answers
 }
@@ -144,7 +154,7 @@ func (i *Intake) store(ctx context.Context, owner string, jobs []decoded) []answ
 func (i *Intake) submitAndResolveRepeats(ctx context.Context, owner string, jobs []decoded) []answer {
 	answers := i.submitJobs(ctx, owner, jobs)
 	for n := range answers {
-		if refusedBeforeDeduplication(answers[n].err) {
+		if refusedBeforeDeduplication(answers[n].err) && jobs[n].plan.Replaces == nil {
 			i.resolveRepeat(ctx, &answers[n], jobs[n].job)
 		}
 	}
@@ -162,8 +172,12 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 		if len(one.job.Payload) > limit {
 			answers[n].err = i.payloadTooLarge(limit)
 		}
-		if answers[n].err == nil {
-			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner})
+		switch {
+		case answers[n].err != nil:
+		case one.plan.Succeeded != nil:
+			i.applyVerdict(ctx, &answers[n], *one.plan.Succeeded)
+		default:
+			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner, Replaces: one.plan.Replaces})
 			at = append(at, n)
 		}
 	}
@@ -174,15 +188,15 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 		a := &answers[at[n]]
 		a.receipt, a.err = got.Receipt, got.Err
 		if a.receipt != nil {
-			i.applyReceipt(ctx, a)
+			i.applyVerdict(ctx, a, a.receipt.Stored)
 		}
 	}
 	return answers
 }
 
-// applyReceipt sets the answer's state from its receipt.
-func (i *Intake) applyReceipt(ctx context.Context, a *answer) {
-	a.stored = a.receipt.Stored
+// applyVerdict sets the answer's state from what the queue made of the job.
+func (i *Intake) applyVerdict(ctx context.Context, a *answer, stored protocol.Stored) {
+	a.stored = stored
 	switch a.stored.Verdict {
 	case protocol.AlreadyConfirmed:
 		a.state = queue.StatusConfirmed

@@ -12,6 +12,7 @@ type Rights []string
 // That verb comes first, because a submitter's permission is cached and survives an outage.
 var (
 	ToGetCapabilities = Rights{transport.VerbCreate, transport.VerbGet}
+	ToReplace         = Rights{transport.VerbCreate}
 	ToLookUp          = Rights{transport.VerbGet}
 	ToList            = Rights{transport.VerbBrowse}
 	ToReadPayload     = Rights{transport.VerbReadPayload}

@@ -43,6 +43,9 @@ func errorOf(err error) error {
 			return fmt.Errorf("%w: the producer's release is too old to manage dead letters over gRPC; "+
 				"upgrade it, or use the command workpulling dead-letters", kind)
 		}
+		if strings.HasPrefix(answer.Message(), "unknown service "+pb.Replacements_ServiceDesc.ServiceName) {
+			return fmt.Errorf("%w: the producer's release is too old to replace jobs; upgrade it", kind)
+		}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		kind = ErrRefused
 	default:
@@ -50,10 +53,11 @@ func errorOf(err error) error {
 	return fmt.Errorf("%w: %s", kind, strings.TrimPrefix(answer.Message(), kind.Error()+": "))
 }
 
-// Client calls both services.
+// Client calls the services.
 type Client struct {
 	pb.JobsClient
 	pb.DeadLettersClient
+	pb.ReplacementsClient
 }
 
 var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
@@ -80,7 +84,7 @@ func (c Client) CancelMatching(ctx context.Context, filter *pb.JobFilter, reason
 }
 
 func newClient(conn unaryConn) Client {
-	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn)}
+	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn), pb.NewReplacementsClient(conn)}
 }
 
 // Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
@@ -97,11 +101,12 @@ func Dial(peer transport.Peer) Client {
 // checkRequest refuses a request that cannot be sent, because gRPC's error would look temporary.
 func checkRequest(request proto.Message) error {
 	const maxBytes = 64 << 10 // far above the limits of ids, keys and reasons
+	_, hasPayload := request.(*pb.ReplaceJobRequest)
 	encoded, err := proto.Marshal(request)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: ids, keys and states must be valid UTF-8", protocol.ErrInvalid)
-	case len(encoded) > maxBytes:
+	case len(encoded) > maxBytes && !hasPayload:
 		return fmt.Errorf("%w: an id, key or state is too long", protocol.ErrInvalid)
 	}
 	return nil
@@ -122,7 +127,10 @@ func (s *Server) Client(loadTimeout time.Duration) Client {
 
 // call runs a gRPC method without a connection.
 func (s *Server) call(ctx context.Context, name string, request, response proto.Message) error {
-	methods := slices.Concat(pb.Jobs_ServiceDesc.Methods, pb.DeadLetters_ServiceDesc.Methods)
+	var methods []grpc.MethodDesc
+	for _, service := range services {
+		methods = append(methods, service.Methods...)
+	}
 	method := methods[slices.IndexFunc(methods, func(m grpc.MethodDesc) bool { return m.MethodName == path.Base(name) })]
 	answer, err := method.Handler(s, ctx, func(into any) error {
 		proto.Merge(into.(proto.Message), request)

@@ -1,5 +1,5 @@
 // Package jobs implements the operations on a flow's stored jobs, and decides who may use them: list,
-// look up, read the payload or result, cancel, run now, and manage dead letters and orphans. The HTTP
+// look up, read the payload or result, cancel, replace, run now, and manage dead letters and orphans. The HTTP
 // intake, the gRPC services and the Go API all call Service.
 //
 // A listener admits a caller with the Rights of an operation. Service then makes the checks that

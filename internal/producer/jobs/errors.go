@@ -12,6 +12,9 @@ type Problem string
 const (
 	NotFinished     Problem = "not-finished"
 	AlreadyFinished Problem = "already-finished"
+	Mismatch        Problem = "id-reused"
+	NoCredit        Problem = "no-credit"
+	Suspended       Problem = "suspended"
 	CannotForce     Problem = "cannot-force"
 	DeadLettered    Problem = "dead-lettered"
 	Cancelled       Problem = "cancelled"

@@ -63,9 +63,12 @@ func AsAdministrator(subject string) Access {
 	}
 }
 
-// Register serves both services. It relays calls while this process stands by.
+// services are those that Server implements.
+var services = []grpc.ServiceDesc{pb.Jobs_ServiceDesc, pb.DeadLetters_ServiceDesc, pb.Replacements_ServiceDesc}
+
+// Register serves the services. It relays calls while this process stands by.
 func (s *Server) Register(registrar grpc.ServiceRegistrar) {
-	for _, service := range []grpc.ServiceDesc{pb.Jobs_ServiceDesc, pb.DeadLetters_ServiceDesc} {
+	for _, service := range services {
 		service.Methods = slices.Clone(service.Methods)
 		for i, method := range service.Methods {
 			service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {

@@ -17,11 +17,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Server implements the gRPC services Jobs and DeadLetters. Serve it with Register, which translates
-// its errors.
+// Server implements the gRPC services Jobs, DeadLetters and Replacements. Serve it with Register,
+// which translates its errors.
 type Server struct {
 	pb.UnimplementedJobsServer
 	pb.UnimplementedDeadLettersServer
+	pb.UnimplementedReplacementsServer
 	// Producer returns nil while this process stands by.
 	Producer func() *endpoint.Producer
 	// Active returns the producer that a standby relays to. Its Address is empty if none is known.
@@ -158,6 +159,16 @@ func (s *Server) RunJob(ctx context.Context, r *pb.RunJobRequest) (*pb.RunJobRes
 		return nil, err
 	}
 	return &pb.RunJobResponse{}, service.RunNow(ctx, r.GetReason(), r.GetMessageId())
+}
+
+// ReplaceJob implements pb.ReplacementsServer.
+func (s *Server) ReplaceJob(ctx context.Context, r *pb.ReplaceJobRequest) (*pb.ReplaceJobResponse, error) {
+	service, err := s.admit(ctx, ToReplace)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := service.Replace(ctx, protocol.Job{MessageID: r.GetMessageId(), Headers: r.GetHeaders(), Payload: r.GetPayload()})
+	return &pb.ReplaceJobResponse{Sequence: stored.StoreSeq, Verdict: pb.StoreVerdict(stored.Verdict)}, err
 }
 
 // ListDeadLetters implements pb.DeadLettersServer.

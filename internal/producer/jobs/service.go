@@ -49,7 +49,11 @@ type Service struct {
 // Capabilities returns the names of the optional features of the producer and its queue.
 func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	capabilities, err := s.Producer.Capabilities(ctx)
-	return capabilities.Names(), err
+	names := capabilities.Names()
+	if capabilities.Has(protocol.CanInspect) {
+		names = append(names, CanReplace)
+	}
+	return names, err
 }
 
 // Payload returns an unfinished job or a dead letter as it was submitted, and logs who read it.

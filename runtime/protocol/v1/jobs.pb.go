@@ -23,6 +23,119 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ReplaceJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MessageId     string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	Headers       map[string]string      `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Payload       []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceJobRequest) Reset() {
+	*x = ReplaceJobRequest{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceJobRequest) ProtoMessage() {}
+
+func (x *ReplaceJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceJobRequest.ProtoReflect.Descriptor instead.
+func (*ReplaceJobRequest) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ReplaceJobRequest) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
+func (x *ReplaceJobRequest) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+func (x *ReplaceJobRequest) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+type ReplaceJobResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sequence int64                  `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// verdict is that of a repeat if the earlier job was left alone.
+	Verdict       StoreVerdict `protobuf:"varint,2,opt,name=verdict,proto3,enum=workpulling.v1.StoreVerdict" json:"verdict,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceJobResponse) Reset() {
+	*x = ReplaceJobResponse{}
+	mi := &file_protocol_v1_jobs_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceJobResponse) ProtoMessage() {}
+
+func (x *ReplaceJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_jobs_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceJobResponse.ProtoReflect.Descriptor instead.
+func (*ReplaceJobResponse) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReplaceJobResponse) GetSequence() int64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *ReplaceJobResponse) GetVerdict() StoreVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return StoreVerdict_STORE_VERDICT_UNSPECIFIED
+}
+
 // JobProblem says why a call failed.
 type JobProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -34,7 +147,7 @@ type JobProblem struct {
 
 func (x *JobProblem) Reset() {
 	*x = JobProblem{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[0]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -46,7 +159,7 @@ func (x *JobProblem) String() string {
 func (*JobProblem) ProtoMessage() {}
 
 func (x *JobProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[0]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -59,7 +172,7 @@ func (x *JobProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProblem.ProtoReflect.Descriptor instead.
 func (*JobProblem) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{0}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *JobProblem) GetType() string {
@@ -77,7 +190,7 @@ type GetCapabilitiesRequest struct {
 
 func (x *GetCapabilitiesRequest) Reset() {
 	*x = GetCapabilitiesRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[1]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -89,7 +202,7 @@ func (x *GetCapabilitiesRequest) String() string {
 func (*GetCapabilitiesRequest) ProtoMessage() {}
 
 func (x *GetCapabilitiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[1]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -102,7 +215,7 @@ func (x *GetCapabilitiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCapabilitiesRequest.ProtoReflect.Descriptor instead.
 func (*GetCapabilitiesRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{1}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{3}
 }
 
 type GetCapabilitiesResponse struct {
@@ -115,7 +228,7 @@ type GetCapabilitiesResponse struct {
 
 func (x *GetCapabilitiesResponse) Reset() {
 	*x = GetCapabilitiesResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[2]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -127,7 +240,7 @@ func (x *GetCapabilitiesResponse) String() string {
 func (*GetCapabilitiesResponse) ProtoMessage() {}
 
 func (x *GetCapabilitiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[2]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -140,7 +253,7 @@ func (x *GetCapabilitiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCapabilitiesResponse.ProtoReflect.Descriptor instead.
 func (*GetCapabilitiesResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GetCapabilitiesResponse) GetCapabilities() []string {
@@ -159,7 +272,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[3]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -171,7 +284,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[3]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -184,7 +297,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetJobRequest) GetMessageId() string {
@@ -227,7 +340,7 @@ type JobStatus struct {
 
 func (x *JobStatus) Reset() {
 	*x = JobStatus{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[4]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +352,7 @@ func (x *JobStatus) String() string {
 func (*JobStatus) ProtoMessage() {}
 
 func (x *JobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[4]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +365,7 @@ func (x *JobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStatus.ProtoReflect.Descriptor instead.
 func (*JobStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JobStatus) GetMessageId() string {
@@ -393,7 +506,7 @@ type ReportedProgress struct {
 
 func (x *ReportedProgress) Reset() {
 	*x = ReportedProgress{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[5]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +518,7 @@ func (x *ReportedProgress) String() string {
 func (*ReportedProgress) ProtoMessage() {}
 
 func (x *ReportedProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[5]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +531,7 @@ func (x *ReportedProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedProgress.ProtoReflect.Descriptor instead.
 func (*ReportedProgress) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportedProgress) GetPercent() float64 {
@@ -459,7 +572,7 @@ type FinishedAttempt struct {
 
 func (x *FinishedAttempt) Reset() {
 	*x = FinishedAttempt{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[6]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +584,7 @@ func (x *FinishedAttempt) String() string {
 func (*FinishedAttempt) ProtoMessage() {}
 
 func (x *FinishedAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[6]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +597,7 @@ func (x *FinishedAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishedAttempt.ProtoReflect.Descriptor instead.
 func (*FinishedAttempt) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FinishedAttempt) GetNumber() int32 {
@@ -549,7 +662,7 @@ type JobOutput struct {
 
 func (x *JobOutput) Reset() {
 	*x = JobOutput{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[7]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +674,7 @@ func (x *JobOutput) String() string {
 func (*JobOutput) ProtoMessage() {}
 
 func (x *JobOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[7]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +687,7 @@ func (x *JobOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobOutput.ProtoReflect.Descriptor instead.
 func (*JobOutput) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobOutput) GetContentType() string {
@@ -617,7 +730,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[8]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +742,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[8]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +755,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobFilter) GetState() string {
@@ -689,7 +802,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +814,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[9]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +827,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListJobsRequest) GetFilter() *JobFilter {
@@ -737,7 +850,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -749,7 +862,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[10]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -762,7 +875,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -796,7 +909,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +921,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[11]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +934,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListKeysRequest) GetLimit() int32 {
@@ -840,7 +953,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -852,7 +965,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[12]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -865,7 +978,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListKeysResponse) GetKeys() []*KeyStatus {
@@ -890,7 +1003,7 @@ type KeyStatus struct {
 
 func (x *KeyStatus) Reset() {
 	*x = KeyStatus{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +1015,7 @@ func (x *KeyStatus) String() string {
 func (*KeyStatus) ProtoMessage() {}
 
 func (x *KeyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[13]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1028,7 @@ func (x *KeyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyStatus.ProtoReflect.Descriptor instead.
 func (*KeyStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KeyStatus) GetKey() string {
@@ -962,7 +1075,7 @@ type GetPayloadRequest struct {
 
 func (x *GetPayloadRequest) Reset() {
 	*x = GetPayloadRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -974,7 +1087,7 @@ func (x *GetPayloadRequest) String() string {
 func (*GetPayloadRequest) ProtoMessage() {}
 
 func (x *GetPayloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[14]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -987,7 +1100,7 @@ func (x *GetPayloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPayloadRequest.ProtoReflect.Descriptor instead.
 func (*GetPayloadRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetPayloadRequest) GetMessageId() string {
@@ -1007,7 +1120,7 @@ type GetPayloadResponse struct {
 
 func (x *GetPayloadResponse) Reset() {
 	*x = GetPayloadResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1132,7 @@ func (x *GetPayloadResponse) String() string {
 func (*GetPayloadResponse) ProtoMessage() {}
 
 func (x *GetPayloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[15]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1145,7 @@ func (x *GetPayloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPayloadResponse.ProtoReflect.Descriptor instead.
 func (*GetPayloadResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetPayloadResponse) GetHeaders() map[string]string {
@@ -1060,7 +1173,7 @@ type GetResultRequest struct {
 
 func (x *GetResultRequest) Reset() {
 	*x = GetResultRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1185,7 @@ func (x *GetResultRequest) String() string {
 func (*GetResultRequest) ProtoMessage() {}
 
 func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[16]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1198,7 @@ func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResultRequest.ProtoReflect.Descriptor instead.
 func (*GetResultRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetResultRequest) GetMessageId() string {
@@ -1115,7 +1228,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1240,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[17]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1253,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelJobRequest) GetMessageId() string {
@@ -1179,7 +1292,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1304,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[18]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1317,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelJobResponse) GetCancelled() bool {
@@ -1242,7 +1355,7 @@ type CancelMatchingJobsRequest struct {
 
 func (x *CancelMatchingJobsRequest) Reset() {
 	*x = CancelMatchingJobsRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1367,7 @@ func (x *CancelMatchingJobsRequest) String() string {
 func (*CancelMatchingJobsRequest) ProtoMessage() {}
 
 func (x *CancelMatchingJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[19]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1380,7 @@ func (x *CancelMatchingJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMatchingJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelMatchingJobsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelMatchingJobsRequest) GetFilter() *JobFilter {
@@ -1304,7 +1417,7 @@ type CancelMatchingJobsResponse struct {
 
 func (x *CancelMatchingJobsResponse) Reset() {
 	*x = CancelMatchingJobsResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1429,7 @@ func (x *CancelMatchingJobsResponse) String() string {
 func (*CancelMatchingJobsResponse) ProtoMessage() {}
 
 func (x *CancelMatchingJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[20]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1442,7 @@ func (x *CancelMatchingJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMatchingJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelMatchingJobsResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelMatchingJobsResponse) GetCancelled() int64 {
@@ -1363,7 +1476,7 @@ type RunJobRequest struct {
 
 func (x *RunJobRequest) Reset() {
 	*x = RunJobRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1488,7 @@ func (x *RunJobRequest) String() string {
 func (*RunJobRequest) ProtoMessage() {}
 
 func (x *RunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[21]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1501,7 @@ func (x *RunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobRequest.ProtoReflect.Descriptor instead.
 func (*RunJobRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{21}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RunJobRequest) GetMessageId() string {
@@ -1413,7 +1526,7 @@ type RunJobResponse struct {
 
 func (x *RunJobResponse) Reset() {
 	*x = RunJobResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1538,7 @@ func (x *RunJobResponse) String() string {
 func (*RunJobResponse) ProtoMessage() {}
 
 func (x *RunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[22]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1551,7 @@ func (x *RunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunJobResponse.ProtoReflect.Descriptor instead.
 func (*RunJobResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{22}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{24}
 }
 
 type ListDeadLettersRequest struct {
@@ -1453,7 +1566,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1578,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[23]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1591,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListDeadLettersRequest) GetAfter() int64 {
@@ -1506,7 +1619,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1631,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[24]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1644,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -1564,7 +1677,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1689,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[25]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1702,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeadLetter) GetMessageId() string {
@@ -1646,7 +1759,7 @@ type DeadLetterRequest struct {
 
 func (x *DeadLetterRequest) Reset() {
 	*x = DeadLetterRequest{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1771,7 @@ func (x *DeadLetterRequest) String() string {
 func (*DeadLetterRequest) ProtoMessage() {}
 
 func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[26]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1784,7 @@ func (x *DeadLetterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRequest.ProtoReflect.Descriptor instead.
 func (*DeadLetterRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeadLetterRequest) GetMessageId() string {
@@ -1696,7 +1809,7 @@ type DeadLetterResponse struct {
 
 func (x *DeadLetterResponse) Reset() {
 	*x = DeadLetterResponse{}
-	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1821,7 @@ func (x *DeadLetterResponse) String() string {
 func (*DeadLetterResponse) ProtoMessage() {}
 
 func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_jobs_proto_msgTypes[27]
+	mi := &file_protocol_v1_jobs_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,14 +1834,25 @@ func (x *DeadLetterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterResponse.ProtoReflect.Descriptor instead.
 func (*DeadLetterResponse) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_jobs_proto_rawDescGZIP(), []int{29}
 }
 
 var File_protocol_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x16protocol/v1/jobs.proto\x12\x0eworkpulling.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\" \n" +
+	"\x16protocol/v1/jobs.proto\x12\x0eworkpulling.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dprotocol/v1/workpulling.proto\"\xd2\x01\n" +
+	"\x11ReplaceJobRequest\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\x12H\n" +
+	"\aheaders\x18\x02 \x03(\v2..workpulling.v1.ReplaceJobRequest.HeadersEntryR\aheaders\x12\x18\n" +
+	"\apayload\x18\x03 \x01(\fR\apayload\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"h\n" +
+	"\x12ReplaceJobResponse\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x03R\bsequence\x126\n" +
+	"\averdict\x18\x02 \x01(\x0e2\x1c.workpulling.v1.StoreVerdictR\averdict\" \n" +
 	"\n" +
 	"JobProblem\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\"\x18\n" +
@@ -1871,7 +1995,10 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\vDeadLetters\x12b\n" +
 	"\x0fListDeadLetters\x12&.workpulling.v1.ListDeadLettersRequest\x1a'.workpulling.v1.ListDeadLettersResponse\x12Z\n" +
 	"\x11RedriveDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponse\x12W\n" +
-	"\x0eDropDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponseBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
+	"\x0eDropDeadLetter\x12!.workpulling.v1.DeadLetterRequest\x1a\".workpulling.v1.DeadLetterResponse2c\n" +
+	"\fReplacements\x12S\n" +
+	"\n" +
+	"ReplaceJob\x12!.workpulling.v1.ReplaceJobRequest\x1a\".workpulling.v1.ReplaceJobResponseBCZAgithub.com/workpulling/workpulling/runtime/protocol/v1;protocolv1b\x06proto3"
 
 var (
 	file_protocol_v1_jobs_proto_rawDescOnce sync.Once
@@ -1885,88 +2012,96 @@ func file_protocol_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_protocol_v1_jobs_proto_rawDescData
 }
 
-var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_protocol_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_protocol_v1_jobs_proto_goTypes = []any{
-	(*JobProblem)(nil),                 // 0: workpulling.v1.JobProblem
-	(*GetCapabilitiesRequest)(nil),     // 1: workpulling.v1.GetCapabilitiesRequest
-	(*GetCapabilitiesResponse)(nil),    // 2: workpulling.v1.GetCapabilitiesResponse
-	(*GetJobRequest)(nil),              // 3: workpulling.v1.GetJobRequest
-	(*JobStatus)(nil),                  // 4: workpulling.v1.JobStatus
-	(*ReportedProgress)(nil),           // 5: workpulling.v1.ReportedProgress
-	(*FinishedAttempt)(nil),            // 6: workpulling.v1.FinishedAttempt
-	(*JobOutput)(nil),                  // 7: workpulling.v1.JobOutput
-	(*JobFilter)(nil),                  // 8: workpulling.v1.JobFilter
-	(*ListJobsRequest)(nil),            // 9: workpulling.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),           // 10: workpulling.v1.ListJobsResponse
-	(*ListKeysRequest)(nil),            // 11: workpulling.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 12: workpulling.v1.ListKeysResponse
-	(*KeyStatus)(nil),                  // 13: workpulling.v1.KeyStatus
-	(*GetPayloadRequest)(nil),          // 14: workpulling.v1.GetPayloadRequest
-	(*GetPayloadResponse)(nil),         // 15: workpulling.v1.GetPayloadResponse
-	(*GetResultRequest)(nil),           // 16: workpulling.v1.GetResultRequest
-	(*CancelJobRequest)(nil),           // 17: workpulling.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 18: workpulling.v1.CancelJobResponse
-	(*CancelMatchingJobsRequest)(nil),  // 19: workpulling.v1.CancelMatchingJobsRequest
-	(*CancelMatchingJobsResponse)(nil), // 20: workpulling.v1.CancelMatchingJobsResponse
-	(*RunJobRequest)(nil),              // 21: workpulling.v1.RunJobRequest
-	(*RunJobResponse)(nil),             // 22: workpulling.v1.RunJobResponse
-	(*ListDeadLettersRequest)(nil),     // 23: workpulling.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 24: workpulling.v1.ListDeadLettersResponse
-	(*DeadLetter)(nil),                 // 25: workpulling.v1.DeadLetter
-	(*DeadLetterRequest)(nil),          // 26: workpulling.v1.DeadLetterRequest
-	(*DeadLetterResponse)(nil),         // 27: workpulling.v1.DeadLetterResponse
-	nil,                                // 28: workpulling.v1.GetPayloadResponse.HeadersEntry
-	(*timestamppb.Timestamp)(nil),      // 29: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),        // 30: google.protobuf.Duration
+	(*ReplaceJobRequest)(nil),          // 0: workpulling.v1.ReplaceJobRequest
+	(*ReplaceJobResponse)(nil),         // 1: workpulling.v1.ReplaceJobResponse
+	(*JobProblem)(nil),                 // 2: workpulling.v1.JobProblem
+	(*GetCapabilitiesRequest)(nil),     // 3: workpulling.v1.GetCapabilitiesRequest
+	(*GetCapabilitiesResponse)(nil),    // 4: workpulling.v1.GetCapabilitiesResponse
+	(*GetJobRequest)(nil),              // 5: workpulling.v1.GetJobRequest
+	(*JobStatus)(nil),                  // 6: workpulling.v1.JobStatus
+	(*ReportedProgress)(nil),           // 7: workpulling.v1.ReportedProgress
+	(*FinishedAttempt)(nil),            // 8: workpulling.v1.FinishedAttempt
+	(*JobOutput)(nil),                  // 9: workpulling.v1.JobOutput
+	(*JobFilter)(nil),                  // 10: workpulling.v1.JobFilter
+	(*ListJobsRequest)(nil),            // 11: workpulling.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),           // 12: workpulling.v1.ListJobsResponse
+	(*ListKeysRequest)(nil),            // 13: workpulling.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 14: workpulling.v1.ListKeysResponse
+	(*KeyStatus)(nil),                  // 15: workpulling.v1.KeyStatus
+	(*GetPayloadRequest)(nil),          // 16: workpulling.v1.GetPayloadRequest
+	(*GetPayloadResponse)(nil),         // 17: workpulling.v1.GetPayloadResponse
+	(*GetResultRequest)(nil),           // 18: workpulling.v1.GetResultRequest
+	(*CancelJobRequest)(nil),           // 19: workpulling.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 20: workpulling.v1.CancelJobResponse
+	(*CancelMatchingJobsRequest)(nil),  // 21: workpulling.v1.CancelMatchingJobsRequest
+	(*CancelMatchingJobsResponse)(nil), // 22: workpulling.v1.CancelMatchingJobsResponse
+	(*RunJobRequest)(nil),              // 23: workpulling.v1.RunJobRequest
+	(*RunJobResponse)(nil),             // 24: workpulling.v1.RunJobResponse
+	(*ListDeadLettersRequest)(nil),     // 25: workpulling.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 26: workpulling.v1.ListDeadLettersResponse
+	(*DeadLetter)(nil),                 // 27: workpulling.v1.DeadLetter
+	(*DeadLetterRequest)(nil),          // 28: workpulling.v1.DeadLetterRequest
+	(*DeadLetterResponse)(nil),         // 29: workpulling.v1.DeadLetterResponse
+	nil,                                // 30: workpulling.v1.ReplaceJobRequest.HeadersEntry
+	nil,                                // 31: workpulling.v1.GetPayloadResponse.HeadersEntry
+	(StoreVerdict)(0),                  // 32: workpulling.v1.StoreVerdict
+	(*timestamppb.Timestamp)(nil),      // 33: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),        // 34: google.protobuf.Duration
 }
 var file_protocol_v1_jobs_proto_depIdxs = []int32{
-	29, // 0: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
-	29, // 1: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
-	29, // 2: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
-	5,  // 3: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
-	6,  // 4: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	29, // 5: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	29, // 6: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	30, // 7: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
-	7,  // 8: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
-	8,  // 9: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	4,  // 10: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
-	13, // 11: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	28, // 12: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	30, // 13: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
-	8,  // 14: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	8,  // 15: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
-	25, // 16: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	29, // 17: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
-	1,  // 18: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	3,  // 19: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	9,  // 20: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	11, // 21: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	14, // 22: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	16, // 23: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	17, // 24: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	19, // 25: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	21, // 26: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	23, // 27: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	26, // 28: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	26, // 29: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	2,  // 30: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	4,  // 31: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	10, // 32: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	12, // 33: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	15, // 34: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	7,  // 35: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	18, // 36: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	20, // 37: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	22, // 38: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	24, // 39: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	27, // 40: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	27, // 41: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	30, // [30:42] is the sub-list for method output_type
-	18, // [18:30] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	30, // 0: workpulling.v1.ReplaceJobRequest.headers:type_name -> workpulling.v1.ReplaceJobRequest.HeadersEntry
+	32, // 1: workpulling.v1.ReplaceJobResponse.verdict:type_name -> workpulling.v1.StoreVerdict
+	33, // 2: workpulling.v1.JobStatus.not_before:type_name -> google.protobuf.Timestamp
+	33, // 3: workpulling.v1.JobStatus.expires:type_name -> google.protobuf.Timestamp
+	33, // 4: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
+	7,  // 5: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
+	8,  // 6: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
+	33, // 7: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	33, // 8: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	34, // 9: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	9,  // 10: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
+	10, // 11: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	6,  // 12: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
+	15, // 13: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
+	31, // 14: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	34, // 15: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	10, // 16: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	10, // 17: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
+	27, // 18: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	33, // 19: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	3,  // 20: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	5,  // 21: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	11, // 22: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	13, // 23: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	16, // 24: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	18, // 25: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	19, // 26: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	21, // 27: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	23, // 28: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	25, // 29: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	28, // 30: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	28, // 31: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	0,  // 32: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
+	4,  // 33: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	6,  // 34: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	12, // 35: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	14, // 36: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	17, // 37: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	9,  // 38: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	20, // 39: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	22, // 40: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	24, // 41: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	26, // 42: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	29, // 43: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	29, // 44: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	1,  // 45: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
+	33, // [33:46] is the sub-list for method output_type
+	20, // [20:33] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }
@@ -1974,15 +2109,16 @@ func file_protocol_v1_jobs_proto_init() {
 	if File_protocol_v1_jobs_proto != nil {
 		return
 	}
+	file_protocol_v1_workpulling_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_jobs_proto_rawDesc), len(file_protocol_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_protocol_v1_jobs_proto_goTypes,
 		DependencyIndexes: file_protocol_v1_jobs_proto_depIdxs,

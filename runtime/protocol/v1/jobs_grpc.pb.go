@@ -639,3 +639,113 @@ var DeadLetters_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "protocol/v1/jobs.proto",
 }
+
+const (
+	Replacements_ReplaceJob_FullMethodName = "/workpulling.v1.Replacements/ReplaceJob"
+)
+
+// ReplacementsClient is the client API for Replacements service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Replacements is served like DeadLetters, and is a service of its own for the same reason.
+type ReplacementsClient interface {
+	// ReplaceJob submits a job in the place of an earlier one with its id that waits, was cancelled or is
+	// a dead letter. It needs create, and for another's job also cancel, or delete if that is a dead letter.
+	ReplaceJob(ctx context.Context, in *ReplaceJobRequest, opts ...grpc.CallOption) (*ReplaceJobResponse, error)
+}
+
+type replacementsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewReplacementsClient(cc grpc.ClientConnInterface) ReplacementsClient {
+	return &replacementsClient{cc}
+}
+
+func (c *replacementsClient) ReplaceJob(ctx context.Context, in *ReplaceJobRequest, opts ...grpc.CallOption) (*ReplaceJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReplaceJobResponse)
+	err := c.cc.Invoke(ctx, Replacements_ReplaceJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ReplacementsServer is the server API for Replacements service.
+// All implementations must embed UnimplementedReplacementsServer
+// for forward compatibility.
+//
+// Replacements is served like DeadLetters, and is a service of its own for the same reason.
+type ReplacementsServer interface {
+	// ReplaceJob submits a job in the place of an earlier one with its id that waits, was cancelled or is
+	// a dead letter. It needs create, and for another's job also cancel, or delete if that is a dead letter.
+	ReplaceJob(context.Context, *ReplaceJobRequest) (*ReplaceJobResponse, error)
+	mustEmbedUnimplementedReplacementsServer()
+}
+
+// UnimplementedReplacementsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedReplacementsServer struct{}
+
+func (UnimplementedReplacementsServer) ReplaceJob(context.Context, *ReplaceJobRequest) (*ReplaceJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReplaceJob not implemented")
+}
+func (UnimplementedReplacementsServer) mustEmbedUnimplementedReplacementsServer() {}
+func (UnimplementedReplacementsServer) testEmbeddedByValue()                      {}
+
+// UnsafeReplacementsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ReplacementsServer will
+// result in compilation errors.
+type UnsafeReplacementsServer interface {
+	mustEmbedUnimplementedReplacementsServer()
+}
+
+func RegisterReplacementsServer(s grpc.ServiceRegistrar, srv ReplacementsServer) {
+	// If the following call panics, it indicates UnimplementedReplacementsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Replacements_ServiceDesc, srv)
+}
+
+func _Replacements_ReplaceJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReplaceJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplacementsServer).ReplaceJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Replacements_ReplaceJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplacementsServer).ReplaceJob(ctx, req.(*ReplaceJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Replacements_ServiceDesc is the grpc.ServiceDesc for Replacements service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Replacements_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "workpulling.v1.Replacements",
+	HandlerType: (*ReplacementsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ReplaceJob",
+			Handler:    _Replacements_ReplaceJob_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "protocol/v1/jobs.proto",
+}

@@ -1,0 +1,157 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// CanReplace is the name of the capability to replace jobs.
+const CanReplace = "replace"
+
+// NotReplaced explains a protocol.BodyMismatch of a submission that was to replace a job.
+const NotReplaced = "a worker holds the job of this id, or it has succeeded, so it was not replaced; use a new id"
+
+// ReplacementPlan says how to submit a job that may replace another. The zero value is an ordinary
+// submission.
+type ReplacementPlan struct {
+	// Replaces goes with the submission. The producer ignores it if a worker holds the job by then.
+	Replaces *protocol.Replacement
+	// Succeeded, unless nil, is the answer: the job's success is on record, and nothing is submitted.
+	Succeeded *protocol.Stored
+}
+
+// PlanReplacement finds the job that a submission would replace, and checks that the caller may do
+// that. The caller must have been admitted to submit.
+func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
+	state, err := s.Producer.Lookup(ctx, job.MessageID)
+	switch {
+	case errors.Is(err, endpoint.ErrNotFound):
+		return s.planForForgottenID(ctx, job.MessageID)
+	case err != nil:
+		return ReplacementPlan{}, err
+	}
+	repeats := endpoint.Repeats(job, state.Digest)
+	if state.Status == queue.StatusConfirmed {
+		return succeeded(job.MessageID, state.StoreSeq, repeats), nil
+	}
+	old, err := s.Producer.Inspect(ctx, job.MessageID)
+	switch {
+	case errors.Is(err, endpoint.ErrNotFound), err == nil && old.Status == queue.StatusConfirmed:
+		return s.PlanReplacement(ctx, job) // it has ended between the two reads
+	case err != nil:
+		return ReplacementPlan{}, err
+	case repeats && old.StoreSeq == state.StoreSeq && changesNothing(job, old.JobInfo):
+		return ReplacementPlan{}, nil
+	}
+	if err := s.mayReplace(old.JobDetails); err != nil {
+		return ReplacementPlan{}, err
+	}
+	if old.CancelRequested {
+		return ReplacementPlan{}, &Error{NotFinished, "the job is being cancelled, and a worker may still run it; replace it when it has ended", old.JobRef}
+	}
+	r := &protocol.Replacement{StoreSeq: old.StoreSeq, Status: old.Status, Audit: s.Caller.audit("")}
+	if key := old.Schedule.Key; key != "" && key == protocol.KeyOf(job.Headers) {
+		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
+	}
+	return ReplacementPlan{Replaces: r}, nil
+}
+
+// planForForgottenID protects a success whose result has outlived the deduplication window. Its digest
+// is gone, so any content counts as a repeat.
+func (s Service) planForForgottenID(ctx context.Context, id string) (ReplacementPlan, error) {
+	result, err := s.Producer.Result(ctx, id)
+	switch {
+	case errors.Is(err, endpoint.ErrNotFound), errors.Is(err, endpoint.ErrResultsOff):
+		return ReplacementPlan{}, nil
+	case err != nil:
+		return ReplacementPlan{}, err
+	}
+	return succeeded(id, result.StoreSeq, true), nil
+}
+
+func succeeded(id string, seq int64, repeats bool) ReplacementPlan {
+	answer := &protocol.Stored{MessageID: id, StoreSeq: seq, Verdict: protocol.BodyMismatch}
+	if repeats {
+		answer.Verdict = protocol.AlreadyConfirmed
+	}
+	return ReplacementPlan{Succeeded: answer}
+}
+
+// changesNothing reports whether a job with the same digest would only start its attempts again. No
+// digest covers the times. The earliest start of a job that has failed is the end of its back-off.
+func changesNothing(job protocol.Job, old queue.JobInfo) bool {
+	for name := range job.Headers {
+		if option := protocol.OptionOf(name); option != "" && option != protocol.HeaderKey && option != protocol.HeaderPriority {
+			return false
+		}
+	}
+	return old.Status == queue.StatusStored && !old.CancelRequested && old.Schedule.Expires.IsZero() &&
+		(old.Schedule.NotBefore.IsZero() || old.Attempts > 0)
+}
+
+// mayReplace lets the owner replace a job, and anyone else who could remove it.
+func (s Service) mayReplace(old queue.JobDetails) error {
+	if s.Caller.owns(old.Submitter) {
+		return nil
+	}
+	verb := transport.VerbCancel
+	if old.Status == queue.StatusDeadLettered || old.Status == queue.StatusDropped {
+		verb = transport.VerbDelete
+	}
+	err := s.Caller.check(verb)
+	if refusal, ok := errors.AsType[*transport.Refusal](err); ok && refusal.Label == transport.LabelForbidden {
+		explained := *refusal
+		explained.Reason = "the job of this id is not the caller's own, and " + refusal.Reason
+		return &explained
+	}
+	return err
+}
+
+// Replace submits one job in the place of an earlier one with its id, and returns when that is durable.
+func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored, error) {
+	if err := job.Validate(0); err != nil {
+		return protocol.Stored{}, err
+	}
+	plan, err := s.PlanReplacement(ctx, job)
+	if err != nil {
+		return protocol.Stored{}, err
+	}
+	stored := plan.Succeeded
+	if stored == nil {
+		submission := endpoint.Submission{Job: job, Digest: endpoint.Digest(job), Submitter: s.Caller.Owner(), Replaces: plan.Replaces}
+		answer := s.Producer.SubmitBatch(ctx, []endpoint.Submission{submission})[0]
+		if answer.Err != nil {
+			return protocol.Stored{}, refusalOf(answer.Err)
+		}
+		answer.Receipt.Acknowledge()
+		stored = &answer.Receipt.Stored
+	}
+	if stored.Verdict == protocol.BodyMismatch {
+		return protocol.Stored{}, &Error{Problem: Mismatch, Text: NotReplaced}
+	}
+	return *stored, nil
+}
+
+// refusalOf turns the refusals of a submission into errors that a gRPC status can carry.
+func refusalOf(err error) error {
+	refused, isRefused := errors.AsType[*endpoint.RefusedError](err)
+	_, noCredit := errors.AsType[*endpoint.NoCreditError](err)
+	switch {
+	case noCredit:
+		return &Error{Problem: NoCredit, Text: err.Error()}
+	case errors.Is(err, endpoint.ErrSuspended):
+		return &Error{Problem: Suspended, Text: err.Error()}
+	case isRefused && refused.Code == protocol.RefusedUnsupported:
+		return fmt.Errorf("%w: %s", errors.ErrUnsupported, refused.Reason)
+	case isRefused:
+		return fmt.Errorf("%w: %s", protocol.ErrInvalid, refused.Reason)
+	}
+	return err
+}

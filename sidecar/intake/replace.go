@@ -1,0 +1,56 @@
+package intake
+
+import (
+	"context"
+	"net/http"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/workpulling/workpulling/internal/producer/jobs"
+)
+
+// headerReplace makes each job of a request replace an earlier one with its id. It is no part of the job.
+const headerReplace = "Workpulling-Replace"
+
+// concurrentPlans is how many jobs of one request are looked up at a time.
+const concurrentPlans = 8
+
+var errNotReplaced = kindMismatch.because(jobs.NotReplaced)
+
+// sender is the admitted sender of a submission.
+type sender struct {
+	owner string
+	// replacer is nil unless the request asks to replace jobs.
+	replacer *jobs.Service
+}
+
+func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (sender, error) {
+	from, values := sender{owner: by.Owner()}, r.Header.Values(headerReplace)
+	switch {
+	case len(values) == 0 || len(values) == 1 && values[0] == "false":
+		return from, nil
+	case len(values) > 1 || values[0] != "true":
+		return from, malformed("the header %s must be true or false", headerReplace)
+	}
+	producer, err := i.producer()
+	from.replacer = &jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log}
+	return from, err
+}
+
+// planReplacements gives each decoded job its plan, or the reason why it may not replace another.
+func (from sender) planReplacements(ctx context.Context, all []decoded) {
+	if from.replacer == nil {
+		return
+	}
+	var group errgroup.Group
+	group.SetLimit(concurrentPlans)
+	for n := range all {
+		if d := &all[n]; d.err == nil {
+			group.Go(func() error {
+				d.plan, d.err = from.replacer.PlanReplacement(ctx, d.job)
+				return nil
+			})
+		}
+	}
+	_ = group.Wait() // each job has its own error
+}
