@@ -310,6 +310,8 @@ func TestClientKeepsBinaryOutputAndHandlerNotTold(t *testing.T) {
 		fmt.Fprint(w, `{"cancelRequested":true,"handlerNotTold":true}`)
 	}))
 	g.Expect(flow.Cancel(t.Context(), "id", "")).To(Equal(client.Cancellation{Requested: 1, HandlerNotTold: true}))
+	_, err := flow.ForceCancel(t.Context(), "id", "") // the reply is that of a producer which ignores force
+	g.Expect(err).To(MatchError(client.ErrUnsupported))
 }
 
 // countingQueue counts the reads of a job by its id.

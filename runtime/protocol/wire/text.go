@@ -46,12 +46,13 @@ func controllerText(frame *pb.ControllerFrame) bool {
 
 func workerText(frame *pb.WorkerFrame) bool {
 	if m := frame.GetRequest(); m != nil {
-		return valid(m.GetBindingId(), m.GetSecret())
+		return valid(m.GetBindingId(), m.GetSecret(), m.GetSlots().GetHangPolicy())
 	}
 	m := frame.GetAck()
-	return m != nil && valid(m.GetBindingId(), m.GetSecret()) && all(m.GetSettlements(), func(s *pb.Settlement) bool {
-		return valid(s.GetMessageId(), s.GetReason(), s.GetOutput().GetContentType())
-	})
+	return m != nil && valid(m.GetBindingId(), m.GetSecret(), m.GetSlots().GetHangPolicy()) &&
+		all(m.GetSettlements(), func(s *pb.Settlement) bool {
+			return valid(s.GetMessageId(), s.GetReason(), s.GetOutput().GetContentType())
+		})
 }
 
 func appDeliveryText(d *appv1.Delivery) bool {
