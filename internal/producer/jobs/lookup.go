@@ -13,25 +13,45 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// LookUp describes a job, after waiting for up to wait for it to finish. The answers of failed
-// attempts need the right to read payloads.
-func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) (job endpoint.JobDetails, err error) {
-	for _, id := range ids {
-		if job, err = s.describe(ctx, id); !errors.Is(err, endpoint.ErrNotFound) {
-			break
-		}
-	}
+// LookUp describes a job, after waiting for up to wait for it to finish. It finds a job for as long
+// as its id or its result is kept. The answers of failed attempts need the right to read payloads.
+func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) (endpoint.JobDetails, error) {
+	job, err := s.describeFirst(ctx, ids...)
 	if err == nil && wait > 0 && job.Status == queue.StatusStored {
 		waiting, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		_, _ = s.Flow.Wait(waiting, job.JobRef) // however the wait ends, the answer is the stored state
-		job, err = s.describe(ctx, job.MessageID)
+		job, err = s.describeFirst(ctx, job.MessageID)
 	}
 	hasOutput := func(a queue.Attempt) bool { return len(a.Output.Body) > 0 }
 	if slices.ContainsFunc(job.History, hasOutput) && s.Caller.check(transport.VerbReadPayload) != nil {
 		job.History = slices.Clone(job.History)
 		for i := range job.History {
 			job.History[i].Output = protocol.Output{}
+		}
+	}
+	return job, err
+}
+
+// describeFirst describes the first job among ids. It reads results only if the queue has forgotten
+// every id, so that they add nothing to the cost of looking up a known job.
+func (s Service) describeFirst(ctx context.Context, ids ...string) (job endpoint.JobDetails, err error) {
+	for _, id := range ids {
+		if job, err = s.describe(ctx, id); !errors.Is(err, endpoint.ErrNotFound) {
+			return job, err
+		}
+	}
+	producer, ok := s.Flow.(*endpoint.Producer)
+	if !ok { // a user's own Flow decides which jobs exist
+		return job, err
+	}
+	for _, id := range ids {
+		switch result, err := producer.Result(ctx, id); {
+		case err == nil:
+			job.JobRef, job.Status, job.Submitter = result.JobRef, queue.StatusConfirmed, result.Submitter
+			return job, nil
+		case !errors.Is(err, endpoint.ErrNotFound) && !errors.Is(err, endpoint.ErrResultsOff) && !errors.Is(err, errors.ErrUnsupported):
+			return job, err
 		}
 	}
 	return job, err
