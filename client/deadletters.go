@@ -6,8 +6,10 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +17,6 @@ import (
 
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
-	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // DeadLetterFilter selects dead letters. A zero field matches all of them.
@@ -34,7 +35,8 @@ type DeadLetterFilter struct {
 
 // query returns what a producer can check, which for ID and Group is more than the filter matches.
 func (f DeadLetterFilter) query() url.Values {
-	return queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, f.Group), "from", timeText(f.From), "to", timeText(f.To))
+	shared, _, _ := strings.Cut(groupOf(f.Group), wildcard)
+	return queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timeText(f.From), "to", timeText(f.To))
 }
 
 func timeText(at time.Time) string {
@@ -44,16 +46,35 @@ func timeText(at time.Time) string {
 	return at.UTC().Format(time.RFC3339Nano)
 }
 
-// DeadLetterGroup counts the dead letters with one reason.
+// DeadLetterGroup counts the dead letters whose reasons differ only in numbers and ids.
 type DeadLetterGroup struct {
-	// Reason leaves out the handler's response, which tends to differ from job to job.
+	// Reason has a * for each number and id, unless all reasons of the group are equal.
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`
 	// Latest is the newest dead letter of the group.
 	Latest DeadLetter `json:"latest"`
 }
 
-func groupOf(l DeadLetter) string { return protocol.WithoutResponse(l.Reason) }
+const wildcard = "*"
+
+var (
+	// statusPrefix matches the start of a reason whose number tells errors apart.
+	statusPrefix = regexp.MustCompile(`^the (handler answered|command [a-z ]+) \d+`)
+	// reasonWord is ASCII, because a number in a script without spaces would take its sentence along.
+	reasonWord = regexp.MustCompile(`[-/]?[[:alnum:]]+((://|[-_.@/|+]+)[[:alnum:]]+)*`)
+)
+
+// groupOf replaces the numbers, ids, addresses and paths in a reason with wildcards. Applying it to
+// its own result changes nothing, so a group is named by that result as well as by any of its reasons.
+func groupOf(reason string) string {
+	status := statusPrefix.FindString(reason)
+	return status + reasonWord.ReplaceAllStringFunc(reason[len(status):], func(word string) string {
+		if strings.ContainsAny(word, "0123456789@") || strings.Count(word, "/") > 1 {
+			return wildcard
+		}
+		return word
+	})
+}
 
 // DeadLetters returns one page of dead letters. Its after and limit are those of Jobs.
 func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (Page[DeadLetter], error) {
@@ -65,7 +86,10 @@ func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after i
 		return Page[DeadLetter]{Items: []DeadLetter{letter}}, nil
 	}
 	page, err := fetch[Page[DeadLetter]](ctx, f, request{role: access.Viewer, path: "dead-letters", query: paged(filter.query(), after, limit)})
-	page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return filter.Group != "" && groupOf(l) != filter.Group })
+	if filter.Group != "" {
+		group := groupOf(filter.Group)
+		page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return groupOf(l.Reason) != group })
+	}
 	return page, err
 }
 
@@ -105,10 +129,13 @@ func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([
 	index := map[string]int{}
 	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
 		for _, letter := range letters {
-			i, known := index[groupOf(letter)]
+			group := groupOf(letter.Reason)
+			i, known := index[group]
 			if !known {
-				i, index[groupOf(letter)] = len(groups), len(groups)
-				groups = append(groups, DeadLetterGroup{Reason: groupOf(letter)})
+				i, index[group] = len(groups), len(groups)
+				groups = append(groups, DeadLetterGroup{Reason: letter.Reason})
+			} else if groups[i].Reason != letter.Reason {
+				groups[i].Reason = group
 			}
 			if groups[i].Count++; !letter.Since.Before(groups[i].Latest.Since) {
 				groups[i].Latest = letter

@@ -114,7 +114,7 @@ func TestDeadLettersAreGroupedAndDecided(t *testing.T) {
 	f.Expect(f.flow.Job(ctx, "2")).To(HaveField("History", ConsistOf(HaveField("Output.Text", "order 1\n"))))
 	groups, err := f.flow.DeadLetterGroups(ctx, client.DeadLetterFilter{})
 	f.Expect(groups, err).To(HaveLen(4))
-	f.Expect(groups[0]).To(And(HaveField("Count", 2), HaveField("Reason", HaveSuffix("500"))))
+	f.Expect(groups[0]).To(And(HaveField("Count", 2), HaveField("Reason", HaveSuffix("500; response: order *"))))
 
 	i := slices.IndexFunc(groups, func(g client.DeadLetterGroup) bool { return g.Latest.ID == "local|0" })
 	f.Expect(f.flow.Drop(ctx, client.DeadLetterFilter{Group: groups[i].Reason}, "")).To(Equal(1), "a longer reason is another group")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 func deadLettersCommand() *cobra.Command {
@@ -61,10 +62,11 @@ func (p pastTime) Set(text string) (err error) {
 func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (check func() error) {
 	flags := cmd.Flags()
 	flags.StringVar(&filter.Reason, "reason", "", "only those whose reason contains this text")
+	flags.StringVar(&filter.Group, "group", "", "only the group that list shows with this `reason`")
 	flags.StringVar(&filter.IDPrefix, "id-prefix", "", "only those whose full id starts with this text")
 	flags.Var(pastTime{&filter.From}, "since", "only those that failed since this time, or within this duration")
 	flags.Var(pastTime{&filter.To}, "before", "only those that failed before this time, or longer ago than this duration")
-	return func() error { return refuseEmpty(cmd, "reason", "id-prefix") }
+	return func() error { return refuseEmpty(cmd, "reason", "group", "id-prefix") }
 }
 
 func listDeadLettersCommand(target *targetFlags) *cobra.Command {
@@ -75,8 +77,8 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 		Use: "list FLOW", Aliases: []string{"ls"}, Short: "List dead letters, grouped by reason", Args: usageArgs(cobra.ExactArgs(1)),
 		Example: `  workpulling dead-letters list orders
 
-  # The jobs of one reason
-  workpulling dead-letters list orders --reason 'answered 500' --jobs`,
+  # The jobs of one group
+  workpulling dead-letters list orders --group 'the handler answered 500; response: no customer *' --jobs`,
 	}
 	checkFilter := addDeadLetterFilter(cmd, &filter)
 	each := cmd.Flags().Bool("jobs", false, "list each job instead of the groups; --limit and --after imply it")
@@ -113,7 +115,10 @@ func listDeadLetters(letters []client.DeadLetter) table {
 func listGroups(groups []client.DeadLetterGroup) table {
 	t := table{{"COUNT", "REASON", "LATEST", "FAILED", "ITS RESPONSE"}}
 	for _, g := range groups {
-		response := strings.TrimPrefix(strings.TrimPrefix(g.Latest.Reason, g.Reason), "; response: ")
+		var response string
+		if reason := g.Latest.Reason; reason != g.Reason { // shows what the wildcards stand for
+			response = strings.TrimPrefix(reason, protocol.WithoutResponse(reason)+"; response: ")
+		}
 		t.add(fmt.Sprint(g.Count), g.Reason, g.Latest.ID, age(g.Latest.Since)+" ago", response)
 	}
 	return t.compact()
