@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,18 +16,24 @@ import (
 	"github.com/workpulling/workpulling/internal/app/terminal"
 )
 
-const outputYAML = "yaml"
+const (
+	outputYAML = "yaml"
+	outputCSV  = "csv"
+)
 
 // output is the flag --output. Its format is empty for text for people.
 type output struct{ format string }
 
-// add registers the flag, and refuses an unknown format before the command runs.
-func (o *output) add(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&o.format, "output", "o", "", "json or yaml; without it, text for people")
-	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{outputJSON, outputYAML}, cobra.ShellCompDirectiveNoFileComp)))
+// add registers the flag, and refuses an unknown format before the command runs. The command prints
+// the formats in more by itself.
+func (o *output) add(cmd *cobra.Command, more ...string) {
+	formats := slices.Concat(more, []string{outputJSON, outputYAML})
+	allButYAML := strings.Join(formats[:len(formats)-1], ", ")
+	cmd.Flags().StringVarP(&o.format, "output", "o", "", allButYAML+" or yaml; without it, text for people")
+	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)))
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		if o.format != "" && o.format != outputJSON && o.format != outputYAML {
-			return usagef("--output %s: json and yaml are known", o.format)
+		if o.format != "" && !slices.Contains(formats, o.format) {
+			return usagef("--output %s: %s and yaml are known", o.format, allButYAML)
 		}
 		return nil
 	}
@@ -74,11 +81,16 @@ func (o *output) printNext(out io.Writer, value any) error {
 
 // printContent writes a payload or a result: escaped on a terminal, and otherwise byte for byte.
 func printContent(out io.Writer, content client.Content) error {
-	if isTerminal(out) && len(content.Body) > 0 {
-		content.Body = []byte(strings.TrimSuffix(terminal.Text(string(content.Body)), "\n") + "\n")
-	}
-	_, err := out.Write(content.Body)
+	_, err := out.Write(escapedFor(out, content.Body))
 	return err
+}
+
+// escapedFor returns whole lines of escaped text if out is a terminal, and otherwise body.
+func escapedFor(out io.Writer, body []byte) []byte {
+	if len(body) == 0 || !isTerminal(out) {
+		return body
+	}
+	return []byte(strings.TrimSuffix(terminal.Text(string(body)), "\n") + "\n")
 }
 
 // isTerminal reports whether a command's input or output is a terminal. Tests replace it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"mime"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,8 @@ type submitFlags struct {
 	output                  output
 	lines, csv, wait, quiet bool
 	batchID, source         string
+	// flowName is the first argument.
+	flowName string
 
 	layoutFlags
 	notBefore, expires string
@@ -39,6 +42,7 @@ A job's id is the batch id and the row's position. The batch id is the file's di
 random value that is printed. Submitting a batch again adds only the jobs that are missing, within the
 flow's deduplication window. A bad row is reported and skipped, and makes the exit code 1.`,
 		Example: `  workpulling submit orders --csv orders.csv --id-field order --key-field customer -n shop
+  workpulling submit orders --csv orders.csv --wait -o csv > results.csv
   workpulling submit thumbnails photos/*.jpg --priority low
   echo hello | workpulling submit words --wait --data workpulling-data`,
 		Args: usageArgs(cobra.MinimumNArgs(1)),
@@ -53,6 +57,10 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 			if err != nil {
 				return err
 			}
+			if f.csv && f.output.format == outputCSV && len(inputs) > 1 && slices.ContainsFunc(inputs, func(in *input) bool { return in.stream }) {
+				return usagef("-o csv needs the columns of all inputs first, and a pipe can be read only once; save it to a file, or submit it alone")
+			}
+			f.flowName = args[0]
 			return f.submit(cmd, flow, inputs)
 		}),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -80,7 +88,7 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "show no progress")
 	must(cmd.RegisterFlagCompletionFunc("priority", cobra.FixedCompletions([]string{"high", "normal", "low"}, cobra.ShellCompDirectiveNoFileComp)))
 	f.target.add(cmd)
-	f.output.add(cmd)
+	f.output.add(cmd, outputCSV)
 	return cmd
 }
 

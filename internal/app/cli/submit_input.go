@@ -93,6 +93,7 @@ func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report
 
 func (r *inputReader) jobs(ctx context.Context) iter.Seq[client.Submission] {
 	return func(yield func(client.Submission) bool) {
+		r.findColumns()
 		for _, in := range r.inputs {
 			if ctx.Err() != nil || !r.read(ctx, in, yield) {
 				return
@@ -101,18 +102,52 @@ func (r *inputReader) jobs(ctx context.Context) iter.Seq[client.Submission] {
 	}
 }
 
+// findColumns gives -o csv the columns of several files, because its header precedes all rows.
+func (r *inputReader) findColumns() {
+	if !r.flags.csv || r.flags.output.format != outputCSV || len(r.inputs) == 1 {
+		return
+	}
+	for _, in := range r.inputs {
+		file, err := os.Open(in.path)
+		if err != nil {
+			continue // read reports it
+		}
+		for range rows.CSV(file, r.csvOptions(in)) {
+			break
+		}
+		_ = file.Close()
+	}
+}
+
+func (r *inputReader) csvOptions(in *input) rows.Options {
+	options := r.flags.read
+	options.TSV, options.OnColumns = strings.EqualFold(filepath.Ext(in.path), ".tsv"), r.report.useColumns
+	return options
+}
+
+// cells returns what -o csv shows of a row's input.
+func (r *inputReader) cells(in *input, row rows.Row) []string {
+	switch {
+	case r.flags.csv:
+		return row.Cells
+	case r.flags.lines:
+		return []string{string(row.Payload)}
+	}
+	return []string{in.name()}
+}
+
 // read yields the jobs of one input, and returns false once yield does.
 func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Submission) bool) bool {
 	content, batch, err := r.open(ctx, in)
 	if err != nil {
-		r.report.refuse(submittedJob{File: in.name()}, err.Error())
+		r.report.refuse(r.report.add(submittedJob{File: in.name()}, r.cells(in, rows.Row{})), err.Error())
 		return true
 	}
 	defer content.Close()
 	empty := true
 	for row := range r.split(in, io.TeeReader(content, &r.report.bytesRead)) {
 		empty = false
-		job := submittedJob{File: in.name(), Line: row.Line}
+		job := r.report.add(submittedJob{File: in.name(), Line: row.Line}, r.cells(in, row))
 		if row.Position > 0 {
 			job.batch = batch
 		}
@@ -192,7 +227,7 @@ func (r *inputReader) split(in *input, content io.Reader) iter.Seq[rows.Row] {
 	isJSONLines := extension == ".jsonl" || extension == ".ndjson"
 	switch {
 	case r.flags.csv:
-		options.TSV = extension == ".tsv"
+		options = r.csvOptions(in)
 		options.OnHeader = func(line int, names []string) {
 			r.report.notef("%s: the header in line %d has the columns %q.", in.name(), line, names)
 		}

@@ -54,7 +54,7 @@ func (r *submitReport) showProgress(ctx context.Context, flow *client.Flow) (sto
 		var stalled bool
 		r.locked(func() {
 			s := r.summary
-			stalled = s == before && (len(r.pending) > 0 || r.flags.wait && s.New+s.Known > s.Succeeded+s.Failed+s.Unread)
+			stalled = s == before && (len(r.pending) > 0 || r.flags.wait && s.unfinished() > 0)
 			before = s
 		})
 		if !stalled {
@@ -68,7 +68,7 @@ func (r *submitReport) showProgress(ctx context.Context, flow *client.Flow) (sto
 	return func() { cancel(); running.Wait() }
 }
 
-// waiting says why no job can be stored. The progress repeats that it waits.
+// waiting says why no job can be stored or collected. The progress repeats that it waits.
 func (r *submitReport) waiting(cause error) {
 	r.locked(func() {
 		r.waitsFor = "the flow"
@@ -80,6 +80,9 @@ func (r *submitReport) waiting(cause error) {
 
 func (r *submitReport) progress() string {
 	text := "So far " + r.counts()
+	if r.flags.wait {
+		text += unlessZero("; %d unfinished", r.summary.unfinished()) + unlessZero(", of which %d failed an attempt", r.retrying)
+	}
 	if r.bytesTotal > 0 {
 		text += fmt.Sprintf(" (%d%% read)", min(100*r.bytesRead.Load()/r.bytesTotal, 100))
 	}

@@ -1,18 +1,19 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // maxRowMessages is how many rows are named on standard error.
@@ -32,7 +33,14 @@ type submittedJob struct {
 	ResultBase64 []byte `json:"resultBase64,omitempty"`
 
 	batch string
+	// row counts the rows of all inputs from 0, and sequence is the job's in the flow.
+	row      int
+	sequence int64
+	// refused is set if the row is no job, and retried once an attempt is known to have failed.
+	refused, retried bool
 }
+
+func (j submittedJob) place() string { return j.File + unlessZero(", line %d", j.Line) }
 
 // submitSummary is what --output prints last.
 type submitSummary struct {
@@ -44,14 +52,14 @@ type submitSummary struct {
 	Error  string `json:"error,omitempty"`
 }
 
+func (s submitSummary) unfinished() int { return s.New + s.Known - s.Succeeded - s.Failed - s.Unread }
+
 // submitReport counts and prints what happens to the rows. It is safe for concurrent use.
 type submitReport struct {
 	cmd   *cobra.Command
 	flags *submitFlags
 	// stop ends the command with an error.
 	stop context.CancelCauseFunc
-	// oneJob is set if there can be only one result, which is then printed without a newline.
-	oneJob bool
 	// rerunFlags is what a rerun needs in order to have the same ids.
 	rerunFlags string
 	bytesRead  byteCounter
@@ -60,6 +68,11 @@ type submitReport struct {
 
 	mu      sync.Mutex
 	summary submitSummary
+	printer *rowPrinter
+	// unfinished has the stored jobs that the printer has not received, by their row.
+	unfinished map[int]submittedJob
+	// retrying counts those of them that have failed an attempt, and retryMessages all that did.
+	retrying, retryMessages int
 	// pending has the jobs without a receipt by their index, and sent is the next index.
 	pending map[int]submittedJob
 	sent    int
@@ -70,6 +83,8 @@ type submitReport struct {
 	// advice is printed at the end, and noted holds what is printed only once.
 	advice []string
 	noted  map[string]bool
+	// outputErr is the first failure to write the output.
+	outputErr error
 	// waitsFor says why no job is stored at the moment.
 	waitsFor string
 	// progressShown is set while the terminal's last line is the progress, and finished at the end.
@@ -78,8 +93,8 @@ type submitReport struct {
 
 func newSubmitReport(cmd *cobra.Command, flags *submitFlags, inputs []*input, stop context.CancelCauseFunc) *submitReport {
 	r := &submitReport{
-		cmd: cmd, flags: flags, stop: stop, oneJob: len(inputs) == 1 && !flags.lines && !flags.csv,
-		pending: map[int]submittedJob{}, noted: map[string]bool{},
+		cmd: cmd, flags: flags, stop: stop, printer: newRowPrinter(cmd.OutOrStdout(), flags, len(inputs)),
+		pending: map[int]submittedJob{}, unfinished: map[int]submittedJob{}, noted: map[string]bool{},
 	}
 	for _, in := range inputs {
 		if r.bytesTotal += in.size; in.stream {
@@ -103,6 +118,21 @@ func (r *submitReport) notef(format string, args ...any) {
 	r.locked(func() { r.say(fmt.Sprintf(format, args...)) })
 }
 
+// useColumns announces the columns of the next rows.
+func (r *submitReport) useColumns(names []string) {
+	r.locked(func() { r.printer.sheet.useColumns(names) })
+}
+
+// add gives a row its place in the output. The row must then be passed to expect or refuse.
+func (r *submitReport) add(job submittedJob, cells []string) submittedJob {
+	r.locked(func() {
+		var err error
+		job.row, err = r.printer.add(cells)
+		r.checkOutput(err)
+	})
+	return job
+}
+
 // expect announces the next job that is submitted.
 func (r *submitReport) expect(job submittedJob) {
 	r.locked(func() {
@@ -115,7 +145,7 @@ func (r *submitReport) expect(job submittedJob) {
 func (r *submitReport) refuse(job submittedJob, cause string) {
 	r.locked(func() {
 		r.summary.Refused++
-		job.Error = cause
+		job.Error, job.refused = cause, true
 		r.sayOf(job, cause)
 		r.write(job, client.Content{})
 		if job.batch != "" && job.Line > 0 && r.flags.read.IDField == "" {
@@ -130,7 +160,7 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 	r.mu.Lock()
 	job, r.waitsFor = r.pending[receipt.Index], ""
 	delete(r.pending, receipt.Index)
-	job.ID, job.State, job.New = receipt.ID, receipt.State, receipt.New
+	job.ID, job.State, job.New, job.sequence = receipt.ID, receipt.State, receipt.New, receipt.Sequence
 	var cause string
 	switch byField := r.flags.read.IDField != ""; {
 	case receipt.Error == nil && receipt.New:
@@ -138,6 +168,7 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		r.firstNew, r.lastNew = cmp.Or(r.firstNew, receipt.Sequence), max(r.lastNew, receipt.Sequence)
 	case receipt.Error == nil:
 		r.summary.Known++
+		r.warnIfEnded(job)
 		if byField && r.firstNew > 0 && r.firstNew <= receipt.Sequence && receipt.Sequence <= r.lastNew {
 			r.sayOf(job, "an earlier row has the same id and content, so both are one job")
 		}
@@ -153,6 +184,7 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 	}
 	if receipt.Error == nil {
 		r.firstID, r.lastID = cmp.Or(r.firstID, receipt.ID), receipt.ID
+		r.unfinished[job.row] = job
 	}
 	r.mu.Unlock()
 	if receipt.Error != nil {
@@ -165,11 +197,29 @@ func (r *submitReport) printJob(job submittedJob) {
 	r.locked(func() { r.write(job, client.Content{}) })
 }
 
+// retries names a row whose job has failed an attempt, which can be long before it ends.
+func (r *submitReport) retries(row int, reason string) {
+	r.locked(func() {
+		job := r.unfinished[row]
+		if job.retried {
+			return
+		}
+		job.retried = true
+		r.unfinished[row] = job
+		r.retrying++
+		r.retryMessages++
+		if r.retryMessages <= maxRowMessages {
+			r.say(fmt.Sprintf("%s: job %s failed, and is tried again%s", job.place(), job.ID, unlessZero(": %s", reason)))
+		}
+	})
+}
+
 // ended reports the outcome of a job that was waited for.
 func (r *submitReport) ended(o outcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	job := *o.job
+	job := r.unfinished[o.row]
+	job.State, job.Reason, r.waitsFor = cmp.Or(o.state, job.State), o.reason, ""
 	refusal, _ := errors.AsType[*client.Error](o.err)
 	switch {
 	case refusal != nil && refusal.Problem == "results-off":
@@ -182,11 +232,14 @@ func (r *submitReport) ended(o outcome) {
 	case o.err != nil:
 		r.stop(o.err)
 		return
-	case job.State == stateConfirmed:
+	case job.State == queue.StatusConfirmed:
 		r.summary.Succeeded++
 	default:
 		r.summary.Failed++
 		r.sayOf(job, fmt.Sprintf("job %s is %s%s", job.ID, job.State, unlessZero(": %s", job.Reason)))
+	}
+	if job.retried {
+		r.retrying--
 	}
 	r.write(job, o.result)
 }
@@ -197,9 +250,11 @@ func (r *submitReport) finish(err error) error {
 	defer r.mu.Unlock()
 	r.finished = true
 	r.clearProgress()
+	r.writeRest()
+	err = cmp.Or(err, r.outputErr)
 	s := &r.summary
 	if r.rowMessages > maxRowMessages {
-		r.say(fmt.Sprintf("%d more messages about rows are left out; -o json lists every row.", r.rowMessages-maxRowMessages))
+		r.say(fmt.Sprintf("%d more messages about rows are left out; -o csv and -o json list every row.", r.rowMessages-maxRowMessages))
 	}
 	counts := r.counts() + "."
 	if r.firstID != r.lastID {
@@ -228,7 +283,7 @@ func (r *submitReport) finish(err error) error {
 	for _, advice := range r.advice {
 		r.say(advice)
 	}
-	if r.flags.output.format == "" {
+	if r.flags.output.format == "" || r.flags.output.format == outputCSV {
 		return err
 	}
 	if err != nil {
@@ -259,7 +314,7 @@ func (r *submitReport) sayOnce(text string) {
 
 func (r *submitReport) sayOf(job submittedJob, text string) {
 	if r.rowMessages++; r.rowMessages <= maxRowMessages {
-		r.say(job.File + unlessZero(", line %d", job.Line) + ": " + strings.TrimSpace(text))
+		r.say(job.place() + ": " + strings.TrimSpace(text))
 	}
 }
 
@@ -270,26 +325,48 @@ func (r *submitReport) advise(text string) {
 	}
 }
 
-// write prints a job in the format of --output, and without that its result.
-func (r *submitReport) write(job submittedJob, result client.Content) {
-	var err error
-	switch {
-	case r.flags.output.format != "":
-		if job.ContentType = result.ContentType; utf8.Valid(result.Body) {
-			job.Result = string(result.Body)
-		} else {
-			job.ResultBase64 = result.Body
-		}
-		r.clearProgress()
-		err = r.flags.output.printNext(r.cmd.OutOrStdout(), job)
-	case len(result.Body) > 0:
-		if !r.oneJob && !bytes.HasSuffix(result.Body, []byte("\n")) {
-			result.Body = append(result.Body, '\n')
-		}
-		r.clearProgress()
-		err = printContent(r.cmd.OutOrStdout(), result)
+// warnIfEnded says if a known job has ended without success, because repeating it changes nothing.
+func (r *submitReport) warnIfEnded(job submittedJob) {
+	switch job.State {
+	case queue.StatusDeadLettered:
+		r.advise("A known job that is a dead letter does not run again by itself. Redrive it: `workpulling dead-letters redrive " + r.flags.flowName + " ID`")
+	case queue.StatusCancelled, queue.StatusDropped:
+		r.advise("A known job that was cancelled or dropped will never run. To run it under a new id, submit it alone with a new --batch-id.")
+	default:
+		return
 	}
-	if err != nil {
-		r.stop(fmt.Errorf("writing the output: %w", err))
+	if !r.flags.wait { // which names the row with its outcome
+		r.sayOf(job, fmt.Sprintf("job %s is known and will not run: it is %s", job.ID, job.State))
+	}
+}
+
+// write completes a row. It is printed once all earlier rows are complete.
+func (r *submitReport) write(job submittedJob, result client.Content) {
+	delete(r.unfinished, job.row)
+	r.checkOutput(r.printer.complete(job, result))
+	if r.printer.ready() {
+		r.clearProgress()
+		r.checkOutput(r.printer.flush())
+	}
+}
+
+// writeRest completes the rows that an early end has left, so that the results behind them are printed.
+func (r *submitReport) writeRest() {
+	for _, job := range r.pending {
+		job.Error = "the command stopped before the flow answered, so the job may not be stored"
+		r.write(job, client.Content{})
+	}
+	for _, row := range slices.Sorted(maps.Keys(r.unfinished)) {
+		job := r.unfinished[row]
+		job.Error = "the command stopped before it had the job's outcome"
+		r.write(job, client.Content{})
+	}
+	r.checkOutput(r.printer.close())
+}
+
+func (r *submitReport) checkOutput(err error) {
+	if err != nil && r.outputErr == nil {
+		r.outputErr = fmt.Errorf("writing the output: %w", err)
+		r.stop(r.outputErr)
 	}
 }

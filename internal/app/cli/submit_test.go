@@ -13,6 +13,8 @@ import (
 
 	"github.com/onsi/gomega"
 	"github.com/onsi/gomega/gbytes"
+
+	"github.com/workpulling/workpulling/client"
 )
 
 // file writes a file, and returns its path.
@@ -98,6 +100,27 @@ func TestSubmit(t *testing.T) {
 	step("a failed job sets the exit code", func() {
 		s.stdin = strings.NewReader("bad luck\ngood\n")
 		s.prints("submit jobs --lines --wait", exitDeadLetters, `standard input, line 1: job \S+ is dead-lettered: .*bad luck\ngood\n`, `1 succeeded; 1 failed`)
+	})
+	step("a known job that will not run is pointed out", func() {
+		rows := s.file("ended", "bad row\n")
+		s.prints("submit jobs --wait --batch-id dead --lines "+rows, exitDeadLetters)
+		s.prints("submit jobs --batch-id dead --lines "+rows, 0, `line 1: job \S+ is known and will not run: it is dead-lettered`, `dead-letters redrive jobs ID`)
+		s.prints("dead-letters drop jobs dead-1 --yes", 0)
+		s.prints("submit jobs --wait --batch-id dead --lines "+rows, exitDeadLetters, `is dropped`, `will never run.* new --batch-id`)
+	})
+	step("refused rows keep their place in the output", func() {
+		first, second := s.file("first.csv", "a,state\n1,x\n2\n3,z\n"), s.file("second.csv", "b;a\n=b;-4\n")
+		s.prints("submit jobs --wait -o csv --csv "+first+" "+second, exitFailed,
+			`(?ms)a,input_state,b,state,result,error\n1,x,,confirmed,"\{""a"":""1"",""state"":""x""\}",$.*^2,,,refused,,"\S+, line 3: .*^3,z,,confirmed,.*^-4,,'=b,confirmed,`)
+		s.prints("submit jobs -o json --csv "+first, exitFailed, `(?s)"line":2,.*"line":3,.*"line":4,`)
+		s.prints("submit jobs -o csv --csv - "+first, exitUsage, `save it to a file`)
+	})
+	step("a slow row hides no later outcome, also from an interrupted command", func() {
+		shows, stop := s.background("submit jobs --wait -o csv --lines " + s.file("slow", "hold\nworse\n"))
+		shows(`slow, line 2: job \S+ is dead-lettered`)
+		s.Expect(stop()).To(gomega.Equal(exitSignal))
+		shows(`input,state,result,error\nhold,stored,,"the command stopped[^\n]*\nworse,dead-lettered,,"the command exited with code 9"\n`)
+		s.Expect(s.flow.CancelJobs(t.Context(), client.JobFilter{State: "running"}, "")).Error().NotTo(gomega.HaveOccurred())
 	})
 	step("an interrupted stream continues", func() {
 		in, typed := io.Pipe()

@@ -1,67 +1,228 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 const (
-	// maxAwaited is how far submitting may get ahead of the printed results. It bounds memory.
+	// maxAwaited is how many stored jobs may be without an outcome. It bounds memory.
 	maxAwaited = 50_000
-	// parallelWaits is how many jobs are asked for their results at a time.
-	parallelWaits = 8
+	// parallelReads is how many outcomes are read at a time. Fewer fall behind a busy producer.
+	parallelReads = 32
+	// storedPage is the most jobs that a producer lists at once.
+	storedPage = 1000
 
-	stateConfirmed = "confirmed"
+	// Sweeps start pollRatio times as far apart as it took to find the unfinished jobs, which bounds
+	// the load on the producer. While no job ends, they also slow down to one in maxIdleInterval.
+	pollRatio                         = 10
+	minSweepInterval, maxIdleInterval = 20 * time.Millisecond, time.Second
+	maxSweepInterval                  = 30 * time.Second
+
+	// lookUpTimeout ends the look-up of a job that turns out to be unfinished.
+	lookUpTimeout = 5 * time.Second
+	// waitOutageTimeout is how long waiting goes on while no producer answers, as submitting does.
+	waitOutageTimeout = 2 * time.Minute
 )
 
-// outcome is how a job ended. With err it is not known, or the result cannot be read.
+// outcome is how a row's job ended. With err it is not known, or the result cannot be read.
 type outcome struct {
-	job    *submittedJob
-	result client.Content
-	err    error
+	row           int
+	state, reason string
+	result        client.Content
+	err           error
 }
 
-// waitForJobs reports the outcome of each job that is given to add, in that order. It starts at once,
-// because results expire while a long batch is submitted. finish returns after the last outcome.
+// awaitedJob is a stored job whose outcome is wanted.
+type awaitedJob struct {
+	row      int
+	id       string
+	sequence int64
+	ended    bool
+}
+
+// collector reads outcomes in the order in which the jobs end, because results and ids expire. Each
+// sweep lists the flow's unfinished jobs and asks only for the others, so a thousand slow jobs cost
+// one request and hold up nothing.
+type collector struct {
+	flow   *client.Flow
+	report *submitReport
+	// room has an element for each job without an outcome.
+	room chan struct{}
+
+	mu    sync.Mutex
+	added []awaitedJob
+	// closed is set once no job will be added.
+	closed bool
+}
+
+// waitForJobs reports the outcome of each job that is given to add. finish returns after the last
+// outcome, or when ctx ends.
 func waitForJobs(ctx context.Context, flow *client.Flow, report *submitReport) (add func(submittedJob), finish func()) {
-	jobs, outcomes := make(chan *submittedJob, maxAwaited), make(chan chan outcome, parallelWaits-1)
+	c := &collector{flow: flow, report: report, room: make(chan struct{}, maxAwaited)}
 	var running sync.WaitGroup
 	running.Go(func() {
-		defer close(outcomes)
-		for job := range jobs {
-			if ctx.Err() == nil {
-				done := make(chan outcome, 1)
-				outcomes <- done
-				running.Go(func() { done <- awaitOutcome(ctx, flow, job) })
-			}
+		if err := c.run(ctx); err != nil {
+			report.stop(err)
 		}
 	})
-	running.Go(func() {
-		for done := range outcomes {
-			if ended := <-done; ctx.Err() == nil {
-				report.ended(ended)
-			}
-		}
-	})
-	return func(job submittedJob) { jobs <- &job }, func() { close(jobs); running.Wait() }
-}
-
-func awaitOutcome(ctx context.Context, flow *client.Flow, job *submittedJob) outcome {
-	ended := outcome{job: job}
-	for range 3 { // Wait outlasts a restart of the producer, and Result does not
-		found, err := flow.Wait(ctx, job.ID)
-		if err != nil {
-			return outcome{job: job, err: err}
-		}
-		if job.State, job.Reason = found.State, found.Reason; job.State != stateConfirmed {
-			return outcome{job: job}
-		}
-		if ended.result, ended.err = flow.Result(ctx, job.ID); !errors.Is(ended.err, client.ErrUnavailable) {
-			break
+	add = func(job submittedJob) {
+		select {
+		case c.room <- struct{}{}:
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.added = append(c.added, awaitedJob{row: job.row, id: job.ID, sequence: job.sequence})
+		case <-ctx.Done():
 		}
 	}
-	return ended
+	return add, func() {
+		c.mu.Lock()
+		c.closed = true
+		c.mu.Unlock()
+		running.Wait()
+	}
+}
+
+func (c *collector) run(ctx context.Context) error {
+	var jobs []awaitedJob
+	lastAnswer, lastChange, outage := time.Now(), time.Now(), false
+	for {
+		c.mu.Lock()
+		jobs, c.added = append(jobs, c.added...), nil
+		closed := c.closed
+		c.mu.Unlock()
+
+		start, before := time.Now(), len(jobs)
+		polling, err := c.sweep(ctx, jobs)
+		jobs = slices.DeleteFunc(jobs, func(job awaitedJob) bool { return job.ended })
+		if len(jobs) < before || before == 0 {
+			lastAnswer, lastChange = time.Now(), time.Now()
+		}
+		interval := max(minSweepInterval, min(time.Since(lastChange)/4, maxIdleInterval), min(pollRatio*polling, maxSweepInterval))
+		switch {
+		case closed && len(jobs) == 0:
+			return nil
+		case err == nil:
+			if outage {
+				c.report.locked(func() { c.report.waitsFor = "" })
+			}
+			lastAnswer, outage = time.Now(), false
+		case errors.Is(err, client.ErrUnavailable) && time.Since(lastAnswer) < waitOutageTimeout:
+			c.report.waiting(err)
+			start, interval, outage = time.Now(), maxIdleInterval, true
+		default:
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(interval - time.Since(start)):
+		}
+	}
+}
+
+// sweep reports and marks the jobs that have ended. It returns the time that it spent on the others.
+func (c *collector) sweep(ctx context.Context, jobs []awaitedJob) (polling time.Duration, err error) {
+	slices.SortFunc(jobs, func(a, b awaitedJob) int { return cmp.Compare(a.sequence, b.sequence) })
+	for len(jobs) > 0 {
+		start := time.Now()
+		page, err := c.flow.Jobs(ctx, client.JobFilter{State: queue.StatusStored}, jobs[0].sequence-1, min(len(jobs), storedPage))
+		// Without a list, the page is empty and the last one, so each job is asked for.
+		if err != nil && !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnsupported) {
+			return polling, err
+		}
+		polling += time.Since(start)
+		covered := slices.IndexFunc(jobs, func(job awaitedJob) bool { return page.Next != 0 && job.sequence > page.Next })
+		if covered < 0 {
+			covered = len(jobs)
+		}
+		wasted, err := c.collect(ctx, jobs[:covered], page.Items)
+		polling += wasted
+		if err != nil {
+			return polling, err
+		}
+		jobs = jobs[covered:]
+	}
+	return polling, nil
+}
+
+// collect reads the outcomes of the jobs that are not among stored. It returns the share of its time
+// that went to jobs that had none yet.
+func (c *collector) collect(ctx context.Context, jobs []awaitedJob, stored []client.Job) (wasted time.Duration, err error) {
+	// Ids are compared, because a queue that was restored gives its sequences to other jobs.
+	listed := make(map[string]*client.Job, len(stored))
+	for i := range stored {
+		listed[stored[i].ID] = &stored[i]
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallelReads)
+	var wastedTotal atomic.Int64
+	for i := range jobs {
+		job := &jobs[i]
+		if found := listed[job.id]; found != nil {
+			if found.Attempts > 0 {
+				c.report.retries(job.row, found.LastFailure.Reason)
+			}
+			continue
+		}
+		group.Go(func() error {
+			start := time.Now()
+			o := c.read(ctx, *job)
+			switch {
+			case o.err != nil && ctx.Err() != nil, errors.Is(o.err, client.ErrUnavailable):
+				return o.err
+			case o.state == queue.StatusStored:
+				wastedTotal.Add(int64(time.Since(start)))
+			default:
+				job.ended = true
+				c.report.ended(o)
+				<-c.room
+			}
+			return nil
+		})
+	}
+	err = group.Wait()
+	return time.Duration(wastedTotal.Load() / parallelReads), err
+}
+
+// read returns a job's outcome, whose state is stored if there is none yet. It asks for the result
+// first: that is one request for a success, and older producers cannot look up a job whose id has
+// left the deduplication window.
+func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
+	o := outcome{row: job.row}
+	o.result, o.err = c.flow.Result(ctx, job.id)
+	refusal, _ := errors.AsType[*client.Error](o.err)
+	switch {
+	case o.err == nil:
+		o.state = queue.StatusConfirmed
+		return o
+	case refusal == nil || errors.Is(refusal, client.ErrUnavailable):
+		return o
+	case refusal.Problem == "not-finished":
+		return outcome{state: queue.StatusStored}
+	}
+	// Flow.Job would also try the admin role for each failed job, which the API server may deny.
+	lookUp, cancel := context.WithTimeout(ctx, lookUpTimeout)
+	defer cancel()
+	found, err := c.flow.Wait(lookUp, job.id)
+	switch {
+	case err != nil && lookUp.Err() != nil:
+		return outcome{state: queue.StatusStored}
+	case err != nil || found.State != queue.StatusConfirmed:
+		o.err = err
+	case errors.Is(refusal, client.ErrConflict): // it was redriven, and has succeeded since
+		return outcome{state: queue.StatusStored}
+	}
+	o.state, o.reason = found.State, found.Reason
+	return o
 }

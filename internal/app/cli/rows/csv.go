@@ -41,6 +41,9 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 		} else if options.OnHeader != nil {
 			options.OnHeader(first.line, slices.DeleteFunc(slices.Clone(columns.cells), isBlank))
 		}
+		if options.OnColumns != nil {
+			options.OnColumns(columns.names)
+		}
 		for position := 1; ; position++ {
 			found, err := records.next()
 			if err != nil {
@@ -48,6 +51,7 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 				return
 			}
 			row := Row{Position: position, Line: found.line, ContentType: jsonType, Err: found.err}
+			row.Cells = found.fitted(len(columns.names), detected.delimiter)
 			if found.endUnknown {
 				row.Err = fmt.Errorf("%w. The rest of the file was not read, because it may be a part of this row", row.Err)
 			}

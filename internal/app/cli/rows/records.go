@@ -64,6 +64,17 @@ func (r record) width() int {
 	return width
 }
 
+// fitted returns the record's text in at most n cells.
+func (r record) fitted(n int, delimiter rune) []string {
+	switch cells := r.cells[:r.width()]; {
+	case r.cells == nil:
+		return []string{r.text}
+	case len(cells) > n && n > 0:
+		return append(slices.Clone(cells[:n-1]), strings.Join(cells[n-1:], string(delimiter)))
+	}
+	return r.cells[:min(n, len(r.cells))]
+}
+
 func isBlank(cell string) bool { return strings.TrimSpace(cell) == "" }
 
 // recordReader feeds encoding/csv one line at a time. It therefore knows the lines of each record,

@@ -50,6 +50,9 @@ type Options struct {
 	TSV bool
 	// OnHeader, which may be nil, receives the line and the names of a CSV file's header.
 	OnHeader func(line int, names []string)
+	// OnColumns, which may be nil, receives the names of Row.Cells before the first row. A column
+	// without a name has an empty one.
+	OnColumns func(names []string)
 }
 
 func (o Options) knowsHeader() bool { return o.HeaderLine != 0 || o.NoHeader }
@@ -63,6 +66,9 @@ type Row struct {
 	ContentType    string
 	ID, Key        string
 	Err            error
+	// Cells are those of a CSV row. A bad row may have fewer than there are columns. Its surplus cells
+	// are joined to the last one, and a row that cannot be split has its first line as one cell.
+	Cells []string
 }
 
 // Lines returns a row for each line that is not blank. Unless the options say what the lines are,
