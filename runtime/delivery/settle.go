@@ -56,7 +56,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	s.bindings.unassign(j)
 	s.pacer.attemptEnded(now, b, j, &m)
 	s.fetcher.cancelResend(j)
-	if m.Outcome == protocol.Abandoned {
+	if m.Outcome == protocol.Abandoned && j.cancel == notCancelled {
 		s.abandoned++
 	}
 	if m.Outcome != protocol.HandedBack || m.WorkerSeq <= b.started {

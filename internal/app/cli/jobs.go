@@ -298,7 +298,11 @@ func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried,
 		_, err = flow.Redrive(ctx, client.DeadLetterFilter{ID: job.ID}, note)
 		return retried{job.ID, "redriven"}, err
 	case job.State != queue.StatusStored:
-		return retried{}, fmt.Errorf("job %q is %s, and its payload is gone; submit it again under a new id", job.ID, job.State)
+		how := "with --replace"
+		if job.State == queue.StatusConfirmed {
+			how = "under a new id"
+		}
+		return retried{}, fmt.Errorf("job %q is %s, and its payload is gone; submit it again %s", job.ID, job.State, how)
 	case job.Phase != "scheduled":
 		return retried{job.ID, "already " + job.Phase}, nil
 	}

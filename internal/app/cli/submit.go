@@ -20,9 +20,8 @@ type submitFlags struct {
 	target                  targetFlags
 	output                  output
 	lines, csv, wait, quiet bool
+	replace                 bool
 	batchID, source         string
-	// flowName is the first argument.
-	flowName string
 
 	layoutFlags
 	notBefore, expires string
@@ -43,6 +42,7 @@ random value that is printed. Submitting a batch again adds only the jobs that a
 flow's deduplication window. A bad row is reported and skipped, and makes the exit code 1.`,
 		Example: `  workpulling submit orders --csv orders.csv --id-field order --key-field customer -n shop
   workpulling submit orders --csv orders.csv --wait -o csv > results.csv
+  workpulling submit orders --csv corrected.csv --batch-id may --replace
   workpulling submit thumbnails photos/*.jpg --priority low
   echo hello | workpulling submit words --wait --data workpulling-data`,
 		Args: usageArgs(cobra.MinimumNArgs(1)),
@@ -60,7 +60,6 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 			if f.csv && f.output.format == outputCSV && len(inputs) > 1 && slices.ContainsFunc(inputs, func(in *input) bool { return in.stream }) {
 				return usagef("-o csv needs the columns of all inputs first, and a pipe can be read only once; save it to a file, or submit it alone")
 			}
-			f.flowName = args[0]
 			return f.submit(cmd, flow, inputs)
 		}),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -75,6 +74,7 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 	flags.BoolVar(&f.csv, "csv", false, "make a job of each CSV row, as a JSON object of strings")
 	flags.StringVar(&f.batchID, "batch-id", "", "start the jobs' ids with this `name` instead of the file's digest")
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
+	flags.BoolVar(&f.replace, "replace", false, "put each job in the place of one with its id that waits, was cancelled or is a dead letter")
 	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
 	flags.StringVar(&f.read.ContentType, "content-type", "", "the jobs' media `type` (default: detected)")
 	f.addLayout(cmd)
@@ -103,6 +103,9 @@ func (f *submitFlags) parse(cmd *cobra.Command) error {
 	switch {
 	case f.lines && f.csv:
 		return usagef("--lines and --csv exclude each other")
+	case f.replace && !given("batch-id") && !given("id-field"):
+		return usagef("--replace needs the --batch-id or --id-field of the jobs to replace, because a changed file gets new ids; " +
+			"the batch id is the part of a job's id between | and the last -")
 	case given("key") && given("key-field"):
 		return usagef("--key and --key-field exclude each other")
 	case !f.lines && !f.csv && (given("id-field") || given("key-field") || given("encoding")):
@@ -165,7 +168,7 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 		onStored, finishWaiting = waitForJobs(ctx, flow, report)
 	}
 	_, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
-		Source: f.source, OnWait: report.waiting,
+		Source: f.source, Replace: f.replace, OnWait: report.waiting,
 		OnReceipt: func(receipt client.Receipt) {
 			if job, stored := report.received(receipt); stored {
 				onStored(job)

@@ -78,10 +78,16 @@ type inputReader struct {
 	batchID string
 	// uses counts the inputs of each batch id.
 	uses map[string]int
+	// fieldIDs has digests of the ids so far, with --replace and --id-field. Without it, a row would
+	// silently replace an earlier row of the same input.
+	fieldIDs map[[16]byte]struct{}
 }
 
 func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report *submitReport) *inputReader {
 	r := &inputReader{flags: flags, stdin: stdin, inputs: inputs, report: report, batchID: flags.batchID, uses: map[string]int{}}
+	if flags.replace && flags.read.IDField != "" {
+		r.fieldIDs = map[[16]byte]struct{}{}
+	}
 	at := slices.IndexFunc(inputs, func(in *input) bool { return in.stream })
 	if at >= 0 && r.batchID == "" && flags.read.IDField == "" {
 		r.batchID = strings.ToLower(rand.Text()[:batchIDLength])
@@ -155,6 +161,10 @@ func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Sub
 			r.report.refuse(job, row.Err.Error())
 			continue
 		}
+		if r.repeatsID(row.ID) {
+			r.report.refuse(job, "an earlier row has the same id, and this one would replace it")
+			continue
+		}
 		next := r.flags.job
 		next.ID = cmp.Or(row.ID, strconv.Itoa(row.Position))
 		if batch != "" {
@@ -170,6 +180,17 @@ func (r *inputReader) read(ctx context.Context, in *input, yield func(client.Sub
 		r.report.notef("%s has no rows.", in.name())
 	}
 	return true
+}
+
+// repeatsID notes a row's id, and reports whether the row would replace an earlier one.
+func (r *inputReader) repeatsID(id string) bool {
+	if r.fieldIDs == nil {
+		return false
+	}
+	sum := sha256.Sum256([]byte(id))
+	_, repeats := r.fieldIDs[[16]byte(sum[:16])]
+	r.fieldIDs[[16]byte(sum[:16])] = struct{}{}
+	return repeats
 }
 
 // open returns an input's content and its batch id, which is empty if the ids are fields alone.

@@ -174,13 +174,17 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		}
 	case receipt.Error.Problem != idReused:
 		cause = receipt.Error.Message
+	case r.flags.replace:
+		cause, job.batch = "the row has changed, but its job is not replaced, because a worker holds it or it has succeeded", ""
+		r.advise("To run such a row again, submit it alone with a new --batch-id.")
 	case byField:
 		cause = "an earlier row or job has the same id, and other content or options"
-		r.advise("Each value of --id-field is one job. To submit changed rows as new jobs, add a new --batch-id.")
+		r.advise("Each value of --id-field is one job. To correct jobs that wait or have failed, add --replace. " +
+			"To submit all rows as new jobs, add a new --batch-id.")
 	default:
 		cause, job.batch = "the job that this batch already has at this position has other content or options", ""
-		r.advise("The input or the options have changed since this batch was submitted. If rows were inserted, the last ones " +
-			"are now stored twice. A new --batch-id submits everything again; --id-field lets rows move.")
+		r.advise("The input or the options have changed since this batch was submitted. To correct jobs that wait or have failed, " +
+			"add --replace. If rows were inserted, the last ones are now stored twice. A new --batch-id submits everything again; --id-field lets rows move.")
 	}
 	if receipt.Error == nil {
 		r.firstID, r.lastID = cmp.Or(r.firstID, receipt.ID), receipt.ID
@@ -237,6 +241,7 @@ func (r *submitReport) ended(o outcome) {
 	default:
 		r.summary.Failed++
 		r.sayOf(job, fmt.Sprintf("job %s is %s%s", job.ID, job.State, unlessZero(": %s", job.Reason)))
+		r.adviseReplace(job)
 	}
 	if job.retried {
 		r.retrying--
@@ -327,16 +332,25 @@ func (r *submitReport) advise(text string) {
 
 // warnIfEnded says if a known job has ended without success, because repeating it changes nothing.
 func (r *submitReport) warnIfEnded(job submittedJob) {
-	switch job.State {
-	case queue.StatusDeadLettered:
-		r.advise("A known job that is a dead letter does not run again by itself. Redrive it: `workpulling dead-letters redrive " + r.flags.flowName + " ID`")
-	case queue.StatusCancelled, queue.StatusDropped:
-		r.advise("A known job that was cancelled or dropped will never run. To run it under a new id, submit it alone with a new --batch-id.")
-	default:
+	if job.State == queue.StatusStored || job.State == queue.StatusConfirmed {
 		return
 	}
+	r.adviseReplace(job)
 	if !r.flags.wait { // which names the row with its outcome
 		r.sayOf(job, fmt.Sprintf("job %s is known and will not run: it is %s", job.ID, job.State))
+	}
+}
+
+// adviseReplace says how to run a job again that has ended without success.
+func (r *submitReport) adviseReplace(job submittedJob) {
+	switch {
+	case r.flags.read.IDField != "":
+		r.advise("To run only the failed and cancelled rows again, correct them, and repeat the command with --replace.")
+	case job.Line > 0:
+		r.advise(fmt.Sprintf("To run only the failed and cancelled rows of %s again, correct them without adding or removing a row, "+
+			"and submit it with --batch-id %s --replace", job.File, job.batch))
+	case job.batch != "":
+		r.advise(fmt.Sprintf("To run %s again, submit it with --batch-id %s --replace", job.File, job.batch))
 	}
 }
 

@@ -104,9 +104,21 @@ func TestSubmit(t *testing.T) {
 	step("a known job that will not run is pointed out", func() {
 		rows := s.file("ended", "bad row\n")
 		s.prints("submit jobs --wait --batch-id dead --lines "+rows, exitDeadLetters)
-		s.prints("submit jobs --batch-id dead --lines "+rows, 0, `line 1: job \S+ is known and will not run: it is dead-lettered`, `dead-letters redrive jobs ID`)
+		s.prints("submit jobs --batch-id dead --lines "+rows, 0, `line 1: job \S+ is known and will not run: it is dead-lettered`, `--batch-id dead --replace`)
 		s.prints("dead-letters drop jobs dead-1 --yes", 0)
-		s.prints("submit jobs --wait --batch-id dead --lines "+rows, exitDeadLetters, `is dropped`, `will never run.* new --batch-id`)
+		s.prints("submit jobs --wait --batch-id dead --lines "+rows, exitDeadLetters, `is dropped`, `--batch-id dead --replace`)
+	})
+	step("--replace runs only the corrected rows", func() {
+		out := s.prints("submit jobs --wait --lines "+s.file("typo", "first\nbad second\nthird\n"), exitDeadLetters, `2 succeeded; 1 failed`)
+		again := "submit jobs --wait " + regexp.MustCompile(`--batch-id \w+ --replace`).FindString(out) + " --lines "
+		s.prints(again+s.file("typo", "first\nsecond\nthird\n"), 0, `first\nsecond\nthird\n1 new, 2 known; 3 succeeded`)
+		s.prints(again+s.file("typo", "first\nsecond\nthird\n"), 0, `0 new, 3 known; 3 succeeded`)
+		s.prints(again+s.file("typo", "first\nsecond\n3rd\n"), exitFailed, `line 3: .* not replaced`, `0 new, 2 known, 1 refused`)
+	})
+	step("--replace does not let a row replace an earlier row", func() {
+		s.prints("submit jobs --replace --id-field id --delay 1h --csv "+s.file("twice.csv", "id,n\ntwice,1\ntwice,2\n"), exitFailed,
+			`line 3: an earlier row has the same id`, `1 new, 0 known, 1 refused`)
+		s.prints("jobs payload jobs twice", 0, `"n":"1"`)
 	})
 	step("refused rows keep their place in the output", func() {
 		first, second := s.file("first.csv", "a,state\n1,x\n2\n3,z\n"), s.file("second.csv", "b;a\n=b;-4\n")
@@ -153,6 +165,7 @@ func TestSubmitRefusesWrongFlagsBeforeItReads(t *testing.T) {
 	for flags, message := range map[string]string{
 		"--lines --csv":           "exclude each other",
 		"--id-field id":           "need --lines or --csv",
+		"--replace":               "needs the --batch-id",
 		"--batch-id=":             "--batch-id is empty",
 		"--priority urgent":       "--priority",
 		"--delay 2h --expires 1h": "--expires",

@@ -29,7 +29,7 @@ const pipePatience = time.Second
 // hungPoll is how often the worker is asked whether its app has to be restarted.
 const hungPoll = 250 * time.Millisecond
 
-var errHung = errors.New("was killed because a handler still ran long after its timeout")
+var errHung = errors.New("was killed because a handler still ran after its timeout or a forced cancellation")
 
 // app is the app of one replica: a child process that is started again whenever it ends.
 type app struct {

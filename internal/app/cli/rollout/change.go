@@ -57,7 +57,8 @@ func UndoPatch(pool *v1alpha1.WorkerPool, to *appsv1.ControllerRevision) ([]byte
 		if handler.Command != nil {
 			command.DrainSignal = handler.Command.DrainSignal
 		}
-		patch = append(patch, operation{"add", "/spec/handler", v1alpha1.HandlerSpec{Command: command, HangPolicy: handler.HangPolicy}})
+		handler.Command, handler.HTTP, handler.Stream = command, nil, nil
+		patch = append(patch, operation{"add", "/spec/handler", handler})
 	case handler.Command != nil:
 		return nil, fmt.Errorf("revision %d used an http or stream handler, whose settings a revision does not record: apply the earlier manifest instead",
 			to.Revision)

@@ -1,0 +1,120 @@
+package intake_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	. "github.com/onsi/gomega"
+
+	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/memory"
+	"github.com/workpulling/workpulling/sidecar/intake"
+)
+
+// replace is the start of a submission, to be followed by an id and a payload.
+const replace = "POST jobs Workpulling-Replace:true Idempotency-Key:"
+
+func TestReplaceOverHTTP(t *testing.T) {
+	w := newJobWorld(t, nil)
+	h := w.server.Config.Handler
+	play(t, h, []step{
+		{"admin", "GET capabilities", 200, `"replace"`},
+		{"admin", "POST jobs Workpulling-Replace:yes x", 400, "true or false"},
+		{"admin", replace + "unknown Workpulling-Delay:1h x", 201, `"new":true`},
+
+		{"admin", later + "waits old", 201, ""},
+		{"admin", later + "waits new", 422, ""},
+		{"admin", replace + "waits Workpulling-Delay:2h new", 201, `"new":true`},
+		{"admin", "GET jobs/waits/payload", 200, "new"},
+		{"admin", later + "waits new", 200, `"new":false`}, // the header is no part of the job
+		{"admin", "GET jobs?state=scheduled", 200, `!"sequence":2,`},
+
+		{"admin", "DELETE jobs/waits", 200, ""},
+		{"admin", replace + "waits again", 201, `"new":true`},
+		{"admin", "GET jobs/waits/result?wait=confirmed", 200, "again"},
+		{"admin", replace + "waits again", 200, `"state":"confirmed"`},
+		{"admin", replace + "waits other", 422, "not replaced"},
+
+		{"admin", awaits + "dead secret\xff", 409, ""},
+		{"admin", replace + "dead corrected", 201, `"new":true`},
+		{"admin", "GET jobs/dead/result?wait=confirmed", 200, "corrected"},
+		{"admin", "GET dead-letters", 200, `"items":[]`},
+
+		{"admin", "POST jobs Idempotency-Key:runs hang", 201, ""},
+	}...)
+	w.until("the job runs", func() bool {
+		job, err := w.producer.Inspect(t.Context(), "|admin|runs")
+		return err == nil && job.Phase == "running"
+	})
+	play(t, h, step{"admin", replace + "runs other", 422, "not replaced"}, step{"admin", replace + "runs hang", 200, `"new":false`})
+}
+
+func TestASuccessIsNotReplacedWhileItsResultIsKept(t *testing.T) {
+	forgetful, err := memory.New(memory.Options{})
+	NewWithT(t).Expect(err).NotTo(HaveOccurred())
+	t.Cleanup(func() { _ = forgetful.Close() })
+	w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
+		p.Queue, p.CompactEvery, o.Authorizer = forgetful, time.Millisecond, &grants{}
+		p.Config.MaxResultBytes, p.Results = 100, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}
+	})
+	w.work(func(context.Context, protocol.Delivery) endpoint.Result {
+		return endpoint.Result{Outcome: protocol.Confirmed, Output: &protocol.Output{Body: []byte("first"), Size: 5}}
+	})
+	play(t, w.server.Config.Handler, step{"u", "POST jobs Idempotency-Key:old x", 201, ""})
+	w.until("the id is forgotten", func() bool {
+		_, err := w.producer.Lookup(t.Context(), "|u|old")
+		return errors.Is(err, endpoint.ErrNotFound)
+	})
+	play(t, w.server.Config.Handler,
+		step{"u", replace + "old x", 200, `"sequence":1,"state":"confirmed"`}, step{"u", "GET jobs/old/result", 200, "first"})
+}
+
+func TestReplacingAnotherCallersJobNeedsTheRightToRemoveIt(t *testing.T) {
+	for name, throughStandby := range map[string]bool{"directly": false, "through a standby": true} {
+		t.Run(name, func(t *testing.T) {
+			g, ctx, a := NewWithT(t), t.Context(), newAPIs(t, throughStandby)
+			all := []string{"create", "get", "cancel", "delete", "update", "browse", "run"}
+			for id, verb := range map[string]string{"|u|one": "cancel", "|u|drop": "delete"} {
+				job := workpulling.Job{ID: id, Payload: []byte("new"), Options: workpulling.JobOptions{Delay: time.Hour}}
+				for _, missing := range []string{"create", verb} {
+					a.grants.verbs.Store(new(slices.DeleteFunc(slices.Clone(all), func(v string) bool { return v == missing })))
+					g.Expect(a.root.Replace(ctx, job)).Error().To(MatchError(workpulling.ErrForbidden), "%s without %s", id, missing)
+				}
+				a.grants.verbs.Store(&[]string{"create", verb})
+				g.Expect(a.root.Replace(ctx, job)).To(HaveField("Verdict", workpulling.Stored))
+
+				a.grants.verbs.Store(&[]string{"create"}) // the job is now the caller's own
+				job.Payload = []byte("newer")
+				g.Expect(a.root.Replace(ctx, job)).To(HaveField("Verdict", workpulling.Stored))
+			}
+			a.grants.verbs.Store(&all)
+			g.Expect(a.root.Replace(ctx, workpulling.Job{ID: "|u|done", Payload: []byte("other")})).Error().To(MatchError(workpulling.ErrConflict))
+		})
+	}
+}
+
+func TestAReplacementKeepsItsPlaceInAStrictKey(t *testing.T) {
+	g, a := NewWithT(t), newAPIs(t, false)
+	h := a.server.Config.Handler
+	play(t, h, []step{
+		{"u", replace + "redrive Workpulling-Key:r Workpulling-Delay:1h corrected", 201, ""},
+		{"u", "GET jobs/behind-r", 200, `"state":"stored"`},
+		{"u", "GET jobs?state=running", 200, `{"items":[]}`},
+		{"u", "POST jobs/redrive/run", 204, ""},
+		{"u", "GET jobs/behind-r?wait=confirmed", 200, `"state":"confirmed"`},
+	}...)
+
+	a.grants.verbs.Store(&[]string{"create"})
+	for _, payload := range []string{"first", "second"} {
+		job := client.Submission{ID: "mine", Payload: []byte(payload), Delay: time.Hour}
+		g.Expect(a.flow.Submit(t.Context(), slices.Values([]client.Submission{job}), client.SubmitOptions{Replace: true, Source: "s"})).
+			To(HaveField("New", 1))
+	}
+}
