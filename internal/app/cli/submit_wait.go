@@ -59,6 +59,11 @@ type collector struct {
 	report *submitReport
 	// room has an element for each job without an outcome.
 	room chan struct{}
+	// unlisted is set if the caller may not list jobs, or the producer cannot.
+	unlisted bool
+	// nextFull is when a sweep next goes on to the last job. Until then, sweeps stop where the flow has
+	// not started yet, although keys and priorities can let a later job end.
+	nextFull time.Time
 
 	mu    sync.Mutex
 	added []awaitedJob
@@ -131,29 +136,64 @@ func (c *collector) run(ctx context.Context) error {
 	}
 }
 
-// sweep reports and marks the jobs that have ended. It returns the time that it spent on the others.
+// sweep reports and marks the jobs that have ended. It returns the time that it spent on unfinished
+// jobs up to where the flow has not started yet.
 func (c *collector) sweep(ctx context.Context, jobs []awaitedJob) (polling time.Duration, err error) {
 	slices.SortFunc(jobs, func(a, b awaitedJob) int { return cmp.Compare(a.sequence, b.sequence) })
+	jobs, polling, err = c.sweepToBacklog(ctx, jobs)
+	if err != nil || len(jobs) == 0 || time.Now().Before(c.nextFull) {
+		return polling, err
+	}
+	var total time.Duration
+	for err == nil && len(jobs) > 0 {
+		var spent time.Duration
+		jobs, spent, err = c.sweepToBacklog(ctx, jobs)
+		total += spent
+	}
+	c.nextFull = time.Now().Add(min(pollRatio*total, maxSweepInterval))
+	return polling, err
+}
+
+// sweepToBacklog stops after a page whose last job waits for its first attempt, and returns the rest.
+func (c *collector) sweepToBacklog(ctx context.Context, jobs []awaitedJob) (rest []awaitedJob, polling time.Duration, err error) {
 	for len(jobs) > 0 {
 		start := time.Now()
-		page, err := c.flow.Jobs(ctx, client.JobFilter{State: queue.StatusStored}, jobs[0].sequence-1, min(len(jobs), storedPage))
-		// Without a list, the page is empty and the last one, so each job is asked for.
-		if err != nil && !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnsupported) {
-			return polling, err
+		stored, covered, err := c.list(ctx, jobs)
+		if err != nil {
+			return nil, polling, err
 		}
 		polling += time.Since(start)
-		covered := slices.IndexFunc(jobs, func(job awaitedJob) bool { return page.Next != 0 && job.sequence > page.Next })
-		if covered < 0 {
-			covered = len(jobs)
-		}
-		wasted, err := c.collect(ctx, jobs[:covered], page.Items)
+		wasted, err := c.collect(ctx, jobs[:covered], stored)
 		polling += wasted
-		if err != nil {
-			return polling, err
+		atBacklog := c.unlisted && !jobs[covered-1].ended
+		if len(stored) > 0 {
+			atBacklog = stored[len(stored)-1].Attempts == 0
 		}
 		jobs = jobs[covered:]
+		if err != nil || atBacklog {
+			return jobs, polling, err
+		}
 	}
-	return polling, nil
+	return nil, polling, nil
+}
+
+// list returns a page of the flow's unfinished jobs, and how many of jobs it covers. Without a list,
+// the page is empty, so that each job is asked for.
+func (c *collector) list(ctx context.Context, jobs []awaitedJob) (stored []client.Job, covered int, err error) {
+	limit := min(len(jobs), storedPage)
+	if c.unlisted {
+		return nil, limit, nil
+	}
+	page, err := c.flow.Jobs(ctx, client.JobFilter{State: queue.StatusStored}, jobs[0].sequence-1, limit)
+	if errors.Is(err, client.ErrForbidden) || errors.Is(err, client.ErrUnsupported) {
+		c.unlisted = true
+		return nil, limit, nil
+	}
+	covered = slices.IndexFunc(jobs, func(job awaitedJob) bool { return page.Next != 0 && job.sequence > page.Next })
+	if covered < 0 {
+		covered = len(jobs)
+	}
+	return page.Items, covered, err
 }
 
 // collect reads the outcomes of the jobs that are not among stored. It returns the share of its time
@@ -211,12 +251,17 @@ func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
 	case refusal.Problem == "not-finished":
 		return outcome{state: queue.StatusStored}
 	}
-	// Flow.Job would also try the admin role for each failed job, which the API server may deny.
+	// Wait returns at once for a job that has ended. Job would also try the admin role for each failed
+	// one, which the API server may deny.
+	describe := c.flow.Wait
+	if c.unlisted {
+		describe = c.flow.Job
+	}
 	lookUp, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
-	found, err := c.flow.Wait(lookUp, job.id)
+	found, err := describe(lookUp, job.id)
 	switch {
-	case err != nil && lookUp.Err() != nil:
+	case err != nil && lookUp.Err() != nil, found.State == queue.StatusStored:
 		return outcome{state: queue.StatusStored}
 	case err != nil || found.State != queue.StatusConfirmed:
 		o.err = err

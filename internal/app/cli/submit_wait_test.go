@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/onsi/gomega"
+)
+
+// intercept makes the commands reach the run through a proxy, which answers a request itself if
+// status returns anything but 0.
+func (s *steered) intercept(status func(*http.Request) int) {
+	socket := filepath.Join(s.data, "run", "intake.sock")
+	proxy := &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "localhost" },
+		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		}},
+	}
+	s.data = filepath.Join(s.dir, "proxy")
+	must(os.MkdirAll(filepath.Join(s.data, "run"), 0o700))
+	listener, err := net.Listen("unix", filepath.Join(s.data, "run", "intake.sock"))
+	must(err)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if code := status(r); code != 0 {
+			w.WriteHeader(code)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	})}
+	go func() { _ = server.Serve(listener) }()
+	s.t.Cleanup(func() { _ = server.Close() })
+}
+
+func TestWaitOutlastsAnOutageAndNeedsNeitherListsNorIDs(t *testing.T) {
+	s := startSteered(t)
+	var down atomic.Bool
+	down.Store(true)
+	s.intercept(func(r *http.Request) int {
+		switch {
+		case r.Method != http.MethodGet:
+			return 0
+		case strings.HasSuffix(r.URL.Path, "/jobs/jobs"):
+			return http.StatusForbidden
+		case !strings.HasSuffix(r.URL.Path, "/result"): // as an older producer answers after the deduplication window
+			return http.StatusNotFound
+		case down.Swap(false):
+			return http.StatusServiceUnavailable
+		}
+		return 0
+	})
+	s.prints("submit jobs --wait --lines "+s.file("rows", "a\nb\nc\n"), 0, `Waiting, and trying again`, `(?ms)^a$.*^b$.*^c\n3 new, 0 known; 3 succeeded`)
+}
+
+func TestWaitFindsAnOutcomeBehindPagesOfWaitingJobs(t *testing.T) {
+	const waiting = 2*storedPage + 10
+	s := startSteered(t)
+	var asked atomic.Int64
+	s.intercept(func(r *http.Request) int {
+		if strings.HasSuffix(r.URL.Path, "/result") {
+			asked.Add(1)
+		}
+		return 0
+	})
+	shows, stop := s.background("submit jobs --wait --batch-id b --delay 1h --lines " + s.file("rows", strings.Repeat("x\n", waiting)))
+	s.until(fmt.Sprint("jobs get jobs b-", waiting), `scheduled`)
+	s.prints(fmt.Sprint("jobs cancel jobs --yes b-", waiting), 0)
+	shows(fmt.Sprintf(`line %d: job \S+ is cancelled`, waiting))
+	s.Expect(stop()).To(gomega.Equal(exitSignal))
+	s.Expect(asked.Load()).To(gomega.BeNumerically("<", 10), "waiting jobs are listed, not asked for")
+}
