@@ -65,7 +65,7 @@ var (
 )
 
 // groupOf replaces the numbers, ids, addresses and paths in a reason with wildcards. Applying it to
-// its own result changes nothing, so a group is named by that result as well as by any of its reasons.
+// its own result changes nothing, so that result names the group, as each of its reasons does.
 func groupOf(reason string) string {
 	status := statusPrefix.FindString(reason)
 	return status + reasonWord.ReplaceAllStringFunc(reason[len(status):], func(word string) string {

@@ -364,7 +364,7 @@ func (r *submitReport) write(job submittedJob, result client.Content) {
 	}
 }
 
-// writeRest completes the rows that an early end has left, so that the results behind them are printed.
+// writeRest completes the rows that an early end has left, so that later results are printed.
 func (r *submitReport) writeRest() {
 	for _, job := range r.pending {
 		job.Error = "the command stopped before the flow answered, so the job may not be stored"

@@ -154,7 +154,7 @@ func (c *collector) sweep(ctx context.Context, jobs []awaitedJob) (polling time.
 	return polling, err
 }
 
-// sweepToBacklog stops after a page whose last job waits for its first attempt, and returns the rest.
+// sweepToBacklog stops after a page whose last job has failed no attempt, and returns the rest.
 func (c *collector) sweepToBacklog(ctx context.Context, jobs []awaitedJob) (rest []awaitedJob, polling time.Duration, err error) {
 	for len(jobs) > 0 {
 		start := time.Now()
