@@ -58,7 +58,8 @@ func (f *Flow) Keys(ctx context.Context, limit int) ([]Key, error) {
 	return page.Items, err
 }
 
-// Job looks a job up. A finished one is known until the flow's deduplication window has passed.
+// Job looks a job up. A finished one is known until the flow's deduplication window has passed, or
+// while its result is kept.
 //
 // Here and in the other methods, id is a Job.ID, or the Submission.ID of a job that the caller
 // submitted with the default source.

@@ -44,6 +44,10 @@ paths:
         - {$ref: '#/components/parameters/Expires'}
         - {$ref: '#/components/parameters/Priority'}
         - {$ref: '#/components/parameters/Key'}
+        - name: Workpulling-Replace
+          in: header
+          description: Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter.
+          schema: {type: boolean}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter.
@@ -231,7 +235,7 @@ paths:
         - {$ref: '#/components/parameters/Timeout'}
       responses:
         '200':
-          description: The job, within the deduplication window after its end.
+          description: The job, within the deduplication window after its end or while its result is kept.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Job'}
@@ -723,7 +727,7 @@ paths:
                       properties:
                         number: {type: integer, minimum: 1}
                         at: {type: string, format: date-time}
-                        action: {enum: [redrive, drop, accept-orphan, cancel, run-now]}
+                        action: {enum: [redrive, drop, accept-orphan, cancel, run-now, replace]}
                         id: {type: string}
                         sequence: {$ref: '#/components/schemas/Sequence'}
                         text: {type: string}

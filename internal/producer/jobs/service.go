@@ -180,8 +180,6 @@ func (s Service) logDecision(message, reason string, values ...any) {
 type found struct {
 	queue.JobDetails
 	result *queue.StoredResult
-	// forgotten is set if only the result is left, so that a look-up finds nothing.
-	forgotten bool
 }
 
 // find returns the first job among ids that the caller submitted or may reach with verb. A caller
@@ -196,7 +194,7 @@ func (s Service) find(ctx context.Context, verb string, ids []string) (found, er
 			return found{}, err
 		case s.Caller.owns(job.Submitter) || s.Caller.check(verb) == nil:
 			return job, nil
-		case !job.forgotten:
+		default:
 			foreign = append(foreign, job)
 		}
 	}
@@ -227,8 +225,8 @@ func (s Service) read(ctx context.Context, id string) (found, error) {
 		return found{}, err
 	}
 	details, err := s.Producer.Inspect(ctx, id)
-	job := found{JobDetails: details.JobDetails, forgotten: errors.Is(err, endpoint.ErrNotFound)}
-	if !job.forgotten && (err != nil || job.Status != queue.StatusConfirmed) {
+	job := found{JobDetails: details.JobDetails}
+	if !errors.Is(err, endpoint.ErrNotFound) && (err != nil || job.Status != queue.StatusConfirmed) {
 		return job, err
 	}
 	switch result, resultErr := s.Producer.Result(ctx, id); {
