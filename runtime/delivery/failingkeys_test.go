@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -207,7 +206,7 @@ func TestAJobThatKeepsTimingOutIsReported(t *testing.T) {
 	w.equal("after one timeout", w.ctl.Stats().TimingOutJob, "")
 	w.advance(2 * time.Second)
 	st := w.ctl.Stats()
-	w.equal("after two", strings.Join([]string{st.TimingOutJob, st.TimingOutPool}, " in "), "slow in pool")
+	w.equal("after two", st.TimingOutJob+" in "+st.TimingOutPool, "slow in pool")
 	outcome = protocol.Confirmed
 	w.advance(time.Minute)
 	w.equal("after its success", w.ctl.Stats().TimingOutJob, "")

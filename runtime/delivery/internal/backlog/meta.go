@@ -27,8 +27,8 @@ type Meta struct {
 	Expires int64
 }
 
-// HasOptions reports whether the job has a priority, a key or an expiry.
-func (m *Meta) HasOptions() bool { return m.Ranked() || m.Expires != 0 }
+// HasOptions reports whether the job has a priority, a key, a place or an expiry.
+func (m *Meta) HasOptions() bool { return m.Ranked() || m.Expires != 0 || m.Place != 0 }
 
 // SetOptions copies the options of a schedule, except for its NotBefore.
 func (m *Meta) SetOptions(s *protocol.Schedule) {

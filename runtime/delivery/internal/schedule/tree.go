@@ -24,6 +24,14 @@ func (p position) before(q position) bool {
 	return p.seq < q.seq
 }
 
+// forest holds the nodes. A tree is the ID of its root, and is a treap whose links are part of the
+// nodes. A library's tree would cost a pointer for each job, and an allocation for each key.
+type forest struct {
+	slab[node, ID]
+	// places has the few places that are not the sequence, so that the other nodes need no room for one.
+	places map[*node]int64
+}
+
 func (f *forest) position(o order, n *node) position {
 	switch o {
 	case byRank:
@@ -64,14 +72,6 @@ func (f *forest) removePlaced(id ID) {
 		delete(f.places, n)
 	}
 	f.remove(id)
-}
-
-// forest holds the nodes. A tree is the ID of its root, and is a treap whose links are part of the
-// nodes. A library's tree would cost a pointer for each job, and an allocation for each key.
-type forest struct {
-	slab[node, ID]
-	// places has the few places that are not the sequence, so that the other nodes need no room for one.
-	places map[*node]int64
 }
 
 const left, right = 0, 1
