@@ -65,7 +65,7 @@ var (
 )
 
 // groupOf replaces the numbers, ids, addresses and paths in a reason with wildcards. Applying it to
-// its own result changes nothing, so that result names the group, as each of its reasons does.
+// its own result changes nothing.
 func groupOf(reason string) string {
 	status := statusPrefix.FindString(reason)
 	return status + reasonWord.ReplaceAllStringFunc(reason[len(status):], func(word string) string {
@@ -75,6 +75,10 @@ func groupOf(reason string) string {
 		return word
 	})
 }
+
+// inGroup reports whether a reason belongs to the group of a name. A name with numbers or ids stands
+// for that reason alone, so that nobody drops more than they have typed.
+func inGroup(reason, name string) bool { return reason == name || groupOf(reason) == name }
 
 // DeadLetters returns one page of dead letters. Its after and limit are those of Jobs.
 func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after int64, limit int) (Page[DeadLetter], error) {
@@ -86,10 +90,7 @@ func (f *Flow) DeadLetters(ctx context.Context, filter DeadLetterFilter, after i
 		return Page[DeadLetter]{Items: []DeadLetter{letter}}, nil
 	}
 	page, err := fetch[Page[DeadLetter]](ctx, f, request{role: access.Viewer, path: "dead-letters", query: paged(filter.query(), after, limit)})
-	if filter.Group != "" {
-		group := groupOf(filter.Group)
-		page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return groupOf(l.Reason) != group })
-	}
+	page.Items = slices.DeleteFunc(page.Items, func(l DeadLetter) bool { return filter.Group != "" && !inGroup(l.Reason, filter.Group) })
 	return page, err
 }
 

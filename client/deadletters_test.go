@@ -28,3 +28,11 @@ func TestGroupsIgnoreOnlyNumbersAndIDs(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAWildcardSelectsOtherReasons(t *testing.T) {
+	for name, want := range map[string]bool{"no customer 17": true, "no customer *": true, "no customer 18": false, "no * *": false} {
+		if got := inGroup("no customer 17", name); got != want {
+			t.Errorf("in the group %q: got %t, want %t", name, got, want)
+		}
+	}
+}
