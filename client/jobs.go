@@ -18,6 +18,8 @@ import (
 type Content struct {
 	ContentType string
 	Body        []byte
+	// Sequence is that of a result's job, which may have replaced another. An older producer leaves it 0.
+	Sequence int64
 }
 
 // JobFilter selects jobs. A zero field matches every job.

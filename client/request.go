@@ -116,7 +116,8 @@ func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
 	if err != nil {
 		return Content{}, cmp.Or(context.Cause(ctx), error(connectionLost(f.name, err)))
 	}
-	return Content{ContentType: response.Header.Get("Content-Type"), Body: body}, nil
+	sequence, _ := strconv.ParseInt(response.Header.Get("Workpulling-Sequence"), 10, 64) // only a result has one
+	return Content{ContentType: response.Header.Get("Content-Type"), Body: body, Sequence: sequence}, nil
 }
 
 func noAnswer(flow string, timeout time.Duration) *Error {

@@ -98,7 +98,7 @@ func TestJobsAreListedRunAndCancelled(t *testing.T) {
 	f.Expect(f.flow.Result(ctx, "a")).Error().To(MatchError(client.ErrConflict))
 	f.Expect(f.flow.RunNow(ctx, "a", "")).To(Succeed())
 	f.Expect(f.flow.Wait(ctx, "a")).To(HaveField("State", "confirmed"))
-	f.Expect(f.flow.Result(ctx, "a")).To(Equal(client.Content{ContentType: "text/plain", Body: []byte("ONE")}))
+	f.Expect(f.flow.Result(ctx, "a")).To(Equal(client.Content{ContentType: "text/plain", Body: []byte("ONE"), Sequence: 2}))
 
 	f.Expect(f.flow.CancelJobs(ctx, client.JobFilter{}, "")).Error().To(MatchError(client.ErrInvalid))
 	f.Expect(f.flow.CancelJobs(ctx, client.JobFilter{State: "stored"}, "")).To(Equal(client.Cancellation{Cancelled: 1, Requested: 1}))

@@ -58,6 +58,8 @@ type Receipt struct {
 	// State is that of a Job. New is false if the flow knew the id already.
 	State string `json:"state,omitempty"`
 	New   bool   `json:"new"`
+	// ContentUnchecked is set if Replace found only the result of the id, which may be that of other content.
+	ContentUnchecked bool `json:"contentUnchecked,omitempty"`
 	// Error says why the job was refused. Repeating it cannot help.
 	Error *Error `json:"error,omitempty"`
 }

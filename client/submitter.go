@@ -47,6 +47,8 @@ type lineAnswer struct {
 	State    string   `json:"state"`
 	New      bool     `json:"new"`
 	Problem  *problem `json:"problem"`
+
+	ContentUnchecked bool `json:"contentUnchecked"`
 }
 
 // submitter is one call of Submit. It sends a chunk of lines at a time, which keeps their order, and
@@ -219,7 +221,7 @@ func (l *line) take(answer lineAnswer) *Error {
 		l.receipt.Error = e
 	}
 	l.receipt.ID, l.receipt.Sequence, l.receipt.State, l.receipt.New = answer.ID, answer.Sequence, answer.State, answer.New
-	l.answered = true
+	l.receipt.ContentUnchecked, l.answered = answer.ContentUnchecked, true
 	return nil
 }
 

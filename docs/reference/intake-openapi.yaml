@@ -303,6 +303,8 @@ paths:
       responses:
         '200':
           description: The handler's answer with its content type.
+          headers:
+            Workpulling-Sequence: {description: 'Tells the job from others that had its id.', schema: {type: integer}}
           content: {'*/*': {}}
         '429':
           description: Other requests use up the intake's memory.
@@ -1044,6 +1046,7 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {$ref: '#/components/schemas/State'}
         new: {type: boolean, description: 'False for a repeat.'}
+        contentUnchecked: {type: boolean, description: 'With Workpulling-Replace, only the result of the id is left, so its content was not compared.'}
         result: {type: string, description: 'The path of the result of a confirmed job, if the flow keeps results.'}
     ItemOutcome:
       type: object
@@ -1054,6 +1057,7 @@ components:
         sequence: {$ref: '#/components/schemas/Sequence'}
         state: {$ref: '#/components/schemas/State'}
         new: {type: boolean}
+        contentUnchecked: {type: boolean, description: 'With Workpulling-Replace, only the result of the id is left, so its content was not compared.'}
         result: {type: string, description: 'The path of the result of a confirmed job, if the flow keeps results.'}
         status: {type: integer, minimum: 200, maximum: 599, description: 'What one job alone would have got.'}
         problem: {$ref: '#/components/schemas/Problem'}

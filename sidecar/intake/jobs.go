@@ -180,7 +180,10 @@ func (i *Intake) readResult(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		return err
 	}
 	extendDeadline(w, i.options.StoreTimeout)
-	return i.whileHeld(result.Body, func() { download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body) })
+	return i.whileHeld(result.Body, func() {
+		w.Header().Set("Workpulling-Sequence", strconv.FormatInt(result.StoreSeq, 10))
+		download(w, result.ContentType, fmt.Sprint("result-", result.StoreSeq), result.Body)
+	})
 }
 
 // writePayload answers with a job as it was submitted, as a CloudEvent in binary mode.

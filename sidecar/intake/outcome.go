@@ -13,6 +13,8 @@ type outcome struct {
 	State string `json:"state,omitempty"`
 	// New is false for a repeat of an id that was known already.
 	New bool `json:"new"`
+	// ContentUnchecked marks a repeat that could not be compared with the job of its id.
+	ContentUnchecked bool `json:"contentUnchecked,omitempty"`
 	// Result is the path of a confirmed job's result, if the flow keeps results.
 	Result string `json:"result,omitempty"`
 
@@ -47,6 +49,9 @@ func (o *outcome) appendMembers(out []byte) []byte {
 		out = appendText(append(out, `,"state":`...), o.State)
 	}
 	out = strconv.AppendBool(append(out, `,"new":`...), o.New)
+	if o.ContentUnchecked {
+		out = append(out, `,"contentUnchecked":true`...)
+	}
 	if o.Result != "" {
 		out = appendText(append(out, `,"result":`...), o.Result)
 	}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // headerReplace makes each job of a request replace an earlier one with its id. It is no part of the job.
@@ -53,4 +54,31 @@ func (from sender) planReplacements(ctx context.Context, all []decoded) {
 		}
 	}
 	_ = group.Wait() // each job has its own error
+}
+
+// finishReplacements plans and submits those jobs again whose plans were outdated, until none is.
+func (i *Intake) finishReplacements(ctx context.Context, from sender, all []decoded, answers []answer) {
+	for round := 0; ; round++ {
+		var again []decoded
+		var at []int
+		for n := range answers {
+			if a := &answers[n]; all[n].err == nil && all[n].plan.Outdated(a.stored, a.err) {
+				a.acknowledge()
+				again, at = append(again, all[n]), append(at, n)
+			} else if a.stored.Verdict == protocol.BodyMismatch {
+				a.err = errNotReplaced
+			}
+		}
+		if len(again) == 0 {
+			return
+		}
+		err := jobs.PauseBeforePlan(ctx, round)
+		for n := range again {
+			again[n].err = err
+		}
+		from.planReplacements(ctx, again)
+		for n, a := range i.submitAndResolveRepeats(ctx, from.owner, again) {
+			all[at[n]], answers[at[n]] = again[n], a
+		}
+	}
 }

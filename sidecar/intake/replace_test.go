@@ -3,7 +3,9 @@ package intake_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,7 +75,7 @@ func TestASuccessIsNotReplacedWhileItsResultIsKept(t *testing.T) {
 		return errors.Is(err, endpoint.ErrNotFound)
 	})
 	play(t, w.server.Config.Handler,
-		step{"u", replace + "old x", 200, `"sequence":1,"state":"confirmed"`}, step{"u", "GET jobs/old/result", 200, "first"})
+		step{"u", replace + "old x", 200, `"sequence":1,"state":"confirmed","new":false,"contentUnchecked":true`}, step{"u", "GET jobs/old/result", 200, "first"})
 }
 
 func TestReplacingAnotherCallersJobNeedsTheRightToRemoveIt(t *testing.T) {
@@ -117,4 +119,23 @@ func TestAReplacementKeepsItsPlaceInAStrictKey(t *testing.T) {
 		g.Expect(a.flow.Submit(t.Context(), slices.Values([]client.Submission{job}), client.SubmitOptions{Replace: true, Source: "s"})).
 			To(HaveField("New", 1))
 	}
+}
+
+func TestEachOfSeveralConcurrentReplacementsIsStored(t *testing.T) {
+	g, a := NewWithT(t), newAPIs(t, false)
+	a.grants.verbs.Store(&[]string{"create", "cancel", "browse"})
+	var group sync.WaitGroup
+	for n := range 4 {
+		group.Go(func() {
+			play(t, a.http, step{"", fmt.Sprint(replace, "contested Workpulling-Delay:1h http-", n), 201, `"new":true`})
+		})
+		group.Go(func() {
+			job := workpulling.Job{ID: "|tester|contested", Payload: fmt.Append(nil, "grpc-", n), Options: workpulling.JobOptions{Delay: time.Hour}}
+			if receipt, err := a.root.Replace(t.Context(), job); err != nil || receipt.Verdict != workpulling.Stored {
+				t.Errorf("replacing over gRPC: got %v, %v", receipt, err)
+			}
+		})
+	}
+	group.Wait()
+	g.Expect(a.flow.Jobs(t.Context(), client.JobFilter{IDPrefix: "|tester|"}, 0, 0)).To(HaveField("Items", HaveLen(1)))
 }

@@ -117,6 +117,8 @@ type answer struct {
 	stored  protocol.Stored   // from the receipt, or from resolveRepeat; otherwise zero
 	state   string
 	err     error
+	// contentUnchecked is that of the job's jobs.ReplacementPlan.
+	contentUnchecked bool
 }
 
 // store submits jobs, and recognises the repeats among them that were stored in their legacy form.
@@ -141,10 +143,8 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 	for n, a := range i.submitAndResolveRepeats(ctx, from.owner, repeats) {
 		answers[at[n]] = a
 	}
-	for n := range answers {
-		if from.replacer != nil && answers[n].stored.Verdict == protocol.BodyMismatch {
-			answers[n].err = errNotReplaced
-		}
+	if from.replacer != nil {
+		i.finishReplacements(ctx, from, jobs, answers)
 	}
 	return answers
 }
@@ -176,6 +176,7 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 		case answers[n].err != nil:
 		case one.plan.Succeeded != nil:
 			i.applyVerdict(ctx, &answers[n], *one.plan.Succeeded)
+			answers[n].contentUnchecked = one.plan.ContentUnchecked
 		default:
 			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner, Replaces: one.plan.Replaces})
 			at = append(at, n)
@@ -335,7 +336,7 @@ func (i *Intake) outcome(a *answer) outcome {
 
 // plainOutcome is the answer about a single job.
 func (i *Intake) plainOutcome(a *answer) outcome {
-	out := outcome{ID: a.id, State: a.state}
+	out := outcome{ID: a.id, State: a.state, ContentUnchecked: a.contentUnchecked}
 	if a.known() {
 		out.Sequence, out.New = a.stored.StoreSeq, a.stored.Verdict == protocol.StoredNew
 	}

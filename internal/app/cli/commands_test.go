@@ -204,7 +204,7 @@ func TestJobsAreWatchedCancelledAndSuspended(t *testing.T) {
 	s.prints("jobs cancel jobs --key acme", exitUsage, `now 2`)
 	s.prints("jobs cancel jobs --all --dry-run", 0, `Would cancel 4 jobs`)
 	s.prints("jobs cancel jobs --key acme --yes", 0, `Cancelled 2 jobs`)
-	s.prints("jobs cancel jobs long -y", 0, `Asked 1 running job to stop`)
+	s.prints("jobs cancel jobs long -y", 0, `Asked workers to stop 1 job`)
 	s.prints("jobs get jobs long --wait", 0, `State: +cancelled`)
 
 	s.prints("suspend jobs", 0, "suspended until the run ends; `workpulling resume jobs --data ")

@@ -170,7 +170,10 @@ func (c cancellation) counts() string {
 	case c.Requested == 0:
 		return fmt.Sprintf("Cancelled %s.\n", plural(c.Cancelled, "job"))
 	}
-	text := unlessZero("Cancelled %d. ", c.Cancelled) + fmt.Sprintf("Asked %s to stop; one that succeeds first is confirmed.\n", plural(c.Requested, "running job"))
+	text := unlessZero("Cancelled %d. ", c.Cancelled)
+	if asked := c.Requested - c.Restarted - c.Disconnected; asked > 0 {
+		text += fmt.Sprintf("Asked workers to stop %s; one that succeeds first is confirmed.\n", plural(asked, "job"))
+	}
 	if c.HandlerNotTold {
 		text += "A worker does not support cancelling, so its attempt runs to its end.\n"
 	}
@@ -212,6 +215,9 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 		filter.State = cmp.Or(filter.State, queue.StatusStored)
 		if report.Matched, err = countCancellable(ctx, flow, ids, filter); err != nil {
 			return err
+		}
+		if report.Matched == 0 && filter.IDPrefix != "" && !strings.Contains(filter.IDPrefix, "|") {
+			fmt.Fprintln(cmd.ErrOrStderr(), "--id-prefix must include the source, up to the | that `jobs list` shows in each id.")
 		}
 		if report.Matched > 0 && !flags.dryRun {
 			what := plural(report.Matched, "job")

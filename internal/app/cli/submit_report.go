@@ -32,6 +32,8 @@ type submittedJob struct {
 	Result       string `json:"result,omitempty"`
 	ResultBase64 []byte `json:"resultBase64,omitempty"`
 
+	ContentUnchecked bool `json:"contentUnchecked,omitempty"`
+
 	batch string
 	// row counts the rows of all inputs from 0, and sequence is the job's in the flow.
 	row      int
@@ -161,6 +163,7 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 	job, r.waitsFor = r.pending[receipt.Index], ""
 	delete(r.pending, receipt.Index)
 	job.ID, job.State, job.New, job.sequence = receipt.ID, receipt.State, receipt.New, receipt.Sequence
+	job.ContentUnchecked = receipt.ContentUnchecked
 	var cause string
 	switch byField := r.flags.read.IDField != ""; {
 	case receipt.Error == nil && receipt.New:
@@ -169,6 +172,11 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 	case receipt.Error == nil:
 		r.summary.Known++
 		r.warnIfEnded(job)
+		if job.ContentUnchecked {
+			r.advise("Warning: some rows succeeded before the flow's deduplication window, so they could not be compared with their jobs. " +
+				"If you have edited, added or removed such a row, it has not run, and its result is that of the row that had its id. " +
+				"Set spec.deduplicationWindowSeconds to the retention of results to have them checked.")
+		}
 		if byField && r.firstNew > 0 && r.firstNew <= receipt.Sequence && receipt.Sequence <= r.lastNew {
 			r.sayOf(job, "an earlier row has the same id and content, so both are one job")
 		}
@@ -176,7 +184,8 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		cause = receipt.Error.Message
 	case r.flags.replace:
 		cause, job.batch = "the row has changed, but its job is not replaced, because a worker holds it or it has succeeded", ""
-		r.advise("To run such a row again, submit it alone with a new --batch-id.")
+		r.advise("A worker can hold a job before it starts. Cancel such a job, and repeat the command. " +
+			"To run a row that has succeeded again, submit it alone with a new --batch-id.")
 	case byField:
 		cause = "an earlier row or job has the same id, and other content or options"
 		r.advise("Each value of --id-field is one job. To correct jobs that wait or have failed, add --replace. " +
@@ -344,6 +353,7 @@ func (r *submitReport) warnIfEnded(job submittedJob) {
 // adviseReplace says how to run a job again that has ended without success.
 func (r *submitReport) adviseReplace(job submittedJob) {
 	switch {
+	case job.Reason == reasonReplaced:
 	case r.flags.read.IDField != "":
 		r.advise("To run only the failed and cancelled rows again, correct them, and repeat the command with --replace.")
 	case job.Line > 0:

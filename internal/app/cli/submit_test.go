@@ -115,6 +115,14 @@ func TestSubmit(t *testing.T) {
 		s.prints(again+s.file("typo", "first\nsecond\nthird\n"), 0, `0 new, 3 known; 3 succeeded`)
 		s.prints(again+s.file("typo", "first\nsecond\n3rd\n"), exitFailed, `line 3: .* not replaced`, `0 new, 2 known, 1 refused`)
 	})
+	step("a waiting command does not take a replacement's result for its own", func() {
+		shows, stop := s.background("submit jobs --wait -o csv --batch-id moved --delay 1h --lines " + s.file("before", "old\n"))
+		s.Eventually(func() (client.Job, error) { return s.flow.Job(t.Context(), "moved-1") }, "1m").ShouldNot(gomega.BeZero())
+		s.prints("jobs cancel jobs --id-prefix moved- --yes", 0, `must include the source`)
+		s.prints("submit jobs --wait --batch-id moved --replace --lines "+s.file("after", "new\n"), 0, `new\n1 new`)
+		shows(`old,cancelled,,"a later job with its id has replaced it"`)
+		stop()
+	})
 	step("--replace does not let a row replace an earlier row", func() {
 		s.prints("submit jobs --replace --id-field id --delay 1h --csv "+s.file("twice.csv", "id,n\ntwice,1\ntwice,2\n"), exitFailed,
 			`line 3: an earlier row has the same id`, `1 new, 0 known, 1 refused`)

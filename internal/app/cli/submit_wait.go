@@ -51,6 +51,15 @@ type awaitedJob struct {
 	ended    bool
 }
 
+// reasonReplaced is that of a job whose id has gone to a later one, which may have other content.
+const reasonReplaced = "a later job with its id has replaced it"
+
+func (j awaitedJob) replacedBy(sequence int64) bool { return sequence > j.sequence }
+
+func (j awaitedJob) replaced() outcome {
+	return outcome{row: j.row, state: queue.StatusCancelled, reason: reasonReplaced}
+}
+
 // collector reads outcomes in the order in which the jobs end, because results and ids expire. Each
 // sweep lists the flow's unfinished jobs and asks only for the others, so a thousand slow jobs cost
 // one request and hold up nothing.
@@ -209,7 +218,10 @@ func (c *collector) collect(ctx context.Context, jobs []awaitedJob, stored []cli
 	var wastedTotal atomic.Int64
 	for i := range jobs {
 		job := &jobs[i]
-		if found := listed[job.id]; found != nil {
+		if found := listed[job.id]; found != nil && job.replacedBy(found.Sequence) {
+			c.end(job, job.replaced())
+			continue
+		} else if found != nil {
 			if found.Attempts > 0 {
 				c.report.retries(job.row, found.LastFailure.Reason)
 			}
@@ -224,15 +236,19 @@ func (c *collector) collect(ctx context.Context, jobs []awaitedJob, stored []cli
 			case o.state == queue.StatusStored:
 				wastedTotal.Add(int64(time.Since(start)))
 			default:
-				job.ended = true
-				c.report.ended(o)
-				<-c.room
+				c.end(job, o)
 			}
 			return nil
 		})
 	}
 	err = group.Wait()
 	return time.Duration(wastedTotal.Load() / parallelReads), err
+}
+
+func (c *collector) end(job *awaitedJob, o outcome) {
+	job.ended = true
+	c.report.ended(o)
+	<-c.room
 }
 
 // read returns a job's outcome, whose state is stored if there is none yet. It asks for the result
@@ -243,6 +259,8 @@ func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
 	o.result, o.err = c.flow.Result(ctx, job.id)
 	refusal, _ := errors.AsType[*client.Error](o.err)
 	switch {
+	case job.replacedBy(o.result.Sequence):
+		return job.replaced()
 	case o.err == nil:
 		o.state = queue.StatusConfirmed
 		return o
@@ -261,6 +279,8 @@ func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
 	defer cancel()
 	found, err := describe(lookUp, job.id)
 	switch {
+	case job.replacedBy(found.Sequence):
+		return job.replaced()
 	case err != nil && lookUp.Err() != nil, found.State == queue.StatusStored:
 		return outcome{state: queue.StatusStored}
 	case err != nil || found.State != queue.StatusConfirmed:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -16,7 +17,7 @@ import (
 const CanReplace = "replace"
 
 // NotReplaced explains a protocol.BodyMismatch of a submission that was to replace a job.
-const NotReplaced = "a worker holds the job of this id, or it has succeeded, so it was not replaced; use a new id"
+const NotReplaced = "a worker holds the job of this id, or it has succeeded, so it was not replaced; cancel it first, or use a new id"
 
 // ReplacementPlan says how to submit a job that may replace another. The zero value is an ordinary
 // submission.
@@ -25,6 +26,33 @@ type ReplacementPlan struct {
 	Replaces *protocol.Replacement
 	// Succeeded, unless nil, is the answer: the job's success is on record, and nothing is submitted.
 	Succeeded *protocol.Stored
+	// ContentUnchecked is set with Succeeded if the job's digest is gone, so that any content is a repeat.
+	ContentUnchecked bool
+
+	// found is the sequence of the job that had the id, or 0.
+	found int64
+}
+
+// Outdated reports whether an answer means that the id's job has changed since the plan was made, or
+// is changing. The submission then needs a new plan, so that the last of several replacements wins.
+func (p ReplacementPlan) Outdated(stored protocol.Stored, err error) bool {
+	switch {
+	case p.Succeeded != nil || stored.Verdict == protocol.StoredNew:
+		return false
+	case stored.StoreSeq == 0:
+		return p.Replaces != nil && errors.Is(err, endpoint.ErrUnavailable)
+	}
+	return stored.StoreSeq != p.found || stored.Verdict == protocol.AlreadyDeadLettered
+}
+
+// PauseBeforePlan waits before the new plan of a round, counted from 0.
+func PauseBeforePlan(ctx context.Context, round int) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(2 * time.Millisecond << min(round, 7)):
+		return nil
+	}
 }
 
 // PlanReplacement finds the job that a submission would replace, and checks that the caller may do
@@ -48,7 +76,7 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	case err != nil:
 		return ReplacementPlan{}, err
 	case repeats && old.StoreSeq == state.StoreSeq && changesNothing(job, old.JobInfo):
-		return ReplacementPlan{}, nil
+		return ReplacementPlan{found: old.StoreSeq}, nil
 	}
 	if err := s.mayReplace(old.JobDetails); err != nil {
 		return ReplacementPlan{}, err
@@ -60,11 +88,10 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	if key := old.Schedule.Key; key != "" && key == protocol.KeyOf(job.Headers) {
 		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
 	}
-	return ReplacementPlan{Replaces: r}, nil
+	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
 }
 
-// planForForgottenID protects a success whose result has outlived the deduplication window. Its digest
-// is gone, so any content counts as a repeat.
+// planForForgottenID protects a success whose result has outlived the deduplication window.
 func (s Service) planForForgottenID(ctx context.Context, id string) (ReplacementPlan, error) {
 	result, err := s.Producer.Result(ctx, id)
 	switch {
@@ -73,7 +100,9 @@ func (s Service) planForForgottenID(ctx context.Context, id string) (Replacement
 	case err != nil:
 		return ReplacementPlan{}, err
 	}
-	return succeeded(id, result.StoreSeq, true), nil
+	plan := succeeded(id, result.StoreSeq, true)
+	plan.ContentUnchecked = true
+	return plan, nil
 }
 
 func succeeded(id string, seq int64, repeats bool) ReplacementPlan {
@@ -119,24 +148,35 @@ func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored
 	if err := job.Validate(0); err != nil {
 		return protocol.Stored{}, err
 	}
-	plan, err := s.PlanReplacement(ctx, job)
-	if err != nil {
-		return protocol.Stored{}, err
-	}
-	stored := plan.Succeeded
-	if stored == nil {
-		submission := endpoint.Submission{Job: job, Digest: endpoint.Digest(job), Submitter: s.Caller.Owner(), Replaces: plan.Replaces}
-		answer := s.Producer.SubmitBatch(ctx, []endpoint.Submission{submission})[0]
-		if answer.Err != nil {
-			return protocol.Stored{}, refusalOf(answer.Err)
+	for round := 0; ; round++ {
+		plan, err := s.PlanReplacement(ctx, job)
+		if err != nil {
+			return protocol.Stored{}, err
 		}
-		answer.Receipt.Acknowledge()
-		stored = &answer.Receipt.Stored
+		switch stored, err := s.submit(ctx, job, plan); {
+		case plan.Outdated(stored, err):
+		case stored.Verdict == protocol.BodyMismatch:
+			return protocol.Stored{}, &Error{Problem: Mismatch, Text: NotReplaced}
+		default:
+			return stored, refusalOf(err)
+		}
+		if err := PauseBeforePlan(ctx, round); err != nil {
+			return protocol.Stored{}, err
+		}
 	}
-	if stored.Verdict == protocol.BodyMismatch {
-		return protocol.Stored{}, &Error{Problem: Mismatch, Text: NotReplaced}
+}
+
+func (s Service) submit(ctx context.Context, job protocol.Job, plan ReplacementPlan) (protocol.Stored, error) {
+	if plan.Succeeded != nil {
+		return *plan.Succeeded, nil
 	}
-	return *stored, nil
+	submission := endpoint.Submission{Job: job, Digest: endpoint.Digest(job), Submitter: s.Caller.Owner(), Replaces: plan.Replaces}
+	answer := s.Producer.SubmitBatch(ctx, []endpoint.Submission{submission})[0]
+	if answer.Err != nil {
+		return protocol.Stored{}, answer.Err
+	}
+	answer.Receipt.Acknowledge()
+	return answer.Receipt.Stored, nil
 }
 
 // refusalOf turns the refusals of a submission into errors that a gRPC status can carry.
