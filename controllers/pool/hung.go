@@ -21,7 +21,7 @@ func planHung(s Snapshot, p *Plan) []Worker {
 	live := filter(s.Workers, Worker.live)
 	hung := filter(live, func(w Worker) bool { return w.Hung })
 	for _, w := range hung {
-		p.add(Restart, w, "a handler still runs long after its timeout")
+		p.add(Restart, w, "a handler still runs after its timeout or a forced cancellation")
 	}
 	return without(live, hung)
 }
