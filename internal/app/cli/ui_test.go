@@ -29,7 +29,8 @@ func (s *steered) consoleView(output, path string) (string, error) {
 	return string(page), err
 }
 
-// Without --data, a copied command would act on the cluster of the reader's kubeconfig.
+// Without --data, a copied command would act on the cluster of the reader's kubeconfig. The
+// console links to a page instead, where it has one.
 func TestSuggestedCommandsReachTheRun(t *testing.T) {
 	s := startSteered(t)
 	s.says("workpulling submit jobs --data " + s.data)
@@ -43,7 +44,7 @@ func TestSuggestedCommandsReachTheRun(t *testing.T) {
 	for _, output := range []string{s.said(), string(ui.Contents())} {
 		for _, path := range []string{"/", "/flows/jobs"} {
 			s.Eventually(s.consoleView, "1m").WithArguments(output, path).
-				Should(gomega.ContainSubstring("<code>workpulling resume jobs --data " + s.data + "</code>"))
+				Should(gomega.ContainSubstring(`resume it with <a href="/flows/jobs">`))
 		}
 	}
 }

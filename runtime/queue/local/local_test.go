@@ -182,7 +182,7 @@ func TestOpenRefuses(t *testing.T) {
 	}{
 		{"another flow's volume", "uid-2", func(*testing.T, string) {}, local.ErrOtherFlow},
 		{"a newer format", "uid-1", func(t *testing.T, path string) {
-			edit(t, filepath.Dir(path), func(tx *bolt.Tx) error { return local.SetFormat(tx, local.FormatJobFeatures+1) })
+			edit(t, filepath.Dir(path), func(tx *bolt.Tx) error { return local.SetFormat(tx, local.FormatKeyPlaces+1) })
 		}, queue.ErrUnsupportedFormat},
 		{"a file that lacks its last page", "uid-1", func(t *testing.T, path string) { resize(t, path, used(t, path)-1) }, queue.ErrConflict},
 		{"a file that was cut off", "uid-1", func(t *testing.T, path string) { resize(t, path, used(t, path)/2) }, queue.ErrConflict},

@@ -62,6 +62,11 @@ var poolCases = []Case{
 		Refused: "exactly one handler must be set: http or stream",
 	},
 	{Name: "a command", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [wc, "", -w]}}}`}},
+	{
+		Name: "forced cancellations under the policy Wait", Base: Pool,
+		Object:  []string{`spec: {handler: {http: {port: 8080}, hangPolicy: Wait, forceCancelAfterSeconds: 30}}`},
+		Refused: "forceCancelAfterSeconds needs the hangPolicy Restart or Disconnect",
+	},
 	{Name: "a command and a stream", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [wc]}, stream: {}}}`}, Refused: "exactly one handler"},
 	{Name: "a command without argv", Base: Pool, Object: []string{`spec: {handler: {command: {argv: []}}}`}, Refused: "spec.handler.command.argv"},
 	{Name: "a command without a program", Base: Pool, Object: []string{`spec: {handler: {command: {argv: [""]}}}`}, Refused: "must name a program"},
