@@ -29,3 +29,17 @@ func TestDiagnosisLinksToPages(t *testing.T) {
 		}
 	}
 }
+
+// A command without a page stays in the remedy, and must reach the console's target when it is copied.
+func TestRemediesGetTheHint(t *testing.T) {
+	s := &Server{Hint: strings.NewReplacer("logs f`", "logs f --context prod`").Replace}
+	d := client.Diagnosis{Cause: "Stuck", Remedy: "read `workpulling logs f`"}
+	s.completeRemedy(&d)
+	var got strings.Builder
+	if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", d)); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff("Stuck; read <code>workpulling logs f --context prod</code>.", got.String()); diff != "" {
+		t.Error(diff)
+	}
+}
