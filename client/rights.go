@@ -4,8 +4,6 @@ import (
 	"context"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	authorizationv1client "k8s.io/client-go/kubernetes/typed/authorization/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/access"
@@ -28,15 +26,13 @@ func (f *Flow) Rights(ctx context.Context) (Rights, error) {
 	if !inCluster {
 		return Rights{Submit: true, Manage: true, Suspend: true}, nil
 	}
-	authorization, err := authorizationv1client.NewForConfig(c.config)
-	allowed := func(attributes authorizationv1.ResourceAttributes) bool {
-		if err != nil {
-			return false
+	var err error
+	allowed := func(right authorizationv1.ResourceAttributes) (ok bool) {
+		if err == nil {
+			right.Namespace = c.namespace
+			ok, err = may(ctx, c.config, right)
 		}
-		attributes.Namespace = c.namespace
-		review := &authorizationv1.SelfSubjectAccessReview{Spec: authorizationv1.SelfSubjectAccessReviewSpec{ResourceAttributes: &attributes}}
-		review, err = authorization.SelfSubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
-		return err == nil && review.Status.Allowed
+		return ok
 	}
 	hasRole := func(role access.Role) bool {
 		return allowed(authorizationv1.ResourceAttributes{Verb: "create", Resource: "serviceaccounts", Subresource: "token", Name: role.Name()})

@@ -54,12 +54,18 @@ func (i *Intake) onFlow(do operation) action {
 // onJobs makes an action of an operation that needs the producer.
 func (i *Intake) onJobs(do operation) action {
 	return func(w http.ResponseWriter, r *http.Request, by jobs.Caller) error {
-		producer, err := i.producer()
+		service, err := i.jobService(by)
 		if err != nil {
 			return err
 		}
-		return do(w, r, jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log})
+		return do(w, r, service)
 	}
+}
+
+// jobService returns a caller's job service, or why there is no producer for one.
+func (i *Intake) jobService(by jobs.Caller) (jobs.Service, error) {
+	producer, err := i.producer()
+	return jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log}, err
 }
 
 // onJob makes an action of an operation on the job that the path names.
@@ -210,16 +216,16 @@ func download(w http.ResponseWriter, contentType, name string, body []byte) {
 }
 
 func (i *Intake) cancelJob(w http.ResponseWriter, r *http.Request, s jobs.Service, ids []string) error {
-	force := r.URL.Query()["force"]
-	if len(force) > 1 || len(force) == 1 && force[0] != "true" && force[0] != "false" {
-		return malformed("the parameter force must be true or false")
+	force, err := parseBool("the parameter force", r.URL.Query()["force"])
+	if err != nil {
+		return err
 	}
 	reason, err := reasonOf(w, r)
 	if err != nil {
 		return err
 	}
 	extendDeadline(w, i.options.StoreTimeout)
-	done, ref, err := s.Cancel(r.Context(), reason, slices.Contains(force, "true"), ids...)
+	done, ref, err := s.Cancel(r.Context(), reason, force, ids...)
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,17 @@ func parseNumber(name, text string, fallback, maximum int64) (int64, error) {
 	return n, nil
 }
 
+// parseBool parses the values of a parameter or header that is false if it is absent.
+func parseBool(what string, values []string) (bool, error) {
+	switch {
+	case len(values) == 0:
+		return false, nil
+	case len(values) > 1 || values[0] != "true" && values[0] != "false":
+		return false, malformed("%s must be true or false", what)
+	}
+	return values[0] == "true", nil
+}
+
 func sequenceOf(r *http.Request) (int64, error) {
 	seq, err := parseNumber("sequence", r.PathValue("sequence"), 0, protocol.MaxSequence)
 	if err != nil || seq == 0 {

@@ -26,15 +26,13 @@ type sender struct {
 }
 
 func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (sender, error) {
-	from, values := sender{owner: by.Owner()}, r.Header.Values(headerReplace)
-	switch {
-	case len(values) == 0 || len(values) == 1 && values[0] == "false":
-		return from, nil
-	case len(values) > 1 || values[0] != "true":
-		return from, malformed("the header %s must be true or false", headerReplace)
+	from := sender{owner: by.Owner()}
+	replace, err := parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
+	if err != nil || !replace {
+		return from, err
 	}
-	producer, err := i.producer()
-	from.replacer = &jobs.Service{Flow: producer, Producer: producer, Caller: by, Log: i.options.Log}
+	service, err := i.jobService(by)
+	from.replacer = &service
 	return from, err
 }
 
@@ -58,7 +56,8 @@ func (from sender) planReplacements(ctx context.Context, all []decoded) {
 
 // finishReplacements plans and submits those jobs again whose plans were outdated, until none is.
 func (i *Intake) finishReplacements(ctx context.Context, from sender, all []decoded, answers []answer) {
-	for round := 0; ; round++ {
+	pause := jobs.PlanBackoff()
+	for {
 		var again []decoded
 		var at []int
 		for n := range answers {
@@ -72,9 +71,10 @@ func (i *Intake) finishReplacements(ctx context.Context, from sender, all []deco
 		if len(again) == 0 {
 			return
 		}
-		err := jobs.PauseBeforePlan(ctx, round)
-		for n := range again {
-			again[n].err = err
+		if !pause.Wait(ctx) {
+			for n := range again {
+				again[n].err = context.Cause(ctx)
+			}
 		}
 		from.planReplacements(ctx, again)
 		for n, a := range i.submitAndResolveRepeats(ctx, from.owner, again) {

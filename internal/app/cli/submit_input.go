@@ -134,6 +134,8 @@ func (r *inputReader) csvOptions(in *input) rows.Options {
 // cells returns what -o csv shows of a row's input.
 func (r *inputReader) cells(in *input, row rows.Row) []string {
 	switch {
+	case r.flags.output.format != outputCSV:
+		return nil
 	case r.flags.csv:
 		return row.Cells
 	case r.flags.lines:

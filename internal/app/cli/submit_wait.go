@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -137,10 +138,8 @@ func (c *collector) run(ctx context.Context) error {
 		default:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, interval-time.Since(start)) {
 			return context.Cause(ctx)
-		case <-time.After(interval - time.Since(start)):
 		}
 	}
 }

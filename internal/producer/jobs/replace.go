@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -45,14 +46,9 @@ func (p ReplacementPlan) Outdated(stored protocol.Stored, err error) bool {
 	return stored.StoreSeq != p.found || stored.Verdict == protocol.AlreadyDeadLettered
 }
 
-// PauseBeforePlan waits before the new plan of a round, counted from 0.
-func PauseBeforePlan(ctx context.Context, round int) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(2 * time.Millisecond << min(round, 7)):
-		return nil
-	}
+// PlanBackoff paces the new plans of one submission.
+func PlanBackoff() *backoff.Exponential {
+	return &backoff.Exponential{Initial: 2 * time.Millisecond, Max: 256 * time.Millisecond}
 }
 
 // PlanReplacement finds the job that a submission would replace, and checks that the caller may do
@@ -148,7 +144,8 @@ func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored
 	if err := job.Validate(0); err != nil {
 		return protocol.Stored{}, err
 	}
-	for round := 0; ; round++ {
+	pause := PlanBackoff()
+	for {
 		plan, err := s.PlanReplacement(ctx, job)
 		if err != nil {
 			return protocol.Stored{}, err
@@ -160,8 +157,8 @@ func (s Service) Replace(ctx context.Context, job protocol.Job) (protocol.Stored
 		default:
 			return stored, refusalOf(err)
 		}
-		if err := PauseBeforePlan(ctx, round); err != nil {
-			return protocol.Stored{}, err
+		if !pause.Wait(ctx) {
+			return protocol.Stored{}, context.Cause(ctx)
 		}
 	}
 }
