@@ -82,7 +82,7 @@ const (
 	// the operator, where spec.autoscaling or spec.scaleToZero is set.
 	ConditionScalingActive = "ScalingActive"
 	// ConditionDrained is True when no worker is draining, and False while at least
-	// one finishes its jobs before it is deleted.
+	// one finishes its jobs or its pod terminates.
 	ConditionDrained = "Drained"
 	// ConditionDrainCoversJobs is True when the drain timeout is at least the
 	// handler timeout, so that a scale-down or a rollout cuts off no job within that
@@ -572,8 +572,8 @@ const (
 const (
 	// ReasonNothingDraining: no worker is draining.
 	ReasonNothingDraining = "NothingDraining"
-	// ReasonWorkersDraining: workers finish the jobs they run. The message names a job
-	// that is awaited because it extends its timeout.
+	// ReasonWorkersDraining: workers finish the jobs they run, or their pods are terminating.
+	// The message names a job that is awaited because it extends its timeout.
 	ReasonWorkersDraining = "WorkersDraining"
 	// ReasonDrainTimedOut: a worker did not finish within drain.timeoutSeconds; it
 	// is deleted and its jobs run again elsewhere.

@@ -24,7 +24,7 @@ func simulateCommand() *cobra.Command {
 		Use:   "simulate --trace FILE",
 		Short: "Estimate a pool's cost and waits from a trace of jobs",
 		Long: "Simulate runs the operator's autoscaling rule on a trace, in simulated time and without a cluster.\n" +
-			"The trace is a CSV file with the columns arrival and duration, both in seconds. Without a header,\n" +
+			"The trace is a CSV file with the columns arrival and duration, both in seconds. With --no-header,\n" +
 			"they are the first two.",
 		Example: `  workpulling simulate --trace jobs.csv --start-time 30s --target-wait 60s
   workpulling simulate --trace jobs.csv --max-replicas 8 -o json`,

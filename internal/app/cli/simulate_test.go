@@ -23,6 +23,8 @@ func TestSimulateReportsCostAndWaitsOrTheCause(t *testing.T) {
 		{"0,10\n", "--no-header --target-wait 60s", 0, "42 pod seconds"},
 		{"note,arrival,duration\n5\" disk,0,10\n", "", exitFailed, "add --quotes none"},
 		{"note,arrival,duration\n5\" disk,0,10\n", "--quotes none --target-wait 60s", 0, "42 pod seconds"},
+		{"arrival:duration\n0:10\n", "", exitFailed, "add --header-line or --delimiter"},
+		{"arrival:duration\n0:10\n", "--delimiter : --target-wait 60s", 0, "42 pod seconds"},
 		{header, "", exitFailed, "no jobs"},
 		{"start,length\n1,2\n", "", exitFailed, "must name the columns"},
 		{one + "1,NaN\n", "", exitFailed, `line 3: duration is "NaN"`},

@@ -57,7 +57,8 @@ func readTrace(content io.Reader, options rows.Options) ([]sizing.Job, error) {
 			cells.Arrival, cells.Duration = cells.Column1, cells.Column2
 		}
 		if err != nil || cells.Arrival == nil || cells.Duration == nil {
-			return nil, fmt.Errorf("line %d has no arrival or no duration; the header must name the columns arrival and duration", row.Line)
+			return nil, fmt.Errorf("line %d has no arrival or no duration; the header must name the columns arrival and duration; "+
+				"if it does, add --header-line or --delimiter, and if the file has only rows of numbers, --no-header", row.Line)
 		}
 		arrival, arrivalErr := parseSeconds("arrival", *cells.Arrival, maxArrival)
 		duration, durationErr := parseSeconds("duration", *cells.Duration, maxDuration)
