@@ -70,13 +70,17 @@ type Callback struct {
 	// Number ascends in the order of the outcomes, from 1, and is never reused.
 	Number int64
 	JobRef
-	// Status is StatusConfirmed, StatusDeadLettered or StatusCancelled.
+	// Status is StatusConfirmed, StatusDeadLettered, StatusCancelled or StatusBatchCompleted.
 	Status   string
 	Attempts int
 	Reason   string
 	Key      string
 	At       time.Time
 }
+
+// StatusBatchCompleted marks the Callback of a batch of jobs. Its MessageID is the batch's id, its
+// StoreSeq that of one of the jobs, and its Reason the batch's counts in JSON.
+const StatusBatchCompleted = "batch-completed"
 
 // CallbackKeeper is implemented by back-ends that announce protocol.CanCallBack.
 type CallbackKeeper interface {

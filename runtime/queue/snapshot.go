@@ -23,8 +23,9 @@ type Snapshot struct {
 	Audit []AuditLine
 	// Records yields in ascending order of sequences and ends after an error. It can be read once.
 	Records iter.Seq2[Record, error]
-	// Results yields the oldest first, and Callbacks in ascending order of numbers. Either may be nil.
-	// They are read like Records, after it and in this order.
+	// Metadata yields in the order of the keys, Results the oldest first, and Callbacks in ascending
+	// order of numbers. Each may be nil. They are read like Records, after it and in this order.
+	Metadata  iter.Seq2[Metadata, error]
 	Results   iter.Seq2[StoredResult, error]
 	Callbacks iter.Seq2[Callback, error]
 	// LastCallback is the highest number that a callback ever had.
@@ -125,7 +126,7 @@ func (c *Callback) Validate(previous, last, cursor int64) error {
 	switch {
 	case c.Number <= previous || c.Number > last:
 		return invalid("callback number %d must be above %d and at most %d", c.Number, previous, last)
-	case c.Status != StatusConfirmed && c.Status != StatusDeadLettered && c.Status != StatusCancelled:
+	case c.Status != StatusConfirmed && c.Status != StatusDeadLettered && c.Status != StatusCancelled && c.Status != StatusBatchCompleted:
 		return invalid("a callback cannot have the state %.32q", c.Status)
 	case c.Attempts < 0 || len(c.Reason) > protocol.MaxReasonBytes || len(c.Key) > protocol.MaxKeyBytes:
 		return invalid("the attempts, reason or key of callback %d are out of range", c.Number)

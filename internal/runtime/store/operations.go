@@ -185,6 +185,31 @@ func (a *Adapter) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, number
 	})
 }
 
+// ReadMetadata implements queue.MetadataKeeper.
+func (a *Adapter) ReadMetadata(ctx context.Context, keys []string) (values [][]byte, err error) {
+	err = call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
+		values, err = q.ReadMetadata(ctx, keys)
+		return err
+	})
+	return values, err
+}
+
+// ListMetadata implements queue.MetadataKeeper.
+func (a *Adapter) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, err error) {
+	err = call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
+		found, err = q.ListMetadata(ctx, after, before, limit)
+		return err
+	})
+	return found, err
+}
+
+// WriteMetadata implements queue.MetadataKeeper.
+func (a *Adapter) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
+	return call(ctx, a, func(ctx context.Context, q queue.MetadataKeeper) error {
+		return q.WriteMetadata(ctx, epoch, changes, callbacks)
+	})
+}
+
 // Close implements queue.WorkQueue.
 func (a *Adapter) Close() error {
 	q, err := a.backend()

@@ -25,6 +25,7 @@ type Store interface {
 	queue.Inspector
 	queue.ResultKeeper
 	queue.CallbackKeeper
+	queue.MetadataKeeper
 }
 
 // ErrNotImplemented is the errors.ErrUnsupported of a method that the back-end lacks.

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"k8s.io/utils/third_party/forked/golang/btree"
+
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -51,6 +53,7 @@ type Queue struct {
 	loss      *lossFile
 	results   results
 	callbacks callbacks
+	metadata  *btree.BTree[metadata]
 }
 
 var (
@@ -62,6 +65,7 @@ var (
 	_ queue.Inspector      = (*Queue)(nil)
 	_ queue.ResultKeeper   = (*Queue)(nil)
 	_ queue.CallbackKeeper = (*Queue)(nil)
+	_ queue.MetadataKeeper = (*Queue)(nil)
 )
 
 // New returns an empty queue. It fails only if Options.LossFile cannot be opened or Options.Random fails.
@@ -74,7 +78,7 @@ func New(options Options) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &Queue{clock: options.Clock, writing: make(chan struct{}, 1), rows: newTable(), secret: secret}
+	q := &Queue{clock: options.Clock, writing: make(chan struct{}, 1), rows: newTable(), secret: secret, metadata: newMetadataTree()}
 	if q.clock == nil {
 		q.clock = time.Now //nolint:forbidigo // the default of the injected clock
 	}

@@ -102,6 +102,7 @@ func Run(t *testing.T, b Backend) {
 		{"Inspection", inspections},
 		{"Results", results},
 		{"Callbacks", callbacks},
+		{"Metadata", metadata},
 		{"Combinations", combinations},
 		{"Replacements", needing(protocol.AllCapabilities, replacements())},
 	}

@@ -1,0 +1,91 @@
+package queuetest
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+func entry(key, value string) queue.Metadata { return queue.Metadata{Key: key, Value: []byte(value)} }
+
+func (f *fixture) writeMetadata(changes ...queue.Metadata) {
+	f.Helper()
+	f.equal("writing metadata", as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), f.epoch, changes, nil), nil)
+}
+
+func (f *fixture) listMetadata(after, before string, limit int) []queue.Metadata {
+	f.Helper()
+	found, err := as[queue.MetadataKeeper](f).ListMetadata(f.Context(), after, before, limit)
+	f.equal("listing metadata", err, nil)
+	return append([]queue.Metadata{}, found...)
+}
+
+// keepingMetadata returns the scenarios so that they skip a back-end that keeps none.
+func keepingMetadata(scenarios []scenario) (guarded []scenario) {
+	for _, s := range needing(protocol.CanCallBack, scenarios) {
+		guarded = append(guarded, scenario{s.name, func(f *fixture) {
+			if _, ok := f.q.(queue.MetadataKeeper); !ok {
+				f.t.Skip("this back-end keeps no metadata")
+			}
+			s.run(f)
+		}})
+	}
+	return guarded
+}
+
+var metadata = keepingMetadata([]scenario{
+	{"values are set, replaced and removed, and share no memory with the caller", func(f *fixture) {
+		largest := entry(strings.Repeat("k", queue.MaxMetadataKeyBytes), strings.Repeat("\xff", queue.MaxMetadataValueBytes))
+		f.writeMetadata(entry("a", "old"), entry("ab", "stays"), entry("gone", "x"), largest)
+		f.reopen()
+		replaced := entry("a", "new")
+		f.writeMetadata(replaced, entry("gone", ""), entry("never", ""))
+		clear(replaced.Value)
+		f.checkAcrossRestart(func() {
+			values, err := as[queue.MetadataKeeper](f).ReadMetadata(f.Context(), []string{"gone", "ab", "a", "never", "a", largest.Key})
+			f.equal("error", err, nil)
+			f.equal("values", values[:5], [][]byte{nil, []byte("stays"), []byte("new"), nil, []byte("new")})
+			f.equal("largest", bytes.Equal(values[5], largest.Value), true)
+			clear(values[1])
+		})
+	}},
+	{"a list is in the order of the bytes, between its bounds", func(f *fixture) {
+		all := []queue.Metadata{entry("B", "1"), entry("a", "2"), entry("a b", "3"), entry("a/1", "4"), entry("ab", "5"), entry("ä", "6")}
+		f.writeMetadata(all[5], all[1], entry("a/0", "x"), entry("a/1", "old"))
+		f.reopen()
+		f.writeMetadata(all[4], all[3], all[2], all[0], entry("a/0", ""))
+		f.checkAcrossRestart(func() {
+			f.equal("all", f.listMetadata("", "ö", 100), all)
+			f.equal("between", f.listMetadata("a", "ab", 100), all[2:4])
+			f.equal("page", f.listMetadata("a b", "ö", 2), all[3:5])
+			f.equal("none", f.listMetadata("", "ö", 0), all[:0])
+		})
+	}},
+	{"a refused write changes nothing", func(f *fixture) {
+		write := func(epoch queue.Epoch, changes ...queue.Metadata) error {
+			return as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), epoch, changes, nil)
+		}
+		earlier := f.epoch
+		f.reopen()
+		f.fails("an earlier epoch", write(earlier, entry("a", "1")), queue.ErrFenced)
+		f.fails("no key", write(f.epoch, entry("a", "1"), entry("", "1")), protocol.ErrInvalid)
+		f.fails("a large value", write(f.epoch, entry("a", strings.Repeat("x", queue.MaxMetadataValueBytes+1))), protocol.ErrInvalid)
+		f.equal("metadata", len(f.listMetadata("", "z", 10)), 0)
+	}},
+	{"a callback is written with the metadata, and takes the next number", func(f *fixture) {
+		refs := f.store("job")
+		f.apply(queue.Batch{Confirms: refs, Callbacks: true})
+		callback := queue.Callback{
+			JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 1}, Status: queue.StatusBatchCompleted, Reason: "{}", At: f.clock.Now(),
+		}
+		err := as[queue.MetadataKeeper](f).WriteMetadata(f.Context(), f.epoch, []queue.Metadata{entry("a", "1")}, []queue.Callback{callback})
+		f.equal("error", err, nil)
+		callback.Number = 2
+		f.checkAcrossRestart(func() {
+			f.equal("callbacks", f.callbacks()[1:], []queue.Callback{callback})
+			f.equal("metadata", f.listMetadata("", "z", 10), []queue.Metadata{entry("a", "1")})
+		})
+	}},
+})
