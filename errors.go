@@ -150,6 +150,8 @@ func callError(ctx context.Context, err error) error {
 			return &BackPressureError{RetryAfter: time.Second}
 		case jobs.Suspended:
 			return ErrSuspended
+		case jobs.NoSuchBatch:
+			return fmt.Errorf("%w: %s", ErrUnknownBatch, e.Text)
 		case jobs.CannotForce:
 			return fmt.Errorf("%w: %s", ErrCannotForce, e.Text)
 		case jobs.ResultsOff, jobs.ResultExpired, jobs.ResultTooLarge, jobs.ResultOmitted:

@@ -63,7 +63,7 @@ func (c jobClient) Lookup(ctx context.Context, id string) (JobStatus, error) {
 func (c jobClient) ListJobs(ctx context.Context, filter JobFilter) (page []JobStatus, next int64, err error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	response, err := c.jobs.List(ctx, filter.encode())
+	response, err := c.jobs.List(ctx, filter.Batch, filter.encode())
 	for _, job := range response.GetJobs() {
 		page = append(page, jobStatusOf(job))
 	}
@@ -142,12 +142,12 @@ func (c jobClient) ForceCancel(ctx context.Context, id, reason string) (Cancella
 	return done, callError(ctx, err)
 }
 
-// CancelJobs cancels one page of jobs. The filter needs a State, a Key or an IDPrefix; StateStored
-// matches every unfinished job.
+// CancelJobs cancels one page of jobs. The filter needs a State, a Key, an IDPrefix or a Batch;
+// StateStored matches every unfinished job.
 func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
 	ctx, release := c.life.bound(ctx)
 	defer release()
-	response, err := c.jobs.CancelMatching(ctx, filter.encode(), protocol.ClipReason(reason))
+	response, err := c.jobs.CancelMatching(ctx, filter.Batch, filter.encode(), protocol.ClipReason(reason))
 	return BulkCancellation{
 		Cancelled: int(response.GetCancelled()), Requested: int(response.GetRequested()), Next: response.GetNext(),
 	}, callError(ctx, err)

@@ -20,6 +20,8 @@ const (
 	StateDeadLettered State = "dead-lettered"
 	StateDropped      State = "dropped"
 	StateCancelled    State = "cancelled"
+	// StateUnknown is that of a batch's job whose record was gone before the batch learned how it ended.
+	StateUnknown State = "unknown"
 )
 
 // The phases of StateStored.
@@ -87,6 +89,8 @@ type JobFilter struct {
 	Key   string
 	// IDPrefix is the start of the ID.
 	IDPrefix string
+	// Batch is the ID or the name of a batch. Its jobs are listed in the order in which they joined it.
+	Batch string
 	// After is the cursor that the previous page returned.
 	After int64
 	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000.

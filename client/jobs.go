@@ -29,6 +29,8 @@ type JobFilter struct {
 	Key   string
 	// IDPrefix is the start of Job.ID. A producer that is too old for it answers ErrInvalid.
 	IDPrefix string
+	// Batch names a batch as for Flow.Batch. Its jobs are listed in the order in which they joined it.
+	Batch string
 }
 
 func (f JobFilter) query() url.Values {
@@ -51,7 +53,15 @@ type Cancellation struct {
 // Jobs returns one page of the jobs with a sequence above after. A limit of 0 means 100, and a page
 // has at most 1,000 jobs.
 func (f *Flow) Jobs(ctx context.Context, filter JobFilter, after int64, limit int) (Page[Job], error) {
-	return fetch[Page[Job]](ctx, f, request{role: access.Viewer, path: "jobs", query: paged(filter.query(), after, limit)})
+	path := "jobs"
+	if filter.Batch != "" {
+		batch, err := f.resolveBatch(ctx, filter.Batch)
+		if err != nil {
+			return Page[Job]{}, err
+		}
+		path = batch + "/jobs"
+	}
+	return fetch[Page[Job]](ctx, f, request{role: access.Viewer, path: path, query: paged(filter.query(), after, limit)})
 }
 
 // Keys returns the keys that a dead letter blocks, and then the busiest. Its limit is that of Jobs.
@@ -153,10 +163,18 @@ func cancellationOf(job jobjson.Cancellation) Cancellation {
 // every unfinished job. After an error, the counts say what was done before it.
 func (f *Flow) CancelJobs(ctx context.Context, filter JobFilter, reason string) (Cancellation, error) {
 	var total Cancellation
+	r, send := request{role: access.Admin, method: http.MethodPost, path: "jobs/cancel", reason: &reason}, f.call
+	if filter.Batch != "" {
+		batch, err := f.resolveBatch(ctx, filter.Batch)
+		if err != nil {
+			return total, err
+		}
+		r.path = batch + "/cancel"
+		send = func(ctx context.Context, r request) (Content, error) { return f.asOwner(ctx, r, f.call) }
+	}
 	for after := int64(0); ; {
-		page, err := fetch[jobjson.BulkCancellation](ctx, f, request{
-			role: access.Admin, method: http.MethodPost, path: "jobs/cancel", query: paged(filter.query(), after, 0), reason: &reason,
-		})
+		r.query = paged(filter.query(), after, 0)
+		page, err := decode[jobjson.BulkCancellation](send(ctx, r))
 		total.Cancelled += page.Cancelled
 		total.Requested += page.Requested
 		if after = page.Next; err != nil || after == 0 {
@@ -173,26 +191,33 @@ func (f *Flow) RunNow(ctx context.Context, id, reason string) error {
 
 // onOwnJob is onJob for what a submitter may do to its own jobs, and an admin to all.
 func (f *Flow) onOwnJob(ctx context.Context, id string, r request) (Content, error) {
+	return f.asOwner(ctx, r, func(ctx context.Context, r request) (Content, error) { return f.onJob(ctx, id, r) })
+}
+
+// asOwner sends a request in the role with which the caller submits.
+func (f *Flow) asOwner(ctx context.Context, r request, send func(context.Context, request) (Content, error)) (Content, error) {
 	role, err := f.client.ownerRole(ctx)
 	if err != nil {
 		return Content{}, err
 	}
 	r.role = role
-	content, err := f.onJob(ctx, id, r)
+	content, err := send(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "forbidden" && role != access.Admin {
 		r.role = access.Admin // its refusal names the command that grants the role
-		return f.onJob(ctx, id, r)
+		return send(ctx, r)
 	}
 	return content, err
 }
+
+// pathSegment also escapes dots, because a server would take "." and ".." for directories.
+func pathSegment(name string) string { return strings.ReplaceAll(url.PathEscape(name), ".", "%2E") }
 
 // onJob sends a request to the job with an id, whose path it puts before r.path.
 func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error) {
 	if id == "" {
 		return Content{}, errorf(ErrInvalid, "the id of a job cannot be empty")
 	}
-	// A server would take the segments "." and ".." for directories.
-	r.path = "jobs/" + strings.ReplaceAll(url.PathEscape(id), ".", "%2E") + r.path
+	r.path = "jobs/" + pathSegment(id) + r.path
 	content, err := f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); !ok || e.Problem != "not-found" {
 		return content, err

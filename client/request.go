@@ -41,6 +41,8 @@ type request struct {
 	timeout time.Duration
 	// replace makes the jobs of a submission replace earlier ones.
 	replace bool
+	// batch, unless empty, is the batch that they join.
+	batch string
 
 	contentType string
 	body        io.Reader
@@ -64,6 +66,9 @@ func (f *Flow) open(ctx context.Context, r request) (*http.Response, error) {
 	}
 	if r.replace {
 		out.Header.Set("Workpulling-Replace", "true")
+	}
+	if r.batch != "" {
+		out.Header.Set("Workpulling-Batch", url.PathEscape(r.batch))
 	}
 	response, err := f.client.backend.send(f.name, r.role, out)
 	if err == nil {

@@ -42,6 +42,9 @@ type SubmitOptions struct {
 	// Replace puts each job in the place of an earlier one with its id that waits, was cancelled or is a
 	// dead letter. Its receipt is then New. A job that runs, or whose success is on record, is left alone.
 	Replace bool
+	// Batch, unless empty, names the batch that the jobs join; close it with CloseBatch. In a cluster, the
+	// caller's name and a "/" precede it. A flow that keeps no batches stores the jobs without one.
+	Batch string
 	// OnReceipt receives the answer to each job, in the order of the jobs.
 	OnReceipt func(Receipt)
 	// OnWait is told why Submit is about to wait, such as for room in the backlog.
@@ -81,6 +84,9 @@ func (f *Flow) Submit(ctx context.Context, jobs iter.Seq[Submission], options Su
 	source, err := options.Source, f.checkName()
 	if source == "" && err == nil {
 		source, err = f.defaultSource(ctx)
+	}
+	if options.Batch != "" && err == nil {
+		options.Batch, err = f.batchName(ctx, options.Batch)
 	}
 	if err != nil {
 		return SubmitCounts{}, err

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-
-	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 const (
@@ -166,7 +164,8 @@ func (s *submitter) report(l *line) {
 // send sends lines once, and calls progress after each final answer. It returns nil if all have one.
 func (s *submitter) send(ctx context.Context, lines []*line, progress func()) error {
 	scheduled := slices.ContainsFunc(lines, func(l *line) bool { return l.scheduled })
-	if err := s.flow.checkCapabilities(ctx, scheduled, s.options.Replace); err != nil {
+	r, err := s.newRequest(ctx, scheduled)
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -175,7 +174,7 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 	var broken, deferred error
 	go func() {
 		defer close(answers)
-		broken = s.flow.postLines(ctx, lines, s.options.Replace, answers)
+		broken = s.flow.postLines(ctx, r, lines, answers)
 	}()
 	clock := s.flow.client.clock
 	ticker := clock.NewTicker(slowAnswer)
@@ -226,19 +225,13 @@ func (l *line) take(answer lineAnswer) *Error {
 }
 
 // postLines sends lines as one stream and passes the answers on. answers has room for all of them.
-func (f *Flow) postLines(ctx context.Context, lines []*line, replace bool, answers chan<- lineAnswer) error {
-	role, err := f.client.ownerRole(ctx)
-	if err != nil {
-		return err
-	}
+func (f *Flow) postLines(ctx context.Context, r request, lines []*line, answers chan<- lineAnswer) error {
 	parts := make([][]byte, len(lines))
 	for i, l := range lines {
 		parts[i] = l.raw
 	}
-	response, err := f.open(ctx, request{
-		role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson",
-		body: bytes.NewReader(bytes.Join(parts, nil)), replace: replace,
-	})
+	r.body = bytes.NewReader(bytes.Join(parts, nil))
+	response, err := f.open(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -259,22 +252,28 @@ func (f *Flow) postLines(ctx context.Context, lines []*line, replace bool, answe
 	return nil
 }
 
-// checkCapabilities refuses a producer that would ignore a job's options and run it at once, or that
-// would take a replacement for a repeat.
-func (f *Flow) checkCapabilities(ctx context.Context, scheduled, replace bool) error {
-	if !scheduled && !replace {
-		return nil
+// newRequest returns the request for the next lines, without its body. It refuses a producer that would
+// ignore a job's options and run it at once, or that would take a replacement for a repeat.
+func (s *submitter) newRequest(ctx context.Context, scheduled bool) (request, error) {
+	f, replace := s.flow, s.options.Replace
+	role, err := f.client.ownerRole(ctx)
+	r := request{role: role, method: http.MethodPost, path: "jobs", contentType: "application/x-ndjson", replace: replace}
+	if err != nil || !scheduled && !replace && s.options.Batch == "" {
+		return r, err
 	}
 	supported, err := fetch[struct {
 		Capabilities []string `json:"capabilities"`
-	}](ctx, f, request{role: access.Submitter, path: "capabilities"})
+	}](ctx, f, request{role: role, path: "capabilities"})
 	switch {
+	case errors.Is(err, ErrUnsupported) && !scheduled && !replace: // the first release
 	case err != nil:
-		return err
+		return r, err
 	case scheduled && !slices.Contains(supported.Capabilities, "scheduling"):
-		return errorf(ErrUnsupported, "the queue of flow %s does not support scheduling options", f.name)
+		return r, errorf(ErrUnsupported, "the queue of flow %s does not support scheduling options", f.name)
 	case replace && !slices.Contains(supported.Capabilities, "replace"):
-		return errorf(ErrUnsupported, "flow %s cannot replace jobs, because its producer or its queue is of an older release; upgrade it", f.name)
+		return r, errorf(ErrUnsupported, "flow %s cannot replace jobs, because its producer or its queue is of an older release; upgrade it", f.name)
+	case slices.Contains(supported.Capabilities, "batches"):
+		r.batch = s.options.Batch
 	}
-	return nil
+	return r, nil
 }

@@ -18,6 +18,12 @@ type (
 	Key = jobjson.Key
 	// DeadLetter is a job that failed permanently and waits for a person.
 	DeadLetter = jobjson.DeadLetter
+	// Batch describes a named group of jobs.
+	Batch = jobjson.Batch
+	// BatchCounts count the jobs of a batch by their state.
+	BatchCounts = jobjson.BatchCounts
+	// BatchResult is the outcome of one job of a batch.
+	BatchResult = jobjson.BatchResult
 	// Counts count each unfinished job and dead letter once.
 	Counts = jobjson.Counts
 	// Totals count events since the start of a session.

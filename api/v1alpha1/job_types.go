@@ -125,6 +125,12 @@ type CallbackSpec struct {
 	// +kubebuilder:validation:XValidation:rule="isURL(self) && url(self).getScheme() in ['http', 'https'] && url(self).getHostname() != ''",message="url must be an absolute http or https URL"
 	URL string `json:"url,omitempty"`
 
+	// events chooses what is posted: the outcome of each job (Jobs), the completion of
+	// each batch (Batches), or both (All). Absent means Jobs.
+	//
+	// +optional
+	Events CallbackEvents `json:"events,omitempty"`
+
 	// signingSecretRef names the secret that signs each request as the Standard
 	// Webhooks specification says. While it is missing or invalid, outcomes wait.
 	// A change of the Secret's content needs no restart. A change of this field
@@ -133,6 +139,20 @@ type CallbackSpec struct {
 	// +optional
 	SigningSecretRef SigningSecretRef `json:"signingSecretRef,omitzero"`
 }
+
+// CallbackEvents chooses what a flow posts to its callback.
+//
+// +kubebuilder:validation:Enum=Jobs;Batches;All
+type CallbackEvents string
+
+const (
+	// CallbackEventsJobs posts the outcome of each job.
+	CallbackEventsJobs CallbackEvents = "Jobs"
+	// CallbackEventsBatches posts the completion of each batch.
+	CallbackEventsBatches CallbackEvents = "Batches"
+	// CallbackEventsAll posts both.
+	CallbackEventsAll CallbackEvents = "All"
+)
 
 // SigningSecretRef names a key of a Secret in the namespace of the flow.
 type SigningSecretRef struct {

@@ -40,6 +40,8 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 		TrustNamespace:         flow.TrustsNamespace(),
 		AllowedServiceAccounts: allowed,
 		CallbackURL:            spec.Callback.URL,
+		BatchCallbacks:         spec.Callback.Events == v1alpha1.CallbackEventsBatches || spec.Callback.Events == v1alpha1.CallbackEventsAll,
+		NoJobCallbacks:         spec.Callback.Events == v1alpha1.CallbackEventsBatches,
 		WakeAheadSec:           int64(spec.WakeAheadSeconds),
 	}
 	if ref := spec.Callback.SigningSecretRef; ref.Name != "" {

@@ -65,6 +65,9 @@ type Producer struct {
 	AllowedServiceAccounts []string `json:"allowedServiceAccounts,omitempty"`
 	// CallbackURL receives the outcome of each job; empty for none.
 	CallbackURL string `json:"callbackURL,omitempty"`
+	// BatchCallbacks and NoJobCallbacks are spec.callback.events.
+	BatchCallbacks bool `json:"batchCallbacks,omitempty"`
+	NoJobCallbacks bool `json:"noJobCallbacks,omitempty"`
 	// CallbackSecret says, for messages, where SigningSecretFile comes from. If it is set, callbacks
 	// are signed and CallbackURL starts with SignedURLPrefix.
 	CallbackSecret string `json:"callbackSecret,omitempty"`

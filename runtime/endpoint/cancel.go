@@ -142,6 +142,18 @@ func (r *jobRequests) cancelPage(ctx context.Context, q JobQuery, audit string) 
 	for i, j := range page.Jobs {
 		refs[i] = j.JobRef
 	}
+	done, err := r.cancelEach(ctx, refs, audit)
+	if err == nil {
+		done.Next = page.Next
+	}
+	return done, err
+}
+
+func (r *jobRequests) cancelEach(ctx context.Context, all []queue.JobRef, audit string) (done BulkCancellation, err error) {
+	if err := r.queue.require(protocol.CanCancel); err != nil {
+		return done, err
+	}
+	refs := slices.Clone(all)
 	if err := r.until(ctx, "cancelling jobs", func() bool {
 		r.step(delivery.CancelRequested{Refs: refs, Audit: audit})
 		refs = slices.DeleteFunc(refs, func(ref queue.JobRef) bool {
@@ -152,8 +164,7 @@ func (r *jobRequests) cancelPage(ctx context.Context, q JobQuery, audit string) 
 	}); err != nil {
 		return BulkCancellation{}, err
 	}
-	infos, err := describeEach(ctx, r.queue, page.Jobs, func(j JobSummary) int64 { return j.StoreSeq })
-	done := BulkCancellation{Next: page.Next}
+	infos, err := describeEach(ctx, r.queue, all, func(ref queue.JobRef) int64 { return ref.StoreSeq })
 	for _, info := range infos {
 		switch info.Status {
 		case queue.StatusCancelled:

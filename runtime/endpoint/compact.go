@@ -23,7 +23,7 @@ func (c *compactor) run(ctx context.Context) {
 	for sleep(ctx, c.clock, wait) {
 		wait = c.interval
 		epoch := c.queue.currentEpoch()
-		if epoch == 0 {
+		if epoch == 0 || c.queue.batches.Checking() {
 			continue
 		}
 		began := c.clock.Now()

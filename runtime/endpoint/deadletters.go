@@ -37,6 +37,7 @@ func (d *deadLetters) redrive(ctx context.Context, ref queue.JobRef, audit strin
 		var row queue.Row
 		err := d.retryDecision(ref, queue.StatusStored, func(ctx context.Context) (err error) {
 			row, err = d.queue.Redrive(ctx, epoch, ref, audit)
+			d.queue.batches.Redriven(ref, err)
 			return err
 		})
 		if err == nil && row.StoreSeq == 0 { // an earlier try did it, and its answer was lost
@@ -54,7 +55,9 @@ func (d *deadLetters) drop(ctx context.Context, ref queue.JobRef, audit string) 
 		return delivery.Dropped{Epoch: epoch, Ref: ref}, d.retryDecision(ref, queue.StatusDropped, func(ctx context.Context) error {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			return d.queue.Drop(ctx, epoch, ref, audit)
+			err := d.queue.Drop(ctx, epoch, ref, audit)
+			d.queue.batches.Dropped(ref, err)
+			return err
 		})
 	})
 }

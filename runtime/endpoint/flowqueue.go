@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -17,11 +18,13 @@ type flowQueue struct {
 	epoch          atomic.Uint64 // 0 before the first load
 	capabilities   atomic.Uint32
 	omittedResults atomic.Uint64 // results that the queue had no room for
+	batches        *batches.Tracker
 }
 
 func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilities) {
 	q.capabilities.Store(uint32(capabilities)) // first, because readers check the epoch
 	q.epoch.Store(uint64(epoch))
+	q.batches.CheckAll()
 }
 
 func (q *flowQueue) currentEpoch() queue.Epoch { return queue.Epoch(q.epoch.Load()) }
@@ -56,6 +59,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobSta
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
 	result, err := q.Apply(ctx, epoch, batch)
+	q.batches.Applied(&batch, err)
 	q.omittedResults.Add(uint64(result.OmittedResults))
 	if err != nil || len(result.Stores) != len(batch.Stores) { // the Controller reports a wrong count
 		return result, err

@@ -137,7 +137,15 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
-	infos = slices.DeleteFunc(infos, func(info queue.JobInfo) bool { return !q.matches(info) })
+	jobs, err := jq.summarize(ctx, slices.DeleteFunc(infos, func(info queue.JobInfo) bool { return !q.matches(info) }))
+	if err != nil {
+		return JobPage{}, err
+	}
+	return JobPage{Jobs: jobs, Next: next}, nil
+}
+
+// summarize adds what the Controller knows about the stored jobs.
+func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]JobSummary, error) {
 	jobs := make([]JobSummary, len(infos))
 	if err := jq.loop.call(ctx, func() {
 		for i, info := range infos {
@@ -148,9 +156,9 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 			jobs[i] = summaryOf(info, listed)
 		}
 	}); err != nil {
-		return JobPage{}, err
+		return nil, err
 	}
-	return JobPage{Jobs: jobs, Next: next}, nil
+	return jobs, nil
 }
 
 // listStored lists jobs from the Controller, which alone knows their phases.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -43,6 +44,11 @@ func (p *Producer) CancelJobs(ctx context.Context, q JobQuery, audit string) (Bu
 	return p.requests.cancelPage(ctx, q, audit)
 }
 
+// CancelEach is CancelJobs for the given jobs. It ignores those that have finished.
+func (p *Producer) CancelEach(ctx context.Context, refs []queue.JobRef, audit string) (BulkCancellation, error) {
+	return p.requests.cancelEach(ctx, refs, audit)
+}
+
 // RunNow ends the delay or back-off of a stored job, and returns when that is durable. Keys and limits
 // still apply. audit says who and why. ErrNotFound unless the job is stored.
 func (p *Producer) RunNow(ctx context.Context, ref queue.JobRef, audit string) error {
@@ -60,6 +66,18 @@ func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, e
 func (p *Producer) ListJobs(ctx context.Context, q JobQuery) (JobPage, error) {
 	return p.queries.list(ctx, q)
 }
+
+// DescribeJobs returns the jobs of the given sequences in that order. An unknown one has no MessageID.
+func (p *Producer) DescribeJobs(ctx context.Context, seqs []int64) ([]JobSummary, error) {
+	infos, err := describeEach(ctx, p.queue, seqs, func(seq int64) int64 { return seq })
+	if err != nil {
+		return nil, err
+	}
+	return p.queries.summarize(ctx, infos)
+}
+
+// Batches returns the flow's named groups of jobs, for this module's job service.
+func (p *Producer) Batches() *batches.Tracker { return p.queue.batches }
 
 // BusiestKeys returns the keys that a dead letter blocks, and then those with the most stored jobs:
 // 100 by default and at most 1,000.

@@ -6,6 +6,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -30,10 +31,17 @@ type maintenance struct {
 	interval time.Duration
 }
 
+// sweepRounds is how many rounds of compaction pass between two searches for old batches.
+const sweepRounds = 6
+
 // buildParts creates the background tasks and the handlers of job operations.
 func (p *Producer) buildParts() {
 	o, state := &p.options, &p.controllerState
 	m := maintenance{queue: p.queue, clock: o.Clock, log: o.Log, interval: o.CompactEvery}
+	p.queue.batches = batches.New(batches.Options{
+		Queue: p.queue, Epoch: p.queue.currentEpoch, OnCallbacks: p.wakeCallbacks,
+		SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
+	})
 	p.compactor = compactor{maintenance: m, onRegressed: p.QueueAnswers}
 	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
 	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}

@@ -184,6 +184,7 @@ func NewProducer(options ProducerOptions) *Producer {
 // settlements StopGrace, ends the streams and returns nil. It does not close the queue.
 func (p *Producer) Run(ctx context.Context) error {
 	defer p.executor.end()
+	p.executor.running.Go(func() { p.queue.batches.Run(p.executor.base) })
 	tasks, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()

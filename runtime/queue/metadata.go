@@ -41,6 +41,7 @@ type MetadataKeeper interface {
 	ListMetadata(ctx context.Context, after, before string, limit int) ([]Metadata, error)
 
 	// WriteMetadata sets values with distinct keys, and adds the callbacks under the next numbers, in
-	// one durable step. An empty value removes its key. It can return ErrFull, unless it only removes.
+	// one durable step. An empty value removes its key. It can return ErrFull, unless it only removes;
+	// such a write may take several steps on a full volume.
 	WriteMetadata(ctx context.Context, epoch Epoch, changes []Metadata, callbacks []Callback) error
 }

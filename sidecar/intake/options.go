@@ -12,10 +12,11 @@ import (
 // reservedPrefix starts the names of this project's headers and CloudEvents extensions.
 const reservedPrefix = "workpulling"
 
-// notOptions are the reserved names that a request may carry besides options: headerReplace, a
-// standby's headers, and a delivery's headers, which a handler may pass on to another flow.
+// notOptions are the reserved names that a request may carry besides options: those of a sender,
+// a standby's headers, and a delivery's headers, which a handler may pass on to another flow.
 var notOptions = map[string]bool{
-	strings.ToLower(headerReplace): true, strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true,
+	strings.ToLower(headerReplace): true, strings.ToLower(headerBatch): true,
+	strings.ToLower(headerHop): true, strings.ToLower(headerNeighbour): true,
 	"ce-workpullingmessageid": true, "ce-workpullingattempt": true, "ce-workpullingsequence": true, "ce-workpullingredelivered": true,
 	"workpulling-job-url": true, "workpulling-checkpoint-bytes": true,
 }

@@ -2,7 +2,6 @@ package intake
 
 import (
 	"context"
-	"net/http"
 
 	"golang.org/x/sync/errgroup"
 
@@ -18,27 +17,9 @@ const concurrentPlans = 8
 
 var errNotReplaced = kindMismatch.because(jobs.NotReplaced)
 
-// sender is the admitted sender of a submission.
-type sender struct {
-	owner string
-	// replacer is nil unless the request asks to replace jobs.
-	replacer *jobs.Service
-}
-
-func (i *Intake) senderOf(r *http.Request, by jobs.Caller) (sender, error) {
-	from := sender{owner: by.Owner()}
-	replace, err := parseBool("the header "+headerReplace, r.Header.Values(headerReplace))
-	if err != nil || !replace {
-		return from, err
-	}
-	service, err := i.jobService(by)
-	from.replacer = &service
-	return from, err
-}
-
 // planReplacements gives each decoded job its plan, or the reason why it may not replace another.
 func (from sender) planReplacements(ctx context.Context, all []decoded) {
-	if from.replacer == nil {
+	if !from.replace {
 		return
 	}
 	var group errgroup.Group
@@ -46,7 +27,7 @@ func (from sender) planReplacements(ctx context.Context, all []decoded) {
 	for n := range all {
 		if d := &all[n]; d.err == nil {
 			group.Go(func() error {
-				d.plan, d.err = from.replacer.PlanReplacement(ctx, d.job)
+				d.plan, d.err = from.service.PlanReplacement(ctx, d.job)
 				return nil
 			})
 		}

@@ -276,7 +276,9 @@ func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer)
 			waiting, at = append(waiting, jobs[n]), append(at, n)
 		}
 	}
-	for n, a := range s.intake.submitJobs(ctx, s.from.owner, waiting) {
+	again := s.intake.submitJobs(ctx, s.from.owner, waiting)
+	s.from.joinBatch(ctx, waiting, again)
+	for n, a := range again {
 		answers[at[n]] = a
 	}
 }

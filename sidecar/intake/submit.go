@@ -143,9 +143,10 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 	for n, a := range i.submitAndResolveRepeats(ctx, from.owner, repeats) {
 		answers[at[n]] = a
 	}
-	if from.replacer != nil {
+	if from.replace {
 		i.finishReplacements(ctx, from, jobs, answers)
 	}
+	from.joinBatch(ctx, jobs, answers)
 	return answers
 }
 

@@ -121,7 +121,7 @@ func (q *boundedQueue) HasRoom(ctx context.Context, epoch queue.Epoch) error {
 func (q *boundedQueue) admit(bytes int) error {
 	held := "the index of the backlog"
 	if q.volatile {
-		held = "jobs, dead letters and the ids of spec.deduplicationWindowSeconds"
+		held = "jobs, dead letters, batches and the ids of spec.deduplicationWindowSeconds"
 	}
 	if q.budget.Admit(int64(bytes), newJobsPercent) {
 		return nil

@@ -102,6 +102,7 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	p.SetStreamTimeout(seconds(document.StreamTimeoutSec))
 	p.SetOperationTimeout(seconds(document.OperationTimeoutSec))
 	p.SetResultBounds(resultBounds(document))
+	p.Batches().SetCallbacks(document.BatchCallbacks)
 	s.member.sender.Load().SetReceiver(receiverOf(document))
 	p.Reconfigure(s.memory.controllerConfig(document))
 	p.SetIntake(intakeOf(document))

@@ -45,7 +45,7 @@ func controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig
 		StartsPerSecond:      document.StartsPerSecond,
 		WakeAhead:            seconds(document.WakeAheadSec),
 		MaxResultBytes:       maxResult(document),
-		Callbacks:            document.CallbackURL != "",
+		Callbacks:            document.CallbackURL != "" && !document.NoJobCallbacks,
 	}.WithDefaults()
 }
 

@@ -40,7 +40,7 @@ func firstExamples(commands []*cobra.Command) string {
 func sortIntoSections(root *cobra.Command) {
 	for _, section := range []struct{ title, commands string }{
 		{"Get started:", "init run submit"},
-		{"See what happens:", "status jobs dead-letters logs ui"},
+		{"See what happens:", "status jobs batches dead-letters logs ui"},
 		{"Steer flows and pools:", "suspend resume set rollout queue simulate"},
 	} {
 		root.AddGroup(&cobra.Group{ID: section.title, Title: section.title})

@@ -30,18 +30,19 @@ submitted yourself, the part after the last "|" is enough.`,
 	return cmd
 }
 
-// addJobFilter registers --state, --key and --id-prefix. It returns a function that checks them.
+// addJobFilter registers --state, --key, --id-prefix and --batch-id. It returns a function that checks them.
 func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string) (check func() error) {
 	known := strings.Join(states, ", ")
 	cmd.Flags().StringVar(&filter.State, "state", "", "only jobs in this state: "+known)
 	cmd.Flags().StringVar(&filter.Key, "key", "", "only jobs with this key")
 	cmd.Flags().StringVar(&filter.IDPrefix, "id-prefix", "", "only jobs whose full id starts with this text")
+	cmd.Flags().StringVar(&filter.Batch, "batch-id", "", "only jobs of this `batch`")
 	must(cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(states, cobra.ShellCompDirectiveNoFileComp)))
 	return func() error {
 		if filter.State != "" && !slices.Contains(states, filter.State) {
 			return usagef("--state %s: choose one of %s", filter.State, known)
 		}
-		return refuseEmpty(cmd, "state", "key", "id-prefix")
+		return refuseEmpty(cmd, "state", "key", "id-prefix", "batch-id")
 	}
 }
 
@@ -202,7 +203,7 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	force := cmd.Flags().Bool("force", false, "apply the pool's hangPolicy to running handlers at once, which can restart workers; needs IDs")
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
 		ctx, ids, report := cmd.Context(), distinct(args[1:]), cancellation{DryRun: flags.dryRun}
-		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state, --key or --id-prefix")); err != nil {
+		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state, --key, --id-prefix or --batch-id")); err != nil {
 			return err
 		}
 		verb, cancelOne := "Cancel", flow.Cancel

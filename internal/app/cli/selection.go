@@ -61,7 +61,7 @@ type paging struct {
 
 func (p *paging) add(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&p.limit, "limit", 100, "list at most this many; 0 lists all")
-	cmd.Flags().Int64Var(&p.after, "after", 0, "continue a list after this sequence")
+	cmd.Flags().Int64Var(&p.after, "after", 0, "continue a list where an earlier one ended")
 }
 
 // lister is client.Flow.Jobs or client.Flow.DeadLetters.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"mime"
 	"os"
 	"slices"
@@ -20,7 +21,7 @@ type submitFlags struct {
 	target                  targetFlags
 	output                  output
 	lines, csv, wait, quiet bool
-	replace                 bool
+	replace, noBatch        bool
 	batchID, source         string
 
 	layoutFlags
@@ -39,7 +40,9 @@ reads standard input.
 
 A job's id is the batch id and the row's position. The batch id is the file's digest, or for a pipe a
 random value that is printed. Submitting a batch again adds only the jobs that are missing, within the
-flow's deduplication window. A bad row is reported and skipped, and makes the exit code 1.`,
+flow's deduplication window. A bad row is reported and skipped, and makes the exit code 1.
+
+The jobs form a batch, which "workpulling batches" follows, cancels and retries.`,
 		Example: `  workpulling submit orders --csv orders.csv --id-field order --key-field customer -n shop
   workpulling submit orders --csv orders.csv --wait -o csv > results.csv
   workpulling submit orders --csv corrected.csv --batch-id may --replace
@@ -72,7 +75,8 @@ flow's deduplication window. A bad row is reported and skipped, and makes the ex
 	flags := cmd.Flags()
 	flags.BoolVar(&f.lines, "lines", false, "make a job of each line of text or JSON Lines")
 	flags.BoolVar(&f.csv, "csv", false, "make a job of each CSV row, as a JSON object of strings")
-	flags.StringVar(&f.batchID, "batch-id", "", "start the jobs' ids with this `name` instead of the file's digest")
+	flags.StringVar(&f.batchID, "batch-id", "", "the batch's `name`, which starts the jobs' ids (default: the file's digest)")
+	flags.BoolVar(&f.noBatch, "no-batch", false, "let the flow keep no record of the batch, which saves time and space")
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
 	flags.BoolVar(&f.replace, "replace", false, "put each job in the place of one with its id that waits, was cancelled or is a dead letter")
 	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
@@ -167,14 +171,18 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	if f.wait {
 		onStored, finishWaiting = waitForJobs(ctx, flow, report)
 	}
-	_, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
-		Source: f.source, Replace: f.replace, OnWait: report.waiting,
+	batch := reader.batchName(ctx)
+	counts, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
+		Source: f.source, Batch: batch, Replace: f.replace, OnWait: report.waiting,
 		OnReceipt: func(receipt client.Receipt) {
 			if job, stored := report.received(receipt); stored {
 				onStored(job)
 			}
 		},
 	})
+	if err == nil && batch != "" && counts.New+counts.Known > 0 {
+		err = closeBatch(ctx, flow, batch, report)
+	}
 	if err != nil {
 		stop(err)
 	}
@@ -184,6 +192,18 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 		err = interruptedError{err}
 	}
 	return report.finish(err)
+}
+
+// closeBatch closes the batch after its last row, unless the flow keeps none or no job has joined it.
+func closeBatch(ctx context.Context, flow *client.Flow, name string, report *submitReport) error {
+	batch, err := flow.CloseBatch(ctx, name)
+	if errors.Is(err, client.ErrUnsupported) || errors.Is(err, client.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("closing the batch: %w", err)
+	}
+	report.closed(name, batch)
+	return nil
 }
 
 // interruptedError words the end of a context for people.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -28,6 +29,8 @@ const (
 	stdinPath = "-"
 	// batchIDLength is the length of a batch id that is a digest or random.
 	batchIDLength = 16
+	// maxBatchName leaves room for the user's name within batches.MaxNameBytes.
+	maxBatchName = 100
 )
 
 // input is a file or standard input.
@@ -36,6 +39,8 @@ type input struct {
 	// stream is set if the input can be read only once. Its size is unknown then.
 	stream bool
 	size   int64
+	// digest is set once it is needed.
+	digest string
 }
 
 func (in *input) name() string {
@@ -90,11 +95,43 @@ func newInputReader(flags *submitFlags, stdin io.Reader, inputs []*input, report
 	}
 	at := slices.IndexFunc(inputs, func(in *input) bool { return in.stream })
 	if at >= 0 && r.batchID == "" && flags.read.IDField == "" {
-		r.batchID = strings.ToLower(rand.Text()[:batchIDLength])
+		r.batchID = randomBatchID()
 		report.rerunFlags = " with --batch-id " + r.batchID
 		report.notef("The batch id is random, because %s can be read only once. To repeat this batch, add --batch-id %s", inputs[at].name(), r.batchID)
 	}
 	return r
+}
+
+func randomBatchID() string { return strings.ToLower(rand.Text()[:batchIDLength]) }
+
+// batchName returns the name of the one batch that the jobs of all inputs join, or "" for none. Unless
+// an input can be read only once, a rerun has the same name.
+func (r *inputReader) batchName(ctx context.Context) string {
+	switch {
+	case r.flags.noBatch:
+		return ""
+	case len(r.batchID) > maxBatchName || r.batchID != "" && batches.CheckName(r.batchID) != nil:
+		r.report.notef("The flow keeps no record of this batch, because its name has more than %d bytes, a | or a control character.", maxBatchName)
+		return ""
+	case r.batchID != "":
+		return r.batchID
+	case slices.ContainsFunc(r.inputs, func(in *input) bool { return in.stream }):
+		return randomBatchID()
+	}
+	var digests []string
+	for _, in := range r.inputs {
+		if r.isWholeAndTooLarge(in) {
+			continue
+		}
+		if digest, err := r.digest(ctx, in); err == nil { // read reports an error
+			digests = append(digests, digest)
+		}
+	}
+	if len(digests) == 1 {
+		return digests[0]
+	}
+	sum := sha256.Sum256([]byte(strings.Join(digests, "")))
+	return hex.EncodeToString(sum[:])[:batchIDLength]
 }
 
 func (r *inputReader) jobs(ctx context.Context) iter.Seq[client.Submission] {
@@ -203,7 +240,7 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 		}
 		return io.NopCloser(r.stdin), r.nextBatch(r.batchID), nil
 	}
-	if !r.flags.lines && !r.flags.csv && in.size > protocol.MaxPayloadBytes {
+	if r.isWholeAndTooLarge(in) {
 		return nil, r.nextBatch(r.batchID), errFileTooLarge
 	}
 	file, err := os.Open(in.path)
@@ -214,6 +251,31 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 	if r.batchID != "" || r.flags.read.IDField != "" {
 		return file, r.nextBatch(r.batchID), nil
 	}
+	digest, err := r.digest(ctx, in)
+	if err != nil {
+		return nil, "", errors.Join(err, file.Close())
+	}
+	if r.uses[digest] > 0 {
+		r.report.notef("%s has the same content as an earlier file, and is submitted as well.", in.name())
+	}
+	return file, r.nextBatch(digest), nil
+}
+
+func (r *inputReader) isWholeAndTooLarge(in *input) bool {
+	return !r.flags.lines && !r.flags.csv && in.size > protocol.MaxPayloadBytes
+}
+
+// digest returns the batch id of a file.
+func (r *inputReader) digest(ctx context.Context, in *input) (string, error) {
+	if in.digest != "" {
+		return in.digest, nil
+	}
+	file, err := os.Open(in.path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	defer context.AfterFunc(ctx, func() { _ = file.Close() })() // ends a read
 	hash := sha256.New()
 	// The whole file, its first line and its first row are different jobs, and need different ids.
 	switch {
@@ -224,17 +286,11 @@ func (r *inputReader) open(ctx context.Context, in *input) (content io.ReadClose
 	case r.flags.lines:
 		hash.Write([]byte("lines\x00"))
 	}
-	if _, err = io.Copy(hash, file); err == nil {
-		_, err = file.Seek(0, io.SeekStart)
+	if _, err := io.Copy(hash, file); err != nil {
+		return "", err
 	}
-	if err != nil {
-		return nil, "", errors.Join(err, file.Close())
-	}
-	digest := hex.EncodeToString(hash.Sum(nil))[:batchIDLength]
-	if r.uses[digest] > 0 {
-		r.report.notef("%s has the same content as an earlier file, and is submitted as well.", in.name())
-	}
-	return file, r.nextBatch(digest), nil
+	in.digest = hex.EncodeToString(hash.Sum(nil))[:batchIDLength]
+	return in.digest, nil
 }
 
 // nextBatch numbers the later inputs that have the same batch id, so that their positions differ.

@@ -50,8 +50,10 @@ type submitSummary struct {
 	Succeeded int `json:"succeeded,omitempty"`
 	Failed    int `json:"failed,omitempty"`
 	// Unread counts the jobs whose outcome or result was gone.
-	Unread int    `json:"unread,omitempty"`
-	Error  string `json:"error,omitempty"`
+	Unread int `json:"unread,omitempty"`
+	// Batch is the id of the batch that was closed.
+	Batch string `json:"batch,omitempty"`
+	Error string `json:"error,omitempty"`
 }
 
 func (s submitSummary) unfinished() int { return s.New + s.Known - s.Succeeded - s.Failed - s.Unread }
@@ -204,6 +206,16 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		r.refuse(job, cause)
 	}
 	return job, receipt.Error == nil
+}
+
+// closed names the batch, unless it is a single job.
+func (r *submitReport) closed(name string, batch client.Batch) {
+	r.locked(func() {
+		r.summary.Batch = batch.ID
+		if batch.Total > 1 || r.flags.batchID != "" {
+			r.say(fmt.Sprintf("Batch %s has %s.", name, plural(int(batch.Total), "job")))
+		}
+	})
 }
 
 func (r *submitReport) printJob(job submittedJob) {

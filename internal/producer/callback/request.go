@@ -11,10 +11,12 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -58,6 +60,9 @@ type result struct {
 
 // encode returns the body for an outcome, with the job's result if the flow still has it.
 func encode(ctx context.Context, flow Flow, options Options, c queue.Callback) ([]byte, error) {
+	if c.Status == queue.StatusBatchCompleted {
+		return encodeCompletion(options, c)
+	}
 	body := outcome{
 		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key,
 		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(),
@@ -70,6 +75,35 @@ func encode(ctx context.Context, flow Flow, options Options, c queue.Callback) (
 			return nil, queueError(err)
 		}
 	}
+	return marshal(body)
+}
+
+// completion is the body of a request about a batch.
+type completion struct {
+	Namespace string `json:"namespace"`
+	Flow      string `json:"flow"`
+	ID        string `json:"id"`
+	Batch     string `json:"batch"`
+	State     string `json:"state"`
+	batches.Completion
+	At time.Time `json:"at"`
+}
+
+func encodeCompletion(options Options, c queue.Callback) ([]byte, error) {
+	body := completion{Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, State: batches.StateComplete, At: c.At.UTC()}
+	_, body.Batch, _ = strings.Cut(c.MessageID, batches.Separator)
+	_ = json.Unmarshal([]byte(c.Reason), &body.Completion) // an edited export must not block the callback
+	return marshal(body)
+}
+
+func eventType(c queue.Callback) string {
+	if c.Status == queue.StatusBatchCompleted {
+		return "dev.workpulling.batch.completed"
+	}
+	return "dev.workpulling.job." + c.Status
+}
+
+func marshal[T outcome | completion](body T) ([]byte, error) {
 	var encoded bytes.Buffer
 	encoder := json.NewEncoder(&encoded)
 	encoder.SetEscapeHTML(false)
@@ -102,7 +136,7 @@ func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.
 	header.Set("Content-Type", "application/json")
 	header.Set("User-Agent", "workpulling")
 	header.Set("Ce-Specversion", "1.0")
-	header.Set("Ce-Type", "dev.workpulling.job."+c.Status)
+	header.Set("Ce-Type", eventType(c))
 	header.Set("Ce-Source", "/namespaces/"+s.options.Namespace+"/workpullingflows/"+s.options.Flow)
 	// A recreated or restored queue issues numbers again, but not at the same time.
 	header.Set("Ce-Id", fmt.Sprintf("%d-%d", c.Number, c.At.UnixMicro()))
@@ -137,8 +171,11 @@ func (s *Sender) post(ctx context.Context, to string, keys SigningKeys, c queue.
 	case status/100 == 3:
 		return answer{err: fmt.Errorf("the receiver answered %d, and redirects are not followed", status)}
 	default:
-		err := fmt.Errorf("the receiver answered %d to the outcome of the job with sequence %d", status, c.StoreSeq)
-		return answer{err: err, outage: status/100 == 5}
+		subject := fmt.Sprint("the outcome of the job with sequence ", c.StoreSeq)
+		if c.Status == queue.StatusBatchCompleted {
+			subject = "the completion of a batch"
+		}
+		return answer{err: fmt.Errorf("the receiver answered %d to %s", status, subject), outage: status/100 == 5}
 	}
 }
 

@@ -21,6 +21,10 @@ var (
 	ToCancelMany      = Rights{transport.VerbCancel}
 	ToRun             = Rights{transport.VerbRun}
 
+	ToAddToBatch = Rights{transport.VerbCreate}
+	ToGetBatch   = Rights{transport.VerbCreate, transport.VerbGet}
+	ToCloseBatch = ToCancel
+
 	ToListDeadLetters = Rights{transport.VerbList}
 	ToReadDeadLetter  = Rights{transport.VerbRead}
 	ToRedrive         = Rights{transport.VerbUpdate}

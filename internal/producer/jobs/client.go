@@ -21,6 +21,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
+// missingServices say what a producer without a service cannot do.
+var missingServices = map[string]string{
+	pb.DeadLetters_ServiceDesc.ServiceName:  "manage dead letters over gRPC; upgrade it, or use the command workpulling dead-letters",
+	pb.Replacements_ServiceDesc.ServiceName: "replace jobs; upgrade it",
+	pb.Batches_ServiceDesc.ServiceName:      "keep batches; upgrade it",
+}
+
 // errorOf is the inverse of statusError.
 func errorOf(err error) error {
 	answer := status.Convert(err)
@@ -39,12 +46,8 @@ func errorOf(err error) error {
 		kind = protocol.ErrInvalid
 	case codes.Unimplemented:
 		kind = errors.ErrUnsupported
-		if strings.HasPrefix(answer.Message(), "unknown service "+pb.DeadLetters_ServiceDesc.ServiceName) {
-			return fmt.Errorf("%w: the producer's release is too old to manage dead letters over gRPC; "+
-				"upgrade it, or use the command workpulling dead-letters", kind)
-		}
-		if strings.HasPrefix(answer.Message(), "unknown service "+pb.Replacements_ServiceDesc.ServiceName) {
-			return fmt.Errorf("%w: the producer's release is too old to replace jobs; upgrade it", kind)
+		if advice, ok := missingServices[strings.TrimPrefix(answer.Message(), "unknown service ")]; ok {
+			return fmt.Errorf("%w: the producer's release is too old to %s", kind, advice)
 		}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		kind = ErrRefused
@@ -58,12 +61,16 @@ type Client struct {
 	pb.JobsClient
 	pb.DeadLettersClient
 	pb.ReplacementsClient
+	pb.BatchesClient
 }
 
 var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
 
-// List is ListJobs, but fails if the producer has ignored the id prefix.
-func (c Client) List(ctx context.Context, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
+// List is ListJobs or ListBatchJobs, but fails if the producer has ignored the id prefix.
+func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
+	if batch != "" {
+		return c.ListBatchJobs(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter})
+	}
 	response, err := c.ListJobs(ctx, &pb.ListJobsRequest{Filter: filter})
 	if err == nil && response.GetIdPrefix() != filter.GetIdPrefix() {
 		return nil, errNoIDPrefix
@@ -71,8 +78,12 @@ func (c Client) List(ctx context.Context, filter *pb.JobFilter) (*pb.ListJobsRes
 	return response, err
 }
 
-// CancelMatching is CancelMatchingJobs, but cancels nothing if the producer would ignore the id prefix.
-func (c Client) CancelMatching(ctx context.Context, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
+// CancelMatching is CancelMatchingJobs or CancelBatch, but cancels nothing if the producer would ignore
+// the id prefix.
+func (c Client) CancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
+	if batch != "" {
+		return c.CancelBatch(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter, Reason: reason})
+	}
 	if filter.GetIdPrefix() == "" {
 		return c.CancelMatchingJobs(ctx, &pb.CancelMatchingJobsRequest{Filter: filter, Reason: reason})
 	}
@@ -84,7 +95,7 @@ func (c Client) CancelMatching(ctx context.Context, filter *pb.JobFilter, reason
 }
 
 func newClient(conn unaryConn) Client {
-	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn), pb.NewReplacementsClient(conn)}
+	return Client{pb.NewJobsClient(conn), pb.NewDeadLettersClient(conn), pb.NewReplacementsClient(conn), pb.NewBatchesClient(conn)}
 }
 
 // Dial returns a client of a producer elsewhere. Its errors are those of Service, with ErrRefused in
@@ -102,11 +113,12 @@ func Dial(peer transport.Peer) Client {
 func checkRequest(request proto.Message) error {
 	const maxBytes = 64 << 10 // far above the limits of ids, keys and reasons
 	_, hasPayload := request.(*pb.ReplaceJobRequest)
+	_, hasJobs := request.(*pb.AddToBatchRequest)
 	encoded, err := proto.Marshal(request)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: ids, keys and states must be valid UTF-8", protocol.ErrInvalid)
-	case len(encoded) > maxBytes && !hasPayload:
+	case len(encoded) > maxBytes && !hasPayload && !hasJobs:
 		return fmt.Errorf("%w: an id, key or state is too long", protocol.ErrInvalid)
 	}
 	return nil

@@ -15,6 +15,8 @@ const (
 	Mismatch        Problem = "id-reused"
 	NoCredit        Problem = "no-credit"
 	Suspended       Problem = "suspended"
+	NoSuchBatch     Problem = "no-such-batch"
+	AmbiguousBatch  Problem = "ambiguous-batch"
 	CannotForce     Problem = "cannot-force"
 	DeadLettered    Problem = "dead-lettered"
 	Cancelled       Problem = "cancelled"
@@ -24,6 +26,8 @@ const (
 	ResultTooLarge  Problem = "result-too-large"
 	ResultOmitted   Problem = "result-omitted"
 )
+
+const resultsOff = "the flow keeps no results; spec.results, or Results in the Go API, turns them on"
 
 // Error is a Problem with a text for people. For DeadLettered, the text is the job's reason.
 type Error struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -57,7 +58,7 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	state, err := s.Producer.Lookup(ctx, job.MessageID)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound):
-		return s.planForForgottenID(ctx, job.MessageID)
+		return s.planForForgottenID(ctx, job)
 	case err != nil:
 		return ReplacementPlan{}, err
 	}
@@ -87,17 +88,22 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
 }
 
-// planForForgottenID protects a success whose result has outlived the deduplication window.
-func (s Service) planForForgottenID(ctx context.Context, id string) (ReplacementPlan, error) {
-	result, err := s.Producer.Result(ctx, id)
+// planForForgottenID protects a success whose result has outlived the deduplication window. By then
+// only a batch remembers the job's content.
+func (s Service) planForForgottenID(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
+	result, err := s.Producer.Result(ctx, job.MessageID)
 	switch {
 	case errors.Is(err, endpoint.ErrNotFound), errors.Is(err, endpoint.ErrResultsOff):
 		return ReplacementPlan{}, nil
 	case err != nil:
 		return ReplacementPlan{}, err
 	}
-	plan := succeeded(id, result.StoreSeq, true)
-	plan.ContentUnchecked = true
+	digest, err := s.Producer.Batches().DigestOf(ctx, result.JobRef)
+	if err != nil {
+		return ReplacementPlan{}, batchError(err)
+	}
+	plan := succeeded(job.MessageID, result.StoreSeq, digest == 0 || digest == batches.ShortDigest(endpoint.Digest(job)))
+	plan.ContentUnchecked = digest == 0
 	return plan, nil
 }
 

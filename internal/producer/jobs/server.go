@@ -17,12 +17,13 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// Server implements the gRPC services Jobs, DeadLetters and Replacements. Serve it with Register,
-// which translates its errors.
+// Server implements the gRPC services Jobs, DeadLetters, Replacements and Batches. Serve it with
+// Register, which translates its errors.
 type Server struct {
 	pb.UnimplementedJobsServer
 	pb.UnimplementedDeadLettersServer
 	pb.UnimplementedReplacementsServer
+	pb.UnimplementedBatchesServer
 	// Producer returns nil while this process stands by.
 	Producer func() *endpoint.Producer
 	// Active returns the producer that a standby relays to. Its Address is empty if none is known.
@@ -81,11 +82,7 @@ func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJ
 		return nil, err
 	}
 	page, err := service.Producer.ListJobs(ctx, queryOf(r.GetFilter()))
-	response := &pb.ListJobsResponse{Next: page.Next, IdPrefix: r.GetFilter().GetIdPrefix()}
-	for _, job := range page.Jobs {
-		response.Jobs = append(response.Jobs, statusOf(job))
-	}
-	return response, err
+	return pageOf(page, r.GetFilter()), err
 }
 
 // ListKeys implements pb.JobsServer.
@@ -149,7 +146,7 @@ func (s *Server) CancelMatchingJobs(ctx context.Context, r *pb.CancelMatchingJob
 		return nil, fmt.Errorf("%w: send a filter with an id_prefix as prefix_filter, and leave filter out", protocol.ErrInvalid)
 	}
 	done, err := service.CancelMany(ctx, queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter())), r.GetReason())
-	return &pb.CancelMatchingJobsResponse{Cancelled: int64(done.Cancelled), Requested: int64(done.Requested), Next: done.Next}, err
+	return cancellationOf(done), err
 }
 
 // RunJob implements pb.JobsServer.
@@ -177,9 +174,7 @@ func (s *Server) ListDeadLetters(ctx context.Context, r *pb.ListDeadLettersReque
 	if err != nil {
 		return nil, err
 	}
-	after := min(max(r.GetAfter(), 0), protocol.MaxSequence)
-	limit := min(cmp.Or(max(r.GetLimit(), 0), DefaultPage), MaxPage)
-	letters, next, err := service.DeadLetters(ctx, DeadLetterFilter{}, after, int(limit))
+	letters, next, err := service.DeadLetters(ctx, DeadLetterFilter{}, cursorOf(r.GetAfter()), pageLimit(int(r.GetLimit())))
 	response := &pb.ListDeadLettersResponse{Next: next}
 	for _, l := range letters {
 		response.DeadLetters = append(response.DeadLetters, &pb.DeadLetter{
@@ -212,9 +207,22 @@ func (s *Server) decide(ctx context.Context, rights Rights, decision Decision, r
 	return service.Decide(ctx, decision, ref, r.GetReason())
 }
 
+func cursorOf(after int64) int64 { return min(max(after, 0), protocol.MaxSequence) }
+
 func queryOf(f *pb.JobFilter) endpoint.JobQuery {
-	after := min(max(f.GetAfter(), 0), protocol.MaxSequence)
-	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), After: after, Limit: int(f.GetLimit())}
+	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), After: cursorOf(f.GetAfter()), Limit: int(f.GetLimit())}
+}
+
+func pageOf(page endpoint.JobPage, filter *pb.JobFilter) *pb.ListJobsResponse {
+	response := &pb.ListJobsResponse{Next: page.Next, IdPrefix: filter.GetIdPrefix()}
+	for _, job := range page.Jobs {
+		response.Jobs = append(response.Jobs, statusOf(job))
+	}
+	return response
+}
+
+func cancellationOf(done endpoint.BulkCancellation) *pb.CancelMatchingJobsResponse {
+	return &pb.CancelMatchingJobsResponse{Cancelled: int64(done.Cancelled), Requested: int64(done.Requested), Next: done.Next}
 }
 
 func statusOf(job endpoint.JobSummary) *pb.JobStatus {

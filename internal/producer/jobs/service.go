@@ -53,7 +53,16 @@ func (s Service) Capabilities(ctx context.Context) ([]string, error) {
 	if capabilities.Has(protocol.CanInspect) {
 		names = append(names, CanReplace)
 	}
-	return names, err
+	if err != nil {
+		return names, err
+	}
+	switch err := s.checkBatches(ctx); {
+	case err == nil:
+		names = append(names, CanBatch)
+	case !errors.Is(err, errors.ErrUnsupported):
+		return nil, err
+	}
+	return names, nil
 }
 
 // Payload returns an unfinished job or a dead letter as it was submitted, and logs who read it.
@@ -84,7 +93,7 @@ func (s Service) Result(ctx context.Context, wait time.Duration, ids ...string) 
 		return nil, fmt.Errorf("%w: wait must be between 0 and %s", protocol.ErrInvalid, MaxWait)
 	}
 	if !s.Producer.KeepsResults() {
-		return nil, &Error{Problem: ResultsOff, Text: "the flow keeps no results; spec.results, or Results in the Go API, turns them on"}
+		return nil, &Error{Problem: ResultsOff, Text: resultsOff}
 	}
 	job, err := s.find(ctx, transport.VerbReadResult, ids)
 	if err == nil && job.Status == queue.StatusStored && wait > 0 {

@@ -1,0 +1,245 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
+)
+
+// batchOutage is how long a command that waits for a batch goes on while no producer answers.
+const batchOutage = 2 * time.Minute
+
+func batchesCommand() *cobra.Command {
+	target := &targetFlags{}
+	cmd := group(&cobra.Command{
+		Use: "batches", Aliases: []string{"batch"}, Short: "Follow, cancel and retry the jobs of one submission",
+		Long: `A BATCH is the name that "submit" prints, or an id as "batches list" prints it; quote an id, because it
+contains a "|".`,
+	}, listBatchesCommand(target), batchStatusCommand(target), batchResultsCommand(target),
+		cancelBatchCommand(target), retryBatchCommand(target), closeBatchCommand(target))
+	target.addForFlows(cmd)
+	return cmd
+}
+
+// withBatch makes a command of a function of the batch that the second argument names.
+func withBatch(cmd *cobra.Command, target *targetFlags, run func(*client.Flow, client.Batch) error) *cobra.Command {
+	cmd.Args = usageArgs(cobra.ExactArgs(2))
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
+		batch, err := flow.Batch(cmd.Context(), args[1])
+		if err != nil {
+			return err
+		}
+		return run(flow, batch)
+	})
+	return cmd
+}
+
+func listBatchesCommand(target *targetFlags) *cobra.Command {
+	var pages paging
+	var out output
+	cmd := &cobra.Command{
+		Use: "list FLOW", Aliases: []string{"ls"}, Short: "List a flow's batches, newest first", Args: usageArgs(cobra.ExactArgs(1)),
+		Example: "  workpulling batches list orders",
+	}
+	pages.add(cmd)
+	out.add(cmd)
+	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
+		page, err := collect(cmd.Context(), pages, flow, func(ctx context.Context, flow *client.Flow, after int64, limit int) (client.Page[client.Batch], error) {
+			return flow.Batches(ctx, after, limit)
+		})
+		if err != nil {
+			return err
+		}
+		return printPage(cmd, out, page, "batches", listBatches)
+	})
+	return cmd
+}
+
+func listBatches(all []client.Batch) table {
+	t := table{{"ID", "STATE", "JOBS", "COUNTS", "TIME LEFT", "AGE"}}
+	for _, b := range all {
+		t.add(b.ID, b.State, fmt.Sprint(b.Total), b.Counts.String(), timeLeft(b), age(b.CreatedAt))
+	}
+	return t.compact()
+}
+
+func timeLeft(b client.Batch) string {
+	if b.SecondsLeft == 0 {
+		return ""
+	}
+	return span(b.SecondsLeft)
+}
+
+func describeBatch(b client.Batch) string {
+	var t table
+	t.addField("Batch", b.ID)
+	t.addField("State", b.State)
+	t.addField("Jobs", fmt.Sprintf("%d: %s", b.Total, b.Counts))
+	if b.JobsPerSecond >= 1 {
+		t.addField("Rate", fmt.Sprintf("%.1f jobs/s", b.JobsPerSecond))
+	} else if b.JobsPerSecond > 0 {
+		t.addField("Rate", "one job in "+span(1/b.JobsPerSecond))
+	}
+	t.addField("Time left", timeLeft(b))
+	t.addField("Created", moment(b.CreatedAt))
+	t.addField("Completed", moment(b.CompletedAt))
+	return t.String()
+}
+
+func batchStatusCommand(target *targetFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "status FLOW BATCH", Short: "Show a batch's counts, rate and time left",
+		Example: "  workpulling batches status orders may --wait",
+	}
+	out.add(cmd)
+	wait := cmd.Flags().Bool("wait", false, "wait until the batch is complete, and exit with 3 unless all jobs succeeded")
+	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
+		watch := newBatchWatch(cmd, target, flow, batch)
+		for *wait && watch.batch.State != batches.StateComplete {
+			if err := watch.next(); err != nil {
+				return err
+			}
+		}
+		batch = watch.batch
+		err := out.printOr(cmd.OutOrStdout(), batch, describeBatch(batch))
+		if out.format == "" && !*wait {
+			watch.explainOpen()
+		}
+		if *wait && batch.Counts.Confirmed < batch.Total {
+			return cmp.Or(err, fmt.Errorf("%w: %s", errJobsFailed, batch.Counts))
+		}
+		return err
+	})
+}
+
+// batchWatch polls a batch, and shows its progress on standard error.
+type batchWatch struct {
+	cmd    *cobra.Command
+	target *targetFlags
+	flow   *client.Flow
+	batch  client.Batch
+
+	pause     backoff.Exponential
+	printed   time.Time
+	explained bool
+}
+
+func newBatchWatch(cmd *cobra.Command, target *targetFlags, flow *client.Flow, batch client.Batch) *batchWatch {
+	return &batchWatch{
+		cmd: cmd, target: target, flow: flow, batch: batch,
+		pause: backoff.Exponential{Initial: 100 * time.Millisecond, Max: time.Second}, printed: time.Now(),
+	}
+}
+
+// next waits a moment and reads the batch again.
+func (w *batchWatch) next() error {
+	const printEvery = 10 * time.Second
+	ctx, since := w.cmd.Context(), time.Now()
+	for w.pause.Wait(ctx) {
+		batch, err := w.flow.Batch(ctx, w.batch.ID)
+		if errors.Is(err, client.ErrUnavailable) && time.Since(since) < batchOutage {
+			continue
+		} else if err != nil {
+			return err
+		}
+		w.batch = batch
+		if time.Since(w.printed) >= printEvery {
+			w.printed = time.Now()
+			fmt.Fprintf(w.cmd.ErrOrStderr(), "%s%s\n", batch.Counts, unlessZero("; about %s left", timeLeft(batch)))
+			w.explainOpen()
+		}
+		return nil
+	}
+	return interruptedError{ctx.Err()}
+}
+
+// explainOpen says once why a batch without unfinished jobs is not complete.
+func (w *batchWatch) explainOpen() {
+	if w.batch.State == batches.StateOpen && w.batch.Counts.Stored == 0 && !w.explained {
+		w.explained = true
+		fmt.Fprintln(w.cmd.ErrOrStderr(), w.target.hint(w.cmd, "The batch is open, so more jobs may follow. If its submitter has stopped, "+
+			"repeat that command, or close the batch with `workpulling batches close`."))
+	}
+}
+
+func cancelBatchCommand(target *targetFlags) *cobra.Command {
+	var out output
+	var confirm confirmation
+	cmd := &cobra.Command{
+		Use: "cancel FLOW BATCH", Short: "Cancel a batch's unfinished jobs, and close it",
+		Long:    "Stop the batch's submitter first. Jobs that it adds later are not cancelled.",
+		Example: "  workpulling batches cancel orders may --note 'wrong file'",
+	}
+	out.add(cmd)
+	confirm.add(cmd)
+	note := noteFlag(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "count the jobs, and change nothing")
+	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) (err error) {
+		report := cancellation{Matched: int(batch.Counts.Stored), DryRun: *dryRun}
+		if report.Matched > 0 && !*dryRun {
+			if err := confirm.ask(cmd, fmt.Sprintf("Cancel the unfinished jobs (now %d) of batch %s?", report.Matched, batch.ID)); err != nil {
+				return err
+			}
+			report.Cancellation, err = flow.CancelJobs(cmd.Context(), client.JobFilter{Batch: batch.ID}, *note)
+		}
+		if err == nil && !*dryRun {
+			_, err = flow.CloseBatch(cmd.Context(), batch.ID)
+		}
+		if err != nil && report.Cancellation == (client.Cancellation{}) {
+			return err
+		}
+		return errors.Join(err, out.printOr(cmd.OutOrStdout(), report, report.String()))
+	})
+}
+
+// batchRetry is the report of batches retry.
+type batchRetry struct {
+	Redriven int `json:"redriven"`
+}
+
+func retryBatchCommand(target *targetFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "retry FLOW BATCH", Short: "Redrive a batch's dead letters",
+		Long:    `The jobs run again unchanged. To correct them, or to run cancelled jobs, use "submit --replace".`,
+		Example: "  workpulling batches retry orders may",
+	}
+	out.add(cmd)
+	note := noteFlag(cmd)
+	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
+		n, err := flow.RedriveBatch(cmd.Context(), batch.ID, *note)
+		if err != nil && n == 0 {
+			return err
+		}
+		if gone := int(batch.Counts.Cancelled + batch.Counts.Dropped); gone > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "The payloads of %s that were cancelled or dropped are gone. To run those, submit them again with --replace.\n", plural(gone, "job"))
+		}
+		return errors.Join(err, out.printOr(cmd.OutOrStdout(), batchRetry{n}, fmt.Sprintf("Redrove %s.\n", plural(n, "dead letter"))))
+	})
+}
+
+func closeBatchCommand(target *targetFlags) *cobra.Command {
+	var out output
+	cmd := &cobra.Command{
+		Use: "close FLOW BATCH", Short: "Say that no more jobs follow, so that a batch can complete",
+		Long:    `"submit" closes its batch by itself, unless it is interrupted.`,
+		Example: "  workpulling batches close orders may",
+	}
+	out.add(cmd)
+	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
+		batch, err := flow.CloseBatch(cmd.Context(), batch.ID)
+		if err != nil {
+			return err
+		}
+		return out.printOr(cmd.OutOrStdout(), batch, describeBatch(batch))
+	})
+}

@@ -1,0 +1,67 @@
+package jobjson
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Batch describes a named group of jobs.
+type Batch struct {
+	// ID is the owner's account, a "|" and the Name.
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	// State is open while jobs may be added, then closed, and complete once no job is left to run.
+	State  string      `json:"state"`
+	Total  int64       `json:"total"`
+	Counts BatchCounts `json:"counts"`
+	// JobsPerSecond is how fast jobs have ended lately, and SecondsLeft how long the stored ones take at
+	// that rate. Both are 0 until a job has ended, and when none is stored.
+	JobsPerSecond float64   `json:"jobsPerSecond,omitempty"`
+	SecondsLeft   float64   `json:"secondsLeft,omitempty"`
+	CreatedAt     time.Time `json:"createdAt"`
+	CompletedAt   time.Time `json:"completedAt,omitzero"`
+}
+
+// BatchCounts count the jobs of a batch by their state.
+type BatchCounts struct {
+	// Stored jobs wait or run.
+	Stored       int64 `json:"stored"`
+	Confirmed    int64 `json:"confirmed"`
+	DeadLettered int64 `json:"deadLettered"`
+	Dropped      int64 `json:"dropped"`
+	Cancelled    int64 `json:"cancelled"`
+	// Unknown jobs have ended, but their records were gone before the batch learned how.
+	Unknown int64 `json:"unknown,omitzero"`
+}
+
+// String lists the counts that are not 0, for people.
+func (c BatchCounts) String() string {
+	var parts []string
+	names := [...]string{"unfinished", "succeeded", "dead-lettered", "dropped", "cancelled", "unknown"}
+	for i, n := range [...]int64{c.Stored, c.Confirmed, c.DeadLettered, c.Dropped, c.Cancelled, c.Unknown} {
+		if n != 0 {
+			parts = append(parts, fmt.Sprint(n, " ", names[i]))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// BatchResult is the outcome of one job of a batch.
+type BatchResult struct {
+	// Position counts the jobs of the batch from 1, in the order in which they joined it.
+	Position int64  `json:"position"`
+	ID       string `json:"id"`
+	// State is that of a Job, or unknown. Reason says why the job is a dead letter.
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// Error says why a confirmed job has no result here.
+	Error       string `json:"error,omitempty"`
+	ContentType string `json:"contentType,omitempty"`
+	// Result is set if the result is UTF-8, and otherwise ResultBase64.
+	Result       string `json:"result,omitempty"`
+	ResultBase64 []byte `json:"resultBase64,omitempty"`
+}
+
+// Body returns the bytes of the result.
+func (r BatchResult) Body() []byte { return append([]byte(r.Result), r.ResultBase64...) }

@@ -1,0 +1,228 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// In this file, after and next are positions in a batch, not sequences.
+
+// resultPageBytes ends a page of results, which thus has at most one large result.
+const resultPageBytes = 1 << 20
+
+var (
+	unfinishedStates = []string{
+		queue.StatusStored, string(delivery.JobScheduled), string(delivery.JobBlocked), string(delivery.JobRunnable), string(delivery.JobRunning),
+	}
+	memberStates = slices.Concat(unfinishedStates, []string{
+		queue.StatusConfirmed, queue.StatusDeadLettered, queue.StatusDropped, queue.StatusCancelled, batches.StatusUnknown,
+	})
+)
+
+// member is a job of a batch. Of one that the queue has forgotten, it has only the id and the state.
+type member struct {
+	endpoint.JobSummary
+	position int64
+	foreign  bool
+}
+
+// scanBatch returns one page of a batch's matching jobs. An empty page can have a successor.
+func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.JobQuery) (page []member, next int64, err error) {
+	status := q.State
+	if slices.Contains(unfinishedStates, status) {
+		status = queue.StatusStored
+	}
+	size := int64(MaxPage)
+	if q.State == "" && q.Key == "" && q.IDPrefix == "" {
+		size = min(size, int64(q.Limit))
+	}
+	for next = q.After; next < b.Size; next += size {
+		if next-q.After >= MaxScan {
+			return page, next, nil
+		}
+		records, err := s.Producer.Batches().Members(ctx, b, next, size)
+		if err != nil {
+			return nil, 0, batchError(err)
+		}
+		var candidates []member
+		var sequences []int64
+		for i, m := range records {
+			if cmp.Or(status, m.State) == m.State && strings.HasPrefix(m.ID, q.IDPrefix) {
+				candidate := member{position: next + int64(i) + 1, foreign: m.Foreign}
+				candidate.JobRef, candidate.Status = m.Ref(), m.State
+				candidates, sequences = append(candidates, candidate), append(sequences, m.Sequence)
+			}
+		}
+		current, err := s.Producer.DescribeJobs(ctx, sequences)
+		if err != nil {
+			return nil, 0, err
+		}
+		for i, m := range candidates {
+			if m.MessageID != "" && current[i].MessageID == m.MessageID {
+				m.JobSummary = current[i]
+			}
+			if (q.State == "" || q.State == m.Status || q.State == string(m.Phase)) && (q.Key == "" || q.Key == m.Schedule.Key) {
+				page = append(page, m)
+			}
+			if len(page) == q.Limit {
+				return page, m.position % b.Size, nil
+			}
+		}
+	}
+	return page, 0, nil
+}
+
+// BatchJobs returns one page of a batch's jobs, in the order in which they joined it.
+func (s Service) BatchJobs(ctx context.Context, name string, q endpoint.JobQuery) (endpoint.JobPage, error) {
+	if q.State != "" && !slices.Contains(memberStates, q.State) {
+		return endpoint.JobPage{}, fmt.Errorf("%w: state %q is none of %v", protocol.ErrInvalid, q.State, memberStates)
+	}
+	b, err := s.findBatchToRead(ctx, transport.VerbBrowse, name)
+	if err != nil {
+		return endpoint.JobPage{}, err
+	}
+	q.Limit = pageLimit(q.Limit)
+	members, next, err := s.scanBatch(ctx, b, q)
+	page := endpoint.JobPage{Next: next}
+	for _, m := range members {
+		page.Jobs = append(page.Jobs, m.JobSummary)
+	}
+	return page, err
+}
+
+func pageLimit(limit int) int { return min(cmp.Or(max(limit, 0), DefaultPage), MaxPage) }
+
+// CancelBatch cancels one page of a batch's jobs. Without the verb cancel, it leaves out the jobs that
+// another account has replaced.
+func (s Service) CancelBatch(ctx context.Context, name string, q endpoint.JobQuery, reason string) (endpoint.BulkCancellation, error) {
+	q.State, q.Limit = cmp.Or(q.State, queue.StatusStored), min(cmp.Or(max(q.Limit, 0), MaxScan), MaxScan)
+	if !slices.Contains(unfinishedStates, q.State) {
+		return endpoint.BulkCancellation{}, fmt.Errorf("%w: state %q is none of %v", protocol.ErrInvalid, q.State, unfinishedStates)
+	}
+	b, err := s.findBatch(ctx, transport.VerbCancel, name)
+	if err != nil {
+		return endpoint.BulkCancellation{}, err
+	}
+	members, next, err := s.scanBatch(ctx, b, q)
+	if err != nil {
+		return endpoint.BulkCancellation{}, err
+	}
+	mayCancelAll := sync.OnceValue(func() bool { return s.Caller.check(transport.VerbCancel) == nil })
+	var refs []queue.JobRef
+	for _, m := range members {
+		if !m.foreign || mayCancelAll() {
+			refs = append(refs, m.JobRef)
+		}
+	}
+	done, err := s.Producer.CancelEach(ctx, refs, s.Caller.audit(reason))
+	if err != nil {
+		return endpoint.BulkCancellation{}, err
+	}
+	s.logDecision("Jobs of a batch were cancelled", reason, "batch", b.ID(), "cancelled", done.Cancelled, "requested", done.Requested)
+	done.Next = next
+	return done, nil
+}
+
+// RedriveBatch redrives one page of a batch's dead letters. The batch is open until the last page.
+func (s Service) RedriveBatch(ctx context.Context, name string, after int64, reason string, timeout time.Duration) (jobjson.BulkDecision, error) {
+	b, err := s.findBatch(ctx, transport.VerbUpdate, name)
+	if err != nil {
+		return jobjson.BulkDecision{}, err
+	}
+	members, next, err := s.scanBatch(ctx, b, endpoint.JobQuery{State: queue.StatusDeadLettered, After: after, Limit: MaxPage})
+	if err != nil {
+		return jobjson.BulkDecision{}, err
+	}
+	done := jobjson.BulkDecision{Next: next}
+	if len(members) > 0 {
+		if err := s.Producer.Batches().BeginRedrive(ctx, b.ID()); err != nil {
+			return done, batchError(err)
+		}
+		letters := make([]queue.DeadLetter, len(members))
+		for i, m := range members {
+			letters[i].JobRef = m.JobRef
+		}
+		done, err = s.DecideMany(ctx, Redrive, letters, reason, timeout)
+		if last := slices.IndexFunc(members, func(m member) bool { return m.StoreSeq == done.Next }); last >= 0 {
+			next = members[last].position
+		}
+		done.Next = next
+	}
+	if err == nil && next == 0 {
+		err = batchError(s.Producer.Batches().EndRedrive(ctx, b.ID()))
+	}
+	return done, err
+}
+
+// BatchResults returns the outcomes of one page of a batch's jobs, in the order in which they joined it.
+func (s Service) BatchResults(ctx context.Context, name string, after int64, limit int) (page []jobjson.BatchResult, next int64, err error) {
+	b, err := s.findBatchToRead(ctx, transport.VerbReadResult, name)
+	if err != nil {
+		return nil, 0, err
+	}
+	members, next, err := s.scanBatch(ctx, b, endpoint.JobQuery{After: after, Limit: pageLimit(limit)})
+	if err != nil {
+		return nil, 0, err
+	}
+	mayReadAll := sync.OnceValue(func() error { return s.Caller.check(transport.VerbReadResult) })
+	size := 0
+	for _, m := range members {
+		if size >= resultPageBytes {
+			return page, m.position - 1, nil
+		}
+		outcome := jobjson.BatchResult{Position: m.position, ID: m.MessageID, State: m.Status}
+		switch {
+		case m.Status == queue.StatusDeadLettered && (!m.foreign || mayReadAll() == nil):
+			outcome.Reason = m.Reason
+		case m.Status == queue.StatusConfirmed:
+			if err := s.addResult(ctx, &outcome, m.JobInfo, mayReadAll); err != nil {
+				return nil, 0, err
+			}
+		}
+		page, size = append(page, outcome), size+len(outcome.Result)+len(outcome.ResultBase64)
+	}
+	return page, next, nil
+}
+
+// addResult gives the outcome of a confirmed job its result, or the reason why it has none.
+func (s Service) addResult(ctx context.Context, outcome *jobjson.BatchResult, job queue.JobInfo, mayReadAll func() error) error {
+	result, err := s.Producer.Result(ctx, job.MessageID)
+	switch {
+	case errors.Is(err, endpoint.ErrResultsOff):
+		outcome.Error = resultsOff
+	case errors.Is(err, endpoint.ErrNotFound):
+		outcome.Error = noResult(job).Error()
+	case err != nil:
+		return err
+	case result.StoreSeq != job.StoreSeq:
+		outcome.Error = "the job succeeded, but a later job with its id has ended its record"
+	case !s.Caller.owns(result.Submitter) && mayReadAll() != nil:
+		refusal := transport.AsRefusal(mayReadAll())
+		if refusal.Label != transport.LabelForbidden {
+			return refusal
+		}
+		outcome.Error = "the job is another account's, and " + refusal.Reason
+	case result.Omitted != "":
+		outcome.Error = omission(&result).Error()
+	case utf8.Valid(result.Body):
+		outcome.ContentType, outcome.Result = result.ContentType, string(result.Body)
+	default:
+		outcome.ContentType, outcome.ResultBase64 = result.ContentType, result.Body
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/transport"
+)
+
+// CanBatch is the name of the capability to keep batches.
+const CanBatch = "batches"
+
+// checkBatches returns an error that wraps errors.ErrUnsupported if the queue cannot keep batches.
+func (s Service) checkBatches(ctx context.Context) error {
+	capabilities, err := s.Producer.Capabilities(ctx)
+	if err == nil && !capabilities.Has(protocol.CanInspect) {
+		return fmt.Errorf("%w: the flow's queue cannot keep batches, because it lacks the capability %q", errors.ErrUnsupported, protocol.CanInspect)
+	}
+	if err != nil {
+		return err
+	}
+	return batchError(s.Producer.Batches().Supported(ctx))
+}
+
+// batchError gives an error of the batches.Tracker the form of the producer's errors.
+func batchError(err error) error {
+	if err == nil || errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return fmt.Errorf("%w: keeping a batch: %w", endpoint.ErrUnavailable, err)
+}
+
+// CheckBatch returns an error unless jobs can join a batch of that name. Call it before storing them.
+func (s Service) CheckBatch(ctx context.Context, name string) error {
+	if err := batches.CheckName(name); err != nil {
+		return err
+	}
+	return s.checkBatches(ctx)
+}
+
+// AddToBatch makes stored jobs members of the caller's batch, whose name has passed CheckBatch.
+func (s Service) AddToBatch(ctx context.Context, name string, jobs []batches.Job) error {
+	if len(jobs) == 0 {
+		return nil
+	}
+	return batchError(s.Producer.Batches().Add(ctx, s.Caller.Owner(), name, jobs))
+}
+
+// Batches returns one page of batches, the newest first. next is the after of the following page, or 0.
+func (s Service) Batches(ctx context.Context, after int64, limit int) (page []jobjson.Batch, next int64, err error) {
+	if err := s.checkBatches(ctx); err != nil {
+		return nil, 0, err
+	}
+	found, next, err := s.Producer.Batches().List(ctx, after, limit)
+	for _, b := range found {
+		page = append(page, batchView(b))
+	}
+	return page, next, batchError(err)
+}
+
+// Batch describes a batch. Here and in the other methods, name is an id or the name of the caller's
+// own batch. For reading, it can also be a name that only one account uses.
+func (s Service) Batch(ctx context.Context, name string) (jobjson.Batch, error) {
+	b, err := s.findBatchToRead(ctx, transport.VerbGet, name)
+	if err != nil {
+		return jobjson.Batch{}, err
+	}
+	return batchView(b), nil
+}
+
+// CloseBatch says that no more jobs follow, so that the batch can complete. It can be repeated.
+func (s Service) CloseBatch(ctx context.Context, name string) (jobjson.Batch, error) {
+	b, err := s.findBatch(ctx, transport.VerbCancel, name)
+	if err != nil {
+		return jobjson.Batch{}, err
+	}
+	switch b, err = s.Producer.Batches().Close(ctx, b.ID()); {
+	case err != nil:
+		return jobjson.Batch{}, batchError(err)
+	case b == nil:
+		return jobjson.Batch{}, noSuchBatch(name)
+	}
+	return batchView(b), nil
+}
+
+// findBatch returns the caller's own batch, or with verb that of another account.
+func (s Service) findBatch(ctx context.Context, verb, name string) (*batches.Batch, error) {
+	owner, bare, isID := strings.Cut(name, batches.Separator)
+	if !isID {
+		owner, bare = s.Caller.Owner(), name
+	}
+	if err := s.CheckBatch(ctx, bare); err != nil {
+		return nil, err
+	}
+	id := batches.ID(owner, bare)
+	if id != batches.ID(s.Caller.Owner(), bare) {
+		if err := errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(verb)); err != nil {
+			return nil, err
+		}
+	}
+	b, err := s.Producer.Batches().Get(ctx, id)
+	if err == nil && b == nil {
+		return nil, noSuchBatch(name)
+	}
+	return b, batchError(err)
+}
+
+// findBatchToRead is findBatch, but also finds another account's batch by its name alone.
+func (s Service) findBatchToRead(ctx context.Context, verb, name string) (*batches.Batch, error) {
+	b, err := s.findBatch(ctx, verb, name)
+	if _, absent := errors.AsType[*Error](err); !absent || strings.Contains(name, batches.Separator) {
+		return b, err
+	}
+	if refusal, ok := errors.AsType[*transport.Refusal](s.Caller.check(verb)); ok && refusal.Label == transport.LabelForbidden {
+		return nil, err
+	} else if ok {
+		return nil, refusal
+	}
+	switch found, listErr := s.Producer.Batches().Named(ctx, name, 2); {
+	case listErr != nil:
+		return nil, batchError(listErr)
+	case len(found) == 0:
+		return nil, err
+	case len(found) > 1:
+		return nil, &Error{Problem: AmbiguousBatch, Text: fmt.Sprintf(
+			"several accounts have a batch of this name; give its id, such as %q or %q", found[0].ID(), found[1].ID())}
+	default:
+		return found[0], nil
+	}
+}
+
+func noSuchBatch(name string) error {
+	return &Error{Problem: NoSuchBatch, Text: fmt.Sprintf(
+		"the caller has no batch %q: no job has joined it, it was removed with its results, or it is another account's and needs its full id", name)}
+}
+
+func batchView(b *batches.Batch) jobjson.Batch {
+	view := jobjson.Batch{
+		ID: b.ID(), Name: b.Name, State: b.State(), Total: b.Size, Counts: jobjson.BatchCounts(b.Counts),
+		CreatedAt: b.CreatedAt.Round(time.Millisecond), CompletedAt: b.CompletedAt.Round(time.Millisecond),
+	}
+	if rate := b.Rate(time.Now()); rate > 0 {
+		view.JobsPerSecond, view.SecondsLeft = rate, math.Ceil(float64(b.Counts.Stored)/rate)
+	}
+	return view
+}

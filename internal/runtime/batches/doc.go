@@ -1,0 +1,12 @@
+// Package batches tracks named groups of jobs. It stores them as a queue's metadata, so the delivery
+// of jobs knows nothing of them. See docs/design/batches.md for the records and the reasons.
+//
+// Invariants:
+//   - The queue's job records are the truth. A member's state is a copy, which is refreshed after each
+//     write that may have changed it, and after each load.
+//   - A job is a member of at most one batch. It has joined before its submitter gets an answer.
+//   - One goroutine changes the records, in atomic steps. A batch completes in the step that adds its
+//     callback.
+//   - Memory use depends neither on the size of a batch nor on the number of batches, except for a
+//     few bytes for each finished batch during a sweep.
+package batches

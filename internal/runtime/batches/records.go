@@ -1,0 +1,132 @@
+package batches
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// The keys and values of this file are stored. A value that cannot be decoded counts as absent.
+
+// chunkSize is how many members share one value.
+const chunkSize = 64
+
+// maxSize keeps a damaged record from causing endless scans.
+const maxSize = 1 << 32
+
+// The records of all batches lie between these keys, the newest first.
+const firstBatchKey, lastBatchKey = "b/", "b0"
+
+func batchKey(number int64) string { return fmt.Sprintf("b/%016x", math.MaxInt64-number) }
+
+// numberOf is the inverse of batchKey.
+func numberOf(key string) int64 {
+	inverted, _ := strconv.ParseInt(strings.TrimPrefix(key, firstBatchKey), 16, 64)
+	return math.MaxInt64 - inverted
+}
+
+// nameKey holds a batch's number. The name comes first, so that one list finds it for every owner.
+func nameKey(id string) string {
+	owner, name, _ := strings.Cut(id, Separator)
+	return "n/" + name + Separator + owner
+}
+
+// jobKey holds the place of the job with an id. It is only a hint: the member there must have the id.
+func jobKey(id string) string { return "j/" + id }
+
+// place is a position in a batch, from 0.
+type place struct{ batch, position int64 }
+
+func (p place) chunkKey() string { return fmt.Sprintf("m/%016x/%08x", p.batch, p.position/chunkSize) }
+
+func (p place) encode() []byte { return fmt.Appendf(nil, "%d/%d", p.batch, p.position) }
+
+func decodePlace(value []byte) place {
+	batch, position, _ := strings.Cut(string(value), "/")
+	return place{decodeNumber(batch), decodeNumber(position)}
+}
+
+func decodeNumber(text string) int64 {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return max(n, 0)
+}
+
+// Member is a job of a batch. It has no ID if its record is lost.
+type Member struct {
+	ID       string `json:"id"`
+	Sequence int64  `json:"seq"`
+	// State is one of the queue's Status constants, or StatusUnknown.
+	State string `json:"state"`
+	// Digest is the ShortDigest of the job, or 0 if it is unknown.
+	Digest uint32 `json:"sum,omitzero"`
+	// Foreign is set if another account than the batch's owner has replaced the job.
+	Foreign bool `json:"foreign,omitzero"`
+}
+
+// Ref names the member's job.
+func (m *Member) Ref() queue.JobRef { return queue.JobRef{MessageID: m.ID, StoreSeq: m.Sequence} }
+
+// ShortDigest is enough to notice that a job was edited, but not to resist a forgery.
+func ShortDigest(digest queue.Digest) uint32 { return max(binary.BigEndian.Uint32(digest[:]), 1) }
+
+// chunk has the common start of its members' ids only once.
+type chunk struct {
+	Prefix  string   `json:"prefix"`
+	Members []Member `json:"members"`
+}
+
+func encodeChunk(members []Member) []byte {
+	if len(members) == 0 {
+		return nil
+	}
+	first := members[0].ID
+	c := chunk{Prefix: first[:strings.LastIndexAny(first, "|-")+1], Members: slices.Clone(members)}
+	if slices.ContainsFunc(members, func(m Member) bool { return !strings.HasPrefix(m.ID, c.Prefix) }) {
+		c.Prefix = ""
+	}
+	for i := range c.Members {
+		c.Members[i].ID = c.Members[i].ID[len(c.Prefix):]
+	}
+	return encode(&c)
+}
+
+// decodeChunk returns size members, of which those that the value lacks are lost.
+func decodeChunk(value []byte, size int) []Member {
+	var c chunk
+	if json.Unmarshal(value, &c) != nil {
+		c = chunk{}
+	}
+	members := make([]Member, size, chunkSize) // so that appending moves no member
+	copy(members, c.Members)
+	for i := range members {
+		m := &members[i]
+		m.ID = c.Prefix + m.ID
+		if m.Sequence <= 0 || len(m.State) > len(queue.StatusDeadLettered) || m.State == "" || protocol.CheckID("id", m.ID) != nil {
+			*m = Member{State: StatusUnknown}
+		}
+	}
+	return members
+}
+
+func decodeBatch(value []byte) *Batch {
+	b := new(Batch)
+	if json.Unmarshal(value, b) != nil || b.Number <= 0 || b.Size < 0 || b.Size > maxSize {
+		return nil
+	}
+	return b
+}
+
+// encode cannot fail, because all times are those of a clock or were decoded.
+func encode[T chunk | Batch | Completion](value *T) []byte {
+	encoded, _ := json.Marshal(value, jsontext.AllowInvalidUTF8(true))
+	return encoded
+}

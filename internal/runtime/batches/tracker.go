@@ -1,0 +1,219 @@
+package batches
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Queue is what a Tracker needs of a queue.
+type Queue interface {
+	queue.MetadataKeeper
+	queue.Inspector
+	queue.ResultKeeper
+}
+
+// Options configure a Tracker. All are required.
+type Options struct {
+	Queue Queue
+	// Epoch returns that of the newest load, or 0 before the first.
+	Epoch func() queue.Epoch
+	// OnCallbacks is called after each write that may have added callbacks.
+	OnCallbacks func()
+	// SweepEvery is how often old batches are removed.
+	SweepEvery time.Duration
+	Clock      clock.Clock
+	Log        logr.Logger
+}
+
+const (
+	// stepJobs is about how many jobs one transaction deals with.
+	stepJobs = 2048
+	// refreshDelay lets one write cover many outcomes.
+	refreshDelay = 200 * time.Millisecond
+	maxRetry     = 10 * time.Second
+)
+
+var (
+	errNotLoaded = errors.New("the queue is not loaded")
+	errStopped   = errors.New("the producer has stopped")
+)
+
+// Tracker keeps the batches of one flow. It is safe for concurrent use.
+type Tracker struct {
+	options   Options
+	callbacks atomic.Bool
+	// watched is the highest sequence of a member. Later jobs cost the tracker nothing.
+	watched atomic.Int64
+	// unchecked is set until the first check of all batches has ended.
+	unchecked atomic.Bool
+	// removing is the number of a batch that is hidden, because its records are being deleted.
+	removing atomic.Int64
+
+	requests chan *request
+	removals chan *request // share no transaction, because a full queue takes only deletions
+	changed  chan struct{} // holds a token while there are changes
+	checkDue chan struct{} // holds a token while all batches need a check
+	stopped  chan struct{}
+
+	mu      sync.Mutex
+	changes map[string]change
+}
+
+// request is an update that waits for its transaction.
+type request struct {
+	jobs  int
+	do    func(*transaction) *Batch
+	batch *Batch
+	done  chan error
+}
+
+// New returns a tracker that does nothing until Run.
+func New(options Options) *Tracker {
+	return &Tracker{
+		options: options, requests: make(chan *request), removals: make(chan *request), changes: map[string]change{},
+		changed: make(chan struct{}, 1), checkDue: make(chan struct{}, 1), stopped: make(chan struct{}),
+	}
+}
+
+// SetCallbacks says whether a batch that completes adds a callback.
+func (t *Tracker) SetCallbacks(enabled bool) { t.callbacks.Store(enabled) }
+
+// Run works until ctx ends. It must outlast the submissions and the writes of the producer.
+func (t *Tracker) Run(ctx context.Context) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer close(t.stopped)
+	background.Go(func() { t.maintain(ctx) })
+	var due <-chan time.Time
+	retry := backoff.Exponential{Initial: refreshDelay, Max: maxRetry}
+	for {
+		changed := t.changed
+		if due != nil {
+			changed = nil
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case first := <-t.requests:
+			t.serve(ctx, first)
+		case r := <-t.removals:
+			x, epoch := t.begin(ctx), t.options.Epoch()
+			r.do(x)
+			r.done <- x.commit(epoch)
+		case <-changed:
+			due = t.options.Clock.After(retry.Next())
+		case <-due:
+			due = nil
+			if err := t.step(ctx, nil); err == nil {
+				retry.Reset()
+			} else if ctx.Err() == nil {
+				t.options.Log.Info("The counts of batches could not be updated; trying again", "cause", err.Error())
+			}
+		}
+	}
+}
+
+// serve runs the waiting requests in one transaction.
+func (t *Tracker) serve(ctx context.Context, first *request) {
+	requests := []*request{first}
+	for jobs := first.jobs; jobs < stepJobs; {
+		select {
+		case r := <-t.requests:
+			requests, jobs = append(requests, r), jobs+max(r.jobs, 1)
+		default:
+			jobs = stepJobs
+		}
+	}
+	err := t.step(ctx, requests)
+	for _, r := range requests {
+		r.done <- err
+	}
+}
+
+// step applies the changes so far, and then the requests, which share the last transaction.
+func (t *Tracker) step(ctx context.Context, requests []*request) error {
+	epoch := t.options.Epoch()
+	if epoch == 0 {
+		return errNotLoaded
+	}
+	t.mu.Lock()
+	left := t.changes
+	t.changes = map[string]change{}
+	t.mu.Unlock()
+	for {
+		part := map[string]change{}
+		for id, c := range left {
+			part[id] = c
+			if len(part) == stepJobs {
+				break
+			}
+		}
+		x, last := t.begin(ctx), len(part) == len(left)
+		x.apply(part)
+		if last {
+			for _, r := range requests {
+				r.batch = r.do(x)
+			}
+		}
+		if err := x.commit(epoch); err != nil {
+			t.restore(left)
+			return err
+		} else if last {
+			return nil
+		}
+		for id := range part {
+			delete(left, id)
+		}
+	}
+}
+
+// restore puts back changes that were not written.
+func (t *Tracker) restore(changes map[string]change) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, c := range changes {
+		t.merge(id, c)
+	}
+}
+
+// update runs do, which deals with about that many jobs, and returns its batch once it is durable.
+func (t *Tracker) update(ctx context.Context, jobs int, do func(*transaction) *Batch) (*Batch, error) {
+	return t.send(ctx, t.requests, &request{jobs: jobs, do: do})
+}
+
+func (t *Tracker) send(ctx context.Context, to chan<- *request, r *request) (*Batch, error) {
+	r.done = make(chan error, 1)
+	select {
+	case to <- r:
+	case <-t.stopped:
+		return nil, errStopped
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if err := <-r.done; err != nil { // each operation of the queue has a timeout
+		return nil, err
+	}
+	return r.batch, nil
+}
+
+// Flush returns once the stored counts cover all writes so far.
+func (t *Tracker) Flush(ctx context.Context) error {
+	_, err := t.update(ctx, 0, func(*transaction) *Batch { return nil })
+	return err
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,135 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/batches"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// headerBatch names the batch that the jobs of a request join. It is no part of the jobs.
+const headerBatch = "Workpulling-Batch"
+
+const notInBatch = "The job is stored, but has not joined its batch. Repeat the request with the same id, which is safe."
+
+// joinBatch adds the stored jobs to the sender's batch, before anybody is told that they are stored.
+func (from sender) joinBatch(ctx context.Context, all []decoded, answers []answer) {
+	if from.batch == "" {
+		return
+	}
+	var members []batches.Job
+	var at []int
+	for n := range answers {
+		if a := &answers[n]; a.err == nil && a.known() {
+			members, at = append(members, batches.Job{
+				JobRef: queue.JobRef{MessageID: a.stored.MessageID, StoreSeq: a.stored.StoreSeq},
+				Digest: batches.ShortDigest(endpoint.Digest(all[n].job)), New: a.stored.Verdict == protocol.StoredNew, Replace: from.replace,
+			}), append(at, n)
+		}
+	}
+	err := from.service.AddToBatch(ctx, from.batch, members)
+	if err == nil {
+		return
+	}
+	kind := kindUnavailable
+	if errors.Is(err, queue.ErrFull) {
+		kind = kindQueueFull
+	}
+	for _, n := range at {
+		answers[n].err = kind.because(notInBatch).after(unavailablePause)
+	}
+}
+
+func listBatches(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "after", "limit")
+	if err != nil {
+		return err
+	}
+	page, next, err := s.Batches(r.Context(), q.After, q.Limit)
+	if err != nil {
+		return err
+	}
+	writePage(w, page, next, func(b jobjson.Batch) jobjson.Batch { return b })
+	return nil
+}
+
+// onBatch makes an action of an operation that answers with the batch that the path names.
+func (i *Intake) onBatch(do func(jobs.Service, context.Context, string) (jobjson.Batch, error)) action {
+	return i.onJobs(func(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+		batch, err := do(s, r.Context(), r.PathValue("batch"))
+		if err != nil {
+			return err
+		}
+		writeJSON(w, http.StatusOK, typeJSON, batch)
+		return nil
+	})
+}
+
+func listBatchJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "after", "limit")
+	if err != nil {
+		return err
+	}
+	page, err := s.BatchJobs(r.Context(), r.PathValue("batch"), q)
+	if err != nil {
+		return err
+	}
+	writePage(w, page.Jobs, page.Next, summaryView)
+	return nil
+}
+
+func (i *Intake) listBatchResults(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "after", "limit")
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, 2*i.options.StoreTimeout)
+	items, next, err := s.BatchResults(r.Context(), r.PathValue("batch"), q.After, q.Limit)
+	if err != nil {
+		return err
+	}
+	body := marshal(jobjson.Page[jobjson.BatchResult]{Items: append([]jobjson.BatchResult{}, items...), Next: next})
+	return i.whileHeld(body, func() { writeRaw(w, http.StatusOK, typeJSON, body) })
+}
+
+func (i *Intake) cancelBatch(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "after", "limit")
+	if err != nil {
+		return err
+	}
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, 2*i.options.StoreTimeout)
+	done, err := s.CancelBatch(r.Context(), r.PathValue("batch"), q, reason)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, jobjson.BulkCancellation(done))
+	return nil
+}
+
+func (i *Intake) redriveBatch(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
+	q, err := filterOf(r, jobs.MaxPage, jobs.MaxPage, "after")
+	if err != nil {
+		return err
+	}
+	reason, err := reasonOf(w, r)
+	if err != nil {
+		return err
+	}
+	extendDeadline(w, 2*i.options.StoreTimeout)
+	done, err := s.RedriveBatch(r.Context(), r.PathValue("batch"), q.After, reason, i.options.StoreTimeout)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, done)
+	return nil
+}
