@@ -107,7 +107,8 @@ func Run(t *testing.T, b Backend) {
 		{"Replacements", needing(protocol.AllCapabilities, replacements())},
 	}
 	if !b.Volatile { // these groups are about stored bytes
-		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots}, group{"FeatureSnapshots", featureSnapshots})
+		groups = append(groups, group{"Payloads", payloads}, group{"Snapshots", snapshots}, group{"FeatureSnapshots", featureSnapshots},
+			group{"MetadataSnapshots", metadataSnapshots})
 	}
 	for _, group := range groups {
 		t.Run(group.name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package queuetest
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -86,6 +87,37 @@ var metadata = keepingMetadata([]scenario{
 		f.checkAcrossRestart(func() {
 			f.equal("callbacks", f.callbacks()[1:], []queue.Callback{callback})
 			f.equal("metadata", f.listMetadata("", "z", 10), []queue.Metadata{entry("a", "1")})
+		})
+	}},
+})
+
+var metadataSnapshots = keepingMetadata([]scenario{
+	{"an import has all of the exported metadata or none", func(f *fixture) {
+		f.store("job")
+		all := []queue.Metadata{entry("B", "1"), entry("a", strings.Repeat("\xff", 5000)), entry("a\x00", "3"), entry("ä", "4")}
+		f.writeMetadata(all[3], all[1], entry("B", "old"), entry("gone", "x"))
+		f.reopen()
+		f.writeMetadata(all[2], all[0], entry("gone", ""))
+		exported := f.export(func() { f.writeMetadata(entry("later", "x"), entry("a", "")) })
+		f.equal("exported", exported.Metadata, all)
+
+		g, stop := f.emptyQueue(), errors.New("stop")
+		for name, last := range map[string]queue.Metadata{
+			"keys out of order": all[0], "a repeated key": all[1], "no value": entry("b", ""), "no UTF-8": entry("\xff", "1"),
+		} {
+			invalid := exported
+			invalid.Metadata = []queue.Metadata{all[1], last}
+			g.fails("importing "+name, g.restore(invalid, nil), protocol.ErrInvalid)
+		}
+		g.fails("a stopped import", g.restore(exported, func() error { return stop }), stop)
+		g.equal("after the failed imports", g.listMetadata("", "ö", 10), all[:0])
+
+		g.fails("importing", g.restore(exported, nil), nil)
+		g.load()
+		g.equal("format", g.state.Format, f.state.Format)
+		g.checkAcrossRestart(func() {
+			g.equal("imported", g.listMetadata("", "ö", 10), all)
+			g.equal("export", g.export(nil), exported)
 		})
 	}},
 })

@@ -115,6 +115,7 @@ type contents struct {
 	Audit   []queue.AuditLine
 	Records []queue.Record
 
+	Metadata     []queue.Metadata
 	Results      []queue.StoredResult
 	Callbacks    []queue.Callback
 	LastCallback int64
@@ -160,7 +161,7 @@ func (f *fixture) export(meanwhile func()) (c contents) {
 			}
 		}
 		c.LastCallback = s.LastCallback
-		return errors.Join(collect(s.Results, &c.Results), collect(s.Callbacks, &c.Callbacks))
+		return errors.Join(collect(s.Metadata, &c.Metadata), collect(s.Results, &c.Results), collect(s.Callbacks, &c.Callbacks))
 	}), nil)
 	return c
 }
@@ -194,7 +195,7 @@ func (f *fixture) restore(c contents, beforeCommit func() error) error {
 		f.t.Skip("this back-end does not import")
 	}
 	err := importer.Import(f.Context(), queue.Snapshot{
-		Cursor: c.Cursor, Audit: c.Audit, Records: stream(c.Records),
+		Cursor: c.Cursor, Audit: c.Audit, Records: stream(c.Records), Metadata: stream(c.Metadata),
 		Results: stream(c.Results), Callbacks: stream(c.Callbacks), LastCallback: c.LastCallback,
 	}, beforeCommit)
 	if err == nil {
