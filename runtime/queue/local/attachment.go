@@ -19,7 +19,7 @@ type attachment struct {
 type attachmentKey struct {
 	kind   kind
 	number int64
-	id     string // only for kindResultID
+	id     string // only for kindResultID and kindMetadata
 }
 
 // kind says what an attachment holds. The values are stored.
@@ -37,6 +37,8 @@ const (
 	kindCallback
 	// kindResultID maps a message id to the number of its result.
 	kindResultID
+	// kindMetadata maps the key of a queue.Metadata to its value.
+	kindMetadata
 
 	kinds
 )
@@ -44,6 +46,7 @@ const (
 var attachmentBuckets = [kinds]string{
 	kindDetails: "details", kindHistory: "history", kindCheckpoint: "checkpoints",
 	kindResult: "results", kindResultBody: "result-bodies", kindCallback: "callbacks", kindResultID: "result-ids",
+	kindMetadata: "metadata",
 }
 
 // jobKinds are the attachments that end with their job.
@@ -82,7 +85,7 @@ func (m *memtable) attach(a attachment) {
 		m.attachments = map[attachmentKey][]byte{}
 	}
 	m.attachments[a.attachmentKey] = a.value
-	m.heapBytes += int64(len(a.value)) + attachmentHeap
+	m.heapBytes += int64(len(a.id)+len(a.value)) + attachmentHeap
 }
 
 // sortedAttachments returns the attachments to flush, without those of jobs that have ended.
@@ -126,7 +129,11 @@ func (t *table) attachmentBucket(k kind) *bolt.Bucket {
 	b := &t.attached[k]
 	if !b.opened {
 		b.Bucket, b.opened = t.meta.Tx().Bucket([]byte(attachmentBuckets[k])), true
-		if b.Bucket != nil && k != kindResultID {
+		switch {
+		case b.Bucket == nil, k == kindResultID:
+		case k == kindMetadata:
+			b.FillPercent = idFill
+		default:
 			b.FillPercent = appendFill
 		}
 	}

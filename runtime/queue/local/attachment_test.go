@@ -182,6 +182,7 @@ func TestWhatTheFirstReleaseLeavesBehindIsIgnoredAndRemoved(t *testing.T) {
 // everything is the content of a snapshot.
 type everything struct {
 	Records      []queue.Record
+	Metadata     []queue.Metadata
 	Results      []queue.StoredResult
 	Callbacks    []queue.Callback
 	LastCallback int64
@@ -190,6 +191,12 @@ type everything struct {
 func (e *everything) read(s queue.Snapshot) error {
 	if err := collectInto(&e.Records)(s); err != nil {
 		return err
+	}
+	for m, err := range s.Metadata {
+		e.Metadata = append(e.Metadata, m)
+		if err != nil {
+			return err
+		}
 	}
 	for r, err := range s.Results {
 		if e.Results = append(e.Results, r); err != nil {

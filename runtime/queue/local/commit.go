@@ -211,7 +211,7 @@ func (q *Queue) writeThrough(c *changes) error {
 		if err := t.write(l.pendingChanges(), l.state.cursor); err != nil {
 			return err
 		}
-		return t.writeMetadata(l)
+		return t.writeState(l)
 	}); err != nil {
 		visible, readErr := q.reloadState()
 		q.treeInDoubt = readErr != nil || visible != before

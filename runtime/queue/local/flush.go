@@ -118,10 +118,11 @@ func (q *Queue) writeBatches(work *flushTask) error {
 		limit = max(limit, 2*n)
 		q.repacker.pause -= bytes
 		q.repack()
-		if len(head.ids) >= minSampleChanges {
+		scattered := head.scattered()
+		if scattered >= minSampleChanges {
 			q.bytesPerID = min(max(q.bytesPerID*bytes/expected, 64), 2*initialRowBytes)
 		}
-		if n-len(head.ids) >= minSampleChanges {
+		if n-scattered >= minSampleChanges {
 			q.bytesPerRow = max(q.bytesPerRow*bytes/expected, 64)
 		}
 		q.mu.Lock()
@@ -158,6 +159,8 @@ func (q *Queue) sizeBatch(p *flushBatch, limit int, bytes int64) (n int, expecte
 			expected += q.bytesPerID
 		case i < len(p.rows):
 			expected += q.bytesPerRow + int64(len(p.rows[i].job))
+		case p.attachments[i-len(p.rows)].kind == kindMetadata:
+			expected += q.bytesPerID + int64(len(p.attachments[i-len(p.rows)].value))
 		default:
 			expected += q.bytesPerRow + int64(len(p.attachments[i-len(p.rows)].value))
 		}

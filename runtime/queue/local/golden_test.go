@@ -120,7 +120,7 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 	if got, err := decodeParts(prefix, func([]byte) []byte { return stored }); err != nil || !cmp.Equal(slots, decodeSlots(got), allFields) {
 		t.Errorf("the attachment is read as %x, error %v", got, err)
 	}
-	if want := [kinds]string{"", "details", "history", "checkpoints", "results", "result-bodies", "callbacks", "result-ids"}; attachmentBuckets != want {
+	if want := [kinds]string{"", "details", "history", "checkpoints", "results", "result-bodies", "callbacks", "result-ids", "metadata"}; attachmentBuckets != want {
 		t.Errorf("the buckets are %q, want %q", attachmentBuckets, want)
 	}
 
@@ -142,8 +142,34 @@ func TestStoredBytesOfJobFeaturesStay(t *testing.T) {
 	}
 }
 
+func groupWithMetadata() *changes {
+	return &changes{
+		state:       state{epoch: 7, cursor: 302},
+		rows:        []row{{Entry: ledger.Entry{JobRef: queue.JobRef{MessageID: "id", StoreSeq: 300}}, deleted: true}},
+		attachments: []attachment{{kindHistory.key(300), nil}},
+		metadata:    []attachment{{metadataKey("set"), []byte("value")}, {metadataKey("gone"), nil}},
+	}
+}
+
+// Earlier releases skip these bytes, which came without a format.
+func TestStoredBytesOfMetadataStay(t *testing.T) {
+	golden(t, "the key", partKey(metadataKey("set").prefix(), 0), "0800000000000000007365740000")
+	stored := golden(t, "the group", appendChanges(nil, groupWithMetadata()),
+		"0000000000000007000000000000012e0000000000000000000000000000000000000301ac0200008000000000000000"+
+			"800000000000000000000000000000000000000000000000000000000000000000000000000000000000000269640003"+
+			"feffffffffffffff7f000080000000000000008000000000000000000000000000000000000000000000000000000000"+
+			"000000000000000000000000000001000010037365740576616c756504676f6e650003ffffffffffffffff7f00008000"+
+			"000000000000800000000000000000000000000000000000000000000000000000000000000000000000000000000000"+
+			"00010000140000000000000000000902000000000000012c00000000")
+	got, err := decodeChanges(stored)
+	if diff := cmp.Diff(groupWithMetadata(), got, allFields); err != nil || diff != "" {
+		t.Errorf("the group is read with error %v and difference %s", err, diff)
+	}
+}
+
 func FuzzDecodeChanges(f *testing.F) {
 	f.Add(appendChanges(nil, groupWithJobFeatures()))
+	f.Add(appendChanges(nil, groupWithMetadata()))
 	f.Add(encodeSlots([]detailsSlot{{details: &ledger.Details{Submitter: "ann"}}}))
 	f.Fuzz(func(t *testing.T, fields []byte) {
 		if once := encodeSlots(decodeSlots(fields)); !bytes.Equal(once, encodeSlots(decodeSlots(once))) {

@@ -149,6 +149,9 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 	if err := st.writeIDs(ctx, ids); err != nil {
 		return err
 	}
+	if err := ledger.ImportMetadata(ctx, s, st.writeMetadata); err != nil {
+		return err
+	}
 	st.state = state{cursor: s.Cursor, stored: totals.Stored, dead: totals.Dead}
 	st.state.callbacks.last = s.LastCallback
 	extended, err := ledger.ImportOutcomes(ctx, s, st.writeResults, st.writeCallbacks)
@@ -159,7 +162,7 @@ func (st *stagedTree) fill(ctx context.Context, s queue.Snapshot) error {
 		if extended {
 			t.raiseFormat(FormatJobFeatures)
 		}
-		return t.writeMetadata(&memtable{audit: s.Audit, state: st.state})
+		return t.writeState(&memtable{audit: s.Audit, state: st.state})
 	}); err != nil {
 		return err
 	}
@@ -193,6 +196,15 @@ func (st *stagedTree) writeBatch(batch []ledger.Imported, ids *idSorter) error {
 		}
 		t.flushDetails()
 		return ids.add(refs)
+	})
+}
+
+func (st *stagedTree) writeMetadata(metadata []queue.Metadata) error {
+	return st.update(func(t *table) error {
+		for _, m := range metadata {
+			t.addAttachment(attachment{metadataKey(m.Key), m.Value})
+		}
+		return nil
 	})
 }
 

@@ -140,6 +140,7 @@ var _ interface {
 	queue.Inspector
 	queue.ResultKeeper
 	queue.CallbackKeeper
+	queue.MetadataKeeper
 } = (*Queue)(nil)
 
 // Open opens or creates the queue of one flow. Its errors wrap ErrLocked, ErrOtherFlow, queue.ErrUnsupportedFormat or

@@ -108,7 +108,8 @@ type changes struct {
 	expiredUpTo []byte
 
 	attachments []attachment
-	extended    bool // they need FormatJobFeatures
+	metadata    []attachment // apart from the others, because it has its own row in the journal
+	extended    bool         // they need FormatJobFeatures
 }
 
 // add puts the changes into the memtable.
@@ -116,9 +117,7 @@ func (m *memtable) add(c *changes) {
 	for i := range c.rows {
 		m.put(&c.rows[i])
 	}
-	for _, a := range c.attachments {
-		m.attach(a)
-	}
+	m.attachAll(c)
 	m.groups++
 	m.state, m.cost = c.state, m.cost+c.cost
 	m.audit = append(m.audit, c.audit...)
@@ -133,6 +132,15 @@ func (m *memtable) add(c *changes) {
 	}
 }
 
+func (m *memtable) attachAll(c *changes) {
+	for _, a := range c.attachments {
+		m.attach(a)
+	}
+	for _, a := range c.metadata {
+		m.attach(a)
+	}
+}
+
 // The flags of a row in the journal.
 const (
 	rowDeleted byte = 1 << iota
@@ -142,6 +150,7 @@ const (
 // appendChanges encodes a group for the journal (format 2). Fields are encoded as in the tree, and
 // each list starts with its count.
 func appendChanges(b []byte, c *changes) []byte {
+	c = c.withMetadataRow()
 	b = appendState(b, c.state)
 	b = binary.AppendUvarint(b, uint64(c.cost))
 	count := len(c.rows)
@@ -214,7 +223,7 @@ func decodeChanges(fields []byte) (*changes, error) {
 			c.workers = append(c.workers, protocol.Incarnation{PodUID: r.Text(), BootNonce: r.Text()})
 		}
 	}
-	if r.Failed || len(r.Rest) > 0 || !c.state.valid() || !c.takeExtension() {
+	if r.Failed || len(r.Rest) > 0 || !c.state.valid() || !c.takeExtension() || !c.takeMetadataRow() {
 		return nil, fmt.Errorf("%w: changes of a group", errRecord)
 	}
 	return c, nil

@@ -23,7 +23,10 @@ type repacker struct {
 }
 
 // repackedBuckets are those that jobs leave or enter in any order.
-var repackedBuckets = [][]byte{bucketJobs, bucketRows, bucketTombs, bucketDead, bucketIDs, []byte(attachmentBuckets[kindDetails])}
+var repackedBuckets = [][]byte{
+	bucketJobs, bucketRows, bucketTombs, bucketDead, bucketIDs,
+	[]byte(attachmentBuckets[kindDetails]), []byte(attachmentBuckets[kindMetadata]),
+}
 
 // repack makes room on a full volume by moving records together. Jobs that end out of order leave
 // their pages partly used, while their tombstones need new ones.

@@ -192,9 +192,7 @@ func (s *salvage) mergeJournal(groups []journalGroup, size int64) {
 			}
 		}
 		last, s.state = g.number, g.changes.state
-		for _, a := range g.changes.attachments {
-			s.journal.attach(a)
-		}
+		s.journal.attachAll(g.changes)
 		for _, line := range g.changes.audit {
 			s.audit[line.Number] = line
 		}
@@ -336,6 +334,7 @@ func (s *salvage) snapshot(ctx context.Context) queue.Snapshot {
 		}
 	}
 	snapshot := queue.Snapshot{Cursor: cursor, Audit: audit[max(len(audit)-queue.MaxAuditLines, 0):], Records: records}
+	snapshot.Metadata = s.metadata(ctx)
 	s.addOutcomes(ctx, &snapshot)
 	return snapshot
 }

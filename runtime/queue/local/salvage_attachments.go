@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 
@@ -13,9 +14,10 @@ import (
 func (s *salvage) mergeTreeAttachments() {
 	t := s.tree
 	for key, at := range t.loose.attached {
-		// The kinds before kindResult are rewritten, so their parts may belong to different versions.
+		// Metadata and the kinds before kindResult are rewritten, so their parts may belong to
+		// different versions.
 		_, live := t.live.attached[key]
-		if k := kind(key[0]); !live && !t.intact[attachmentBuckets[k]] && k >= kindResult {
+		if k := kind(key[0]); !live && !t.intact[attachmentBuckets[k]] && k >= kindResult && k != kindMetadata {
 			t.live.attached[key] = at
 		}
 	}
@@ -54,6 +56,33 @@ func (s *salvage) numbers(k kind) []int64 {
 		add(key)
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+// metadata yields the values that are intact. Nothing counts them, so it cannot say how many are lost.
+func (s *salvage) metadata(ctx context.Context) iter.Seq2[queue.Metadata, error] {
+	return func(yield func(queue.Metadata, error) bool) {
+		var keys []string
+		for part := range s.tree.live.attached {
+			if key := parseMetadataKey([]byte(part)); key != "" {
+				keys = append(keys, key)
+			}
+		}
+		for key := range s.journal.attachments {
+			if key.kind == kindMetadata {
+				keys = append(keys, key.id)
+			}
+		}
+		slices.Sort(keys)
+		for _, key := range slices.Compact(keys) {
+			value, _ := s.attachment(metadataKey(key))
+			if value == nil {
+				continue
+			}
+			if err := ctx.Err(); !yield(queue.Metadata{Key: key, Value: value}, err) || err != nil {
+				return
+			}
+		}
+	}
 }
 
 // addOutcomes adds the results and callbacks to a snapshot, and reports those that are lost.

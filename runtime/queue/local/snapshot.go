@@ -34,7 +34,8 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 	}
 	return read(queue.Snapshot{
 		Cursor: s.state.cursor, Audit: s.audit, LastCallback: s.state.callbacks.last,
-		Records: readAll(ctx, s, s.nextRecord), Results: readAll(ctx, s, s.nextResult), Callbacks: readAll(ctx, s, s.nextCallback),
+		Records: readAll(ctx, s, s.nextRecord), Metadata: readAll(ctx, s, s.nextMetadata),
+		Results: readAll(ctx, s, s.nextResult), Callbacks: readAll(ctx, s, s.nextCallback),
 	})
 }
 
@@ -65,13 +66,14 @@ type snapshot struct {
 	tx     *bolt.Tx
 	closed error
 
-	table   *table
-	changed []row
-	state   state
-	audit   []queue.AuditLine
-	view    *view // has only the attachments of the memtables
-	entries *mergedScan
-	pages   pageBudget
+	table    *table
+	changed  []row
+	state    state
+	audit    []queue.AuditLine
+	view     *view // has only the attachments of the memtables
+	entries  *mergedScan
+	metadata *metadataScan
+	pages    pageBudget
 
 	result, callback int64 // the numbers that were read last
 }
@@ -103,6 +105,9 @@ func (s *snapshot) open(q *Queue) (err error) {
 		maps.Copy(copied.attachments, l.attachments)
 	}
 	v.memtables, s.view = []*memtable{copied}, v // the writer changes the others from now on
+	if s.metadata, err = v.scanMetadata("", aboveAllKeys); err != nil {
+		return err
+	}
 	s.entries, err = v.merge([]bucket{rows, tombs, dead}, s.changed, 0)
 	return err
 }
@@ -125,6 +130,12 @@ func (read attachmentReader) record(e *ledger.Entry, job protocol.Job) queue.Rec
 	record := e.Record(job)
 	record.History = read.history(e.StoreSeq)
 	return record
+}
+
+func (s *snapshot) nextMetadata(m *queue.Metadata) (bool, error) {
+	ok := s.metadata.next(m)
+	s.pages.spend(s.tx, len(m.Value))
+	return ok, nil
 }
 
 // nextResult skips what ReadResult would not find.

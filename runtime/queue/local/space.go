@@ -207,6 +207,13 @@ func reserve(s state) int64 {
 // attachmentCost bounds what the tree grows by for an attachment of so many bytes.
 func attachmentCost(bytes int) int64 { return int64(bytes)*7/6 + 512 }
 
+// metadataCost estimates what the tree grows by for a value. Keys come in any order, so half of a page
+// can be unused.
+func metadataCost(m queue.Metadata) int64 {
+	const partExtra = elementBytes + attachmentKeyBytes + 8 // with number, count and checksum
+	return 2 * int64(len(m.Value)+(len(m.Value)/partBytes+1)*(partExtra+len(m.Key)))
+}
+
 // jobCost estimates what the tree grows by for a new job of so many encoded bytes.
 func jobCost(e *ledger.Entry, bytes int) int64 {
 	const (

@@ -229,6 +229,17 @@ type flushBatch struct {
 
 func (p *flushBatch) len() int { return len(p.ids) + len(p.rows) + len(p.attachments) }
 
+// scattered counts the ids and the metadata, of which each change can touch a page of its own.
+func (p *flushBatch) scattered() int {
+	n := len(p.ids)
+	for i := range p.attachments {
+		if p.attachments[i].kind == kindMetadata {
+			n++
+		}
+	}
+	return n
+}
+
 // cut splits off the first n changes.
 func (p *flushBatch) cut(n int) (head, rest flushBatch) {
 	ids := min(n, len(p.ids))
@@ -332,8 +343,8 @@ func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, minBytes int) {
 	}
 }
 
-// writeMetadata writes a memtable's audit lines, secret, workers and state.
-func (t *table) writeMetadata(l *memtable) error {
+// writeState writes a memtable's audit lines, secret, workers and state.
+func (t *table) writeState(l *memtable) error {
 	for _, line := range l.audit {
 		key := binary.BigEndian.AppendUint64(nil, line.Number)
 		t.put(t.audit, key, encodeAudit(key, line))
@@ -351,10 +362,10 @@ func (t *table) writeMetadata(l *memtable) error {
 	return t.failure
 }
 
-// finishFlush writes a memtable's metadata and advances the journal mark.
+// finishFlush writes a memtable's state and advances the journal mark.
 func (t *table) finishFlush(l *memtable, layout journalLayout, mark journalMark) error {
 	t.put(t.meta, keyJournal, encodeJournal(keyJournal, layout, mark))
-	return t.writeMetadata(l)
+	return t.writeState(l)
 }
 
 // agingKey sorts by the start of the window; flipping the sign bit makes times before 1970 sort first.

@@ -1,0 +1,156 @@
+package local
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+)
+
+// aboveAllKeys is no UTF-8, and sorts after every text that is.
+const aboveAllKeys = "\xff"
+
+func metadataKey(key string) attachmentKey { return attachmentKey{kind: kindMetadata, id: key} }
+
+// parseMetadataKey returns the key of the value whose first part has the given key in the tree, or "".
+func parseMetadataKey(part []byte) string {
+	prefix, first := bytes.CutSuffix(part, []byte{0, 0})
+	if key, _ := parseAttachmentKey(prefix); first && key == metadataKey(key.id) {
+		return key.id
+	}
+	return ""
+}
+
+// WriteMetadata implements queue.MetadataKeeper. Its callbacks do not use the reserve, unlike those
+// of jobs, so their reasons are never truncated.
+func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
+	if err := ledger.CheckMetadata(changes); err != nil {
+		return err
+	}
+	callbacks = slices.Clone(callbacks)
+	metadata, size, cost := make([]attachment, len(changes)), 0, int64(0)
+	for i, c := range changes {
+		metadata[i].attachmentKey, size = metadataKey(c.Key), size+len(c.Key)+len(c.Value)
+		if len(c.Value) > 0 {
+			metadata[i].value, cost = bytes.Clone(c.Value), cost+metadataCost(c)
+		}
+	}
+	return q.write(ctx, epoch, size, func(d *draft, _ time.Time) error {
+		if err := d.atomically(func() error { return d.addCallbacksAndAllocate(callbacks, cost) }); err != nil {
+			return err
+		}
+		d.metadata = append(d.metadata, metadata...)
+		d.changed, d.extended = d.changed || len(metadata) > 0, d.extended || len(callbacks) > 0
+		return nil
+	})
+}
+
+// addCallbacksAndAllocate allocates the space of the callbacks and cost bytes more.
+func (d *draft) addCallbacksAndAllocate(callbacks []queue.Callback, cost int64) error {
+	for _, c := range callbacks {
+		c.Number = d.state.callbacks.add()
+		value := ledger.AppendCallback(nil, &c)
+		d.attach(attachment{kindCallback.key(c.Number), value})
+		cost += attachmentCost(len(value))
+	}
+	if cost == 0 { // removals succeed even if the reserve is in use
+		return nil
+	}
+	return d.allocate(cost)
+}
+
+// ReadMetadata implements queue.MetadataKeeper.
+func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
+	keys = slices.Clone(keys)
+	return readView(ctx, q, func(v *view) ([][]byte, error) {
+		values, buffered := make([][]byte, len(keys)), make([]bool, len(keys))
+		for i, key := range keys {
+			values[i], buffered[i] = v.bufferedAttachment(metadataKey(key))
+		}
+		t, err := v.tree()
+		if err != nil {
+			return nil, err
+		}
+		for i, key := range keys {
+			if buffered[i] {
+				values[i] = bytes.Clone(values[i])
+			} else {
+				values[i], _ = t.attachment(metadataKey(key)) // nil if it is damaged
+			}
+		}
+		return values, nil
+	})
+}
+
+// ListMetadata implements queue.MetadataKeeper.
+func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
+	return readView(ctx, q, func(v *view) (found []queue.Metadata, _ error) {
+		scan, err := v.scanMetadata(after, before)
+		if err != nil {
+			return nil, err
+		}
+		for m := (queue.Metadata{}); len(found) < limit && scan.next(&m); {
+			found = append(found, m)
+		}
+		return found, nil
+	})
+}
+
+// metadataScan reads the metadata between two keys in ascending order.
+type metadataScan struct {
+	table         *table
+	buffered      map[string][]byte // the memtables' changes, which override the tree
+	bufferedKeys  []string          // those that are not read yet, ascending
+	after, before string
+}
+
+func (v *view) scanMetadata(after, before string) (_ *metadataScan, err error) {
+	s := &metadataScan{buffered: map[string][]byte{}, after: after, before: before}
+	for _, l := range slices.Backward(v.memtables) {
+		for key, value := range l.attachments {
+			if key.kind == kindMetadata && after < key.id && key.id < before {
+				s.buffered[key.id] = value
+			}
+		}
+	}
+	s.table, err = v.tree()
+	s.bufferedKeys = slices.Sorted(maps.Keys(s.buffered))
+	return s, err
+}
+
+// next skips removed and damaged values, and returns false at the end.
+func (s *metadataScan) next(m *queue.Metadata) bool {
+	for m.Value = nil; m.Value == nil; s.after = m.Key {
+		m.Key = s.table.nextMetadataKey(s.after)
+		switch {
+		case len(s.bufferedKeys) > 0 && (m.Key == "" || s.bufferedKeys[0] <= m.Key):
+			m.Key, s.bufferedKeys = s.bufferedKeys[0], s.bufferedKeys[1:]
+			m.Value = bytes.Clone(s.buffered[m.Key])
+		case m.Key == "" || m.Key >= s.before:
+			return false
+		default:
+			m.Value, _ = s.table.attachment(metadataKey(m.Key))
+		}
+	}
+	return true
+}
+
+// nextMetadataKey returns the lowest key above after, or "". The first parts of the values are in the
+// order of their keys, because their part number is all zeros.
+func (t *table) nextMetadataKey(after string) string {
+	b := t.attachmentBucket(kindMetadata)
+	if b == nil {
+		return ""
+	}
+	cursor := b.Cursor()
+	for part, _ := cursor.Seek(metadataKey(after).prefix()); part != nil; part, _ = cursor.Next() {
+		if key := parseMetadataKey(part); key > after {
+			return key
+		}
+	}
+	return ""
+}

@@ -1,0 +1,130 @@
+package local_test
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/local"
+	"github.com/workpulling/workpulling/runtime/queue/queuetest"
+)
+
+func metadataOf(key, value string) queue.Metadata {
+	return queue.Metadata{Key: key, Value: []byte(value)}
+}
+
+func TestMetadataSurvivesACrashInEveryReader(t *testing.T) {
+	want := []queue.Metadata{metadataOf("a", strings.Repeat("x", 5000)), metadataOf("a\x00", "2"), metadataOf("b", "new")}
+	writes := [][]queue.Metadata{
+		{want[0], metadataOf("b", strings.Repeat("old", 2000)), metadataOf("c", "removed")},
+		{want[1], want[2], metadataOf("c", "")},
+	}
+	for drainAfter := range len(writes) + 1 {
+		dir := t.TempDir()
+		q, epoch := failedJobs(t, dir)
+		for i, changes := range writes {
+			must(t, q.WriteMetadata(t.Context(), epoch, changes, nil))
+			if i == drainAfter {
+				must(t, local.Drain(q))
+			}
+		}
+		var exported, reopened everything
+		crashed := readFileSet(dir).write(t)
+		salvaged, report := salvageEverything(t, crashed)
+		must(t, local.Export(t.Context(), local.Options{Dir: crashed}, exported.read))
+		q = open(t, crashed)
+		must(t, q.Export(t.Context(), reopened.read))
+		for name, got := range map[string]everything{"Salvage": salvaged, "Export": exported, "Open": reopened} {
+			if diff := cmp.Diff(want, got.Metadata); diff != "" || report != "" || len(got.Records) != 4 {
+				t.Errorf("%s, drained after write %d: %d jobs, report %q (-want +got):\n%s", name, drainAfter, len(got.Records), report, diff)
+			}
+		}
+		if format := q.CurrentFormat(); format != local.Format {
+			t.Errorf("metadata raised the format to %d", format)
+		}
+	}
+}
+
+func TestACallbackWithMetadataRaisesTheFormat(t *testing.T) {
+	dir := t.TempDir()
+	q, epoch := failedJobs(t, dir)
+	callback := queue.Callback{JobRef: refOf(1), Status: queue.StatusBatchCompleted, At: tomorrow}
+	must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{metadataOf("a", "1")}, []queue.Callback{callback}))
+	q = open(t, readFileSet(dir).write(t))
+	var got everything
+	must(t, q.Export(t.Context(), got.read))
+	if q.CurrentFormat() != local.FormatJobFeatures || len(got.Callbacks) != 1 || len(got.Metadata) != 1 {
+		t.Errorf("after a crash: format %d, callbacks %v, metadata %v", q.CurrentFormat(), got.Callbacks, got.Metadata)
+	}
+}
+
+func TestDamagedMetadataIsAbsent(t *testing.T) {
+	dir, want := t.TempDir(), []queue.Metadata{metadataOf("b", "sound")}
+	q, epoch := failedJobs(t, dir)
+	for _, value := range []string{"old", "new"} { // salvage must not bring back the old one
+		must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{metadataOf("a", strings.Repeat(value, 1000)), want[0]}, nil))
+		must(t, local.Drain(q))
+	}
+	must(t, q.Close())
+	edit(t, dir, func(tx *bolt.Tx) error { return local.SpoilBucket(tx, "metadata") })
+
+	salvaged, report := salvageEverything(t, dir)
+	if len(pendingJobs(salvaged.Records)) != 4 || !strings.Contains(report, "metadata") {
+		t.Errorf("salvaged %+v with the report %q", salvaged.Records, report)
+	}
+	q = open(t, dir)
+	var exported everything
+	must(t, q.Export(t.Context(), exported.read))
+	listed, err := q.ListMetadata(t.Context(), "", "z", 1)
+	must(t, err)
+	for name, got := range map[string][]queue.Metadata{"Salvage": salvaged.Metadata, "Export": exported.Metadata, "List": listed} {
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+	values, err := q.ReadMetadata(t.Context(), []string{"a", "b"})
+	if diff := cmp.Diff([][]byte{nil, want[0].Value}, values); diff != "" || err != nil {
+		t.Errorf("error %v (-want +got):\n%s", err, diff)
+	}
+}
+
+func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
+	t.Parallel()
+	const jobs, perWrite = 2000, 5000
+	dir := smallVolume(t, 24)
+	f := newSpaceFlow(t, local.Options{Dir: filepath.Join(dir, "queue")})
+	must(t, f.store(jobs, 100))
+	write := func(n, valueBytes int) error {
+		changes := make([]queue.Metadata, perWrite)
+		for i := range changes {
+			changes[i] = queue.Metadata{Key: "j/" + randomRef(int64(n*perWrite+i)).MessageID, Value: bytes.Repeat([]byte{1}, valueBytes)}
+		}
+		return f.q.WriteMetadata(t.Context(), f.epoch, changes, nil)
+	}
+	var err error
+	writes := -1
+	for err == nil {
+		writes++
+		err = write(writes, 8)
+	}
+	if !errors.Is(err, queue.ErrFull) || writes < 10 {
+		t.Fatalf("after %d writes: %v", writes, err)
+	}
+	defer queuetest.Fill(t, dir)()
+
+	f.confirm(every(jobs, 3))
+	for _, n := range every(writes, 3) {
+		must(t, write(n, 0))
+	}
+	must(t, local.Drain(f.q))
+	if left, err := f.q.ListMetadata(t.Context(), "", "z", 1); len(left) > 0 || err != nil {
+		t.Errorf("%v is left, error %v", left, err)
+	}
+	must(t, write(0, 8))
+}
