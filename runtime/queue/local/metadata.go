@@ -3,6 +3,7 @@ package local
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -26,7 +27,8 @@ func parseMetadataKey(part []byte) string {
 }
 
 // WriteMetadata implements queue.MetadataKeeper. Its callbacks do not use the reserve, unlike those
-// of jobs, so their reasons are never truncated.
+// of jobs, so their reasons are never truncated. If a full volume cannot take many removals at once,
+// they are made in several steps, in their order.
 func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
 	if err := ledger.CheckMetadata(changes); err != nil {
 		return err
@@ -39,7 +41,7 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 			metadata[i].value, cost = bytes.Clone(c.Value), cost+metadataCost(c)
 		}
 	}
-	return q.write(ctx, epoch, size, func(d *draft, _ time.Time) error {
+	err := q.write(ctx, epoch, size, func(d *draft, _ time.Time) error {
 		if err := d.atomically(func() error { return d.addCallbacksAndAllocate(callbacks, cost) }); err != nil {
 			return err
 		}
@@ -47,6 +49,18 @@ func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []
 		d.changed, d.extended = d.changed || len(metadata) > 0, d.extended || len(callbacks) > 0
 		return nil
 	})
+	if !outOfSpace(err) || errors.Is(err, queue.ErrFull) {
+		return err
+	}
+	// A write that is too large for the journal needs a free page for every page that it changes.
+	half := len(changes) / 2
+	if cost > 0 || len(callbacks) > 0 || half == 0 {
+		return allocationError(err)
+	}
+	if err := q.WriteMetadata(ctx, epoch, changes[:half], nil); err != nil {
+		return err
+	}
+	return q.WriteMetadata(ctx, epoch, changes[half:], nil)
 }
 
 // addCallbacksAndAllocate allocates the space of the callbacks and cost bytes more.

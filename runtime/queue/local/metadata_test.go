@@ -96,6 +96,15 @@ func TestDamagedMetadataIsAbsent(t *testing.T) {
 
 func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
 	t.Parallel()
+	for name, prefix := range map[string]string{"through the journal": "j/", "too large for the journal": strings.Repeat("j", 100)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			fillAndRemoveMetadata(t, prefix)
+		})
+	}
+}
+
+func fillAndRemoveMetadata(t *testing.T, prefix string) {
 	const jobs, perWrite = 2000, 5000
 	dir := smallVolume(t, 24)
 	f := newSpaceFlow(t, local.Options{Dir: filepath.Join(dir, "queue")})
@@ -103,7 +112,7 @@ func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
 	write := func(n, valueBytes int) error {
 		changes := make([]queue.Metadata, perWrite)
 		for i := range changes {
-			changes[i] = queue.Metadata{Key: "j/" + randomRef(int64(n*perWrite+i)).MessageID, Value: bytes.Repeat([]byte{1}, valueBytes)}
+			changes[i] = queue.Metadata{Key: prefix + randomRef(int64(n*perWrite+i)).MessageID, Value: bytes.Repeat([]byte{1}, valueBytes)}
 		}
 		return f.q.WriteMetadata(t.Context(), f.epoch, changes, nil)
 	}
@@ -113,7 +122,7 @@ func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
 		writes++
 		err = write(writes, 8)
 	}
-	if !errors.Is(err, queue.ErrFull) || writes < 10 {
+	if !errors.Is(err, queue.ErrFull) || writes < 3 {
 		t.Fatalf("after %d writes: %v", writes, err)
 	}
 	defer queuetest.Fill(t, dir)()
