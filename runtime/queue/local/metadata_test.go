@@ -1,7 +1,6 @@
 package local_test
 
 import (
-	"bytes"
 	"errors"
 	"path/filepath"
 	"strings"
@@ -96,44 +95,46 @@ func TestDamagedMetadataIsAbsent(t *testing.T) {
 
 func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
 	t.Parallel()
-	for name, prefix := range map[string]string{"through the journal": "j/", "too large for the journal": strings.Repeat("j", 100)} {
+	const jobs, perRemoval = 2000, 5000
+	long := strings.Repeat("j", 100)
+	for name, test := range map[string]struct {
+		prefix   string
+		perWrite int
+	}{
+		"all fit the journal":         {"j/", 5000},
+		"none fits the journal":       {long, 5000},
+		"removals exceed the reserve": {long, 200},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			fillAndRemoveMetadata(t, prefix)
+			dir := smallVolume(t, 20)
+			f := newSpaceFlow(t, local.Hasty(local.Options{Dir: filepath.Join(dir, "queue")}, 10_000))
+			must(t, f.store(jobs, 100))
+			write := func(first, n int, value string) error {
+				changes := make([]queue.Metadata, n)
+				for i := range changes {
+					changes[i] = metadataOf(test.prefix+randomRef(int64(first+i)).MessageID, value)
+				}
+				return f.q.WriteMetadata(t.Context(), f.epoch, changes, nil)
+			}
+			var err error
+			keys := 0
+			for ; err == nil; keys += test.perWrite {
+				err = write(keys, test.perWrite, "v")
+			}
+			if !errors.Is(err, queue.ErrFull) || keys < 3*perRemoval {
+				t.Fatalf("after %d keys: %v", keys, err)
+			}
+			defer queuetest.Fill(t, dir)()
+
+			f.confirm(every(jobs, 3))
+			for first := 0; first < keys; first += perRemoval {
+				must(t, write(first, perRemoval, ""))
+			}
+			if left, err := f.q.ListMetadata(t.Context(), "", "z", 1); len(left) > 0 || err != nil {
+				t.Errorf("%v is left, error %v", left, err)
+			}
+			must(t, write(0, test.perWrite, "v"))
 		})
 	}
-}
-
-func fillAndRemoveMetadata(t *testing.T, prefix string) {
-	const jobs, perWrite = 2000, 5000
-	dir := smallVolume(t, 24)
-	f := newSpaceFlow(t, local.Options{Dir: filepath.Join(dir, "queue")})
-	must(t, f.store(jobs, 100))
-	write := func(n, valueBytes int) error {
-		changes := make([]queue.Metadata, perWrite)
-		for i := range changes {
-			changes[i] = queue.Metadata{Key: prefix + randomRef(int64(n*perWrite+i)).MessageID, Value: bytes.Repeat([]byte{1}, valueBytes)}
-		}
-		return f.q.WriteMetadata(t.Context(), f.epoch, changes, nil)
-	}
-	var err error
-	writes := -1
-	for err == nil {
-		writes++
-		err = write(writes, 8)
-	}
-	if !errors.Is(err, queue.ErrFull) || writes < 3 {
-		t.Fatalf("after %d writes: %v", writes, err)
-	}
-	defer queuetest.Fill(t, dir)()
-
-	f.confirm(every(jobs, 3))
-	for _, n := range every(writes, 3) {
-		must(t, write(n, 0))
-	}
-	must(t, local.Drain(f.q))
-	if left, err := f.q.ListMetadata(t.Context(), "", "z", 1); len(left) > 0 || err != nil {
-		t.Errorf("%v is left, error %v", left, err)
-	}
-	must(t, write(0, 8))
 }
