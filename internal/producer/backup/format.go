@@ -3,8 +3,8 @@
 // Invariants:
 //   - Memory use depends on the largest job, not on the number of jobs.
 //   - The checksum is written only after the whole snapshot was read without an error.
-//   - The last values of an export, be they jobs, results or callbacks, end without an error only if
-//     its checksum is right.
+//   - The last values of an export, of whatever kind, end without an error only if its checksum is
+//     right.
 package backup
 
 import (
@@ -30,7 +30,7 @@ const (
 	// maxLineBytes has room for the largest payload in base64 and all other members.
 	maxLineBytes = protocol.MaxPayloadBytes/3*4 + 1<<20
 	// maxLineTokens bounds every list and map of a line, also in unknown members. The largest job
-	// has about 400 JSON tokens; the rest is room for later releases.
+	// has about 400 JSON tokens, and a full line of metadata 6,000.
 	maxLineTokens = 10_000
 
 	bufferBytes = 256 << 10
@@ -56,20 +56,22 @@ type header struct {
 	LastCallback int64 `json:"lastCallback,omitzero"`
 }
 
-// line is any later line. Exactly one member is set.
+// line is any later line. Exactly one member is set, not counting a Result beside Metadata.
 type line struct {
-	Audit    *auditLine    `json:"audit,omitzero"`
-	Job      *jobLine      `json:"job,omitzero"`
-	Result   *resultLine   `json:"result,omitzero"`
-	Callback *callbackLine `json:"callback,omitzero"`
-	End      *endLine      `json:"end,omitzero"`
+	Audit    *auditLine      `json:"audit,omitzero"`
+	Job      *jobLine        `json:"job,omitzero"`
+	Result   *resultLine     `json:"result,omitzero"`
+	Metadata []metadataEntry `json:"metadata,omitempty"`
+	Callback *callbackLine   `json:"callback,omitzero"`
+	End      *endLine        `json:"end,omitzero"`
 	// Error takes the place of End if the queue could not be read.
 	Error string `json:"error,omitzero"`
 }
 
 // section returns the position of the line's member in the order of an export, and how many are set.
 func (l *line) section() (position, members int) {
-	for i, set := range [...]bool{l.Audit != nil, l.Job != nil, l.Result != nil, l.Callback != nil, l.End != nil} {
+	metadata := len(l.Metadata) > 0
+	for i, set := range [...]bool{l.Audit != nil, l.Job != nil, metadata, l.Result != nil && !metadata, l.Callback != nil, l.End != nil} {
 		if set {
 			position, members = i, members+1
 		}
@@ -181,6 +183,9 @@ func ignore[T any](*T) error { return nil }
 // Verify reads a snapshot to its end and returns its error, if any.
 func Verify(s queue.Snapshot) error {
 	if err := each(s.Records, ignore); err != nil {
+		return err
+	}
+	if err := each(s.Metadata, ignore); err != nil {
 		return err
 	}
 	if err := each(s.Results, ignore); err != nil {

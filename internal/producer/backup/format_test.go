@@ -27,6 +27,8 @@ var (
 	firstGolden string
 	//go:embed testdata/v1-job-features.ndjson
 	golden string
+	//go:embed testdata/v1-metadata.ndjson
+	metadataGolden string
 )
 
 type contents struct {
@@ -35,6 +37,7 @@ type contents struct {
 	Audit   []queue.AuditLine
 	Records []queue.Record
 
+	Metadata     []queue.Metadata
 	Results      []queue.StoredResult
 	Callbacks    []queue.Callback
 	LastCallback int64
@@ -94,6 +97,7 @@ func readAll(text string) (contents, error) {
 	}
 	c := contents{Origin: origin, Cursor: s.Cursor, Audit: s.Audit, LastCallback: s.LastCallback}
 	s.Records, s.Results, s.Callbacks = collect(s.Records, &c.Records), collect(s.Results, &c.Results), collect(s.Callbacks, &c.Callbacks)
+	s.Metadata = collect(s.Metadata, &c.Metadata)
 	err = Verify(s)
 	return c, err
 }
@@ -119,7 +123,7 @@ func all[T any](values []T, failure error) iter.Seq2[T, error] {
 func (c contents) snapshot(failure error) queue.Snapshot {
 	return queue.Snapshot{
 		Cursor: c.Cursor, Audit: c.Audit, LastCallback: c.LastCallback,
-		Records: all(c.Records, nil), Results: all(c.Results, nil), Callbacks: all(c.Callbacks, failure),
+		Records: all(c.Records, nil), Metadata: all(c.Metadata, nil), Results: all(c.Results, nil), Callbacks: all(c.Callbacks, failure),
 	}
 }
 
@@ -191,6 +195,11 @@ func TestReadAcceptsTheGoldenFile(t *testing.T) {
 func TestReadNamesTheCauseOfARefusal(t *testing.T) {
 	failed, _ := goldenContents().write(errors.New("disk on fire"))
 	for want, text := range map[string]string{
+		`"a" is out of order or has no value`:   resealed(strings.Replace(metadataGolden, "j/dead", "a", 1)),
+		`"j/dead" is out of order or has no`:    resealed(strings.Replace(metadataGolden, "AP8=", "", 1)),
+		"a metadata key must have":              resealed(strings.Replace(metadataGolden, "j/dead", "", 1)),
+		"line 10: out of order":                 edited(`{"callback"`, `{"metadata":[{"key":"a","value":"AP8="}],"other"`),
+		"the cursor 0 has no metadata":          resealed(`{"format":"workpulling-queue-export","version":1}` + "\n" + `{"metadata":[{}]}` + "\n"),
 		"it is empty":                           "",
 		"line 1: not a queue export":            "kind: WorkPullingFlow",
 		"version 2 needs a newer release":       edited(`"version":1`, `"version":2`),
@@ -222,10 +231,10 @@ func TestReadNamesTheCauseOfARefusal(t *testing.T) {
 }
 
 func TestEveryCutAndDamagedByteIsRefused(t *testing.T) {
-	for i := range len(golden) - 1 {
-		flipped := []byte(golden)
+	for i := range len(metadataGolden) - 1 {
+		flipped := []byte(metadataGolden)
 		flipped[i] ^= 1 << (i % 8)
-		for _, text := range []string{golden[:i], string(flipped)} {
+		for _, text := range []string{metadataGolden[:i], string(flipped)} {
 			if _, err := readAll(text); !errors.Is(err, ErrInvalid) {
 				t.Fatalf("byte %d: error %v for\n%s", i, err, text)
 			}
@@ -252,6 +261,7 @@ func TestLargestJobFitsInALine(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	f.Add(golden)
 	f.Add(firstGolden)
+	f.Add(metadataGolden)
 	f.Add(gzipped(golden))
 	f.Fuzz(func(t *testing.T, input string) {
 		for _, text := range []string{input, resealed(input)} {

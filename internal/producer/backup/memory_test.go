@@ -28,10 +28,10 @@ func inflated(offset int, piece string) string {
 	for n := 0; piece != "" && copies.Len() < inflatedBytes; n++ {
 		copies.WriteString(strings.Replace(piece, "#", strconv.Itoa(n), 1))
 	}
-	return golden[:offset] + copies.String() + golden[offset:]
+	return metadataGolden[:offset] + copies.String() + metadataGolden[offset:]
 }
 
-func offsetAfter(text string) int { return strings.Index(golden, text) + len(text) }
+func offsetAfter(text string) int { return strings.Index(metadataGolden, text) + len(text) }
 
 func readUnderCap(t *testing.T, text string) error {
 	var before, after runtime.MemStats
@@ -48,6 +48,7 @@ var longCollections = []struct{ after, piece, pointer string }{
 	{`"requires":[`, `"",`, "/requires/"},
 	{`"history":[`, `{},`, "/job/history/"},
 	{`"headers":{`, `"#":"",`, "/job/headers/"},
+	{`"metadata":[`, `{},`, "/metadata/"},
 	{`"result":{`, `"unknown#":0,`, "/result/unknown"},
 }
 
@@ -85,7 +86,7 @@ func FuzzReadMemory(f *testing.F) {
 		f.Add(uint16(offsetAfter(`"`+member+`":"`)), "\x7f")
 	}
 	f.Fuzz(func(t *testing.T, offset uint16, piece string) {
-		if err := readUnderCap(t, inflated(int(offset)%len(golden), piece)); err != nil && !errors.Is(err, ErrInvalid) {
+		if err := readUnderCap(t, inflated(int(offset)%len(metadataGolden), piece)); err != nil && !errors.Is(err, ErrInvalid) {
 			t.Errorf("error %v does not wrap ErrInvalid", err)
 		}
 	})

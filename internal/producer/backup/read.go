@@ -25,8 +25,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// Read reads the start of an export; the snapshot's records, results and callbacks read the rest.
-// Nothing that it returns can be trusted until all three have ended without an error.
+// Read reads the start of an export; the snapshot's iterators read the rest. Nothing that it returns
+// can be trusted until all of them have ended without an error.
 func Read(in io.Reader) (Origin, queue.Snapshot, error) {
 	text, err := decodeText(in)
 	if err != nil {
@@ -43,7 +43,7 @@ func Read(in io.Reader) (Origin, queue.Snapshot, error) {
 	}
 	return r.header.Origin, queue.Snapshot{
 		Cursor: r.header.Cursor, Audit: audit, LastCallback: r.header.LastCallback,
-		Records: section(r, r.job), Results: section(r, r.result), Callbacks: section(r, r.callback),
+		Records: section(r, r.job), Metadata: section(r, r.metadata), Results: r.results(), Callbacks: section(r, r.callback),
 	}, nil
 }
 
@@ -86,6 +86,7 @@ type reader struct {
 	section int // of the current line
 
 	lastJob, lastCallback int64
+	lastKey               string
 	failure               error // ends every later section too
 	ended                 bool  // the checksum is verified
 }
@@ -167,8 +168,12 @@ func (r *reader) malformed(err error) error {
 	return r.invalid("damaged: %.200s", err)
 }
 
-// next decodes the next line into current.
+// next drops the first entry of a line of metadata, or decodes the next line into current.
 func (r *reader) next() error {
+	if len(r.current.Metadata) > 1 {
+		r.current.Metadata = r.current.Metadata[1:]
+		return nil
+	}
 	if ok, err := r.scan(); err != nil {
 		return err
 	} else if !ok {
@@ -183,10 +188,10 @@ func (r *reader) next() error {
 	}
 	section, members := r.current.section()
 	if members != 1 {
-		return r.invalid("damaged: expected exactly one of audit, job, result, callback and end")
+		return r.invalid("damaged: expected exactly one of audit, job, result, metadata, callback and end")
 	}
 	if section < r.section {
-		return r.invalid("out of order: audit lines come first, then jobs, results and callbacks")
+		return r.invalid("out of order: audit lines come first, then jobs, metadata, results and callbacks")
 	}
 	r.section = section
 	return nil

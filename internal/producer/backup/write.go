@@ -41,8 +41,8 @@ func Write(w io.Writer, origin Origin, s queue.Snapshot) error {
 	return out.Flush()
 }
 
-// writeValues writes the jobs, results and callbacks. It validates them, because a backup that cannot
-// be restored has to fail now, not on the day it is needed.
+// writeValues writes the jobs, metadata, results and callbacks. It validates them, because a backup
+// that cannot be restored has to fail now, not on the day it is needed.
 func writeValues(encoder *jsontext.Encoder, s queue.Snapshot) error {
 	var lastJob, lastCallback int64
 	if err := each(s.Records, func(r *queue.Record) error {
@@ -52,6 +52,9 @@ func writeValues(encoder *jsontext.Encoder, s queue.Snapshot) error {
 		lastJob = r.StoreSeq
 		return json.MarshalEncode(encoder, &line{Job: newJobLine(r)})
 	}); err != nil {
+		return err
+	}
+	if err := writeMetadata(encoder, s); err != nil {
 		return err
 	}
 	if err := each(s.Results, func(r *queue.StoredResult) error {
