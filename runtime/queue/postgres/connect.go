@@ -59,7 +59,11 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 	if err != nil {
 		return nil, secrets.redact(fmt.Errorf("making the connection pool: %w", err))
 	}
-	return &Queue{pool: pool, redactor: secrets, sql: statementsOf(cmp.Or(options.Schema, DefaultSchema), false), name: options.Flow}, nil
+	schema, features := cmp.Or(options.Schema, DefaultSchema), newFeatures()
+	return &Queue{
+		pool: pool, redactor: secrets, name: options.Flow, sql: statementsOf(schema, false), featureSQL: statementsOf(schema, true),
+		features: features, metadata: newMetadata(features),
+	}, nil
 }
 
 // keepaliveSettings make the server detect a dead client sooner. Some platforms lack them.

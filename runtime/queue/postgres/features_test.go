@@ -57,6 +57,7 @@ func runsWithoutFeatures(t *testing.T, options postgres.Options, remedy string) 
 	if _, err := q.Apply(t.Context(), epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}, Callbacks: true}); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("a callback: error %v", err)
 	}
+	refusesMetadata(t, q, epoch, remedy)
 	return q, epoch
 }
 
@@ -69,6 +70,7 @@ func usesFeatures(t *testing.T, q *postgres.Queue, cursor int64) {
 	store(t, q, epoch, cursor, "x", "y")
 	apply(t, q, epoch, everyFeature(refTo(cursor+1, "x"), refTo(cursor+2, "y"), []byte("42")))
 	must(t, q.RemoveCallbacks(t.Context(), epoch, []int64{1}))
+	writeMetadata(t, q, epoch, "key")
 }
 
 // A role that has only grants runs as on the first release, also while a member of the owner adds

@@ -21,13 +21,16 @@ const (
 	finishImport = `UPDATE $S.flows SET turn = turn + 1, epoch = epoch + 1, writer = '', last_seq = $2, stored = $3, dead = $4, audited = $5
 		WHERE flow = $1 AND last_seq = 0`
 	countOutcomes = `UPDATE $S.flows SET results = $2, result_bytes = $3, callbacks = $4, last_callback = $5 WHERE flow = $1`
+	// dropEarlierMetadata deletes the rows that this transaction has not written. A flow without jobs
+	// can have some, and its writer can add more until finishImport.
+	dropEarlierMetadata = `DELETE FROM $S.metadata WHERE flow = $1 AND xmin <> pg_current_xact_id()::xid`
 )
 
 var _ queue.Importer = (*Queue)(nil)
 
 // Import implements queue.Importer with one transaction, which locks the flow's row only at its end.
 func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func() error) error {
-	if err := q.ensureFeatures(ctx); err != nil {
+	if err := q.ensureAdditions(ctx); err != nil {
 		return q.classifyError(ctx, err)
 	}
 	conn, err := q.pool.Acquire(ctx)
@@ -36,6 +39,7 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 	}
 	defer conn.Release() // without a commit this closes the connection, which ends the transaction
 	t := &transaction{q: q, sql: q.statements(), conn: conn, flow: flowRow{format: Format}}
+	t.staged.keepsMetadata = q.metadata.present.Load()
 	totals, err := t.stageImport(ctx, s)
 	if err == nil && beforeCommit != nil {
 		err = beforeCommit()
@@ -72,6 +76,9 @@ func (t *transaction) stageImport(ctx context.Context, s queue.Snapshot) (ledger
 	}
 	totals, err := ledger.ImportBatches(ctx, s, func(batch []ledger.Imported) error { return t.copyBatch(ctx, batch) })
 	if err != nil {
+		return totals, err
+	}
+	if err := ledger.ImportMetadata(ctx, s, func(batch []queue.Metadata) error { return t.copyMetadata(ctx, batch) }); err != nil {
 		return totals, err
 	}
 	extended, err := ledger.ImportOutcomes(ctx, s,
@@ -122,10 +129,23 @@ func (t *transaction) copyRows(ctx context.Context, table, columns string, rows 
 	return err
 }
 
+// copyMetadata leaves metadata out if the schema cannot hold it, as an earlier release would, so that
+// the jobs can still be restored.
+func (t *transaction) copyMetadata(ctx context.Context, batch []queue.Metadata) error {
+	if !t.staged.keepsMetadata {
+		return nil
+	}
+	sealed, _ := sealMetadata(batch)
+	w := writer{b: &pgx.Batch{}, sql: t.sql, flow: t.q.flow}
+	w.metadata(sealed)
+	return t.conn.SendBatch(ctx, w.b).Close()
+}
+
 // stagedOutcomes counts what an import has copied.
 type stagedOutcomes struct {
 	queue.ResultTotals
-	callbacks int64
+	callbacks     int64
+	keepsMetadata bool // decided once, so that an import has all of it or none
 }
 
 func (t *transaction) copyResults(ctx context.Context, results []queue.StoredResult) error {
@@ -172,6 +192,9 @@ func (t *transaction) commitImport(ctx context.Context, s queue.Snapshot, totals
 	w.raiseFormat(Format, t.flow.format)
 	if t.flow.format >= FormatJobFeatures {
 		w.expectRows(1, t.sql.inSchema(countOutcomes), w.flow, t.staged.Results, t.staged.Bytes, t.staged.callbacks, s.LastCallback)
+	}
+	if t.q.metadata.present.Load() {
+		w.b.Queue(t.sql.inSchema(dropEarlierMetadata), w.flow)
 	}
 	w.audit(s.Audit, audited)
 	w.commit(t)

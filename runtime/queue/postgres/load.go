@@ -37,7 +37,7 @@ func (q *Queue) load(ctx context.Context, owner string, visit func(queue.Row) er
 	if q.committer.Closed() {
 		return queue.State{}, ownership{}, errClosed
 	}
-	if err := q.ensureFeatures(ctx); err != nil {
+	if err := q.ensureAdditions(ctx); err != nil {
 		return queue.State{}, ownership{}, err
 	}
 	conn, err := q.pool.Acquire(ctx)

@@ -39,6 +39,7 @@ func TestLostWriteIsDetected(t *testing.T) {
 		"drop":         {func(q *postgres.Queue) error { return q.Drop(ctx, epoch, dead, "") }, changes},
 		"redrive":      {func(q *postgres.Queue) error { _, err := q.Redrive(ctx, epoch, dead, ""); return err }, changes},
 		"callback":     {func(q *postgres.Queue) error { return q.RemoveCallbacks(ctx, epoch, []int64{1}) }, changes},
+		"metadata":     {func(q *postgres.Queue) error { return q.WriteMetadata(ctx, epoch, metadataOf("a"), nil) }, changes},
 		"compaction":   {compact, nil},
 		"repeat":       {batch(queue.Batch{Cursor: 3, Stores: requests("stored")}), nil},
 		"workers":      {batch(queue.Batch{Workers: []protocol.Incarnation{{PodUID: "pod", BootNonce: "boot"}}}), nil},

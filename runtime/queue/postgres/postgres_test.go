@@ -249,6 +249,18 @@ func (p *pair) RemoveCallbacks(ctx context.Context, epoch queue.Epoch, numbers [
 	return p.next().RemoveCallbacks(ctx, epoch, numbers)
 }
 
+func (p *pair) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
+	return p.next().ReadMetadata(ctx, keys)
+}
+
+func (p *pair) ListMetadata(ctx context.Context, after, before string, limit int) ([]queue.Metadata, error) {
+	return p.next().ListMetadata(ctx, after, before, limit)
+}
+
+func (p *pair) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
+	return p.next().WriteMetadata(ctx, epoch, changes, callbacks)
+}
+
 // CurrentFormat does no I/O, so only the handle that raised the format knows the new one.
 func (p *pair) CurrentFormat() uint64 {
 	return max(p.queues[0].CurrentFormat(), p.queues[1].CurrentFormat())

@@ -102,8 +102,8 @@ type Queue struct {
 	flowPage    pageHint                  // see searchFlow
 	serverStart atomic.Pointer[time.Time] // see ServerStart
 
-	featureSQL    atomic.Pointer[statements] // nil until the schema is known to have the additions
-	missingReason atomic.Pointer[string]     // why they could not be added
+	features, metadata *addition
+	featureSQL         statements // for a schema that has features
 
 	name    queue.FlowName
 	nameErr error // why name could not be recorded
@@ -130,6 +130,7 @@ var (
 	_ queue.Inspector      = (*Queue)(nil)
 	_ queue.ResultKeeper   = (*Queue)(nil)
 	_ queue.CallbackKeeper = (*Queue)(nil)
+	_ queue.MetadataKeeper = (*Queue)(nil)
 )
 
 // New connects, creates or migrates the tables, and returns the queue of one flow. Its errors wrap ErrConnectionString,
@@ -170,7 +171,7 @@ func (q *Queue) prepare(ctx context.Context, options Options) error {
 	if err := migrate(ctx, q.pool, q.sql.schema); err != nil {
 		return err
 	}
-	if err := q.ensureFeatures(ctx); err != nil {
+	if err := q.ensureAdditions(ctx); err != nil {
 		return err
 	}
 	secret, err := queue.NewSecret(q.random)

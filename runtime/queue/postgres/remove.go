@@ -45,10 +45,14 @@ func (q *Queue) remove(ctx context.Context, version int, options Options) (found
 	if version == 1 {
 		fence, drops = q.sql.inSchema(fenceFormat1), []string{q.sql.dropJobs, q.sql.inSchema(dropSettledFormat1)}
 	}
-	if exists, err := q.detectFeatures(ctx, q.pool); err != nil {
+	if _, err := q.detect(ctx, q.pool, q.metadata); err != nil {
 		return false, err
-	} else if exists {
+	}
+	if q.features.present.Load() {
 		drops = append(drops, q.sql.dropResults, q.sql.dropCallbacks)
+	}
+	if q.metadata.present.Load() {
+		drops = append(drops, q.sql.dropMetadata)
 	}
 	var recorded queue.FlowName
 	if err := inTransaction(ctx, q.pool, func(tx pgx.Tx) error {

@@ -245,6 +245,7 @@ func TestRemove(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
+		writeMetadata(t, each, epoch, "key")
 	}
 	for _, want := range []bool{true, false} {
 		if found, err := postgres.Remove(t.Context(), options); found != want || err != nil {
@@ -255,7 +256,7 @@ func TestRemove(t *testing.T) {
 	if !errors.Is(err, queue.ErrConflict) {
 		t.Errorf("a writer whose flow is gone: error %v", err)
 	}
-	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers", "results", "callbacks"} {
+	for _, table := range []string{"flows", "jobs", "ids", "settlements", "workers", "results", "callbacks", "metadata"} {
 		check := fmt.Sprintf(`DO $$ BEGIN IF (SELECT count(DISTINCT flow) FROM workpulling.%s) <> 1 THEN RAISE 'rows are left'; END IF; END $$`, table)
 		if err := server.Exec(t.Context(), database, check); err != nil {
 			t.Errorf("%s: %v", table, err)
@@ -291,6 +292,7 @@ func plansDoNotGrow(t *testing.T, known int) {
 			INSERT INTO workpulling.ids SELECT %[1]d, n, 0, n, 0, 0, 0, 3, true, convert_to('gone-' || n, 'UTF8'), '' FROM generate_series(%[2]d, %[3]d) n;
 			INSERT INTO workpulling.settlements SELECT %[1]d, n, n, 1, int8multirange(int8range(n, n + 1)) FROM generate_series(%[2]d, %[3]d) n;
 			INSERT INTO workpulling.results SELECT %[1]d, n, 1, n, 512, 0, convert_to('gone-' || n, 'UTF8'), '', '' FROM generate_series(%[2]d, %[3]d) n;
+			INSERT INTO workpulling.metadata SELECT %[1]d, convert_to('j/' || n, 'UTF8'), '' FROM generate_series(%[2]d, %[3]d) n;
 			INSERT INTO workpulling.callbacks SELECT %[1]d, n, '' FROM generate_series(%[2]d, %[3]d) n;`,
 			flow, from, to)
 		if err := server.Exec(t.Context(), database, sql+after); err != nil {
@@ -298,7 +300,7 @@ func plansDoNotGrow(t *testing.T, known int) {
 		}
 	}
 	if known > 0 {
-		fill(-1, 1, known, "ANALYZE workpulling.jobs, workpulling.ids, workpulling.settlements, workpulling.results, workpulling.callbacks")
+		fill(-1, 1, known, "ANALYZE workpulling.jobs, workpulling.ids, workpulling.settlements, workpulling.results, workpulling.callbacks, workpulling.metadata")
 	}
 	whole := map[string]bool{"rows": true, "workers": true} // all rows of the flow, in order where it matters, and by the index
 	small, filled := map[string]int{}, 0
@@ -311,7 +313,7 @@ func plansDoNotGrow(t *testing.T, known int) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			text := strings.Join(plan, "\n")
-			for _, word := range []string{"Seq Scan on jobs", "Seq Scan on ids", "Seq Scan on settlements", "Seq Scan on results", "Seq Scan on callbacks", "Sort", "Hash", "Merge"} {
+			for _, word := range []string{"Seq Scan on jobs", "Seq Scan on ids", "Seq Scan on settlements", "Seq Scan on results", "Seq Scan on callbacks", "Seq Scan on metadata", "Sort", "Hash", "Merge"} {
 				if strings.Contains(text, word) {
 					t.Errorf("%s with %d rows: %s in the plan\n%s", name, size, word, text)
 				}

@@ -22,7 +22,7 @@ const (
 
 	exportBatchRows  = 2048
 	exportBatchBytes = 4 << 20
-	// exportLargeRows bounds a batch of rows that may have a history or a checkpoint.
+	// exportLargeRows bounds a batch of rows that may have a history, a checkpoint or metadata.
 	exportLargeRows = 256
 
 	selectFlow = `SELECT epoch, turn, last_seq, stored, dead, audited, accepted, writer, secret, (SELECT version FROM $S.format)
@@ -84,6 +84,9 @@ func (q *Queue) Export(ctx context.Context, read func(queue.Snapshot) error) err
 			return err
 		}
 		contents := queue.Snapshot{Cursor: s.flow.cursor, Audit: s.audit, Records: stream(ctx, q, s.readRecords), LastCallback: s.lastCallback}
+		if q.metadata.present.Load() {
+			contents.Metadata = stream(ctx, q, s.readMetadata)
+		}
 		if s.flow.format >= FormatJobFeatures {
 			contents.Results, contents.Callbacks = stream(ctx, q, s.readResults), stream(ctx, q, s.readCallbacks)
 		}
@@ -125,7 +128,7 @@ type historyRow struct {
 type settledSpan struct{ First, Last, Since int64 }
 
 func openSnapshot(ctx context.Context, q *Queue, tx pgx.Tx) (*snapshot, error) {
-	if _, err := q.detectFeatures(ctx, tx); err != nil {
+	if _, err := q.detect(ctx, tx, q.metadata); err != nil {
 		return nil, err
 	}
 	s := &snapshot{
@@ -189,6 +192,17 @@ func (s *snapshot) historyOf(ctx context.Context, seq int64) ([]queue.Attempt, e
 		return nil, err
 	}
 	return unsealHistory(seq, row.Attempts), nil
+}
+
+func (s *snapshot) readMetadata(ctx context.Context, yield func(queue.Metadata, error) bool) error {
+	const aboveAllKeys = "\xff" // UTF-8 has no such byte
+	var last string
+	return readPages(func(m queue.Metadata, _ error) bool {
+		last = m.Key
+		return noMetadata(m) || yield(m, nil)
+	}, func() (pgx.Rows, error) {
+		return s.tx.Query(ctx, s.sql.listMetadata, s.q.flow, []byte(last), []byte(aboveAllKeys), exportLargeRows)
+	}, scanMetadata)
 }
 
 func (s *snapshot) readResults(ctx context.Context, yield func(queue.StoredResult, error) bool) error {

@@ -2,7 +2,7 @@ package postgres
 
 import "strings"
 
-// featureStatements need the additions of addFeatures.
+// featureStatements need the additions of addFeatures, and the last ones that of addMetadata.
 type featureStatements struct {
 	setCheckpoints, addAttempts   string
 	inspect, describe             string
@@ -13,6 +13,10 @@ type featureStatements struct {
 	addCallbacks, removeCallbacks string
 	callbacks                     string
 	dropResults, dropCallbacks    string
+
+	setMetadata, removeMetadata string
+	readMetadata, listMetadata  string
+	dropMetadata                string
 }
 
 // current selects the job with the sequence u.n, or else its tombstone. isAccepted tests whether
@@ -22,6 +26,9 @@ const (
 		UNION ALL (SELECT $ENTRY FROM $S.ids WHERE NOT EXISTS (SELECT FROM $S.jobs WHERE $BY_SEQ) AND $BY_SEQ) LIMIT 1) AS e`
 	isAccepted = `e.seq <@ (SELECT accepted FROM $S.flows WHERE ` + isFlow + `)`
 )
+
+// byKey is bySeqOf for the table metadata.
+const byKey = `flow = $1 AND key BETWEEN u.key AND u.key ORDER BY key OFFSET 0`
 
 // scanRows examines at most $6 rows above the sequence $2. It returns at most $5 of those that have
 // the status $3 and whose details begin with $4, where the last examined row always counts.
@@ -92,5 +99,15 @@ func featureStatementsOf(in func(string) string) featureStatements {
 			SELECT ctid FROM $S.results WHERE flow = $1 ORDER BY flow, turn, place LIMIT $2))`),
 		dropCallbacks: in(`DELETE FROM $S.callbacks WHERE ctid = ANY(ARRAY(
 			SELECT ctid FROM $S.callbacks WHERE flow = $1 ORDER BY flow, number LIMIT $2))`),
+
+		setMetadata: in(`INSERT INTO $S.metadata (flow, key, value) SELECT $1::integer, * FROM unnest($2::bytea[], $3::bytea[])
+			ON CONFLICT (flow, key) DO UPDATE SET value = excluded.value`),
+		removeMetadata: in(`DELETE FROM $S.metadata WHERE ctid = ANY(ARRAY(
+			SELECT at.ctid FROM unnest($2::bytea[]) AS u (key) CROSS JOIN LATERAL (SELECT ctid FROM $S.metadata WHERE ` + byKey + `) AS at))`),
+		readMetadata: in(`SELECT u.key, (SELECT value FROM $S.metadata WHERE ` + byKey + `)
+			FROM unnest($2::bytea[]) WITH ORDINALITY AS u (key, place) ORDER BY u.place`),
+		listMetadata: in(`SELECT key, value FROM $S.metadata WHERE flow = $1 AND key > $2 AND key < $3 ORDER BY flow, key LIMIT $4`),
+		dropMetadata: in(`DELETE FROM $S.metadata WHERE ctid = ANY(ARRAY(
+			SELECT ctid FROM $S.metadata WHERE flow = $1 ORDER BY flow, key LIMIT $2))`),
 	}
 }

@@ -60,7 +60,8 @@ type transaction struct {
 	results      []queue.StoredResult
 	endedResults []string // ids; see ledger.Change.EndsResult
 	callbacks    []queue.Callback
-	delivered    []int64 // numbers of callbacks
+	delivered    []int64           // numbers of callbacks
+	metadata     map[string][]byte // see sealMetadata
 	trim         trimPlan
 	staged       stagedOutcomes
 
@@ -348,6 +349,7 @@ func (t *transaction) commit(ctx context.Context, begin bool) error {
 	w.results(t.results, t.endedResults, t.before.turn+1)
 	w.trim(t.trim)
 	w.callbacks(t.callbacks, t.delivered)
+	w.metadata(t.metadata)
 	w.workers(t.workers)
 	w.audit(t.audit, t.flow.audited)
 	w.compact(t)

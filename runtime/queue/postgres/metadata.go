@@ -1,0 +1,130 @@
+package postgres
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/internal/codec"
+	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
+)
+
+// addMetadata locks no existing table. An earlier release leaves these rows when it removes a flow,
+// and no other flow sees them, because flows never assigns a number twice. A foreign key would delete
+// them, but would look up the flow's row for each insert.
+const addMetadata = `
+CREATE TABLE $S.metadata (
+	flow  integer NOT NULL,
+	key   bytea   NOT NULL,
+	value bytea   NOT NULL,
+	PRIMARY KEY (flow, key)
+) WITH (toast_tuple_target = 8160, -- a value that fits in a page stays in its row
+	autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 1);
+ALTER TABLE $S.metadata ALTER COLUMN value SET STORAGE EXTERNAL;
+`
+
+// newMetadata needs the features, because WriteMetadata also adds callbacks.
+func newMetadata(features *addition) *addition {
+	return &addition{sql: addMetadata, tables: []string{"metadata"}, what: "a table for batches", needs: features}
+}
+
+// keySum takes the place of a sequence in a value's seal, so that the seal covers the key.
+func keySum(key string) int64 { return int64(codec.Checksum([]byte(key), nil)) }
+
+// sealMetadata copies the values. Those of the keys to remove stay empty.
+func sealMetadata(changes []queue.Metadata) (sealed map[string][]byte, bytes int) {
+	sealed = make(map[string][]byte, len(changes))
+	for _, c := range changes {
+		sealed[c.Key] = seal(slices.Clone(c.Value), 0, keySum(c.Key))
+		bytes += len(c.Key) + len(c.Value)
+	}
+	return sealed, bytes
+}
+
+// scanMetadata reads a key and its value, which is nil if it is absent or damaged.
+func scanMetadata(row pgx.CollectableRow) (queue.Metadata, error) {
+	var key, sealed []byte
+	err := row.Scan(&key, &sealed)
+	m := queue.Metadata{Key: string(key)}
+	m.Value, _ = unseal(sealed, keySum(m.Key))
+	return m, err
+}
+
+func noMetadata(m queue.Metadata) bool { return m.Value == nil }
+
+// metadata writes in the order of the keys, so that each page of the index is visited once.
+func (w *writer) metadata(sealed map[string][]byte) {
+	if len(sealed) == 0 {
+		return
+	}
+	var keys, values, removed [][]byte
+	for _, key := range slices.Sorted(maps.Keys(sealed)) {
+		if value := sealed[key]; len(value) > 0 {
+			keys, values = append(keys, []byte(key)), append(values, value)
+		} else {
+			removed = append(removed, []byte(key))
+		}
+	}
+	if len(removed) > 0 {
+		w.b.Queue(w.sql.removeMetadata, w.flow, removed)
+	}
+	if len(keys) > 0 {
+		w.expectRows(len(keys), w.sql.setMetadata, w.flow, keys, values)
+	}
+}
+
+// ReadMetadata implements queue.MetadataKeeper. Without keys it does no I/O once the table is known.
+func (q *Queue) ReadMetadata(ctx context.Context, keys []string) ([][]byte, error) {
+	if err := q.require(ctx, q.metadata); err != nil || len(keys) == 0 {
+		return nil, err
+	}
+	return collect(ctx, q, func(row pgx.CollectableRow) ([]byte, error) {
+		m, err := scanMetadata(row)
+		return m.Value, err
+	}, q.sql.readMetadata, q.flow, bytesOf(keys))
+}
+
+// ListMetadata implements queue.MetadataKeeper. It reads on past damaged values, because callers take
+// a short page for the last.
+func (q *Queue) ListMetadata(ctx context.Context, after, before string, limit int) (found []queue.Metadata, _ error) {
+	if err := q.require(ctx, q.metadata); err != nil {
+		return nil, err
+	}
+	for more := true; more && len(found) < limit; {
+		page, err := collect(ctx, q, scanMetadata, q.sql.listMetadata, q.flow, []byte(after), []byte(before), limit-len(found))
+		if err != nil {
+			return nil, err
+		}
+		more = len(found)+len(page) == limit
+		if more {
+			after = page[len(page)-1].Key
+		}
+		found = append(found, slices.DeleteFunc(page, noMetadata)...)
+	}
+	return found, nil
+}
+
+// WriteMetadata implements queue.MetadataKeeper.
+func (q *Queue) WriteMetadata(ctx context.Context, epoch queue.Epoch, changes []queue.Metadata, callbacks []queue.Callback) error {
+	if err := ledger.CheckMetadata(changes); err != nil {
+		return err
+	}
+	if err := q.require(ctx, q.metadata); err != nil {
+		return err
+	}
+	sealed, bytes := sealMetadata(changes)
+	plan := ledger.Plan{Callbacks: slices.Clone(callbacks), Extended: len(callbacks) > 0}
+	do := func(t *transaction, _ time.Time) error {
+		if t.metadata == nil {
+			t.metadata = make(map[string][]byte, len(sealed))
+		}
+		maps.Copy(t.metadata, sealed)
+		t.addPlan(&plan)
+		return nil
+	}
+	return q.write(&operation{Ctx: ctx, Epoch: epoch, Bytes: bytes, Body: operationBody{do: do, cacheable: true}})
+}

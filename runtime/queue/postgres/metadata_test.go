@@ -1,0 +1,156 @@
+package postgres_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/postgres"
+	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
+)
+
+func metadataOf(keys ...string) (entries []queue.Metadata) {
+	for _, key := range keys {
+		entries = append(entries, queue.Metadata{Key: key, Value: []byte("value of " + key)})
+	}
+	return entries
+}
+
+func writeMetadata(t *testing.T, q *postgres.Queue, epoch queue.Epoch, keys ...string) {
+	t.Helper()
+	must(t, q.WriteMetadata(t.Context(), epoch, metadataOf(keys...), nil))
+}
+
+// hasMetadata checks a list that has room for one more, and an export.
+func hasMetadata(t *testing.T, q *postgres.Queue, keys ...string) {
+	t.Helper()
+	listed, err := q.ListMetadata(t.Context(), "", "z", len(keys)+1)
+	must(t, err)
+	var exported []queue.Metadata
+	must(t, q.Export(t.Context(), func(s queue.Snapshot) error {
+		for m, err := range s.Metadata {
+			must(t, err)
+			exported = append(exported, m)
+		}
+		return nil
+	}))
+	if diff := cmp.Diff(metadataOf(keys...), listed) + cmp.Diff(listed, exported); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
+
+func refusesMetadata(t *testing.T, q *postgres.Queue, epoch queue.Epoch, remedy string) {
+	t.Helper()
+	_, readErr := q.ReadMetadata(t.Context(), nil)
+	_, listErr := q.ListMetadata(t.Context(), "", "z", 1)
+	for _, err := range []error{readErr, listErr, q.WriteMetadata(t.Context(), epoch, metadataOf("a"), nil)} {
+		if !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("metadata: error %v", err)
+		}
+	}
+}
+
+func snapshotWithMetadata(keys ...string) queue.Snapshot {
+	return queue.Snapshot{Cursor: 1, Records: func(func(queue.Record, error) bool) {}, Metadata: func(yield func(queue.Metadata, error) bool) {
+		for _, m := range metadataOf(keys...) {
+			if !yield(m, nil) {
+				return
+			}
+		}
+	}}
+}
+
+func TestMetadataKeepsTheCacheAndTheFormat(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	_, _, epoch := load(t, q)
+	store(t, q, epoch, 0, "a")
+	writeMetadata(t, q, epoch, "key")
+	apply(t, q, epoch, queue.Batch{Confirms: []queue.JobRef{refTo(1, "a")}})
+	if n, format := postgres.Remembered(q), q.CurrentFormat(); n != 3 || format != postgres.Format {
+		t.Errorf("%d of 3 transactions used the cache; format %d", n, format)
+	}
+	must(t, q.WriteMetadata(t.Context(), epoch, nil, []queue.Callback{{JobRef: refTo(1, "batch"), Status: queue.StatusBatchCompleted}}))
+	if _, state, _ := load(t, q); state.Format != postgres.FormatJobFeatures {
+		t.Errorf("format %d after a callback", state.Format)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := q.ReadMetadata(ended, nil); err != nil {
+		t.Errorf("a read without keys asked the server: %v", err)
+	}
+}
+
+func TestFlowRunsWithoutTheRightToAddMetadata(t *testing.T) {
+	server := postgrestest.Shared(t)
+	database := server.Database(t)
+	owner := optionsAt(server.Address(), database)
+	opened(t, owner)
+	must(t, server.Exec(t.Context(), database, fmt.Sprintf(`DROP TABLE workpulling.metadata;
+		CREATE ROLE %[1]s_guest LOGIN PASSWORD '%[2]s'; GRANT USAGE, CREATE ON SCHEMA workpulling TO %[1]s_guest;
+		GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA workpulling TO %[1]s_guest`, database, postgrestest.Password)))
+	guest := opened(t, postgres.Options{FlowUID: "guest", ConnString: strings.Replace(owner.ConnString, postgrestest.User, database+"_guest", 1)})
+	must(t, guest.Import(t.Context(), snapshotWithMetadata("left out"), nil))
+	_, state, epoch := load(t, guest)
+	if state.Capabilities != protocol.AllCapabilities || guest.MissingFeatures() != nil {
+		t.Errorf("capabilities %q, because of %v", state.Capabilities, guest.MissingFeatures())
+	}
+	store(t, guest, epoch, 1, "a")
+	refusesMetadata(t, guest, epoch, "a role that owns them")
+	opened(t, owner)
+	writeMetadata(t, guest, epoch, "key")
+	hasMetadata(t, guest, "key")
+}
+
+func TestDamagedMetadataIsAbsent(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	_, _, epoch := load(t, q)
+	writeMetadata(t, q, epoch, "a", "b", "c", "d", "e")
+	must(t, postgres.Exec(t.Context(), q, `UPDATE workpulling.metadata SET value = set_byte(value, 0, 0) WHERE key IN ('a', 'b');
+		UPDATE workpulling.metadata SET key = 'cc' WHERE key = 'c'`))
+	hasMetadata(t, q, "d", "e")
+	got, err := q.ReadMetadata(t.Context(), []string{"a", "cc", "d"})
+	if diff := cmp.Diff([][]byte{nil, nil, []byte("value of d")}, got); err != nil || diff != "" {
+		t.Errorf("error %v (-want +got)\n%s", err, diff)
+	}
+}
+
+func TestImportReplacesMetadataOnlyWhenItCommits(t *testing.T) {
+	server := postgrestest.Shared(t)
+	q := opened(t, optionsAt(server.Address(), server.Database(t)))
+	_, _, epoch := load(t, q)
+	must(t, q.WriteMetadata(t.Context(), epoch, []queue.Metadata{{Key: "both", Value: []byte("old")}}, nil))
+	writeMetadata(t, q, epoch, "earlier")
+	keys := []string{"both"}
+	for i := range 10_000 { // more than one batch
+		keys = append(keys, fmt.Sprintf("j/%05d", i))
+	}
+	abandoned := errors.New("abandoned")
+	if err := q.Import(t.Context(), snapshotWithMetadata(keys[1:]...), func() error { return abandoned }); !errors.Is(err, abandoned) {
+		t.Fatalf("error %v", err)
+	}
+	if got, err := q.ListMetadata(t.Context(), "", "z", 3); err != nil || len(got) != 2 {
+		t.Errorf("after an abandoned import: %q, error %v", got, err)
+	}
+	must(t, q.Import(t.Context(), snapshotWithMetadata(keys...), func() error {
+		return q.WriteMetadata(t.Context(), epoch, metadataOf("meanwhile"), nil)
+	}))
+	hasMetadata(t, q, keys...)
+}
+
+func TestMetadataThatAnEarlierReleaseLeftIsNotInherited(t *testing.T) {
+	server := postgrestest.Shared(t)
+	options := optionsAt(server.Address(), server.Database(t))
+	q := opened(t, options)
+	_, _, epoch := load(t, q)
+	writeMetadata(t, q, epoch, "left")
+	must(t, postgres.Exec(t.Context(), q, `DELETE FROM workpulling.flows`))
+	hasMetadata(t, opened(t, options))
+}
