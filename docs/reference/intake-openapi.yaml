@@ -48,6 +48,10 @@ paths:
           in: header
           description: Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter.
           schema: {type: boolean}
+        - name: Workpulling-Batch
+          in: header
+          description: The name of the caller's batch that the jobs join. At most 200 bytes after percent-decoding, without "|".
+          schema: {type: string, minLength: 1}
         - name: Idempotency-Key
           in: header
           description: The id of a plain body among those of its submitter.
@@ -154,7 +158,7 @@ paths:
       responses:
         '200':
           description: One page, by sequence.
-          content:
+          content: &jobPage
             application/json:
               schema:
                 type: object
@@ -182,7 +186,7 @@ paths:
         - {$ref: '#/components/parameters/After'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
       requestBody: {$ref: '#/components/requestBodies/Why'}
-      responses:
+      responses: &cancelled
         '200':
           description: The requests are durable.
           content:
@@ -485,7 +489,7 @@ paths:
       description: Needs the verb `create` or `get`. A producer of the first release answers 404.
       responses:
         '200':
-          description: Among scheduling, cancel, results, checkpoints, inspection and callbacks. Later releases may add more.
+          description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, replace and batches. Later releases may add more.
           content:
             application/json:
               schema:
@@ -653,6 +657,152 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '500': {$ref: '#/components/responses/Internal'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches:
+    parameters: [{$ref: '#/components/parameters/Flow'}]
+    get:
+      operationId: listBatches
+      summary: List batches
+      description: Needs the verb `browse`.
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: One page, the newest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items]
+                additionalProperties: false
+                properties:
+                  items: {type: array, items: {$ref: '#/components/schemas/Batch'}}
+                  next: {$ref: '#/components/schemas/Next'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches/{batch}:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    get:
+      operationId: getBatch
+      security: *jobs
+      summary: Describe a batch
+      description: Needs the verb `get`, or `create` for the caller's own batch.
+      responses:
+        '200':
+          description: The batch.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Batch'}}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/AmbiguousBatch'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches/{batch}/close:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    post:
+      operationId: closeBatch
+      security: *jobs
+      summary: Say that no more jobs follow
+      description: Needs the verb `cancel`, or `create` for the caller's own batch.
+      responses:
+        '200':
+          description: The batch.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Batch'}}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches/{batch}/jobs:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    get:
+      operationId: listBatchJobs
+      summary: List the jobs of a batch
+      description: Needs the verb `browse`. Of a job that the queue has forgotten, it has only the id, sequence and state.
+      parameters:
+        - {$ref: '#/components/parameters/State'}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/IDPrefix'}
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: One page, by position. It may be empty and still have a `next`.
+          content: *jobPage
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/AmbiguousBatch'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches/{batch}/results:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    get:
+      operationId: listBatchResults
+      security: *jobs
+      summary: Read the outcomes and results of a batch
+      description: Needs the verb `read-result`, or `create` for the caller's own batch.
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/JobLimit'}
+      responses:
+        '200':
+          description: One page, by position. It also ends once it has 1 MiB of results.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [items]
+                additionalProperties: false
+                properties:
+                  items: {type: array, items: {$ref: '#/components/schemas/BatchResult'}}
+                  next: {$ref: '#/components/schemas/Next'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/AmbiguousBatch'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/batches/{batch}/cancel:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    post:
+      operationId: cancelBatch
+      security: *jobs
+      summary: Cancel one page of a batch's unfinished jobs
+      description: Needs the verb `cancel`, or `create` for the caller's own batch.
+      parameters:
+        - {$ref: '#/components/parameters/State'}
+        - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/IDPrefix'}
+        - {$ref: '#/components/parameters/After'}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses: *cancelled
+  /v1/flows/{flow}/batches/{batch}/redrive:
+    parameters: [{$ref: '#/components/parameters/Flow'}, {$ref: '#/components/parameters/Batch'}]
+    post:
+      operationId: redriveBatch
+      summary: Try one page of a batch's dead letters again
+      description: Needs the verb `update`. The batch is open until the request for the last page.
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        <<: *many
+        '501': {$ref: '#/components/responses/Unsupported'}
   /v1/flows/{flow}/orphans:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     get:
@@ -810,6 +960,12 @@ components:
       in: path
       required: true
       schema: {type: integer, minimum: 1}
+    Batch:
+      name: batch
+      in: path
+      required: true
+      description: The id of a batch, or the name of the caller's own. A GET also takes a name that only one account uses.
+      schema: {type: string}
     ExpectedID:
       name: id
       in: query
@@ -926,7 +1082,10 @@ components:
       description: The caller lacks the verb.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     NotFound:
-      description: No such flow or job here.
+      description: No such flow, job or batch here.
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    AmbiguousBatch:
+      description: Several other accounts have a batch of this name.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     JobState:
       description: The job has finished, has not finished, was cancelled or is a dead letter; the type says which.
@@ -948,7 +1107,7 @@ components:
   schemas:
     Sequence: {type: integer, minimum: 1, description: 'The number of the job in its flow.'}
     Next: {type: integer, minimum: 1, description: 'The after of the next request. Absent behind the last.'}
-    State: {enum: [stored, confirmed, dead-lettered, dropped, cancelled]}
+    State: {enum: [stored, confirmed, dead-lettered, dropped, cancelled, unknown], description: 'Only a batch has jobs in the state unknown.'}
     Phase: {enum: [scheduled, blocked, runnable, running], description: 'Where a stored job is.'}
     Priority: {enum: [high, normal, low]}
     Job:
@@ -993,6 +1152,37 @@ components:
             at: {type: string, format: date-time}
         checkpointBytes: {type: integer, minimum: 1}
         history: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/Attempt'}, description: 'Oldest first.'}
+    Batch:
+      type: object
+      required: [id, name, state, total, counts, createdAt]
+      additionalProperties: false
+      properties:
+        id: {type: string, description: 'The account of the owner, a "|" and the name.'}
+        name: {type: string}
+        state: {enum: [open, closed, complete]}
+        total: {type: integer, minimum: 1}
+        counts:
+          type: object
+          description: The jobs by their state. unknown is absent if it is 0.
+          required: [stored, confirmed, deadLettered, dropped, cancelled]
+          additionalProperties: {type: integer, minimum: 0}
+        jobsPerSecond: {type: number, description: 'How fast jobs have ended lately. Absent until one has, and when none is stored.'}
+        secondsLeft: {type: number, description: 'How long the stored jobs take at that rate.'}
+        createdAt: {type: string, format: date-time}
+        completedAt: {type: string, format: date-time}
+    BatchResult:
+      type: object
+      required: [position, id, state]
+      additionalProperties: false
+      properties:
+        position: {type: integer, minimum: 1, description: 'Counts the jobs in the order in which they joined the batch.'}
+        id: {type: string}
+        state: {$ref: '#/components/schemas/State'}
+        reason: {type: string, description: 'Why it is a dead letter.'}
+        error: {type: string, description: 'Why a confirmed job has no result here.'}
+        contentType: {type: string}
+        result: {type: string, description: 'The result, if it is UTF-8.'}
+        resultBase64: {type: string, description: 'Any other result.'}
     Attempt:
       type: object
       required: [number, startedAt, durationSeconds, outcome]

@@ -141,7 +141,7 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	requests := func(flow string) (list [][2]string) {
 		for _, path := range slices.Sorted(maps.Keys(d.document.Paths.Map())) {
 			for method := range d.document.Paths.Value(path).Operations() {
-				list = append(list, [2]string{method, strings.NewReplacer("{flow}", flow, "{id}", "some", "{sequence}", "1").Replace(path) + "?all=true"})
+				list = append(list, [2]string{method, strings.NewReplacer("{flow}", flow, "{id}", "some", "{batch}", "some", "{sequence}", "1").Replace(path) + "?all=true"})
 			}
 		}
 		return list
@@ -184,6 +184,7 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	d.submitEverything(t, g)
 	d.backUp(t, g)
 	operateJobs(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
+	operateBatches(t, func(h http.Handler) http.Handler { return d.watch(t, h) })
 	d.requireAll(t)
 }
 

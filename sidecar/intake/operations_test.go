@@ -72,20 +72,17 @@ func newAPIs(t *testing.T, throughStandby bool) *apis {
 		return result
 	})
 	handler := a.server.Config.Handler
-	play(t, handler, step{"u", awaits + "redrive Workpulling-Key:r x", 409, ""}, step{"u", awaits + "drop Workpulling-Key:d x", 409, ""})
+	play(t, handler, step{"u", awaits + "redrive Workpulling-Key:r" + inMay + "x", 409, ""}, step{"u", awaits + "drop Workpulling-Key:d x", 409, ""})
 	fixed.Store(true)
 	play(t, handler, []step{
 		{"u", "POST jobs Idempotency-Key:behind-r Workpulling-Key:r x", 201, ""},
 		{"u", "POST jobs Idempotency-Key:behind-d Workpulling-Key:d x", 201, ""},
 		{"u", awaits + "done x", 201, ""},
 		{"u", later + "one invoice", 201, ""},
-		{"u", later + "many Workpulling-Key:tenant x", 201, ""},
+		{"u", later + "many Workpulling-Key:tenant" + inMay + "x", 201, ""},
 		{"u", later + "run x", 201, ""},
 	}...)
-	a.http = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Set("Authorization", "Bearer tester")
-		handler.ServeHTTP(w, r)
-	})
+	a.http = asUser("tester", handler)
 	a.flow = serveSocket(t, a.http)
 	server := &jobservice.Server{Producer: func() *endpoint.Producer { return a.producer }, Access: jobservice.ByToken(&a.grants)}
 	a.active, a.root = serveGRPC(t, server.Register)
@@ -170,7 +167,7 @@ type jobOperation struct {
 	calls [4]call
 }
 
-func (a *apis) operations(ctx context.Context) []jobOperation {
+func jobOperations(ctx context.Context, a *apis) []jobOperation {
 	return []jobOperation{
 		{"look up", "get", "scheduled", nil, [...]call{
 			a.request("GET", "jobs/|u|one"),
@@ -245,8 +242,12 @@ func (a *apis) operations(ctx context.Context) []jobOperation {
 	}
 }
 
-// Each operation is refused with all verbs but its own, and succeeds with that verb alone.
-func TestEveryAPIHasTheSameOperationsAndRights(t *testing.T) {
+func TestEveryAPIHasTheSameOperationsAndRights(t *testing.T) { checkOperations(t, jobOperations) }
+
+// checkOperations checks that each operation is refused with all verbs but its own, and succeeds with
+// that verb alone.
+func checkOperations(t *testing.T, operations func(context.Context, *apis) []jobOperation) {
+	t.Helper()
 	for name, api := range map[string]struct {
 		call           int
 		forbidden      error
@@ -260,7 +261,7 @@ func TestEveryAPIHasTheSameOperationsAndRights(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g, a := NewWithT(t), newAPIs(t, api.throughStandby)
-			for _, op := range a.operations(t.Context()) {
+			for _, op := range operations(t.Context(), a) {
 				others := slices.DeleteFunc(transport.Verbs(), func(verb string) bool { return verb == op.verb })
 				a.grants.verbs.Store(&others)
 				_, err := op.calls[api.call]()

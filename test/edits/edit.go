@@ -62,6 +62,7 @@ var Flow = []Edit{
 	{Field: "allowedServiceAccounts", Patch: `{"spec":{"allowedServiceAccounts":["documents-worker","another"]}}`},
 	{Field: "backlog.maxBytes", Patch: `{"spec":{"backlog":{"maxBytes":134217728}}}`},
 	{Field: "backlog.maxJobs", Patch: `{"spec":{"backlog":{"maxJobs":2000}}}`},
+	{Field: "callback.events", Patch: `{"spec":{"callback":{"url":"http://effects/outcomes","events":"Batches"}}}`, Undo: `{"spec":{"callback":null}}`},
 	{Field: "callback.url", Patch: `{"spec":{"callback":{"url":"http://effects/outcomes"}}}`, Undo: `{"spec":{"callback":null}}`},
 	{Field: "deduplicationWindowSeconds", Patch: `{"spec":{"deduplicationWindowSeconds":3700}}`},
 	{Field: "deletionPolicy", Patch: `{"spec":{"deletionPolicy":"Discard"}}`},

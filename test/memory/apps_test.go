@@ -55,10 +55,12 @@ func (r *run) status(flow pod) []byte {
 	return text
 }
 
-// post submits a body, and returns what do returns.
+// post submits a body, and returns what do returns. key names the job, or with perBatch its batch.
 func (r *run) post(flow pod, contentType, key string, body io.Reader) (int, []byte) {
 	header := http.Header{"Content-Type": {contentType}, "Expect": {"100-continue"}}
-	if key != "" {
+	if r.perBatch > 0 {
+		header.Set("Workpulling-Batch", key)
+	} else if key != "" {
 		header.Set("Idempotency-Key", key)
 	}
 	status, text := r.do(r.client, http.MethodPost, flow.url("/jobs"), header, body)
@@ -101,6 +103,14 @@ func (r *run) events(first, count int) [][]byte {
 
 func postLines(r *run, flow pod, first, count int) {
 	r.postUntilStored(flow, "application/x-ndjson", "", bytes.Join(r.events(first, count), []byte("\n")), count)
+}
+
+func postNamed(r *run, flow pod, first, count int) {
+	size := min(r.perBatch, 1000)
+	for done := 0; done < count; done += size {
+		events := r.events(first+done, min(size, count-done))
+		r.postUntilStored(flow, "application/x-ndjson", fmt.Sprint((first+done)/r.perBatch), bytes.Join(events, []byte("\n")), len(events))
+	}
 }
 
 func postBatches(r *run, flow pod, first, count int) {

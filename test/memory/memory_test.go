@@ -57,6 +57,8 @@ type scenario struct {
 	// The apps postpone each job once, or store a checkpoint for it. The receiver of callbacks fails
 	// until every job is handled.
 	postpone, checkpoint, callback bool
+	// perBatch is how many jobs share a named batch.
+	perBatch int
 }
 
 // scenarios returns the cases for a limit, which holds jobs of largest bytes. Each asks
@@ -79,6 +81,9 @@ func scenarios(limit, largest int) []scenario {
 		{name: "callbacks", queue: "Local", jobs: limit / (48 << 10), payload: 1, submit: produce, submitters: 1, concurrency: 16, result: 64 << 10, callback: true},
 		{name: "lines", queue: "Local", jobs: n, payload: largest, submit: postLines, submitters: 4},
 		{name: "batches", queue: "Local", jobs: limit / (8 << 10), payload: 8 << 10, submit: postBatches, submitters: 32, concurrency: 16},
+		{name: "named-batch", queue: "Local", jobs: limit / 512, perBatch: limit, payload: 1, submit: postNamed, submitters: 4, backlog: true, streamApp: true, concurrency: 1000},
+		{name: "named-batches", queue: "Local", jobs: limit / 4096, perBatch: 1, payload: 1, submit: postNamed, submitters: 32, backlog: true, streamApp: true, concurrency: 1000},
+		{name: "memory-named-batch", queue: "Memory", jobs: limit / 512, perBatch: limit, payload: 1, submit: postNamed, submitters: 4, streamApp: true, concurrency: 1000},
 		{name: "headers", queue: "Local", jobs: limit / (12 << 10), payload: 1, headers: 15 << 10, submit: produce, submitters: 4, backlog: true, streamApp: true, concurrency: 64},
 		{name: "keys", queue: "Local", jobs: 1 << 30, payload: 1, keyed: true, submit: produce, submitters: 4, backlog: true, untilFull: true, streamApp: true, concurrency: 1000},
 		{name: "results", queue: "Local", jobs: results, payload: 1, submit: produce, submitters: 1, concurrency: 1000, result: protocol.MaxResultBytes},

@@ -87,6 +87,8 @@ type submitReport struct {
 	// advice is printed at the end, and noted holds what is printed only once.
 	advice []string
 	noted  map[string]bool
+	// forbidden is set if a row was refused for a missing right.
+	forbidden bool
 	// outputErr is the first failure to write the output.
 	outputErr error
 	// waitsFor says why no job is stored at the moment.
@@ -177,11 +179,14 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		if job.ContentUnchecked {
 			r.advise("Warning: some rows succeeded before the flow's deduplication window, so they could not be compared with their jobs. " +
 				"If you have edited, added or removed such a row, it has not run, and its result is that of the row that had its id. " +
-				"Set spec.deduplicationWindowSeconds to the retention of results to have them checked.")
+				"A flow can compare only rows that were submitted in a batch.")
 		}
 		if byField && r.firstNew > 0 && r.firstNew <= receipt.Sequence && receipt.Sequence <= r.lastNew {
 			r.sayOf(job, "an earlier row has the same id and content, so both are one job")
 		}
+	case errors.Is(receipt.Error, client.ErrForbidden):
+		cause, job.batch, r.forbidden = receipt.Error.Message, "", true
+		r.advise("Replacing the jobs of another account needs the admin role, which docs/access.md explains how to grant.")
 	case receipt.Error.Problem != idReused:
 		cause = receipt.Error.Message
 	case r.flags.replace:
@@ -297,6 +302,8 @@ func (r *submitReport) finish(err error) error {
 	case err != nil && (s.New+s.Known > 0 || errors.Is(err, context.Canceled)):
 		r.advise("Stored jobs still run, and a few may not be counted. To continue, repeat the command within the flow's deduplication window" + cmp.Or(r.rerunFlags, "."))
 	case err != nil:
+	case r.forbidden:
+		err = fmt.Errorf("not everything was submitted: %d refused; replacing was %w", s.Refused, client.ErrForbidden)
 	case s.Refused > 0:
 		err = fmt.Errorf("not everything was submitted: %d refused", s.Refused)
 	case s.Failed > 0:

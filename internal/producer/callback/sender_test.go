@@ -386,6 +386,16 @@ func TestTheBodyHasTheResultOfThatVeryJob(t *testing.T) {
 	}
 }
 
+func TestTheCompletionOfABatchHasItsCounts(t *testing.T) {
+	const counts = `"total":3,"counts":{"stored":0,"confirmed":2,"deadLettered":1,"dropped":0,"cancelled":0}`
+	c := queue.Callback{JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 7}, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
+	body, err := encode(t.Context(), &fixture{}, Options{Namespace: "shop", Flow: "orders"}, c)
+	want := `{"namespace":"shop","flow":"orders","id":"ann|may","batch":"may","state":"complete",` + counts + `,"at":"1970-01-01T00:00:00Z"}` + "\n"
+	if diff := cmp.Diff(want, string(body)) + cmp.Diff("dev.workpulling.batch.completed", eventType(c)); err != nil || diff != "" {
+		t.Errorf("error %v (-want +got):\n%s", err, diff)
+	}
+}
+
 func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 	requests := make(chan []string, 2)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

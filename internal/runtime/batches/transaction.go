@@ -178,7 +178,7 @@ func (x *transaction) commit(epoch queue.Epoch) error {
 			changes = append(changes, queue.Metadata{Key: key, Value: value})
 		}
 	}
-	if len(changes) == 0 {
+	if len(changes)+len(callbacks) == 0 {
 		return nil
 	}
 	slices.SortFunc(changes, func(a, b queue.Metadata) int { return cmp.Compare(a.Key, b.Key) })

@@ -145,6 +145,15 @@ spec:
                   Outcomes are stored until it has accepted them, and no job waits
                   for it.
                 properties:
+                  events:
+                    description: 'events chooses what is posted: the outcome of each
+                      job (Jobs), the completion of each batch (Batches), or both
+                      (All). Absent means Jobs.'
+                    enum:
+                    - Jobs
+                    - Batches
+                    - All
+                    type: string
                   signingSecretRef:
                     description: signingSecretRef names the secret that signs each
                       request as the Standard Webhooks specification says. While it
