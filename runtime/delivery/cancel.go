@@ -204,7 +204,8 @@ func (s *settler) runNow(now Now, ev RunNowRequested) {
 type RequestState struct {
 	// Held is false once the job's end is durable, and for an unknown job.
 	Held bool
-	// CancelStored is set while a cancellation is durable and a worker may still run the job.
+	// CancelStored is set while a cancellation is durable and a worker may still run the job. It is
+	// not set for a forced one: force is not stored, so only the job's end shows that it had its effect.
 	CancelStored bool
 	// HandlerNotTold is set if that worker has started the job and does not support cancelling.
 	HandlerNotTold bool
@@ -220,7 +221,7 @@ func (c *Controller) Requests(ref queue.JobRef) RequestState {
 	if j == nil || !state.Held {
 		return state
 	}
-	state.CancelStored = j.cancel == cancelStored && j.place != settling
+	state.CancelStored = j.cancel == cancelStored && j.place != settling && !j.forced
 	state.HandlerNotTold = j.place == bound && j.workerSeq <= j.binding.started && !j.binding.capabilities.Has(protocol.CanCancel)
 	state.Rescheduling = j.unwritten != nil && !j.unwritten.notBefore.IsZero()
 	return state
