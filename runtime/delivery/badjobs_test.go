@@ -19,13 +19,16 @@ type appPool struct {
 	took   time.Duration // by each call
 	outage bool
 	calls  int
+
+	restartTakes time.Duration // after a hang
+	restartAt    map[*testWorker]Now
 }
 
 const appStep = 10 * time.Millisecond
 
 func newAppPool(t *testing.T, workers int, flow func(*ControllerConfig), worker func(*ConsumerConfig)) *appPool {
 	t.Helper()
-	p := &appPool{world: newWorld(t, flow), ends: map[*testWorker]map[string]Now{}, took: appStep}
+	p := &appPool{world: newWorld(t, flow), ends: map[*testWorker]map[string]Now{}, took: appStep, restartAt: map[*testWorker]Now{}}
 	for i := range workers {
 		tw := p.worker(fmt.Sprint("w", i), worker)
 		p.ends[tw] = map[string]Now{}
@@ -57,6 +60,11 @@ func (p *appPool) runFor(d time.Duration) {
 
 func (p *appPool) answer(tw *testWorker) {
 	restart := tw.cons.group.restartWanted()
+	if !restart {
+		p.restartAt[tw] = p.now + p.restartTakes
+	} else if p.now < p.restartAt[tw] {
+		return
+	}
 	for _, id := range slices.Sorted(maps.Keys(tw.running)) {
 		switch {
 		case restart, p.ends[tw][id] > p.now, strings.HasPrefix(id, "hang"):

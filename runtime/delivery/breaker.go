@@ -172,7 +172,7 @@ func (br *breakers) judge(now Now, r *revision, j *job, outcome protocol.Outcome
 	case protocol.Nacked, protocol.Abandoned, protocol.Inadmissible:
 		r.countFailure(j, br.jobs.backlog.Failing(j.Key))
 		if !r.open || !br.hasSoundPeer(r, anyPool) {
-			br.keys.failed(j)
+			br.keys.failed(j, outcome)
 		}
 	case protocol.HandedBack, protocol.Delayed: // no handler has failed
 	}
@@ -408,16 +408,22 @@ func (br *breakers) pausedRevisions() []RevisionStats {
 // keyTrouble returns Stats.FailingKeys and Stats.KeyFailure. Keys with too few jobs to be slowed count
 // too, while a revision fails every job and is not paused.
 func (br *breakers) keyTrouble() (keys int, reason string) {
-	keys, _ = br.jobs.backlog.FailingKeys()
+	keys, _, _ = br.jobs.backlog.FailingKeys()
 	if keys > 0 {
 		return keys, br.keys.reason
 	}
+	unslowed, reason := br.unslowedKeys()
+	return len(unslowed), reason
+}
+
+// unslowedKeys returns the keys that have failed on a revision which fails every job and is not paused.
+func (br *breakers) unslowedKeys() (keys []protocol.KeyHash, reason string) {
 	if counts := br.jobs.backlog.KeyCounts(); counts.Scheduled+counts.Blocked+counts.Runnable+counts.Occupied == 0 {
-		return 0, ""
+		return nil, ""
 	}
 	for _, b := range br.roster.ring {
-		if r := b.revision; r.attempts.active() && !r.open && len(r.failedKeys) > keys {
-			keys, reason = len(r.failedKeys), r.reason
+		if r := b.revision; r.attempts.active() && !r.open && len(r.failedKeys) > len(keys) {
+			keys, reason = r.failedKeys, r.reason
 		}
 	}
 	return keys, reason

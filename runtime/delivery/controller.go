@@ -55,7 +55,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.intake = newIntake(e, c.jobs, c.writes)
 	c.barrier = newRecoveryBarrier(e, c.jobs, c.members)
 	c.regression = &regressionGuard{env: e, members: c.members, tickets: c.tickets}
-	c.keys = newFailingKeys(e, c.jobs, c.roster)
+	c.keys = newFailingKeys(e, c.jobs, c.roster, c.pacer)
 	c.breakers = &breakers{env: e, jobs: c.jobs, pacer: c.pacer, roster: c.roster, keys: c.keys, revisions: map[revisionKey]*revision{}}
 	c.bindings = &bindingSet{
 		env: e, jobs: c.jobs, roster: c.roster, breakers: c.breakers, pods: c.pods, members: c.members, tickets: c.tickets,

@@ -44,6 +44,107 @@ func TestFailingKeysHoldUpNoOtherKey(t *testing.T) {
 	}
 }
 
+// servesPromptly fails the test if the job of a healthy key has to wait at any time in a period.
+func (p *appPool) servesPromptly(period time.Duration) {
+	p.t.Helper()
+	slow := p.took
+	for end := p.now + period; p.now < end; p.runFor(700 * time.Millisecond) {
+		id := fmt.Sprint("good", p.now)
+		p.took = appStep
+		p.source.submit(optionJob(id, "key=good"))
+		p.took = slow
+		p.confirms(p.ctl.settler.confirmed+1, 3*appStep)
+	}
+}
+
+func TestFailingStrictKeysHoldUpNoOtherKey(t *testing.T) {
+	t.Parallel()
+	p := newAppPool(t, 1, func(c *ControllerConfig) { c.StrictKeys, c.MaxAttempts = true, 6 }, concurrency(4))
+	p.took = 10 * time.Second
+	p.addKeys("fail", 6, 3)
+	p.runFor(45 * time.Second)
+	p.equal("failing keys, name", []any{p.ctl.Stats().FailingKeys, p.troubledKeys()}, []any{6, TroubledKeys{Failing: "fail0"}})
+	p.servesPromptly(3 * time.Minute)
+	st := p.ctl.Stats()
+	p.equal("dead letters, blocked and failing keys", []any{st.DeadLetters, st.BlockedKeys, st.FailingKeys}, []any{6, 6, 0})
+}
+
+func TestAStrictKeyFailsWithItsSecondAttempt(t *testing.T) {
+	w := newWorld(t, strictKeys)
+	a := w.worker("a", nil)
+	w.producer(10).submit(optionJobs("", 2, "key=k")...)
+	var failing []int
+	for _, outcome := range []protocol.Outcome{protocol.Nacked, protocol.Nacked, protocol.Confirmed} {
+		a.finish("1", outcome)
+		w.advance(3 * time.Second)
+		failing = append(failing, w.ctl.Stats().FailingKeys)
+	}
+	w.equal("failing keys, starts", []any{failing, a.order}, []any{[]int{0, 1, 0}, []string{"1", "1", "1", "2"}})
+}
+
+func TestAnAbandonedHandlerDoesNotEndTheTrialsOfOtherKeys(t *testing.T) {
+	w := newWorld(t, strictKeys)
+	a := w.worker("a", func(c *ConsumerConfig) { c.Concurrency, c.HandlerTimeout = 2, time.Minute })
+	p := w.producer(10)
+	for _, key := range []string{"hangs", "recovers"} {
+		p.submit(optionJob(key, "key="+key))
+		for range 2 {
+			a.finish(key, protocol.Nacked)
+			w.advance(3 * time.Second)
+		}
+		if key == "hangs" {
+			w.advance(5 * time.Minute)
+		}
+	}
+	a.finish("recovers", protocol.Confirmed)
+	w.advance(time.Second)
+	w.equal("confirmed", w.ctl.Stats().Confirmed, 1)
+}
+
+func restartAfter(timeout time.Duration) func(*ConsumerConfig) {
+	return func(c *ConsumerConfig) {
+		c.Concurrency, c.HandlerTimeout, c.HangPolicy, c.RestartHung = 4, timeout, protocol.HangRestart, true
+	}
+}
+
+func TestAHangingKeyLeavesAWorkerToOthers(t *testing.T) {
+	for name, tc := range map[string]struct {
+		workers, keys int
+		flow          func(*ControllerConfig)
+	}{
+		"one key":      {workers: 2, keys: 1},
+		"more workers": {workers: 4, keys: 1},
+		"strict keys":  {workers: 2, keys: 6, flow: strictKeys},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newAppPool(t, tc.workers, tc.flow, restartAfter(2*time.Second))
+			p.restartTakes = 5 * time.Second
+			p.addKeys("hang", tc.keys, 50)
+			p.runFor(40 * time.Second)
+			before := p.ctl.Stats().Abandoned
+			p.servesPromptly(time.Minute)
+			p.equal("the trials go on", p.ctl.Stats().Abandoned >= before+5, true)
+		})
+	}
+}
+
+func TestAHangingKeyRestartsTheOnlyWorkerOnceAMinute(t *testing.T) {
+	t.Parallel()
+	p := newAppPool(t, 1, func(c *ControllerConfig) { c.StrictKeys, c.MaxAttempts = true, 4 }, restartAfter(2*time.Second))
+	p.addKeys("hang", 1, 1)
+	p.restartTakes = time.Second
+	p.runFor(time.Minute)
+	p.equal("calls", p.calls, 2)
+	for range 180 {
+		if p.ctl.Stats().DeadLetters == 0 {
+			p.equal("keys", p.troubledKeys(), TroubledKeys{Failing: "hang0"})
+		}
+		p.runFor(time.Second / 2)
+	}
+	p.equal("calls, dead letters", []any{p.calls, p.ctl.Stats().DeadLetters}, []any{4, 1})
+}
+
 func TestAFailingKeyIsVisibleAndRecovers(t *testing.T) {
 	p := newAppPool(t, 2, nil, concurrency(4))
 	p.outage = true
@@ -69,6 +170,7 @@ func TestOutageWithKeysCostsFewCallsAndNoDeadLetter(t *testing.T) {
 		"one key":            {keys: 1, jobs: 500},
 		"a few keys":         {keys: 9, jobs: 50},
 		"a few strict keys":  {keys: 9, jobs: 50, strict: true},
+		"many strict keys":   {keys: 200, jobs: 3, strict: true},
 		"a few single jobs":  {keys: 9, jobs: 1},
 		"many keys":          {keys: 50, jobs: 10},
 		"a key for each job": {keys: 500, jobs: 1},

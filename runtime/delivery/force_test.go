@@ -48,3 +48,33 @@ func TestForcedCancellationAppliesTheHangPolicy(t *testing.T) {
 		})
 	}
 }
+
+func TestForceIsAnsweredOnlyAfterItsEffectAndCanBeRepeated(t *testing.T) {
+	for name, restart := range map[string]func(*world){"restart": (*world).restart, "reload": (*world).reload} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil)
+			a := w.worker("a", restartAfter(time.Hour))
+			w.producer(10).submit(newJob("1"))
+			w.advance(time.Second)
+			ref := w.inspect("1").JobRef
+			force := CancelRequested{Refs: []queue.JobRef{ref}, Force: true}
+
+			a.disconnect()
+			w.step(force)
+			w.run()
+			w.same("stored", w.inspect("1").CancelRequested, true)
+			w.same("while the worker has not heard", w.ctl.Requests(ref), RequestState{Held: true})
+
+			restart(w)
+			w.same("before the worker is back", w.ctl.HolderOf(ref).Unknown, true)
+			a.connect()
+			w.advance(time.Second)
+			w.step(force)
+			w.run()
+			w.advance(time.Second)
+			w.same("after the repeat", w.ctl.Requests(ref), RequestState{})
+			w.same("status", w.inspect("1").Status, queue.StatusCancelled)
+			w.same("restart", w.ctl.Stats().Bindings[0].RestartWanted, true)
+		})
+	}
+}

@@ -199,16 +199,6 @@ func (p *pacer) hungSlots() (n int) {
 	return n
 }
 
-// hungKeys counts the abandoned attempts that occupy a key.
-func (p *pacer) hungKeys() (n int) {
-	for _, h := range p.hung {
-		for _, key := range h.keys {
-			n += oneIf(key != 0)
-		}
-	}
-	return n
-}
-
 // tooLate is the startWithin of a job that has expired.
 const tooLate = time.Nanosecond
 

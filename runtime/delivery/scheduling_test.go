@@ -337,10 +337,11 @@ func TestAbandonedAttemptHoldsItsLimit(t *testing.T) {
 			b := w.worker("b", nil).serve(confirmAll)
 			w.advance(time.Minute)
 			w.equal("started beside the hung handler", b.order, []string{})
-			w.equal("stall names the pod", strings.Contains(w.ctl.Stats().Stall, "abandoned handler on a"), true)
+			w.equal("a stall that names the pod", strings.Contains(w.ctl.Stats().Stall, "abandoned handler on a"), name == "flow")
+			w.equal("keys", w.troubledKeys(), TroubledKeys{Hung: "k", HungWorker: "a"})
 			a.serve(confirmAll)
 			w.advance(time.Second)
-			w.equal("confirmed", w.ctl.Stats().Confirmed, 2)
+			w.equal("confirmed, keys", []any{w.ctl.Stats().Confirmed, w.troubledKeys()}, []any{2, TroubledKeys{}})
 		})
 	}
 }
@@ -371,7 +372,7 @@ func TestDeadLetterBlocksItsStrictKey(t *testing.T) {
 				a.serve(confirmAll)
 				st := w.ctl.Stats()
 				w.equal("blocked keys, jobs, wanted", []int{st.BlockedKeys, st.Jobs.Blocked, st.WantedSlots}, []int{1, 1, 0})
-				w.equal("stall names the cause", strings.Contains(st.Stall, "dead letters"), true)
+				w.equal("stall, troubled keys", []any{st.Stall, w.troubledKeys()}, []any{"", TroubledKeys{Blocked: "k"}})
 				w.equal("keys", w.ctl.BusiestKeys(5), []KeyStats{{Key: protocol.HashKey("k"), StoreSeq: 2, Waiting: 1, DeadLetter: 1}})
 				tc.unblock(w)
 				w.run()

@@ -9,30 +9,26 @@ import (
 )
 
 // stall returns Stats.Stall. The text holds no counts, because every change of it is a status write.
+// What holds up only some keys is no stall; see TroubledKeys.
 func (d *dispatcher) stall() string {
 	if d.phase != PhaseRunning || !d.enabled || d.jobs.backlog.Counts().Total() == 0 {
 		return ""
 	}
 	if d.roster.len() == 0 {
-		return d.keyStall()
+		return d.limitStall()
 	}
-	return cmp.Or(d.workerStall(), d.oversizeStall(), d.keyStall(), d.retryStall(), d.backoffStall(), d.creditStall(), d.capabilityStall())
+	return cmp.Or(d.workerStall(), d.oversizeStall(), d.limitStall(), d.retryStall(), d.backoffStall(), d.creditStall(), d.capabilityStall())
 }
 
-// keyStall explains an idle flow whose jobs wait for a dead letter or for an abandoned handler.
-func (d *dispatcher) keyStall() string {
-	waiting, keys := d.jobs.backlog.Counts(), d.jobs.backlog.KeyCounts()
-	switch {
-	case d.bindings.inFlight > 0 || waiting.Held > 0:
+// limitStall explains an idle flow whose concurrency limit is used by abandoned handlers.
+func (d *dispatcher) limitStall() string {
+	waiting := d.jobs.backlog.Counts()
+	if d.bindings.inFlight > 0 || waiting.Held > 0 || waiting.Runnable == 0 || len(d.pacer.hung) == 0 ||
+		d.limitReached(d.now) != blockedByConcurrency {
 		return ""
-	case len(d.pacer.hung) > 0 && (waiting.Runnable == 0 && keys.Successors > 0 && keys.Occupied == d.pacer.hungKeys() ||
-		waiting.Runnable > 0 && d.limitReached(d.now) == blockedByConcurrency):
-		return fmt.Sprintf("jobs wait for a limit that an abandoned handler on %s uses until it answers or its app restarts",
-			d.pacer.hung[0].pod.worker.PodName)
-	case keys.BlockedKeys > 0 && waiting.Runnable == 0 && keys.Occupied == 0:
-		return "the waiting jobs are blocked by dead letters of their keys: redrive or drop those"
 	}
-	return ""
+	return fmt.Sprintf("jobs wait for a limit that an abandoned handler on %s uses until it answers or its app restarts",
+		d.pacer.hung[0].pod.worker.PodName)
 }
 
 // creditStall explains a flow without a backlog whose workers' demand is used by jobs that cannot start.
@@ -95,7 +91,7 @@ func (d *dispatcher) oversizeStall() string {
 // retryStall explains an otherwise idle flow whose next job is held back by its own abandoned tries.
 func (d *dispatcher) retryStall() string {
 	j := d.jobs.backlog.NextDelayed()
-	if d.bindings.inFlight > 0 || j == nil {
+	if d.bindings.inFlight > 0 || j == nil || j.Key != 0 {
 		return ""
 	}
 	if j.history == nil || slices.ContainsFunc(d.roster.ring, func(b *binding) bool { return b.open() && d.mayHang(b, j) }) {

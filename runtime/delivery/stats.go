@@ -56,7 +56,8 @@ type Stats struct {
 	BlockedKeys int
 	// FullKeys counts the keys that have KeyMaxJobs jobs.
 	FullKeys int
-	// FailingKeys counts the keys whose jobs keep failing, and KeyFailure is the latest reason.
+	// FailingKeys counts the keys whose jobs keep failing, and KeyFailure is the latest reason
+	// for one of them.
 	FailingKeys int
 	KeyFailure  string
 	// TimingOutJob is the id of a job that keeps passing its timeout, last in the pool TimingOutPool.

@@ -15,6 +15,8 @@ import (
 // ProducerStats is a snapshot of a Producer.
 type ProducerStats struct {
 	delivery.Stats
+	// TroubledKeys lacks a name while the queue cannot be read.
+	TroubledKeys delivery.TroubledKeys
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
@@ -47,14 +49,43 @@ type ProducerStats struct {
 // Stats returns a snapshot; ErrUnavailable after Run has ended.
 func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	var stats ProducerStats
-	if err := p.loop.call(ctx, func() { stats = p.snapshot() }); err != nil {
+	var unnamed []int64
+	if err := p.loop.call(ctx, func() {
+		stats = p.snapshot()
+		if stats.Phase == delivery.PhaseRunning {
+			stats.TroubledKeys, unnamed = p.controller.TroubledKeys()
+		}
+	}); err != nil {
 		return ProducerStats{}, err
+	}
+	if len(unnamed) > 0 && (stats.QueueAvailable || stats.QueueFull) {
+		p.nameKeys(ctx, unnamed, &stats.TroubledKeys)
 	}
 	stats.Refused = p.refused.Counts()
 	_, stats.Results = p.results.get()
 	stats.ResultsOmitted += p.queue.omittedResults.Load()
 	stats.Orphans = max(0, p.orphans.lastCount.Load())
 	return stats, nil
+}
+
+// nameTimeout keeps a slow queue from holding up a snapshot, which may be what reports that queue.
+const nameTimeout = 500 * time.Millisecond
+
+// nameKeys tells the Controller the keys of some jobs, and updates keys. It ignores errors, because
+// the next snapshot tries again.
+func (p *Producer) nameKeys(ctx context.Context, seqs []int64, keys *delivery.TroubledKeys) {
+	readCtx, cancel := context.WithTimeout(ctx, nameTimeout)
+	defer cancel()
+	jobs, _ := describeEach(readCtx, p.queue, seqs, func(seq int64) int64 { return seq })
+	var named delivery.TroubledKeys
+	if err := p.loop.call(ctx, func() {
+		for _, job := range jobs {
+			p.controller.NameKey(job.Schedule.Key)
+		}
+		named, _ = p.controller.TroubledKeys()
+	}); err == nil {
+		*keys = named
+	}
 }
 
 func (p *Producer) snapshot() ProducerStats {

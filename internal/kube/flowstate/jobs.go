@@ -24,7 +24,7 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	remedy := "look at the waiting jobs with " + f.Command("workpulling jobs list "+f.Name)
-	if s.GetJobs().GetBlockedKeys() > 0 {
+	if s.GetJobs().GetBlockedKeys() > 0 { // earlier producers report that as a stall
 		remedy = "see " + f.ListDeadLetters()
 	}
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
@@ -32,7 +32,7 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 
 // Slowdowns returns the problems that hold up some jobs while the others go on.
 func (f Flow) Slowdowns(s *protocolv1.FlowStats) []Problem {
-	return List(f.timingOut(s), f.failingKeys(s), f.fullKeys(s))
+	return List(f.timingOut(s), f.hungKey(s), f.failingKeys(s), f.fullKeys(s))
 }
 
 func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
@@ -41,25 +41,6 @@ func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps passing its handler's timeout", s.GetTimingOutJob()),
 		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool()))
-}
-
-func (f Flow) failingKeys(s *protocolv1.FlowStats) Problem {
-	n := s.GetJobs().GetFailingKeys()
-	if n == 0 {
-		return Problem{}
-	}
-	return Warning(v1alpha1.ReasonKeysFailing,
-		fmt.Sprintf("the jobs of %s keep failing, and run slowly until one succeeds: %s", Count(n, "key", "keys"), s.GetKeyFailure()),
-		"find them with "+f.Command("workpulling jobs list "+f.Name)+", then remove the cause or cancel them")
-}
-
-func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
-	n := s.GetJobs().GetFullKeys()
-	if n == 0 {
-		return Problem{}
-	}
-	return Warning(v1alpha1.ReasonKeysFull, Count(n, "key has", "keys have")+" reached spec.keys.maxJobs, so further jobs are refused",
-		"find the waiting jobs with "+f.Command("workpulling jobs list "+f.Name)+" and let them finish or cancel them, or raise the limit")
 }
 
 // waitingSuspect says that a job is kept off the last sound worker.
@@ -81,16 +62,6 @@ func (f Flow) WorkersNotConnected() Problem {
 
 // ListDeadLetters returns the command that lists the flow's dead letters.
 func (f Flow) ListDeadLetters() string { return f.Command("workpulling dead-letters list " + f.Name) }
-
-// BlockedKeys says that strictly ordered jobs wait behind dead letters.
-func (f Flow) BlockedKeys(s *protocolv1.FlowStats) Problem {
-	n := s.GetJobs().GetBlockedKeys()
-	if n == 0 {
-		return Problem{}
-	}
-	return Warning(v1alpha1.ReasonKeysBlocked, "the jobs of "+Count(n, "key", "keys")+" wait behind a dead letter",
-		"find those with "+f.ListDeadLetters()+" and redrive or drop them, or set spec.keys.deadLetterPolicy to Skip")
-}
 
 // DeadLetters says that jobs wait for a person's decision.
 func (f Flow) DeadLetters(s *protocolv1.FlowStats) Problem {

@@ -3775,7 +3775,8 @@ type FlowStats struct {
 	TimingOutJob  string `protobuf:"bytes,69,opt,name=timing_out_job,json=timingOutJob,proto3" json:"timing_out_job,omitempty"`
 	TimingOutPool string `protobuf:"bytes,70,opt,name=timing_out_pool,json=timingOutPool,proto3" json:"timing_out_pool,omitempty"`
 	// limits_keys_and_retries is false if the producer ignores keys.maxJobs and redelivery.afterExpiry.
-	LimitsKeysAndRetries bool `protobuf:"varint,71,opt,name=limits_keys_and_retries,json=limitsKeysAndRetries,proto3" json:"limits_keys_and_retries,omitempty"`
+	LimitsKeysAndRetries bool          `protobuf:"varint,71,opt,name=limits_keys_and_retries,json=limitsKeysAndRetries,proto3" json:"limits_keys_and_retries,omitempty"`
+	TroubledKeys         *TroubledKeys `protobuf:"bytes,72,opt,name=troubled_keys,json=troubledKeys,proto3" json:"troubled_keys,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -4237,6 +4238,92 @@ func (x *FlowStats) GetLimitsKeysAndRetries() bool {
 	return false
 }
 
+func (x *FlowStats) GetTroubledKeys() *TroubledKeys {
+	if x != nil {
+		return x.TroubledKeys
+	}
+	return nil
+}
+
+// TroubledKeys names one key for each trouble. A name is empty if the producer could not read it.
+type TroubledKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// failing, full and blocked are among the keys that JobCounts counts.
+	Failing string `protobuf:"bytes,1,opt,name=failing,proto3" json:"failing,omitempty"`
+	Full    string `protobuf:"bytes,2,opt,name=full,proto3" json:"full,omitempty"`
+	Blocked string `protobuf:"bytes,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// hung has unfinished jobs, and an abandoned handler that still runs on the pod hung_worker.
+	Hung          string `protobuf:"bytes,4,opt,name=hung,proto3" json:"hung,omitempty"`
+	HungWorker    string `protobuf:"bytes,5,opt,name=hung_worker,json=hungWorker,proto3" json:"hung_worker,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TroubledKeys) Reset() {
+	*x = TroubledKeys{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TroubledKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TroubledKeys) ProtoMessage() {}
+
+func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TroubledKeys.ProtoReflect.Descriptor instead.
+func (*TroubledKeys) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *TroubledKeys) GetFailing() string {
+	if x != nil {
+		return x.Failing
+	}
+	return ""
+}
+
+func (x *TroubledKeys) GetFull() string {
+	if x != nil {
+		return x.Full
+	}
+	return ""
+}
+
+func (x *TroubledKeys) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
+func (x *TroubledKeys) GetHung() string {
+	if x != nil {
+		return x.Hung
+	}
+	return ""
+}
+
+func (x *TroubledKeys) GetHungWorker() string {
+	if x != nil {
+		return x.HungWorker
+	}
+	return ""
+}
+
 // Executions counts ended runs of a handler, with any outcome, and sums their lengths.
 type Executions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4248,7 +4335,7 @@ type Executions struct {
 
 func (x *Executions) Reset() {
 	*x = Executions{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4347,7 @@ func (x *Executions) String() string {
 func (*Executions) ProtoMessage() {}
 
 func (x *Executions) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4360,7 @@ func (x *Executions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executions.ProtoReflect.Descriptor instead.
 func (*Executions) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Executions) GetCount() uint64 {
@@ -4303,7 +4390,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4315,7 +4402,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4328,7 +4415,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -4360,7 +4447,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4372,7 +4459,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4385,7 +4472,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4434,7 +4521,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4533,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4546,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -4488,7 +4575,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4587,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4600,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -4575,7 +4662,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4587,7 +4674,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4687,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -4734,7 +4821,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4833,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4846,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -4816,7 +4903,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +4915,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +4928,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -4879,7 +4966,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +4978,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +4991,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -4975,7 +5062,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4987,7 +5074,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5000,7 +5087,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -5038,7 +5125,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5137,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5150,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -5100,7 +5187,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5112,7 +5199,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5125,7 +5212,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -5169,7 +5256,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5268,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5281,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -5245,7 +5332,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5257,7 +5344,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5270,7 +5357,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -5356,7 +5443,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5368,7 +5455,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5381,7 +5468,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -5419,7 +5506,7 @@ type WorkerFailure struct {
 
 func (x *WorkerFailure) Reset() {
 	*x = WorkerFailure{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5518,7 @@ func (x *WorkerFailure) String() string {
 func (*WorkerFailure) ProtoMessage() {}
 
 func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5531,7 @@ func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
 func (*WorkerFailure) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WorkerFailure) GetPodUid() string {
@@ -5483,7 +5570,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5495,7 +5582,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5508,7 +5595,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 type MemberStatus struct {
@@ -5525,7 +5612,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5537,7 +5624,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5550,7 +5637,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -5589,7 +5676,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5688,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5701,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 type ScaleMetricsUpdate struct {
@@ -5633,7 +5720,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5645,7 +5732,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5658,7 +5745,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -5716,7 +5803,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5815,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5828,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -6137,7 +6224,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xda\x14\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\x9d\x15\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6206,10 +6293,18 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"keyFailure\x12$\n" +
 	"\x0etiming_out_job\x18E \x01(\tR\ftimingOutJob\x12&\n" +
 	"\x0ftiming_out_pool\x18F \x01(\tR\rtimingOutPool\x125\n" +
-	"\x17limits_keys_and_retries\x18G \x01(\bR\x14limitsKeysAndRetries\x1aY\n" +
+	"\x17limits_keys_and_retries\x18G \x01(\bR\x14limitsKeysAndRetries\x12A\n" +
+	"\rtroubled_keys\x18H \x01(\v2\x1c.workpulling.v1.TroubledKeysR\ftroubledKeys\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\x8b\x01\n" +
+	"\fTroubledKeys\x12\x18\n" +
+	"\afailing\x18\x01 \x01(\tR\afailing\x12\x12\n" +
+	"\x04full\x18\x02 \x01(\tR\x04full\x12\x18\n" +
+	"\ablocked\x18\x03 \x01(\tR\ablocked\x12\x12\n" +
+	"\x04hung\x18\x04 \x01(\tR\x04hung\x12\x1f\n" +
+	"\vhung_worker\x18\x05 \x01(\tR\n" +
+	"hungWorker\"F\n" +
 	"\n" +
 	"Executions\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\"\n" +
@@ -6391,7 +6486,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -6440,29 +6535,30 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
 	(*ExtendedJob)(nil),              // 45: workpulling.v1.ExtendedJob
 	(*FlowStats)(nil),                // 46: workpulling.v1.FlowStats
-	(*Executions)(nil),               // 47: workpulling.v1.Executions
-	(*OldSnapshot)(nil),              // 48: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 49: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 50: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 51: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 52: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 53: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 54: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 55: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 56: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 57: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 58: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 59: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 60: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 61: workpulling.v1.FlowStatsAck
-	(*WorkerFailure)(nil),            // 62: workpulling.v1.WorkerFailure
-	(*LookRequest)(nil),              // 63: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 64: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 65: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 66: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 67: workpulling.v1.ScaleNumbers
-	nil,                              // 68: workpulling.v1.Job.HeadersEntry
-	nil,                              // 69: workpulling.v1.FlowStats.ExecutionsEntry
+	(*TroubledKeys)(nil),             // 47: workpulling.v1.TroubledKeys
+	(*Executions)(nil),               // 48: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 49: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 50: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 51: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 52: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 53: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 54: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 55: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 56: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 57: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 58: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 59: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 60: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 61: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 62: workpulling.v1.FlowStatsAck
+	(*WorkerFailure)(nil),            // 63: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 64: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 65: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 66: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 67: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 68: workpulling.v1.ScaleNumbers
+	nil,                              // 69: workpulling.v1.Job.HeadersEntry
+	nil,                              // 70: workpulling.v1.FlowStats.ExecutionsEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -6493,7 +6589,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	68, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	69, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -6512,47 +6608,48 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
 	45, // 46: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	60, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	58, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	59, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	57, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	56, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	55, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	52, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	50, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	51, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	49, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	48, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	69, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
-	53, // 59: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	54, // 60: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	62, // 61: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	67, // 62: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	67, // 63: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	47, // 64: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 65: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 66: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 67: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 68: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 69: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 70: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	63, // 71: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 72: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	65, // 73: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 74: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 75: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 76: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 77: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 78: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 79: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	64, // 80: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	61, // 81: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	66, // 82: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	74, // [74:83] is the sub-list for method output_type
-	65, // [65:74] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	61, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	59, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	60, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	58, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	57, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	56, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	53, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	51, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	52, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	50, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	49, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	70, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	47, // 59: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
+	54, // 60: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	55, // 61: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	63, // 62: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	68, // 63: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	68, // 64: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	48, // 65: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 66: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 67: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 68: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 69: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 70: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 71: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	64, // 72: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	46, // 73: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	66, // 74: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 75: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 76: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 77: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 78: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 79: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 80: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	65, // 81: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	62, // 82: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	67, // 83: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	75, // [75:84] is the sub-list for method output_type
+	66, // [66:75] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -6593,15 +6690,15 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_Batch)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[39].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[49].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[51].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[50].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

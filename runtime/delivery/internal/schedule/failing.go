@@ -4,38 +4,44 @@ import "github.com/workpulling/workpulling/runtime/protocol"
 
 // A key is failing after FailureRun failures in a row, among them the first failures of FailedJobs
 // jobs. It then takes no turns, except for the single starts that GrantTrial allows. A success ends
-// that, and so does the end of the key's last job.
+// that, and so do the end of the key's last job and a dead letter that blocks it.
 const (
 	FailureRun = 10
 	FailedJobs = 3
+	// strictFailureRun replaces both for a strict key, whose other jobs wait for the one that fails
+	// anyway. It is short, because each failure takes a run and a growing back-off.
+	strictFailureRun = 2
 )
 
 // health is what a key's latest attempts say about it.
 type health struct {
 	failures, failedJobs uint8
 	granted              bool // a failing key may start one job
+	hangs                bool // the latest failure left its handler running
 }
 
 func (h health) failing() bool { return h.failures >= FailureRun && h.failedJobs >= FailedJobs }
 
 // RecordFailure counts a failed attempt of a job that occupies its key, and reports whether the key
-// is failing. first says that the job has not failed before.
-func (x *Index) RecordFailure(hash protocol.KeyHash, first bool) bool {
+// is failing. first says that the job has not failed before, and hung that its handler still runs.
+func (x *Index) RecordFailure(hash protocol.KeyHash, first, hung bool) bool {
 	k := x.lookUp(hash)
 	if k == nil {
 		return false
 	}
 	x.beginEdit(k.id)
-	k.failures = min(k.failures+1, FailureRun)
+	k.failures, k.hangs = min(k.failures+1, FailureRun), hung
 	if first {
 		k.failedJobs = min(k.failedJobs+1, FailedJobs)
 	}
-	failing := k.failing()
-	if failing {
+	if x.strict(k) && k.failures >= strictFailureRun {
+		k.failures, k.failedJobs = FailureRun, FailedJobs
+	}
+	if k.failing() {
 		x.joinRing(failingRing, k)
 	}
 	x.endEdit(k)
-	return failing
+	return k.failing()
 }
 
 // RecordSuccess forgets the failures of a key, and reports whether it was failing.
@@ -65,14 +71,19 @@ func (x *Index) Failing(hash protocol.KeyHash) bool {
 	return k != nil && k.failing()
 }
 
-// FailingKeys counts the failing keys, and the jobs that occupy them.
-func (x *Index) FailingKeys() (keys, occupied int) { return x.sums.failing, x.sums.failingOccupied }
+// FailingKeys counts the failing keys and the jobs that occupy them. hanging counts those of the
+// jobs whose key hangs.
+func (x *Index) FailingKeys() (keys, occupied, hanging int) {
+	return x.sums.failing, x.sums.failingOccupied, x.sums.hangingOccupied
+}
 
 // GrantTrial lets one failing key start one job in its ordinary turn, until UseTrial. The failing keys
-// take turns at that. It returns false if a short search finds none that could start a job.
-func (x *Index) GrantTrial() bool {
+// take turns at that. It returns false if a short search finds none that could start a job. The
+// keys that hang are left out unless mayHang is set.
+func (x *Index) GrantTrial(mayHang bool) bool {
+	eligible := func(k *key) bool { return (mayHang || !k.hangs) && x.startable(k).runnable > 0 }
 	if x.granted != 0 {
-		if x.startable(x.keys.at(x.granted)).runnable > 0 {
+		if eligible(x.keys.at(x.granted)) {
 			return true
 		}
 		x.setGranted(x.granted, false)
@@ -81,7 +92,7 @@ func (x *Index) GrantTrial() bool {
 	for range min(ring.keys, scanLimit) {
 		k := x.keys.at(ring.front)
 		ring.front = k.rings[failingRing].next
-		if x.startable(k).runnable > 0 {
+		if eligible(k) {
 			x.setGranted(k.id, true)
 			return true
 		}

@@ -10,6 +10,7 @@ import (
 type keySums struct {
 	runnable, wanted, successors, blocked int
 	full, failing, failingOccupied        int
+	hangingOccupied                       int
 }
 
 func (s *keySums) add(t keySums, sign int) {
@@ -20,6 +21,7 @@ func (s *keySums) add(t keySums, sign int) {
 	s.full += sign * t.full
 	s.failing += sign * t.failing
 	s.failingOccupied += sign * t.failingOccupied
+	s.hangingOccupied += sign * t.hangingOccupied
 }
 
 // Occupy counts a job against the limit of its key that did not leave this Index.
@@ -76,7 +78,7 @@ func (x *Index) beginEdit(id keyID) *key {
 }
 
 func (x *Index) endEdit(k *key) {
-	if k.hash != 0 && k.unfinished() == 0 && k.failures > 0 {
+	if k.failures > 0 && (k.unfinished() == 0 || x.blockingDeadLetter(k) != 0) {
 		x.forgetFailures(k)
 	}
 	sums := x.sumsOf(k)
@@ -114,6 +116,9 @@ func (x *Index) sumsOf(k *key) keySums {
 	if k.failing() {
 		sums.failing, sums.failingOccupied = 1, int(k.occupied)
 		sums.runnable, sums.wanted, sums.successors = min(sums.runnable, 1), min(sums.wanted, 1), 0
+		if k.hangs {
+			sums.hangingOccupied = int(k.occupied)
+		}
 		if !k.granted {
 			sums.runnable = 0
 		}

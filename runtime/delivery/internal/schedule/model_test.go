@@ -187,7 +187,7 @@ func (r *trial) step() {
 		x.SetLimits(r.limits)
 	case op >= 20:
 		r.granted = 0
-		if x.GrantTrial() {
+		if x.GrantTrial(true) {
 			r.granted = x.keys.at(x.granted).hash
 		}
 	default:
@@ -195,8 +195,17 @@ func (r *trial) step() {
 	}
 	x.Expire(r.now, func(ID) {})
 	x.Advance(r.now, func(ID) {})
+	heads := map[protocol.KeyHash]Job{}
 	for seq, j := range r.jobs {
 		r.expired[seq] = j.Expires != 0 && j.Expires <= r.now
+		if head, ok := heads[j.Key]; !r.expired[seq] && (!ok || seq < head.Seq) {
+			heads[j.Key] = j
+		}
+	}
+	for key, head := range heads {
+		if r.limits.Strict && r.blocked(head) {
+			r.forgetFailures(key)
+		}
 	}
 }
 
@@ -209,7 +218,7 @@ func (r *trial) settle(j Job) {
 		j.Tried, j.NotBefore = true, r.now+r.rng.Int64N(20)
 		r.add(j)
 		for range FailureRun {
-			r.x.RecordFailure(j.Key, true)
+			r.x.RecordFailure(j.Key, true, false)
 		}
 		r.failing[j.Key] = j.Key != 0
 	case 3:

@@ -1,0 +1,80 @@
+package flowstate
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+func (f Flow) failingKeys(s *protocolv1.FlowStats) Problem {
+	n, key := s.GetJobs().GetFailingKeys(), s.GetTroubledKeys().GetFailing()
+	if n == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysFailing,
+		fmt.Sprintf("the jobs of %s keep failing, and run slowly until one succeeds: %s", someKeys(n, key), s.GetKeyFailure()),
+		"find them with "+f.listJobs(key, "stored")+", then remove the cause or cancel them")
+}
+
+func (f Flow) hungKey(s *protocolv1.FlowStats) Problem {
+	key, worker := s.GetTroubledKeys().GetHung(), s.GetTroubledKeys().GetHungWorker()
+	if worker == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysFailing,
+		fmt.Sprintf("a handler on %s is past its timeout, and can hold up the jobs of %s until it answers or its app restarts", worker, someKeys(1, key)),
+		"find them with "+f.listJobs(key, "stored")+", and restart that worker or change its pool's spec.handler.hangPolicy")
+}
+
+func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
+	n, key := s.GetJobs().GetFullKeys(), s.GetTroubledKeys().GetFull()
+	if n == 0 {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonKeysFull, "the jobs of "+someKeys(n, key)+" have reached spec.keys.maxJobs, so further ones are refused",
+		"find them with "+f.listJobs(key, "stored")+" and let them finish or cancel them, or raise the limit")
+}
+
+// BlockedKeys says that strictly ordered jobs wait behind dead letters.
+func (f Flow) BlockedKeys(s *protocolv1.FlowStats) Problem {
+	n, key := s.GetJobs().GetBlockedKeys(), s.GetTroubledKeys().GetBlocked()
+	if n == 0 {
+		return Problem{}
+	}
+	list := f.ListDeadLetters()
+	if key != "" {
+		list = f.listJobs(key, "dead-lettered")
+	}
+	return Warning(v1alpha1.ReasonKeysBlocked, "the jobs of "+someKeys(n, key)+" wait behind a dead letter",
+		"find it with "+list+" and redrive or drop it, or set spec.keys.deadLetterPolicy to Skip")
+}
+
+// someKeys describes n keys by one of them, if its name is known. It then leaves n out, because every
+// change of the text is a status write.
+func someKeys(n int64, key string) string {
+	if key == "" {
+		return Count(n, "key", "keys")
+	}
+	text := "key " + strings.ReplaceAll(strconv.Quote(key), "`", `\x60`) // backquotes mark commands
+	if n > 1 {
+		text += " and others"
+	}
+	return text
+}
+
+// listJobs returns the command that lists the jobs in a state, of one key unless that is empty.
+func (f Flow) listJobs(key, state string) string {
+	line := "workpulling jobs list " + f.Name + " --state " + state
+	// Shells differ in what a backslash means between single quotes.
+	unquotable := func(r rune) bool { return r == '`' || r == '\\' || !strconv.IsPrint(r) }
+	switch {
+	case strings.ContainsFunc(key, unquotable):
+		line += " --key KEY"
+	case key != "":
+		line += " --key '" + strings.ReplaceAll(key, "'", `'\''`) + "'"
+	}
+	return f.Command(line)
+}
