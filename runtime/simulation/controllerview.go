@@ -189,7 +189,7 @@ func (v *controllerView) jobSettled(a delivery.JobSettled) {
 		}
 		return
 	}
-	if a.Cancelled && (!f.cancelStored || f.confirms > 0) {
+	if a.Cancelled && !f.replaced && (!f.cancelStored || f.confirms > 0) {
 		v.w.violate("cancel", "%s says that %v is cancelled, which it is not", v.p.name, a.Ref)
 	}
 	if !a.DeadLettered && !a.Cancelled && !f.finished(v.w.ledger) {

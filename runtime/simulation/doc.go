@@ -33,7 +33,7 @@
 // rollback.go has the invariants of a store that forgets a suffix of its writes.
 // features.go adds scheduling, cancellations, results, checkpoints and callbacks to a third of the
 // seeds. featureview.go checks their rules at the machines, featureledger.go at the queue, and
-// faultless.go at handler starts.
+// faultless.go at handler starts. replacement.go replaces jobs in half of those seeds.
 //
 // class.go lists the misfortunes of the contract and the faults that stand for them; docs/design/testing.md says what is not
 // modelled. The directory mutants holds deliberate bugs that the simulator must find (make mutants).

@@ -217,6 +217,8 @@ func (s *scheduleWatch) started(f *life) {
 		w.violate("expiry", "%v starts %v after it has expired", f.ref, wall.Sub(o.Expires))
 	case f.cancelStored && w.now-f.cancelStoredAt > 2*transit:
 		w.violate("cancel", "%v starts %v after its cancellation", f.ref, w.now-f.cancelStoredAt)
+	case f.replaced:
+		w.violate("replace", "%v starts after it was replaced", f.ref)
 	case before != nil && before.redrives == 0:
 		w.violate("strict", "%v starts before %v of the same key has ended", f.ref, before.ref)
 	case c.MaxConcurrency > 0 && all >= c.MaxConcurrency, s.keyLimit(f) > 0 && byKey[o.Key] >= s.keyLimit(f):

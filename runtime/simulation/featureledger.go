@@ -18,6 +18,9 @@ type featureLife struct {
 	hurried  bool              // somebody asked to run it now
 	starts   int
 
+	replaceAsked, replaced bool
+	replacesStatus         string // that of the job which this one has replaced
+
 	cancelAsked, cancelStored bool
 	cancelStoredAt            time.Duration
 
@@ -43,6 +46,7 @@ func (l *ledger) blocker(f *life, c delivery.ControllerConfig) *life {
 		switch {
 		case other == f:
 			return nil
+		case other.holder == nil && !other.settled && other.reopensPlace(c): // the controller has yet to hear of it
 		case dead && !c.SkipDeadLetters, !dead && !other.settled:
 			return other
 		}

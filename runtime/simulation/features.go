@@ -36,13 +36,16 @@ const (
 	metFenced        = "checkpoint fenced"
 	metSettlingLimit = "most outcomes awaited durability"
 	metAcceptWaited  = "accept waited for a batch"
+
+	metReplaced       = "waiting job replaced"
+	metReplacedLetter = "dead letter replaced"
 )
 
 // Situations lists the keys of Counts.Situations.
 var Situations = []string{
 	metClockStep, metLimitsChanged, metScheduled, metStoredDelay, metRunNow, metExpired, metLimitReached,
 	metBlockedKey, metOvertaking, metFailingKey, metCancelled, metHandlerTold, metSuccessStood, metResult, metLargeResult,
-	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited,
+	metCallback, metResumed, metFenced, metSettlingLimit, metAcceptWaited, metReplaced, metReplacedLetter,
 }
 
 // maxResult is the result limit of the flows that keep results. Handlers exceed it on purpose.

@@ -81,6 +81,7 @@ func (v *featureView) reportHeard(conn delivery.ConnID, m protocol.JobReport) {
 
 // checkParts checks what a batch is about to write for the job features.
 func (v *featureView) checkParts(b queue.Batch) {
+	v.checkReplacements(b.Stores)
 	for _, r := range b.Reschedules {
 		if !r.NotBefore.Before(v.owedDelay[r.StoreSeq]) {
 			delete(v.owedDelay, r.StoreSeq)

@@ -38,6 +38,9 @@ func (w *flow) begin() {
 	w.addSubmitters()
 	if w.features != nil {
 		w.plan(w.someTime(w.features.requestEvery), w.useFeatures)
+		if w.seed%replaceEvery == 0 {
+			w.replaceJobs()
+		}
 	}
 	if w.profile.faultless {
 		w.watchSchedule()

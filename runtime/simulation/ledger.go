@@ -57,7 +57,7 @@ type ledger struct {
 	lost        map[string]bool // ids that a volatile queue forgot
 	succeeded   map[string]bool // ids that a handler finished, also before a volatile queue forgot them
 
-	byKey        map[string][]*life // in store order
+	byKey        map[string][]*life // in the order of their places
 	outcomes     []outcome          // of the batch that is being booked
 	lastCallback int64
 }
@@ -214,7 +214,7 @@ func (l *ledger) stored(s queue.StoreRequest, r queue.StoreResult) {
 	known := l.byID[id]
 	if r.Verdict == protocol.StoredNew {
 		if known != nil {
-			l.w.violate("I-6", "%s was stored as new and is known as %v", id, known.ref)
+			l.replaced(known, s)
 		}
 		if r.StoreSeq != l.cursor+1 {
 			l.w.violate("I-6", "%s got store sequence %d after %d", id, r.StoreSeq, l.cursor)
@@ -223,9 +223,12 @@ func (l *ledger) stored(s queue.StoreRequest, r queue.StoreResult) {
 		f := &life{ref: queue.JobRef{MessageID: id, StoreSeq: r.StoreSeq}, digest: s.Digest, storedAt: l.w.now}
 		f.job = protocol.Job{MessageID: id, Headers: maps.Clone(s.Job.Headers), Payload: bytes.Clone(s.Job.Payload)}
 		l.byID[id], l.bySeq[r.StoreSeq] = f, f
+		if s.Replaces != nil {
+			f.replacesStatus = s.Replaces.Status
+		}
 		if s.Schedule != nil {
 			f.schedule = *s.Schedule
-			l.byKey[f.schedule.Key] = append(l.byKey[f.schedule.Key], f)
+			l.enterKey(f)
 		}
 		l.add(f)
 		l.w.counts.Stored++

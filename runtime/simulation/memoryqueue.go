@@ -48,7 +48,11 @@ func (q *memoryQueue) apply(epoch queue.Epoch, batch queue.Batch) (queue.Result,
 	result, err := q.inner.Apply(context.Background(), epoch, batch)
 	for i, s := range result.Stores {
 		if s.Verdict == protocol.StoredNew {
-			q.refs = append(q.refs, queue.JobRef{MessageID: batch.Stores[i].Job.MessageID, StoreSeq: s.StoreSeq})
+			id := batch.Stores[i].Job.MessageID
+			if batch.Stores[i].Replaces != nil {
+				q.refs = slices.DeleteFunc(q.refs, func(ref queue.JobRef) bool { return ref.MessageID == id })
+			}
+			q.refs = append(q.refs, queue.JobRef{MessageID: id, StoreSeq: s.StoreSeq})
 		}
 	}
 	return result, err

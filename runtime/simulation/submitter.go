@@ -15,12 +15,13 @@ import (
 
 // submission is one entry of a submitter's source. Its mark survives the submitter's crash, its token does not.
 type submission struct {
-	job    protocol.Job
-	digest queue.Digest
-	due    time.Duration
-	defect defect
-	poison bool // kills the worker that runs it, while the storm lasts
-	wrong  bool // breaks a limit: nothing but a refusal is right
+	job      protocol.Job
+	digest   queue.Digest
+	due      time.Duration
+	defect   defect
+	poison   bool // kills the worker that runs it, while the storm lasts
+	wrong    bool // breaks a limit: nothing but a refusal is right
+	replaces bool // takes the place of the job that has its id
 
 	answered bool // marked: the submitter was told what became of it, and remembers
 	verdict  protocol.StoreVerdict
@@ -212,7 +213,7 @@ func (s *submitter) nextToken() uint64 {
 
 func (s *submitter) send(sub *submission) {
 	sub.sentAt = s.w.now
-	s.link.toProducer(sub.digest, protocol.Produced{Session: s.session, Token: sub.token, Job: sub.job})
+	s.link.toProducer(sub.digest, protocol.Produced{Session: s.session, Token: sub.token, Job: sub.job, Replaces: s.w.ledger.planReplacement(sub)})
 }
 
 // heard is one message of the producer.
