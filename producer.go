@@ -290,6 +290,19 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	}
 	return ProducerStats{
 		Backlog: s.BacklogJobs + s.DelayedJobs, InFlight: s.InFlight, DeadLetters: s.DeadLetters, Workers: len(s.Bindings),
-		Accepted: s.Accepted, Confirmed: s.Confirmed, Redelivered: s.Redelivered, QueueError: s.QueueMessage, Stall: s.Stall,
+		Accepted: s.Accepted, Confirmed: s.Confirmed, Redelivered: s.Redelivered, QueueError: s.QueueMessage, Stall: stallOf(s),
 	}, nil
+}
+
+// stallOf includes what holds up only some keys, because the Go API has no other warnings.
+func stallOf(s endpoint.ProducerStats) string {
+	switch keys := s.TroubledKeys; {
+	case s.Stall != "":
+		return s.Stall
+	case s.BlockedKeys > 0:
+		return fmt.Sprintf("dead letters block the jobs of their keys, such as %q: redrive or drop those", keys.Blocked)
+	case keys.HungWorker != "":
+		return fmt.Sprintf("an abandoned handler on %s can hold up the jobs of key %q until it returns", keys.HungWorker, keys.Hung)
+	}
+	return ""
 }

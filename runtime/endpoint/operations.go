@@ -85,6 +85,15 @@ func (p *Producer) BusiestKeys(ctx context.Context, limit int) ([]KeySummary, er
 	return p.queries.busiestKeys(ctx, limit)
 }
 
+// OrdersKeys reports whether the jobs of a key run in strict order.
+func (p *Producer) OrdersKeys(ctx context.Context) (bool, error) {
+	var strict bool
+	if err := p.loop.call(ctx, func() { strict = p.config.StrictKeys }); err != nil {
+		return false, err
+	}
+	return strict, nil
+}
+
 // ReadJob returns the job of a sequence that is stored or a dead letter; ErrNotFound if it is settled or was never issued.
 func (p *Producer) ReadJob(ctx context.Context, seq int64) (protocol.Job, error) {
 	jobs, err := p.queue.ReadJobs(ctx, []int64{seq})

@@ -281,6 +281,14 @@ func checkOperations(t *testing.T, operations func(context.Context, *apis) []job
 	}
 }
 
+func TestAReplacementCannotOmitItsStrictKey(t *testing.T) {
+	const replace = "POST jobs Workpulling-Replace:true Idempotency-Key:redrive "
+	play(t, newAPIs(t, false).server.Config.Handler, []step{
+		{"u", replace + "y", 400, `the key \"r\"`},
+		{"u", replace + "Workpulling-Key:r y", 201, ""},
+	}...)
+}
+
 func TestDeadLetterErrorsOverGRPC(t *testing.T) {
 	g, a, ctx := NewWithT(t), newAPIs(t, false), t.Context()
 	a.grants.verbs.Store(new(transport.Verbs()))

@@ -36,9 +36,6 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 		return nil, err
 	default:
 		out = jobs.Report(stats)
-		if k := stats.TroubledKeys; k != (delivery.TroubledKeys{}) {
-			out.TroubledKeys = &protocolv1.TroubledKeys{Failing: k.Failing, Full: k.Full, Blocked: k.Blocked, Hung: k.Hung, HungWorker: k.HungWorker}
-		}
 		out.RecoverNonce = document.RecoverNonce
 		if unused, err := m.queue.UnusedBytes(); err == nil {
 			out.Volume = volumeUsage(m.dataDir, unused, document, stats)

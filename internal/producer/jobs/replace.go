@@ -81,11 +81,28 @@ func (s Service) PlanReplacement(ctx context.Context, job protocol.Job) (Replace
 	if old.CancelRequested {
 		return ReplacementPlan{}, &Error{NotFinished, "the job is being cancelled, and a worker may still run it; replace it when it has ended", old.JobRef}
 	}
+	if err := s.checkKey(ctx, job, old.JobInfo); err != nil {
+		return ReplacementPlan{}, err
+	}
 	r := &protocol.Replacement{StoreSeq: old.StoreSeq, Status: old.Status, Audit: s.Caller.audit("")}
 	if key := old.Schedule.Key; key != "" && key == protocol.KeyOf(job.Headers) {
 		r.Place = cmp.Or(old.Schedule.Place, old.StoreSeq)
 	}
 	return ReplacementPlan{Replaces: r, found: old.StoreSeq}, nil
+}
+
+// checkKey refuses a replacement that omits a strict key. That is likely a mistake, and would let the
+// key's later jobs overtake it.
+func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobInfo) error {
+	holdsKey := old.Schedule.Key != "" && (old.Status == queue.StatusStored || old.Status == queue.StatusDeadLettered)
+	if !holdsKey || protocol.KeyOf(job.Headers) != "" {
+		return nil
+	}
+	if strict, err := s.Producer.OrdersKeys(ctx); err != nil || !strict {
+		return err
+	}
+	return fmt.Errorf("%w: the job to replace has the key %q, whose jobs run in order; give this job that key too, "+
+		"or cancel or drop the earlier job first", protocol.ErrInvalid, old.Schedule.Key)
 }
 
 // planForForgottenID protects a success whose result has outlived the deduplication window. By then

@@ -67,6 +67,9 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 			FailingKeys: int64(s.FailingKeys), FullKeys: int64(s.FullKeys),
 		},
 	}
+	if k := s.TroubledKeys; k != (delivery.TroubledKeys{}) {
+		out.TroubledKeys = &protocolv1.TroubledKeys{Failing: k.Failing, Full: k.Full, Blocked: k.Blocked, Hung: k.Hung, HungWorker: k.HungWorker}
+	}
 	switch full := fullCause(s); {
 	case s.QueueLacksMemory:
 		out.QueueCode = runtimeconfig.QueueNoMemory
