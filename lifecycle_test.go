@@ -27,6 +27,7 @@ func callEveryMethod(t *testing.T, r runner) {
 		reflect.TypeFor[[]workpulling.Job]():     job("c"), // variadic
 		reflect.TypeFor[workpulling.JobFilter](): workpulling.JobFilter{Key: "k"},
 		reflect.TypeFor[workpulling.Receipt]():   workpulling.Receipt{ID: "a", Sequence: 1},
+		reflect.TypeFor[[]workpulling.Receipt](): workpulling.Receipt{ID: "a", Sequence: 1}, // variadic
 	}
 	ended := map[string]*atomic.Bool{}
 	for method, call := range reflect.ValueOf(r).Methods() {

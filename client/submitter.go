@@ -265,7 +265,7 @@ func (s *submitter) newRequest(ctx context.Context, scheduled bool) (request, er
 		Capabilities []string `json:"capabilities"`
 	}](ctx, f, request{role: role, path: "capabilities"})
 	switch {
-	case errors.Is(err, ErrUnsupported) && !scheduled && !replace: // the first release
+	case (errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNotFound)) && !scheduled && !replace: // the first release has no such route
 	case err != nil:
 		return r, err
 	case scheduled && !slices.Contains(supported.Capabilities, "scheduling"):

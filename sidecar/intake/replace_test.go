@@ -84,7 +84,7 @@ func TestReplacingAnotherCallersJobNeedsTheRightToRemoveIt(t *testing.T) {
 			g, ctx, a := NewWithT(t), t.Context(), newAPIs(t, throughStandby)
 			all := []string{"create", "get", "cancel", "delete", "update", "browse", "run"}
 			for id, verb := range map[string]string{"|u|one": "cancel", "|u|drop": "delete"} {
-				job := workpulling.Job{ID: id, Payload: []byte("new"), Options: workpulling.JobOptions{Delay: time.Hour}}
+				job := workpulling.Job{ID: id, Payload: []byte("new"), Options: workpulling.JobOptions{Delay: time.Hour, Key: "d"}}
 				for _, missing := range []string{"create", verb} {
 					a.grants.verbs.Store(new(slices.DeleteFunc(slices.Clone(all), func(v string) bool { return v == missing })))
 					g.Expect(a.root.Replace(ctx, job)).Error().To(MatchError(workpulling.ErrForbidden), "%s without %s", id, missing)

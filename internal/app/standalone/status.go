@@ -113,6 +113,9 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 	}
 	if s.State == stateRunning {
 		s.Stall = report.StallMessage
+		if s.Stall == "" && s.InFlight+s.Runnable == 0 { // the screen has no warnings
+			s.Stall = flow.BlockedKeys(report).Message()
+		}
 	}
 	if stats.Failure != nil {
 		if len(stats.Failures) == 0 {

@@ -18,10 +18,10 @@ func TestIDPrefixFailsAtAProducerThatIgnoresIt(t *testing.T) {
 		return nil
 	})
 	filter := &pb.JobFilter{State: "stored", IdPrefix: "a"}
-	if _, err := released.List(t.Context(), filter); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := released.List(t.Context(), "", filter); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("listing: %v", err)
 	}
-	if _, err := released.CancelMatching(t.Context(), filter, ""); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := released.CancelMatching(t.Context(), "", filter, ""); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("cancelling: %v", err)
 	}
 }
