@@ -1,0 +1,94 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"strings"
+
+	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// Event is a job in a form that can be changed and submitted again.
+type Event struct {
+	Submission
+	// Source and Submission.ID make up the job's id. Both are empty if no CloudEvent can have that id,
+	// as for a job that was submitted with an Idempotency-Key.
+	Source string
+	// Attributes are the CloudEvents attributes that no other field holds, such as type and subject.
+	Attributes map[string]string
+}
+
+// Event reads an unfinished job or a dead letter, with the rights and errors of Payload. It takes the
+// options from job, whose NotBefore can be the end of a back-off. Headers that are not CloudEvents
+// attributes are left out.
+func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, noAnswer(f.name, callTimeout))
+	defer cancel()
+	response, err := f.open(ctx, request{role: access.Admin, path: "jobs/" + pathSegment(job.ID) + "/payload"})
+	if err != nil {
+		return Event{}, err
+	}
+	defer response.Body.Close()
+	e := Event{Attributes: map[string]string{}, Submission: Submission{
+		ContentType: response.Header.Get("Content-Type"), NotBefore: job.NotBefore, Expires: job.Expires, Priority: job.Priority, Key: job.Key,
+	}}
+	if e.Payload, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)); err != nil {
+		return Event{}, connectionLost(f.name, err)
+	}
+	for header, values := range response.Header {
+		header = strings.ToLower(header)
+		name, isAttribute := strings.CutPrefix(header, protocol.HeaderCloudEvent)
+		if isAttribute && protocol.OptionOf(header) == "" {
+			e.Attributes[name], _ = url.PathUnescape(values[0]) // the producer has escaped it
+		}
+	}
+	e.Source, e.ID = splitID(job.ID, e.Attributes["source"], e.Attributes["id"])
+	for _, name := range []string{"specversion", "source", "id", "datacontenttype"} {
+		delete(e.Attributes, name)
+	}
+	return e, nil
+}
+
+// splitID returns a source and an id of which a producer makes jobID, or empty strings. It tries the
+// job's attributes first, because a long id is stored as a hash. A Go producer can set them freely.
+func splitID(jobID, source, id string) (string, string) {
+	joined := strings.ReplaceAll(source, "|", "%7C") + "|" + id
+	if jobID != joined && jobID != fmt.Sprintf("|sha256|%x", sha256.Sum256([]byte(joined))) {
+		source, id, _ = strings.Cut(jobID, "|")
+	}
+	parsed, err := url.Parse(source)
+	if err != nil || source == "" || parsed.String() != source || strings.TrimSpace(id) == "" {
+		return "", ""
+	}
+	return source, id
+}
+
+// Resubmit submits an event as SubmitOptions.Replace does. An event without a Source needs a new ID, and
+// becomes a job of the default source. Unlike Submit, it tries once, and a refusal is its error.
+func (f *Flow) Resubmit(ctx context.Context, e Event) (_ Receipt, err error) {
+	s := &submitter{flow: f, options: SubmitOptions{Replace: e.Source != ""}}
+	if e.Source == "" {
+		if e.Source, err = f.defaultSource(ctx); err != nil {
+			return Receipt{}, err
+		}
+	}
+	l := newLine(0, e.Source, e.Submission)
+	if !l.answered {
+		var members map[string]string
+		_ = json.Unmarshal(l.raw, &members) // newLine has written only strings
+		maps.Copy(members, e.Attributes)
+		raw, _ := json.Marshal(members) // strings cannot fail
+		l.raw = fmt.Appendf(nil, "%s\n", raw)
+		err = s.send(ctx, []*line{l}, func() {})
+	}
+	if l.receipt.Error != nil {
+		err = l.receipt.Error
+	}
+	return l.receipt, err
+}
