@@ -134,7 +134,7 @@ func TestActionsAskFirstAndTakeEffect(t *testing.T) {
 	b.press("1")
 	b.click("#busiest-keys a.row")
 	b.click("#next")
-	b.sees("#jobs a.row", "later-50")
+	b.sees("#jobs a.row", "later-9")
 	b.click("#jobs a.row")
 	b.click("#run")
 	b.confirm("Run this job now?")
@@ -165,7 +165,7 @@ func TestUpdatesLeaveTheReaderAlone(t *testing.T) {
 	r := startRun(t, keepResults)
 	r.submit(job{ID: "first", Payload: []byte("hold")})
 	r.submit(numbered(40, job{ID: "later", Delay: "1h", Payload: []byte("ok")})...)
-	b := openBrowser(t, r.origin+"/flows/orders/jobs#token="+r.token)
+	b := openBrowser(t, r.origin+"/flows/orders/jobs?order=oldest#token="+r.token)
 	b.sees("#jobs", "later-39")
 
 	b.press("/half an id" + kb.Tab + strings.Repeat("j", 30))
@@ -224,7 +224,7 @@ func TestSignedOutMissingAndDisconnectedStates(t *testing.T) {
 func TestPagesFitTheWindow(t *testing.T) {
 	long := strings.Repeat("x", 120)
 	r := startRun(t, keepResults)
-	r.submit(job{ID: long, Key: long, Payload: []byte("fail " + long)}, job{ID: long + "2", Key: long, Payload: []byte("hold")})
+	r.submitTo(long, job{ID: long, Key: long, Payload: []byte("fail " + long)}, job{ID: long + "2", Key: long, Payload: []byte("hold")})
 	b := openBrowser(t, r.signInURL())
 	b.sees("#flow-orders a.bad", "1")
 	b.checkPages(r.origin, "orders", "shop|"+long)
@@ -253,7 +253,8 @@ func (b *tab) checkPages(origin, flow, id string) {
 		base := "/flows/" + flow
 		for name, path := range map[string]string{
 			"flows": "/", "overview": base, "jobs": base + "/jobs", "job": base + "/job?id=" + url.QueryEscape(id),
-			"dead-letters": base + "/dead-letters", "submit": base + "/submit",
+			"dead-letters": base + "/dead-letters", "submit": base + "/submit", "batches": base + "/batches",
+			"edit": base + "/edit?id=" + url.QueryEscape(id),
 		} {
 			b.do(chromedp.Navigate(origin + path))
 			b.awaits("!!document.querySelector('main .card') && !document.querySelector('.loading, [data-load]:empty:not(details *)')", Equal("true"))

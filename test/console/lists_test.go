@@ -3,6 +3,7 @@
 package console
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
@@ -52,6 +53,47 @@ func TestCancelAllSaysWhenItStoppedCounting(t *testing.T) {
 	b.sees("#toasts", "Cancelled 11,000 jobs.")
 }
 
+// lists waits until a table has n rows between two names.
+func (b *tab) lists(table, first, last string, n int) {
+	b.t.Helper()
+	b.awaits("(rows => [rows[0], rows.at(-1), rows.length])([...document.querySelectorAll('"+table+" a.row')].map(a => a.textContent))",
+		Equal(fmt.Sprintf("%s,%s,%d", first, last, n)))
+}
+
+func TestListsStartWithTheNewest(t *testing.T) {
+	r := startRun(t, "")
+	r.submit(numbered(5, job{ID: "old", Delay: "1h", Payload: []byte("ok")})...)
+	r.submit(numbered(70, job{ID: "bad", Payload: []byte("reject no stock")})...)
+	r.submit(numbered(900, job{ID: "worse", Payload: []byte("reject no address")})...)
+	r.submit(numbered(110, job{ID: "new", Delay: "1h", Payload: []byte("ok")})...)
+	b := openBrowser(t, r.origin+"/flows/orders/jobs#token="+r.token)
+	b.sees("#tab-dead-letters", "970")
+	b.lists("#jobs", "shop|new-109", "shop|new-60", 50)
+	r.submit(job{ID: "newest", Delay: "1h", Payload: []byte("ok")})
+	b.lists("#jobs", "shop|newest", "shop|new-61", 50)
+	b.click("#next")
+	b.lists("#jobs", "shop|new-60", "shop|new-11", 50)
+	b.click("#next")
+	b.lists("#jobs", "shop|new-10", "shop|old-0", 16)
+	b.awaits("document.querySelector('#next')", Equal("null"))
+	b.click("#oldest-first")
+	b.lists("#jobs", "shop|old-0", "shop|new-44", 50)
+	b.click("#filter [name=prefix]")
+	b.press("shop|new" + kb.Enter) // a filter keeps the order
+	b.lists("#jobs", "shop|new-0", "shop|new-49", 50)
+	b.click("#next")
+	b.lists("#jobs", "shop|new-50", "shop|new-99", 50)
+
+	b.press("3")
+	b.lists("#letters", "shop|worse-899", "shop|worse-850", 50)
+	b.click("#groups tbody tr:last-child a.row")
+	b.lists("#letters", "shop|bad-69", "shop|bad-20", 50)
+	b.click("#next")
+	b.lists("#letters", "shop|bad-19", "shop|bad-0", 20)
+	b.click("#oldest-first")
+	b.lists("#letters", "shop|bad-0", "shop|bad-49", 50)
+}
+
 func TestSelectionAndPreviewSurviveRefreshes(t *testing.T) {
 	r := startRun(t, "")
 	r.submit(numbered(4, job{ID: "later", Key: "acme", Delay: "1h", Payload: []byte(`{"order":17}`)})...)
@@ -69,7 +111,7 @@ func TestSelectionAndPreviewSurviveRefreshes(t *testing.T) {
 	before := reads()
 	b.Expect(before).To(HaveEach(HaveSuffix("sequence=2")))
 
-	// One row leaves above the selection, and one arrives below it.
+	// One row leaves below the selection, and one arrives above it.
 	b.Expect(r.cancel("shop|later-0")).To(Succeed())
 	r.submit(job{ID: "new", Delay: "1h", Payload: []byte("ok")})
 	b.sees("#jobs", "shop|new")
@@ -78,9 +120,9 @@ func TestSelectionAndPreviewSurviveRefreshes(t *testing.T) {
 	b.sees("#selected-count", "2 selected")
 	b.screenshot("selected-jobs")
 	b.click("#cancel-selected")
-	b.sees("#subject", "shop|later-1\nshop|later-3")
+	b.sees("#subject", "shop|later-3\nshop|later-1")
 	b.confirm("Cancel 2 selected jobs?")
-	b.awaits("[...document.querySelectorAll('a.row')].map(a => a.textContent)", Equal("shop|later-2,shop|new"))
+	b.lists("#jobs", "shop|new", "shop|later-2", 2)
 
 	b.press("1")
 	b.sees("#diagnosis", "read why with the list of dead letters")

@@ -181,7 +181,7 @@ func send(client *http.Client, request *http.Request) (string, error) {
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
+	if err == nil && response.StatusCode/100 != 2 {
 		err = fmt.Errorf("%s: %.500s", response.Status, body)
 	}
 	return string(body), err
@@ -197,9 +197,18 @@ type job struct {
 	Payload     []byte `json:"data_base64"`
 	Key         string `json:"workpullingkey,omitempty"`
 	Delay       string `json:"workpullingdelay,omitempty"`
+	Expires     string `json:"workpullingexpires,omitempty"`
+	Priority    string `json:"workpullingpriority,omitempty"`
+	Subject     string `json:"subject,omitempty"`
 }
 
 func (r *run) submit(jobs ...job) {
+	r.tb.Helper()
+	r.submitTo("", jobs...)
+}
+
+// submitTo adds jobs to a batch, unless its name is empty.
+func (r *run) submitTo(batch string, jobs ...job) {
 	r.tb.Helper()
 	for i := range jobs {
 		jobs[i].SpecVersion, jobs[i].Type, jobs[i].Source = "1.0", "order", "shop"
@@ -209,6 +218,9 @@ func (r *run) submit(jobs ...job) {
 	request, err := http.NewRequest(http.MethodPost, "http://localhost/v1/flows/orders/jobs", strings.NewReader(string(body)))
 	r.Expect(err).NotTo(HaveOccurred())
 	request.Header.Set("Content-Type", "application/cloudevents-batch+json")
+	if batch != "" {
+		request.Header.Set("Workpulling-Batch", batch)
+	}
 	r.Expect(send(r.intake, request)).Error().NotTo(HaveOccurred())
 }
 

@@ -70,6 +70,16 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 		return decide(ctx, r, "Redrove", flow.Redrive)
 	case "drop":
 		return decide(ctx, r, "Dropped", flow.Drop)
+	case "cancel-batch":
+		return cancelBatch(ctx, flow, id, reason)
+	case "retry-batch":
+		n, err := flow.RedriveBatch(ctx, id, reason)
+		return decided("Redrove", n, err)
+	case "close-batch":
+		_, err := flow.CloseBatch(ctx, id)
+		return outcome{Message: "Closed the batch."}, err
+	case "resubmit":
+		return resubmit(ctx, r, flow)
 	case "submit":
 		return submit(r, flow)
 	default:
@@ -122,8 +132,10 @@ func (s *Server) submitView(r *http.Request) (string, any) {
 	return "submit", struct {
 		flowPage
 		ID string
-	}{s.flowPage(r, "submit"), "console-" + strings.ToLower(rand.Text()[:10])}
+	}{s.flowPage(r, "submit"), newJobID()}
 }
+
+func newJobID() string { return "console-" + strings.ToLower(rand.Text()[:10]) }
 
 func submit(r *http.Request, flow *client.Flow) (_ outcome, err error) {
 	query := r.URL.Query()

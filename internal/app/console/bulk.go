@@ -48,7 +48,7 @@ func (s *Server) serveCancelQuestion(w http.ResponseWriter, r *http.Request) {
 // cancelQuestion offers to cancel exactly the counted jobs. If there are too many, it leaves the
 // matching to the producer, which cannot leave out later jobs, and says so.
 func cancelQuestion(flow string, filter jobFilter, sequences []int64) question {
-	q := question{Subject: "State: " + terminal.Line(filter.StateName()) + "\nKey: "}
+	q := question{Subject: "State: " + terminal.Line(stateName(filter.State)) + "\nKey: "}
 	if filter.Key == "" {
 		q.Subject += "any"
 	} else {
@@ -56,6 +56,9 @@ func cancelQuestion(flow string, filter jobFilter, sequences []int64) question {
 	}
 	if filter.IDPrefix != "" {
 		q.Subject += "\nId starts with: \"" + terminal.Line(filter.IDPrefix) + `"`
+	}
+	if filter.Batch != "" {
+		q.Subject += "\nBatch: \"" + terminal.Line(filter.Batch) + `"`
 	}
 	switch n := len(sequences); {
 	case n > maxCounted:
@@ -120,8 +123,11 @@ func cancelSelected(ctx context.Context, r *http.Request, flow *client.Flow) (cl
 		mu    sync.Mutex
 		total client.Cancellation
 	)
+	// The list of a batch is not ordered by sequence. The sequences alone keep other batches out.
+	filter := jobFilterOf(r).JobFilter
+	filter.Batch = ""
 	ids, err := selectedIDs(r, func(after int64) (client.Page[client.Job], error) {
-		return flow.Jobs(ctx, jobFilterOf(r).JobFilter, after, scanPageSize)
+		return flow.Jobs(ctx, filter, after, scanPageSize)
 	}, func(job client.Job) (int64, string) { return job.Sequence, job.ID })
 	if err != nil {
 		return total, err

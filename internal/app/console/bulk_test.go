@@ -19,9 +19,9 @@ func TestCancelQuestionStatesFilterAndCount(t *testing.T) {
 		want      question
 	}{
 		"none": {client.JobFilter{State: "stored"}, nil, question{Subject: "State: unfinished\nKey: any"}},
-		"counted": {client.JobFilter{State: "blocked", Key: "a\nb", IDPrefix: "x"}, []int64{3, 7}, question{
-			Question: "Cancel 2 jobs of f?", Subject: "State: blocked\nKey: \"a\\nb\"\nId starts with: \"x\"",
-			Action: "/flows/f/cancel-selected?key=a%0Ab&prefix=x&state=blocked", Sequences: []int64{3, 7},
+		"counted": {client.JobFilter{State: "blocked", Key: "a\nb", IDPrefix: "x", Batch: "may"}, []int64{3, 7}, question{
+			Question: "Cancel 2 jobs of f?", Subject: "State: blocked\nKey: \"a\\nb\"\nId starts with: \"x\"\nBatch: \"may\"",
+			Action: "/flows/f/cancel-selected?batch=may&key=a%0Ab&prefix=x&state=blocked", Sequences: []int64{3, 7},
 		}},
 		"too many": {client.JobFilter{State: "stored", Key: "any"}, make([]int64, maxCounted+1), question{
 			Question: "Cancel at least 10,000 jobs of f?", Subject: "State: unfinished\nKey: \"any\"", Action: "/flows/f/cancel-matching?key=any&state=stored",

@@ -91,6 +91,16 @@ func cached[T any](ctx context.Context, c *cache, key cacheKey, cost cost, load 
 	return answer[T]{value, entry.err}
 }
 
+// previous returns the value that a load is about to replace, or the zero value.
+func previous[T any](c *cache, key cacheKey) (value T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if entry := c.entries[key]; entry != nil {
+		value, _ = entry.value.(T)
+	}
+	return value
+}
+
 // refresh starts a load unless the entry is fresh or being loaded.
 func (c *cache) refresh(key cacheKey, cost cost, load func(context.Context) (any, error)) (*cacheEntry, <-chan struct{}) {
 	c.mu.Lock()

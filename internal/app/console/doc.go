@@ -1,5 +1,5 @@
-// Package console serves the web console: flows, workers, jobs and dead letters, with the rights of
-// one client.Client.
+// Package console serves the web console: flows, workers, jobs, dead letters and batches, with the
+// rights of one client.Client.
 //
 // Every page's address returns the same empty frame. Its script asks for the page's HTML under
 // /view, repeats that while the tab is visible, and posts actions to /action. The files in

@@ -75,7 +75,7 @@ type preview struct {
 func previewOf(content client.Content) preview {
 	body := content.Body
 	p := preview{ContentType: content.ContentType, Size: len(body)}
-	if !utf8.Valid(body) || bytes.IndexByte(body, 0) >= 0 {
+	if isBinary(body) {
 		p.Binary, p.Truncated, p.Text = true, len(body) > maxBinaryPreview, hex.Dump(body[:min(len(body), maxBinaryPreview)])
 		return p
 	}
@@ -88,6 +88,8 @@ func previewOf(content client.Content) preview {
 	p.Truncated, p.Text = len(body) > maxTextPreview, string(bytes.ToValidUTF8(body[:min(len(body), maxTextPreview)], nil))
 	return p
 }
+
+func isBinary(body []byte) bool { return !utf8.Valid(body) || bytes.IndexByte(body, 0) >= 0 }
 
 func readContent(ctx context.Context, flow *client.Flow, part, id string) (client.Content, error) {
 	if part == "result" {

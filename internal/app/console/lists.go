@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,29 +16,49 @@ const (
 	maxGroups = 20
 )
 
-// jobStates are the filters of the list of jobs.
-var jobStates = []string{"stored", "running", "runnable", "blocked", "scheduled", "confirmed", "cancelled", "dead-lettered"}
+var (
+	unfinishedStates = []string{"stored", "running", "runnable", "blocked", "scheduled"}
+	// jobStates are the filters of the list of jobs.
+	jobStates = slices.Concat(unfinishedStates, []string{"confirmed", "cancelled", "dead-lettered"})
+)
 
 type jobsPage struct {
 	flowPage
 	Filter jobFilter
-	States []string
-	After  int64
+	Place  place
 	Jobs   answer[client.Page[client.Job]]
 }
 
-// Unfinished reports whether the filter selects jobs that can be cancelled.
-func (p jobsPage) Unfinished() bool {
-	return p.Filter.State != "confirmed" && p.Filter.State != "cancelled" && p.Filter.State != "dead-lettered" && p.Filter.State != "dropped"
+// States returns the states to choose from. Only a batch has jobs whose outcome is unknown.
+func (p jobsPage) States() []string {
+	if p.Filter.Batch != "" {
+		return slices.Concat(jobStates, []string{"dropped", "unknown"})
+	}
+	return jobStates
 }
 
+// Unfinished reports whether the filter selects jobs that can be cancelled.
+func (p jobsPage) Unfinished() bool { return slices.Contains(unfinishedStates, p.Filter.State) }
+
+// Link returns the path of the list's first page. The pairs add to its query or replace parts.
+func (p jobsPage) Link(pairs ...string) string {
+	return p.Filter.Link(p.Flow, "jobs", append([]string{"order", p.Place.Order}, pairs...)...)
+}
+
+// Next returns the cursor of the following page, or 0.
+func (p jobsPage) Next() int64 { return p.Jobs.Value.Next }
+
 func (s *Server) jobsView(r *http.Request) (string, any) {
-	page := jobsPage{flowPage: s.flowPage(r, "jobs"), Filter: jobFilterOf(r), States: jobStates, After: afterOf(r)}
-	flow, filter, after := s.client.Flow(page.Flow), page.Filter, page.After
-	page.Jobs = cached(r.Context(), s.cache, cacheKey{page.Flow, "jobs", r.URL.RawQuery}, scan, func(ctx context.Context) (client.Page[client.Job], error) {
-		return fillPage(s, after, func(after int64, limit int) (client.Page[client.Job], error) {
+	page := jobsPage{flowPage: s.flowPage(r, "jobs"), Filter: jobFilterOf(r), Place: placeOf(r)}
+	flow, filter, at, key := s.client.Flow(page.Flow), page.Filter, page.Place, cacheKey{page.Flow, "jobs", r.URL.RawQuery}
+	page.Jobs = cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (client.Page[client.Job], error) {
+		list := func(after int64, limit int) (client.Page[client.Job], error) {
 			return flow.Jobs(ctx, filter.JobFilter, after, limit)
-		})
+		}
+		if filter.Batch != "" {
+			return readPage(s, key, at, list, cutByPosition(list))
+		}
+		return readPage(s, key, at, list, cutBySequence(func(job client.Job) int64 { return job.Sequence }))
 	})
 	return "jobs", page
 }
@@ -47,33 +68,58 @@ type jobFilter struct{ client.JobFilter }
 
 func jobFilterOf(r *http.Request) jobFilter {
 	query := r.URL.Query()
-	return jobFilter{client.JobFilter{State: cmp.Or(query.Get("state"), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix")}}
+	return jobFilter{client.JobFilter{
+		State: cmp.Or(query.Get("state"), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix"), Batch: query.Get("batch"),
+	}}
 }
 
 // Link returns the path of a page or an action with the filter. The pairs add to it or replace parts.
 func (f jobFilter) Link(flow, page string, pairs ...string) string {
-	return link(flow, page, append([]string{"state", f.State, "key", f.Key, "prefix", f.IDPrefix}, pairs...)...)
+	return link(flow, page, append([]string{"state", f.State, "key", f.Key, "prefix", f.IDPrefix, "batch", f.Batch}, pairs...)...)
 }
 
 // Narrowed reports whether the filter selects by more than the state.
-func (f jobFilter) Narrowed() bool { return f.Key != "" || f.IDPrefix != "" }
+func (f jobFilter) Narrowed() bool { return f.Key != "" || f.IDPrefix != "" || f.Batch != "" }
 
-// StateName returns the state as the pages call it.
-func (f jobFilter) StateName() string {
-	if f.State == "stored" {
+// stateName returns a state as the pages call it.
+func stateName(state string) string {
+	if state == "stored" {
 		return "unfinished"
 	}
-	return f.State
+	return state
 }
 
-func afterOf(r *http.Request) int64 {
-	after, _ := strconv.ParseInt(r.URL.Query().Get("after"), 10, 64) // otherwise the first page
-	return after
+// place says which page of a list is shown.
+type place struct {
+	// Order is oldestFirst, or empty for the newest first.
+	Order string
+	// Cursor is the Next of the page before, or 0.
+	Cursor int64
+}
+
+const oldestFirst = "oldest"
+
+func placeOf(r *http.Request) (p place) {
+	query := r.URL.Query()
+	if query.Get("order") == oldestFirst || query.Has("after") {
+		p.Order = oldestFirst
+	}
+	cursor, _ := strconv.ParseInt(cmp.Or(query.Get("after"), query.Get("upto")), 10, 64) // otherwise the first page
+	p.Cursor = max(cursor, 0)
+	return p
+}
+
+// readPage reads a page in either order. A search starts where that for the cached answer ended.
+func readPage[T any](s *Server, key cacheKey, at place, list lister[T], cut cutter[T]) (client.Page[T], error) {
+	if at.Order == oldestFirst {
+		return fillPage(s, at.Cursor, list)
+	}
+	return newestPage(list, cut, at.Cursor, previous[client.Page[T]](s.cache, key).Next)
 }
 
 // fillPage joins the pages of a producer, which can be short or empty under a filter. It stops early
 // only if it has something to show.
-func fillPage[T any](s *Server, after int64, list func(after int64, limit int) (client.Page[T], error)) (client.Page[T], error) {
+func fillPage[T any](s *Server, after int64, list lister[T]) (client.Page[T], error) {
 	page := client.Page[T]{Next: after}
 	for start := s.clock.Now(); ; {
 		next, err := list(page.Next, pageSize-len(page.Items))
@@ -88,10 +134,18 @@ type deadLettersPage struct {
 	flowPage
 	// Group is the reason whose dead letters are listed, or empty for all.
 	Group   string
-	After   int64
+	Place   place
 	Groups  answer[deadLetterGroups]
 	Letters answer[client.Page[client.DeadLetter]]
 }
+
+// Link is like that of a jobsPage.
+func (p deadLettersPage) Link(pairs ...string) string {
+	return link(p.Flow, "dead-letters", append([]string{"order", p.Place.Order, "group", p.Group}, pairs...)...)
+}
+
+// Next returns the cursor of the following page, or 0.
+func (p deadLettersPage) Next() int64 { return p.Letters.Value.Next }
 
 type deadLetterGroups struct {
 	// Largest leaves out OtherReasons groups.
@@ -110,13 +164,16 @@ func (g deadLetterGroup) Cutoff() string {
 }
 
 func (s *Server) deadLettersView(r *http.Request) (string, any) {
-	page := deadLettersPage{flowPage: s.flowPage(r, "dead-letters"), Group: r.URL.Query().Get("group"), After: afterOf(r)}
-	flow, filter, after := s.client.Flow(page.Flow), client.DeadLetterFilter{Group: page.Group}, page.After
+	page := deadLettersPage{flowPage: s.flowPage(r, "dead-letters"), Group: r.URL.Query().Get("group"), Place: placeOf(r)}
+	flow, filter, at := s.client.Flow(page.Flow), client.DeadLetterFilter{Group: page.Group}, page.Place
 	key := cacheKey{page.Flow, "dead-letters", r.URL.RawQuery}
 	page.Letters = cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (client.Page[client.DeadLetter], error) {
-		return fillPage(s, after, func(after int64, limit int) (client.Page[client.DeadLetter], error) {
+		return readPage(s, key, at, func(after int64, limit int) (client.Page[client.DeadLetter], error) {
+			if filter.Group != "" && at.Order != oldestFirst { // the client filters after the limit
+				limit = scanPageSize
+			}
 			return flow.DeadLetters(ctx, filter, after, limit)
-		})
+		}, cutBySequence(func(letter client.DeadLetter) int64 { return letter.Sequence }))
 	})
 	page.Groups = cached(r.Context(), s.cache, cacheKey{flow: page.Flow, kind: "groups"}, scan, func(ctx context.Context) (deadLetterGroups, error) {
 		groups, err := flow.DeadLetterGroups(ctx, client.DeadLetterFilter{})

@@ -25,8 +25,8 @@ var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	// Controls are spelled out as in the CLI, so that none can reorder or hide the text around it.
 	"text": terminal.Line, "lines": terminal.Text, "number": formatNumber, "rate": formatRate, "bytes": formatBytes,
 	"seconds": formatSeconds, "plural": plural, "link": link, "problem": problemOf, "slots": slotsOf, "prose": proseOf,
-	"readable": jobjson.Readable,
-	"depth":    func(n *int64) string { return formatNumber(*n) },
+	"readable": jobjson.Readable, "state": stateName,
+	"depth": func(n *int64) string { return formatNumber(*n) },
 	// checksum gives an element an id, by which it keeps the focus when its list changes.
 	"checksum": func(s string) uint32 { return crc32.ChecksumIEEE([]byte(s)) },
 }).ParseFS(templateFiles, "templates/*.html"))
@@ -56,8 +56,9 @@ func render(w http.ResponseWriter, name string, data any) {
 func link(flow, page string, pairs ...string) string {
 	query := url.Values{}
 	for pair := range slices.Chunk(pairs, 2) {
-		if pair[1] != "" {
-			query.Set(pair[0], pair[1])
+		query.Set(pair[0], pair[1])
+		if pair[1] == "" {
+			query.Del(pair[0])
 		}
 	}
 	return (&url.URL{Path: strings.TrimSuffix("/flows/"+flow+"/"+page, "/"), RawQuery: query.Encode()}).String()

@@ -102,12 +102,15 @@ func (s *Server) handler() http.Handler {
 		"/flows/{flow}/jobs":         s.jobsView,
 		"/flows/{flow}/job":          s.jobView,
 		"/flows/{flow}/dead-letters": s.deadLettersView,
+		"/flows/{flow}/batches":      s.batchesView,
+		"/flows/{flow}/edit":         s.editView,
 		"/flows/{flow}/submit":       s.submitView,
 	} {
 		mux.HandleFunc("GET "+path, s.serveFrame)
 		mux.Handle("GET /view"+path, s.requireToken(view))
 	}
 	mux.Handle("GET /view/flows/{flow}/content/{part}", s.requireToken(view(s.contentView)))
+	mux.Handle("GET /view/flows/{flow}/edit-form", s.requireToken(view(s.editFormView)))
 	mux.Handle("GET /download/flows/{flow}/{part}", s.requireToken(http.HandlerFunc(s.serveDownload)))
 	mux.Handle("GET /question/flows/{flow}/cancel", s.requireToken(http.HandlerFunc(s.serveCancelQuestion)))
 	mux.Handle("POST /action/flows/{flow}/{action}", s.requireToken(http.HandlerFunc(s.serveAction)))

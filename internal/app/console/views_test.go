@@ -33,12 +33,17 @@ func pagesWith(text string) map[string]any {
 	}
 	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)
-	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text}}}
+	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text, Batch: text}}}
 	jobs.Jobs.Value.Items = []client.Job{job}
 	letters := deadLettersPage{flowPage: page, Group: text}
 	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text}}
 	letters.Groups.Value = summarizeGroups([]client.DeadLetterGroup{{Reason: text, Count: 1}}, epoch)
+	batches := batchesPage{flowPage: page}
+	batches.Batches.Value.Items = []client.Batch{{ID: text, Name: text, State: "open", Total: 2, Counts: client.BatchCounts{Stored: 1, DeadLettered: 1}}}
+	form := editForm{Flow: "a"}
+	form.Value.Event = client.Event{Submission: client.Submission{ContentType: text, Key: text}, Attributes: map[string]string{text: text}}
 	return map[string]any{
+		"batches": batches, "edit-form": form,
 		"frame": text, "flows": answer[[]client.Status]{Value: []client.Status{status}}, "overview": overview, "jobs": jobs,
 		"job": jobPage{page, text, answer[client.Job]{Value: job}, timelineOf(job)}, "dead-letters": letters,
 		"problem": &client.Error{Kind: client.ErrForbidden, Message: text},

@@ -87,6 +87,12 @@ export function submitJob(form) {
   return post(`/action${form.getAttribute("action")}?${query}`, file ?? text);
 }
 
+/** @param {HTMLFormElement} form */
+export function resubmitJob(form) {
+  // Sending a form's data as such would change its line ends.
+  return post(`/action${form.getAttribute("action")}`, JSON.stringify(Object.fromEntries(new FormData(form))));
+}
+
 /** @param {string} text */
 function typeOfText(text) {
   try {

@@ -1,6 +1,6 @@
 // Starts the console, and connects clicks, forms and keys to what they do.
 
-import { askAboutFilter, download, runAction, submitJob } from "./actions.js";
+import { askAboutFilter, download, resubmitJob, runAction, submitJob } from "./actions.js";
 import { drawCharts } from "./charts.js";
 import { navigate, poll, refresh, togglePause } from "./page.js";
 import { selectAll, showSelection } from "./selection.js";
@@ -52,7 +52,8 @@ document.addEventListener("submit", (event) => {
   const form = /** @type {HTMLFormElement} */ (event.target);
   if (form.method === "dialog") return;
   event.preventDefault();
-  if (form.method === "post") submitJob(form);
+  if (form.id === "resubmit") resubmitJob(form);
+  else if (form.method === "post") submitJob(form);
   else navigate(`${form.getAttribute("action")}?${new URLSearchParams(new FormData(form))}`);
 });
 

@@ -1,0 +1,175 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/terminal"
+)
+
+const (
+	// maxEditedBytes is what a text area still handles well.
+	maxEditedBytes = 1 << 20
+	// visibleCR stands for a carriage return, which a text area would turn into a line feed.
+	visibleCR = "␍"
+)
+
+// draft is a job as it was when its form opened. The form carries it, because the payload is gone if
+// the job is cancelled meanwhile.
+type draft struct {
+	client.Event
+	JobID    string
+	Sequence int64
+	// Expired is set if the job's expiry had passed, and was removed.
+	Expired bool
+}
+
+// editView has no data of the job, so that a refresh neither reads the payload nor removes the form.
+func (s *Server) editView(r *http.Request) (string, any) {
+	return "edit", struct {
+		flowPage
+		ID, Sequence string
+	}{s.flowPage(r, "jobs"), r.URL.Query().Get("id"), r.URL.Query().Get("sequence")}
+}
+
+type editForm struct {
+	answer[draft]
+	Flow string
+}
+
+func (s *Server) editFormView(r *http.Request) (string, any) {
+	name, id := r.PathValue("flow"), r.URL.Query().Get("id")
+	// As for a payload, the sequence in the query keeps the job that was replaced out of the form.
+	flow, key := s.client.Flow(name), cacheKey{name, "draft", r.URL.RawQuery}
+	return "edit-form", editForm{cached(r.Context(), s.cache, key, lookup, func(ctx context.Context) (draft, error) {
+		job, err := flow.Job(ctx, id)
+		if err != nil {
+			return draft{}, err
+		}
+		event, err := flow.Event(ctx, job)
+		return draftOf(job, event, s.clock.Now()), err
+	}), name}
+}
+
+// draftOf keeps only the times that still lie ahead. After a failure, NotBefore is the end of a back-off.
+func draftOf(job client.Job, event client.Event, now time.Time) draft {
+	d := draft{Event: event, JobID: job.ID, Sequence: job.Sequence, Expired: !event.Expires.IsZero() && !event.Expires.After(now)}
+	if d.Expired {
+		d.Expires = time.Time{}
+	}
+	if job.Attempts > 0 || !d.NotBefore.After(now) {
+		d.NotBefore = time.Time{}
+	}
+	d.ID = cmp.Or(d.ID, newJobID())
+	return d
+}
+
+// JSON returns the draft as the form carries it.
+func (d draft) JSON() (string, error) {
+	encoded, err := json.Marshal(d)
+	return string(encoded), err
+}
+
+// editableText is a payload in a text area, whose lines all end in a line feed.
+type editableText struct {
+	// Obstacle, unless empty, says why the payload cannot be edited.
+	Obstacle string
+	Text     string
+	// CRLF is set if all lines of the payload end so. Other carriage returns are Marked with visibleCR.
+	CRLF, Marked bool
+}
+
+// Editable returns the payload in a form from which apply restores every byte.
+func (d draft) Editable() editableText {
+	text, crlf := string(d.Payload), bytes.Count(d.Payload, []byte("\r\n"))
+	switch {
+	case isBinary(d.Payload):
+		return editableText{Obstacle: "is not text"}
+	case len(text) > maxEditedBytes:
+		return editableText{Obstacle: "is larger than " + formatBytes(maxEditedBytes)}
+	case !strings.Contains(text, "\r"):
+		return editableText{Text: text}
+	case strings.Count(text, "\r") == crlf && strings.Count(text, "\n") == crlf:
+		return editableText{Text: strings.ReplaceAll(text, "\r", ""), CRLF: true}
+	case strings.Contains(text, visibleCR):
+		return editableText{Obstacle: "has both mixed line ends and the sign " + visibleCR}
+	}
+	return editableText{Text: strings.ReplaceAll(text, "\r", visibleCR), Marked: true}
+}
+
+// edits are the fields of the form.
+type edits struct {
+	Draft    string `json:"draft"`
+	Payload  string `json:"payload"`
+	Type     string `json:"type"`
+	Key      string `json:"key"`
+	Priority string `json:"priority"`
+}
+
+func (d draft) apply(e edits) client.Event {
+	switch shown := d.Editable(); {
+	case shown.CRLF:
+		d.Payload = []byte(strings.ReplaceAll(e.Payload, "\n", "\r\n"))
+	case shown.Marked:
+		d.Payload = []byte(strings.ReplaceAll(e.Payload, visibleCR, "\r"))
+	case shown.Obstacle == "":
+		d.Payload = []byte(e.Payload)
+	}
+	d.ContentType, d.Key, d.Priority = unlessEdited(d.ContentType, e.Type), unlessEdited(d.Key, e.Key), e.Priority
+	return d.Event
+}
+
+// unlessEdited returns the original if a field still has it as it was shown, with controls spelled out.
+func unlessEdited(original, field string) string {
+	if field == terminal.Line(original) {
+		return original
+	}
+	return field
+}
+
+func resubmit(ctx context.Context, r *http.Request, flow *client.Flow) (outcome, error) {
+	var e edits
+	var d draft
+	if err := cmp.Or(json.NewDecoder(r.Body).Decode(&e), json.Unmarshal([]byte(e.Draft), &d)); err != nil {
+		return outcome{}, invalid("reading the form: %v", err)
+	}
+	if err := d.checkReplaceable(ctx, flow); err != nil {
+		return outcome{}, err
+	}
+	receipt, err := flow.Resubmit(ctx, d.apply(e))
+	done := outcome{Message: "Replaced the job.", Location: link(r.PathValue("flow"), "job", "id", receipt.ID)}
+	switch {
+	case d.Source == "":
+		done.Message = "Stored the job under a new id. The earlier job is unchanged."
+	case errors.Is(err, client.ErrConflict), err == nil && !receipt.New:
+		// The producer does not say whether the job has started or succeeded since the check.
+		done.Message, err = "Nothing was changed, so the job stays as it is.", cmp.Or(d.checkReplaceable(ctx, flow), err)
+	}
+	return done, err
+}
+
+// checkReplaceable returns an error that says what has become of the job, unless it can be replaced.
+func (d draft) checkReplaceable(ctx context.Context, flow *client.Flow) error {
+	job, err := flow.Job(ctx, d.JobID)
+	var cause string
+	switch {
+	case err != nil:
+		return err
+	case job.Sequence != d.Sequence:
+		cause = "Another job has taken this id since the form opened. Open the job again to edit that one."
+	case job.State == "confirmed":
+		cause = "The job has succeeded meanwhile. To run it again, submit it under a new id."
+	case job.Phase == "running":
+		cause = "The job is running. Cancel it or wait until it fails, and then send this form again."
+	default:
+		return nil
+	}
+	return &client.Error{Kind: client.ErrConflict, Message: "Nothing was submitted. " + cause}
+}

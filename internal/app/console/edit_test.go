@@ -1,0 +1,47 @@
+package console
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/terminal"
+)
+
+func FuzzUneditedFormChangesNothing(f *testing.F) {
+	for _, text := range []string{"", "a\n", "a\r\nb\r\n", "a\r\nb\n", "\r\r\n", "␍\r\n", "␍\r", "␍\n", "\xff\r", "a\u202eb"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		d := draft{Event: client.Event{Submission: client.Submission{Payload: []byte(text), ContentType: text, Key: text}}}
+		shown := d.Editable().Text
+		if strings.ContainsAny(shown, "\r\x00") {
+			t.Errorf("a text area would change %q", shown)
+		}
+		if diff := cmp.Diff(d.Event, d.apply(edits{Payload: shown, Type: terminal.Line(text), Key: terminal.Line(text)})); diff != "" {
+			t.Error(diff)
+		}
+	})
+}
+
+func TestDraftKeepsTheTimesThatLieAhead(t *testing.T) {
+	past := client.Submission{ID: "a", NotBefore: epoch.Add(-time.Hour), Expires: epoch}
+	ahead := client.Submission{ID: "a", NotBefore: epoch.Add(time.Hour), Expires: epoch.Add(2 * time.Hour)}
+	for name, c := range map[string]struct {
+		attempts    int
+		given, want client.Submission
+		expired     bool
+	}{
+		"delayed":  {0, ahead, ahead, false},
+		"back-off": {1, ahead, client.Submission{ID: "a", Expires: ahead.Expires}, false},
+		"expired":  {0, past, client.Submission{ID: "a"}, true},
+	} {
+		got := draftOf(client.Job{Attempts: c.attempts}, client.Event{Submission: c.given}, epoch)
+		if diff := cmp.Diff(draft{Event: client.Event{Submission: c.want}, Expired: c.expired}, got); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}

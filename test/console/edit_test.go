@@ -1,0 +1,137 @@
+//go:build browser
+
+package console
+
+import (
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+	. "github.com/onsi/gomega"
+)
+
+// edit opens the form from a job's page.
+func (b *tab) edit(r *run, id string) {
+	b.t.Helper()
+	b.do(chromedp.Navigate(r.origin + "/flows/orders/job?id=" + url.QueryEscape(id)))
+	b.click("#edit")
+	b.sees("#resubmit", "Submit again")
+}
+
+// typeAt replaces a range of the payload by keyboard.
+func (b *tab) typeAt(start, end, keys string) {
+	b.t.Helper()
+	b.click("[name=payload]")
+	b.awaits("document.activeElement.setSelectionRange("+start+", "+end+")", Equal("undefined"))
+	b.press(keys)
+}
+
+func (r *run) payloadOf(id string) (string, http.Header) {
+	r.tb.Helper()
+	response, err := r.intake.Get("http://localhost/v1/flows/orders/jobs/" + url.PathEscape(id) + "/payload")
+	r.Expect(err).NotTo(HaveOccurred())
+	defer response.Body.Close()
+	payload, err := io.ReadAll(response.Body)
+	r.Expect(err).NotTo(HaveOccurred())
+	return string(payload), response.Header
+}
+
+func TestEditedDeadLetterKeepsItsPlaceAndBatch(t *testing.T) {
+	r := startRun(t, keepResults+", keys: {ordering: Strict}")
+	r.submitTo("may", job{ID: "bad", Key: "acme", Payload: []byte("reject no stock")}, job{ID: "next", Key: "acme", Payload: []byte("hold")})
+	b := openBrowser(t, r.signInURL())
+	b.sees("#flow-orders a.bad", "1")
+	b.edit(r, "shop|bad")
+	b.typeAt("0", "9", "in")
+	b.click("#resubmit button")
+	b.sees("#toasts", "Replaced the job.")
+	b.sees("[id^=result] pre", "in stock") // behind the next job, it would never run
+	b.press("5")
+	b.sees("#batches", "1 unfinished 1 confirmed")
+}
+
+func TestEditKeepsWhatWasNotEdited(t *testing.T) {
+	r := startRun(t, "")
+	b := openBrowser(t, r.signInURL())
+	b.sees("main", "orders")
+	for id, c := range map[string]struct{ before, after, note string }{
+		"lf":                     {"\na\n</textarea>\n", "x\n\na\n</textarea>\n", "type: order"},
+		"crlf":                   {"\ufeffa\r\nb\r\n", "x\r\n\ufeffa\r\nb\r\n", "CR LF"},
+		"mixed|..":               {"a\r\nb\nc\r\x1b\u0085", "x\na\r\nb\nc\r\x1b\u0085", "carriage return"},
+		"binary":                 {"\x89PNG\x00\r\n", "\x89PNG\x00\r\n", "is not text"},
+		strings.Repeat("l", 600): {"", "x\n", "keeps its id"},
+	} {
+		r.submit(job{
+			ID: id, ContentType: "text/csv", Payload: []byte(c.before), Key: "a\u202e b", Priority: "high", Delay: "1h", Expires: "2h", Subject: "50% é",
+		})
+		b.do(chromedp.Navigate(r.origin + "/flows/orders/jobs"))
+		b.click("#jobs a.row")
+		b.sees(".facts", "Expires")
+		const details = "[...document.querySelectorAll('.facts dd')].slice(1).map(d => d.firstElementChild?.dateTime ?? d.innerText)"
+		before, err := b.eval(details)
+		b.Expect(err).NotTo(HaveOccurred())
+		fullID, err := b.text("#job-id")
+		b.Expect(err).NotTo(HaveOccurred())
+		b.click("#edit")
+		b.sees("#resubmit", c.note)
+		if id != "binary" {
+			b.typeAt("0", "0", "x"+kb.Enter)
+		}
+		b.click("#resubmit [name=type]")
+		b.press(kb.End + ";header=present")
+		b.click("#resubmit button")
+		b.sees("#toasts", "Replaced the job.")
+		b.awaits(details, Equal(before))
+		payload, header := r.payloadOf(fullID)
+		b.Expect([]string{payload, header.Get("Content-Type"), header.Get("Ce-Type"), header.Get("Ce-Subject")}).
+			To(Equal([]string{c.after, "text/csv;header=present", "order", "50%25%20%C3%A9"}))
+		b.Expect(r.cancel(fullID)).To(Succeed())
+		b.sees("#job-state", "cancelled")
+		b.awaits("document.querySelector('#edit')", Equal("null"))
+	}
+}
+
+func TestEditNamesWhatHappenedMeanwhile(t *testing.T) {
+	r := startRun(t, keepResults)
+	r.submit(job{ID: "runs", Delay: "1h", Payload: []byte("hold")}, job{ID: "succeeds", Delay: "1h", Payload: []byte("ok")})
+	b := openBrowser(t, r.signInURL())
+	b.expected = []string{"status of 409"}
+	b.sees("main", "orders")
+	for _, c := range []struct{ id, state, cause string }{
+		{"shop|succeeds", "confirmed", "The job has succeeded meanwhile."}, {"shop|runs", "running", "The job is running."},
+	} {
+		b.edit(r, c.id)
+		b.typeAt("0", "4", "changed")
+		r.Expect(r.intake.Post("http://localhost/v1/flows/orders/jobs/"+url.PathEscape(c.id)+"/run", "", http.NoBody)).To(HaveHTTPStatus(http.StatusNoContent))
+		r.Eventually(r.view).WithArguments("/flows/orders/jobs?state=" + c.state).Should(ContainSubstring(c.id))
+		b.click("#resubmit button")
+		b.sees(".toast.Error", c.cause)
+	}
+	b.Expect(r.cancel("shop|runs")).To(Succeed())
+	r.Eventually(r.view).WithArguments("/flows/orders/jobs?state=cancelled").Should(ContainSubstring("shop|runs"))
+	b.click("#resubmit button")
+	b.sees("[id^=payload] pre", "changed")
+}
+
+func TestEditOfAJobWithoutASourceGetsANewID(t *testing.T) {
+	r := startRun(t, keepResults)
+	request, err := http.NewRequest(http.MethodPost, "http://localhost/v1/flows/orders/jobs", strings.NewReader("reject no stock"))
+	r.Expect(err).NotTo(HaveOccurred())
+	request.Header.Set("Idempotency-Key", "plain")
+	r.Expect(send(r.intake, request)).Error().NotTo(HaveOccurred())
+	b := openBrowser(t, r.signInURL())
+	b.click("#flow-orders a.bad")
+	b.click("#letters a.row")
+	b.click("#edit")
+	b.sees("#resubmit", "the job gets the new id console-")
+	b.screenshot("edit-new-id")
+	b.typeAt("0", "9", "in")
+	b.click("#resubmit button")
+	b.sees("#toasts", "under a new id")
+	b.sees("[id^=result] pre", "in stock")
+	b.sees("#tab-dead-letters", "1")
+}
