@@ -1,7 +1,6 @@
 package console
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -11,27 +10,18 @@ import (
 )
 
 func TestBatchActionsFollowTheRoleAndTheOwner(t *testing.T) {
-	disabledButton := regexp.MustCompile(`<button name="(\w+)"[^>]* disabled title="This needs`)
 	for name, c := range map[string]struct {
 		rights          client.Rights
 		owner, disabled string
 	}{
-		"viewer":                     {client.Rights{}, "workpulling-submitter", "retry close cancel"},
-		"submitter":                  {client.Rights{Submit: true}, "workpulling-submitter", "retry"},
-		"submitter, another's batch": {client.Rights{Submit: true}, "workpulling-admin", "retry close cancel"},
-		"admin":                      {client.Rights{Submit: true, Manage: true}, "shop", ""},
+		"viewer":                     {client.Rights{}, "workpulling-submitter", "suspend retry close cancel"},
+		"submitter":                  {client.Rights{Submit: true}, "workpulling-submitter", "suspend retry"},
+		"submitter, another's batch": {client.Rights{Submit: true}, "workpulling-admin", "suspend retry close cancel"},
+		"admin":                      {client.Rights{Submit: true, Manage: true, Suspend: true}, "shop", ""},
 	} {
 		page, _ := pagesWith("system:serviceaccount:shop:" + c.owner + "|may")["batches"].(batchesPage)
 		page.Denied = denialsOf(answer[client.Rights]{Value: c.rights})
-		var html strings.Builder
-		if err := templates.ExecuteTemplate(&html, "batches", page); err != nil {
-			t.Fatal(err)
-		}
-		var disabled []string
-		for _, found := range disabledButton.FindAllStringSubmatch(html.String(), -1) {
-			disabled = append(disabled, found[1])
-		}
-		if diff := cmp.Diff(c.disabled, strings.Join(disabled, " ")); diff != "" {
+		if diff := cmp.Diff(c.disabled, disabledButtons(htmlOf(t, "batches", page))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

@@ -40,8 +40,16 @@ func rightsWith(t *testing.T, options client.Options, names []string) answer[cli
 	return answer[client.Rights]{rights, err}
 }
 
+// disabledButtons returns the ids or names of the buttons that say which right they need.
+func disabledButtons(html string) string {
+	var names []string
+	for _, found := range regexp.MustCompile(`<button (?:id|name)="([\w-]+)"[^>]* disabled title="This needs`).FindAllStringSubmatch(html, -1) {
+		names = append(names, found[1])
+	}
+	return strings.Join(names, " ")
+}
+
 func TestActionsWithoutTheRightAreDisabled(t *testing.T) {
-	disabledButton := regexp.MustCompile(`<button id="([\w-]+)"[^>]* disabled title="This needs`)
 	for name, c := range map[string]struct {
 		options  client.Options
 		allowed  []string
@@ -56,18 +64,11 @@ func TestActionsWithoutTheRightAreDisabled(t *testing.T) {
 	} {
 		page, _ := pagesWith("plain")["jobs"].(jobsPage)
 		page.Denied = denialsOf(rightsWith(t, c.options, c.allowed))
-		var html strings.Builder
-		if err := templates.ExecuteTemplate(&html, "jobs", page); err != nil {
-			t.Fatal(err)
-		}
-		var disabled []string
-		for _, found := range disabledButton.FindAllStringSubmatch(html.String(), -1) {
-			disabled = append(disabled, found[1])
-		}
-		if diff := cmp.Diff(c.disabled, strings.Join(disabled, " ")); diff != "" {
+		html := htmlOf(t, "jobs", page)
+		if diff := cmp.Diff(c.disabled, disabledButtons(html)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
-		if got := strings.Contains(html.String(), "content/payload"); got != c.preview {
+		if got := strings.Contains(html, "content/payload"); got != c.preview {
 			t.Errorf("%s: preview %t, want %t", name, got, c.preview)
 		}
 	}

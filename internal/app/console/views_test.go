@@ -51,14 +51,20 @@ func pagesWith(text string) map[string]any {
 	}
 }
 
-// structureOf renders a template, and returns its elements with the names of their attributes, and its text.
-func structureOf(t *testing.T, name string, data any) (elements []string, text string) {
+func htmlOf(t *testing.T, name string, data any) string {
 	t.Helper()
-	var page, words strings.Builder
+	var page strings.Builder
 	if err := templates.ExecuteTemplate(&page, name, data); err != nil {
 		t.Fatal(err)
 	}
-	root, err := html.Parse(strings.NewReader(page.String()))
+	return page.String()
+}
+
+// structureOf renders a template, and returns its elements with the names of their attributes, and its text.
+func structureOf(t *testing.T, name string, data any) (elements []string, text string) {
+	t.Helper()
+	var words strings.Builder
+	root, err := html.Parse(strings.NewReader(htmlOf(t, name, data)))
 	if err != nil {
 		t.Fatal(err)
 	}
