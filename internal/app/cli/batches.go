@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +106,7 @@ func batchStatusCommand(target *targetFlags) *cobra.Command {
 	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
 		watch := newBatchWatch(cmd, target, flow, batch)
 		for *wait && watch.batch.State != batches.StateComplete {
-			if err := watch.next(); err != nil {
+			if err := watch.next(cmd.Context()); err != nil {
 				return err
 			}
 		}
@@ -130,6 +131,7 @@ type batchWatch struct {
 
 	pause     backoff.Exponential
 	printed   time.Time
+	shown     client.BatchCounts
 	explained bool
 }
 
@@ -141,9 +143,9 @@ func newBatchWatch(cmd *cobra.Command, target *targetFlags, flow *client.Flow, b
 }
 
 // next waits a moment and reads the batch again.
-func (w *batchWatch) next() error {
-	const printEvery = 10 * time.Second
-	ctx, since := w.cmd.Context(), time.Now()
+func (w *batchWatch) next(ctx context.Context) error {
+	const printEvery = 5 * time.Second
+	since := time.Now()
 	for w.pause.Wait(ctx) {
 		batch, err := w.flow.Batch(ctx, w.batch.ID)
 		if errors.Is(err, client.ErrUnavailable) && time.Since(since) < batchOutage {
@@ -152,14 +154,30 @@ func (w *batchWatch) next() error {
 			return err
 		}
 		w.batch = batch
-		if time.Since(w.printed) >= printEvery {
-			w.printed = time.Now()
+		if time.Since(w.printed) >= printEvery && (batch.Counts != w.shown || !w.explained && batch.Counts.Stored == 0) {
+			w.printed, w.shown = time.Now(), batch.Counts
 			fmt.Fprintf(w.cmd.ErrOrStderr(), "%s%s\n", batch.Counts, unlessZero("; about %s left", timeLeft(batch)))
 			w.explainOpen()
 		}
 		return nil
 	}
 	return interruptedError{ctx.Err()}
+}
+
+// start shows the progress of a long operation on the batch, until stop is called.
+func (w *batchWatch) start() (stop func()) {
+	ctx, cancel := context.WithCancel(w.cmd.Context())
+	w.explained = true // a redrive keeps the batch open
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for err := error(nil); err == nil; {
+			err = w.next(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		watching.Wait()
+	}
 }
 
 // explainOpen says once why a batch without unfinished jobs is not complete.
@@ -189,7 +207,9 @@ func cancelBatchCommand(target *targetFlags) *cobra.Command {
 			if err := confirm.ask(cmd, fmt.Sprintf("Cancel the unfinished jobs (now %d) of batch %s?", report.Matched, batch.ID)); err != nil {
 				return err
 			}
+			stop := newBatchWatch(cmd, target, flow, batch).start()
 			report.Cancellation, err = flow.CancelJobs(cmd.Context(), client.JobFilter{Batch: batch.ID}, *note)
+			stop()
 		}
 		if err == nil && !*dryRun {
 			_, err = flow.CloseBatch(cmd.Context(), batch.ID)
@@ -216,7 +236,9 @@ func retryBatchCommand(target *targetFlags) *cobra.Command {
 	out.add(cmd)
 	note := noteFlag(cmd)
 	return withBatch(cmd, target, func(flow *client.Flow, batch client.Batch) error {
+		stop := newBatchWatch(cmd, target, flow, batch).start()
 		n, err := flow.RedriveBatch(cmd.Context(), batch.ID, *note)
+		stop()
 		if err != nil && n == 0 {
 			return err
 		}

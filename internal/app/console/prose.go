@@ -47,10 +47,22 @@ func proseOf(flow string, d client.Diagnosis) []span {
 func linkToPage(flow string, s span) span {
 	for _, p := range commandPages {
 		if s.Code && strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
-			return span{Text: p.text, Link: link(flow, p.page)}
+			return span{Text: p.text, Link: link(flow, p.page, filterOf(s.Text)...)}
 		}
 	}
 	return s
+}
+
+// listFilter matches the flags of jobs list in a remedy, whose key is quoted for a shell.
+var listFilter = regexp.MustCompile(`--state ([\w-]+)(?: --key '((?:'\\''|[^'])*)')?`)
+
+// filterOf returns the query of the page that lists the same jobs as a command.
+func filterOf(command string) []string {
+	found := listFilter.FindStringSubmatch(command)
+	if found == nil {
+		return nil
+	}
+	return []string{"state", found[1], "key", strings.ReplaceAll(found[2], `'\''`, "'")}
 }
 
 // spansOf makes code of the text between backquotes.

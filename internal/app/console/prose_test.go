@@ -43,3 +43,10 @@ func TestRemediesGetTheHint(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestALinkKeepsTheFilterOfItsCommand(t *testing.T) {
+	got := linkToPage("f", span{Code: true, Text: `workpulling jobs list f --state dead-lettered --key 'it'\''s' -n shop`})
+	if want := "/flows/f/jobs?key=it%27s&state=dead-lettered"; got.Link != want {
+		t.Errorf("the link is %q, want %q", got.Link, want)
+	}
+}
