@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
@@ -31,9 +32,25 @@ func (f *Flow) Batch(ctx context.Context, batch string) (Batch, error) {
 	}
 	b, err := f.findBatch(ctx, batch)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "no-such-batch" {
-		return b, errorf(ErrNotFound, "flow %s has no batch %q: no job has joined it, or it was removed with its results", f.name, batch)
+		return b, f.noSuchBatch(ctx, batch)
 	}
 	return b, err
+}
+
+// noSuchBatch suggests the recent batches that other people have given the name.
+func (f *Flow) noSuchBatch(ctx context.Context, name string) error {
+	const most = 3
+	recent, _ := f.Batches(ctx, 0, maxPage) // they are only a hint
+	var similar []string
+	for _, b := range recent.Items {
+		if strings.HasSuffix(b.Name, "/"+name) && len(similar) < most {
+			similar = append(similar, strconv.Quote(b.Name))
+		}
+	}
+	if len(similar) > 0 {
+		return errorf(ErrNotFound, "you have no batch %q in flow %s; did you mean %s?", name, f.name, strings.Join(similar, " or "))
+	}
+	return errorf(ErrNotFound, "flow %s has no batch %q: no job has joined it, or it was removed with its results", f.name, name)
 }
 
 // findBatch prefers the batch of the account that the caller submits with, if several have the name.

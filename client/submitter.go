@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/workpulling/workpulling/internal/kube/access"
 )
 
 const (
@@ -59,6 +61,8 @@ type submitter struct {
 	counts  SubmitCounts
 	// reached is set once a producer has answered.
 	reached bool
+	// advised is set once a refusal has named the admin role.
+	advised bool
 
 	mu       sync.Mutex // held while encode reads a payload
 	returned bool       // the payloads are the caller's again
@@ -189,6 +193,7 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 			silent, s.reached = 0, true
 			refusal := l.take(answer)
 			if refusal == nil {
+				s.adviseAdmin(ctx, l.receipt.Error)
 				s.retries.since = time.Time{}
 				progress()
 				continue
@@ -207,6 +212,17 @@ func (s *submitter) send(ctx context.Context, lines []*line, progress func()) er
 			}
 			silent += slowAnswer
 		}
+	}
+}
+
+// adviseAdmin adds to the first refusal for a missing right how to get the admin role. e may be nil.
+func (s *submitter) adviseAdmin(ctx context.Context, e *Error) {
+	if e == nil || e.Problem != "forbidden" || s.advised {
+		return
+	}
+	s.advised = true
+	if _, err := s.flow.call(ctx, request{role: access.Admin, path: "capabilities"}); errors.Is(err, ErrForbidden) {
+		e.advising("%v", err)
 	}
 }
 

@@ -77,6 +77,8 @@ func operateBatches(t *testing.T, wrap func(http.Handler) http.Handler) {
 		// A job that another account has replaced stays in the batch, but is that account's.
 		{"alice", event + "shared" + inMay + "x", 201, ""},
 		{"admin", event + "shared Workpulling-Replace:true y", 201, ""},
+		{"admin", event + "shared Workpulling-Replace:true Workpulling-Batch:fixes z", 201, ""},
+		{"admin", "POST batches/fixes/close", 200, `"id":"alice|may","name":"may","state":"open"`},
 		{"alice", "POST batches/may/cancel?key=k", 200, `{"cancelled":1,"requested":0}`},
 		{"alice", "POST batches/may/cancel", 200, `{"cancelled":1,"requested":0}`},
 		{"alice", "GET jobs/outside", 200, `"stored"`},
@@ -84,7 +86,7 @@ func operateBatches(t *testing.T, wrap func(http.Handler) http.Handler) {
 		{"admin", "POST jobs/s|shared/run", 204, ""},
 		{"admin", "GET jobs/s|shared?wait=confirmed", 200, `"confirmed"`},
 		{"alice", "GET batches/may/results?after=6", 200, `"error":"the job is another account's`},
-		{"reader", "GET batches/alice|may/results?after=6", 200, `"result":"y"`},
+		{"reader", "GET batches/alice|may/results?after=6", 200, `"result":"z"`},
 		{"alice", "GET batches/may", 200, `"state":"complete"`},
 		{"admin", "POST batches/alice|may/redrive", 200, `{"done":1,"gone":0}`},
 
@@ -268,10 +270,9 @@ func TestAQueueWithoutBatchesRefusesTheHeaderButNotTheClient(t *testing.T) {
 	g.Expect(err).To(MatchError(client.ErrUnsupported))
 }
 
-func TestABatchRemembersContentAfterTheWindow(t *testing.T) {
+func TestABatchRemembersASuccessAndItsContentAfterTheWindow(t *testing.T) {
 	w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
 		p.Queue.(*memory.Queue).SetDeduplicationWindow(0)
-		p.Config.MaxResultBytes, p.Results = 10, queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}
 		p.CompactEvery, o.Authorizer = time.Millisecond, users
 	})
 	w.work(func(context.Context, protocol.Delivery) endpoint.Result {

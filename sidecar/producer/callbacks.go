@@ -50,3 +50,10 @@ func (m *member) callbackStatus() callback.Status {
 	}
 	return callback.Status{}
 }
+
+// batchMayComplete reports whether the flow's last jobs have ended, and their batch does not know yet.
+// Its callback must delay a deletion, and the end of a run.
+func (m *member) batchMayComplete(stats endpoint.ProducerStats) bool {
+	p := m.producer()
+	return p != nil && stats.Jobs.Runnable+stats.InFlight == 0 && (stats.DirtyConfirms > 0 || p.Batches().Lagging())
+}

@@ -41,9 +41,13 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 			out.Volume = volumeUsage(m.dataDir, unused, document, stats)
 		}
 		out.Sources = m.sources.statuses()
+		completing := document.BatchCallbacks && m.batchMayComplete(stats) // first, because it becomes a callback
 		callbacks := m.callbackStatus()
 		out.PendingCallbacks, out.CallbackMessage, out.CallbackRemedy = callbacks.Pending, callbacks.Failure, callbacks.Remedy
-		if document.CallbackURL != "" {
+		if completing {
+			out.PendingCallbacks++
+		}
+		if document.CallbackURL != "" && !document.NoJobCallbacks {
 			// An outcome that is being written has left the other counts, and must delay a deletion too.
 			out.PendingCallbacks += int64(stats.DirtyConfirms)
 		}

@@ -106,7 +106,9 @@ func TestEditNamesWhatHappenedMeanwhile(t *testing.T) {
 	} {
 		b.edit(r, c.id)
 		b.typeAt("0", "4", "changed")
-		r.Expect(r.intake.Post("http://localhost/v1/flows/orders/jobs/"+url.PathEscape(c.id)+"/run", "", http.NoBody)).To(HaveHTTPStatus(http.StatusNoContent))
+		runNow, err := http.NewRequest(http.MethodPost, "http://localhost/v1/flows/orders/jobs/"+url.PathEscape(c.id)+"/run", http.NoBody)
+		r.Expect(err).NotTo(HaveOccurred())
+		r.Expect(send(r.intake, runNow)).Error().NotTo(HaveOccurred())
 		r.Eventually(r.view).WithArguments("/flows/orders/jobs?state=" + c.state).Should(ContainSubstring(c.id))
 		b.click("#resubmit button")
 		b.sees(".toast.Error", c.cause)

@@ -18,7 +18,9 @@ import (
 func batchResultsCommand(target *targetFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "results FLOW BATCH", Short: "Print a batch's results in order",
-		Long: `The flow needs spec.results. Without --output, each result ends with a newline, and a job without one is
+		Long: `The order is that in which the jobs joined the batch: a row that was refused at first comes last.
+
+The flow needs spec.results. Without --output, each result ends with a newline, and a job without one is
 named on standard error. With it, every job has a row. The exit code is 3 if a job did not succeed, and 1
 if a job has not finished or its result is gone.`,
 		Example: "  workpulling batches results orders may --wait -o csv > results.csv",
@@ -116,9 +118,9 @@ func (p *resultPrinter) print(result client.BatchResult) {
 func (p *resultPrinter) finish() error {
 	switch {
 	case p.unfinished > 0:
-		return fmt.Errorf("the results are incomplete: %d unfinished%s; add --wait to wait for them", p.unfinished, unlessZero(", %d failed", p.failed))
+		return fmt.Errorf("the results are incomplete: %d unfinished%s; add --wait to wait for them", p.unfinished, unlessZero(", and %d did not succeed", p.failed))
 	case p.failed > 0:
-		return fmt.Errorf("%w: %d failed%s", errJobsFailed, p.failed, unlessZero(", and %d more have no result", p.unread))
+		return fmt.Errorf("%w: %d did not%s", errJobsFailed, p.failed, unlessZero(", and %d more have no result", p.unread))
 	case p.unread > 0:
 		return fmt.Errorf("%s could not be read", plural(p.unread, "result"))
 	}

@@ -24,6 +24,7 @@ func TestBatchFromItsFileToItsResults(t *testing.T) {
 	s.prints("submit jobs --delay 1h "+files, 0, `^Batch `+name+` has 2 jobs`)
 	s.prints("submit jobs --delay 1h --no-batch --batch-id plain "+files, 0, `^2 new`)
 	s.prints("submit jobs --delay 1h --batch-id a|b "+files, 0, `keeps no record of this batch`, `2 new`)
+	s.prints("submit jobs --batch-id none --lines "+s.file("empty", ""), 0, `No batch was made, because there is no job`)
 	s.prints("batches list jobs", 0, `AGE\nlocal\|`+name+` +closed +2 +2 unfinished +\w+\nlocal\|may +complete +3 +3 succeeded +\w+\n$`)
 	s.prints("batches results jobs "+name, exitFailed, `2 unfinished; add --wait`)
 	s.prints("jobs list jobs --batch-id "+name, 0, `^ID.*\n(.* scheduled .*\n){2}$`)
@@ -31,6 +32,11 @@ func TestBatchFromItsFileToItsResults(t *testing.T) {
 	s.prints("batches cancel jobs "+name, exitUsage, `Add --yes`)
 	s.prints("batches cancel jobs --yes "+name, 0, `Cancelled 2 jobs`)
 	s.prints("jobs list jobs --state stored", 0, `^ID.*\n(.* scheduled .*\n){4}$`)
+
+	// Files that overlap say which rows their batch lacks.
+	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("1.csv", "n\na\nb\n"), 0, `has 2 jobs\.\n`)
+	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("2.csv", "n\nb\nc\n"), 0, `has 1 job\. The other rows are known jobs`)
+	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("3.csv", "n\na\nc\n"), 0, `known jobs stay in their earlier batches`)
 }
 
 func TestResultsWaitUntilTheBatchIsClosed(t *testing.T) {

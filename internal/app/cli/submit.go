@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,9 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 		Args: usageArgs(cobra.MinimumNArgs(1)),
 		RunE: f.target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) error {
 			if err := f.parse(cmd); err != nil {
+				return err
+			}
+			if err := f.checkBatchID(cmd, flow); err != nil {
 				return err
 			}
 			if _, err := os.Stat(args[0]); err == nil && strings.ContainsAny(args[0], "./") { // no flow has such a name
@@ -156,6 +160,9 @@ func (f *submitFlags) parseSchedule(cmd *cobra.Command) (err error) {
 	return nil
 }
 
+// longSubmission is after how many rows the batch is named, in case the command is killed later.
+const longSubmission = 1000
+
 // submit stores the jobs, with --wait waits for them at the same time, and always prints the counts.
 func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*input) error {
 	ctx, stop := context.WithCancelCause(cmd.Context())
@@ -172,15 +179,18 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 		onStored, finishWaiting = waitForJobs(ctx, flow, report)
 	}
 	batch := reader.batchName(ctx)
-	counts, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
+	_, err := flow.Submit(ctx, reader.jobs(ctx), client.SubmitOptions{
 		Source: f.source, Batch: batch, Replace: f.replace, OnWait: report.waiting,
 		OnReceipt: func(receipt client.Receipt) {
+			if receipt.Index == longSubmission && batch != "" {
+				report.notef("Submitting batch %s.", batch)
+			}
 			if job, stored := report.received(receipt); stored {
 				onStored(job)
 			}
 		},
 	})
-	if err == nil && batch != "" && counts.New+counts.Known > 0 {
+	if err == nil && batch != "" {
 		err = closeBatch(ctx, flow, batch, report)
 	}
 	if err != nil {
@@ -194,15 +204,29 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	return report.finish(err)
 }
 
-// closeBatch closes the batch after its last row, unless the flow keeps none or no job has joined it.
+// closeBatch closes the batch after its last row, unless the flow keeps none.
 func closeBatch(ctx context.Context, flow *client.Flow, name string, report *submitReport) error {
-	batch, err := flow.CloseBatch(ctx, name)
-	if errors.Is(err, client.ErrUnsupported) || errors.Is(err, client.ErrNotFound) {
-		return nil
-	} else if err != nil {
+	switch batch, err := flow.CloseBatch(ctx, name); {
+	case err == nil, errors.Is(err, client.ErrNotFound):
+		report.closed(name, batch)
+	case !errors.Is(err, client.ErrUnsupported):
 		return fmt.Errorf("closing the batch: %w", err)
 	}
-	report.closed(name, batch)
+	return nil
+}
+
+// checkBatchID refuses the displayed name of a batch in a cluster, which has its user's name in front.
+// As a batch id it would give every row a new id, and run it again.
+func (f *submitFlags) checkBatchID(cmd *cobra.Command, flow *client.Flow) error {
+	_, afterOwner, _ := strings.Cut(f.batchID, "|")
+	shown := cmp.Or(afterOwner, f.batchID)
+	user, name, scoped := strings.Cut(shown, "/")
+	if !scoped || cmd.Flag("data").Changed {
+		return nil
+	}
+	if batch, err := flow.Batch(cmd.Context(), f.batchID); err == nil && batch.Name == shown {
+		return usagef("--batch-id takes a batch's name without its user; give --batch-id %s, and for another person's batch also --source %s", name, user)
+	}
 	return nil
 }
 

@@ -155,7 +155,7 @@ func (r *submitReport) refuse(job submittedJob, cause string) {
 		r.sayOf(job, cause)
 		r.write(job, client.Content{})
 		if job.batch != "" && job.Line > 0 && r.flags.read.IDField == "" {
-			r.advise(fmt.Sprintf("To add only the refused rows of %s, correct them without adding or removing a row, and submit it with --batch-id %s", job.File, job.batch))
+			r.advise(fmt.Sprintf("To add only the refused rows of %s, correct them without adding or removing a row, and %s", job.File, rerun(job)))
 		}
 	})
 }
@@ -186,7 +186,6 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 		}
 	case errors.Is(receipt.Error, client.ErrForbidden):
 		cause, job.batch, r.forbidden = receipt.Error.Message, "", true
-		r.advise("Replacing the jobs of another account needs the admin role, which docs/access.md explains how to grant.")
 	case receipt.Error.Problem != idReused:
 		cause = receipt.Error.Message
 	case r.flags.replace:
@@ -213,11 +212,22 @@ func (r *submitReport) received(receipt client.Receipt) (job submittedJob, store
 	return job, receipt.Error == nil
 }
 
-// closed names the batch, unless it is a single job.
+// closed names the batch that was closed, or the zero value, and says if it lacks some of the rows.
 func (r *submitReport) closed(name string, batch client.Batch) {
 	r.locked(func() {
 		r.summary.Batch = batch.ID
-		if batch.Total > 1 || r.flags.batchID != "" {
+		rows := r.summary.New + r.summary.Known
+		if batch.Name != name && !strings.HasSuffix(batch.Name, "/"+name) {
+			name = batch.Name // the replaced jobs have stayed in their batch
+		}
+		switch {
+		case batch.ID == "" && rows > 0:
+			r.say("No batch was made, because the known jobs stay in their earlier batches.")
+		case batch.ID == "" && r.flags.batchID != "":
+			r.say("No batch was made, because there is no job.")
+		case int(batch.Total) < rows:
+			r.say(fmt.Sprintf("Batch %s has %s. The other rows are known jobs of earlier batches, or repeat a row.", name, plural(int(batch.Total), "job")))
+		case batch.Total > 1 || r.flags.batchID != "":
 			r.say(fmt.Sprintf("Batch %s has %s.", name, plural(int(batch.Total), "job")))
 		}
 	})
@@ -255,7 +265,7 @@ func (r *submitReport) ended(o outcome) {
 	case refusal != nil && refusal.Problem == "results-off":
 		r.summary.Succeeded++
 		r.sayOnce("The flow keeps no results; spec.results turns them on.")
-	case errors.Is(o.err, client.ErrNotFound):
+	case errors.Is(o.err, client.ErrNotFound), refusal != nil && o.state == queue.StatusConfirmed && errors.Is(refusal, client.ErrForbidden):
 		r.summary.Unread++
 		job.Error = o.err.Error()
 		r.sayOf(job, job.Error)
@@ -376,11 +386,16 @@ func (r *submitReport) adviseReplace(job submittedJob) {
 	case r.flags.read.IDField != "":
 		r.advise("To run only the failed and cancelled rows again, correct them, and repeat the command with --replace.")
 	case job.Line > 0:
-		r.advise(fmt.Sprintf("To run only the failed and cancelled rows of %s again, correct them without adding or removing a row, "+
-			"and submit it with --batch-id %s --replace", job.File, job.batch))
+		r.advise(fmt.Sprintf("To run only the failed and cancelled rows of %s again, correct them without adding or removing a row, and %s",
+			job.File, rerun(job)))
 	case job.batch != "":
-		r.advise(fmt.Sprintf("To run %s again, submit it with --batch-id %s --replace", job.File, job.batch))
+		r.advise(fmt.Sprintf("To run %s again, %s", job.File, rerun(job)))
 	}
+}
+
+// rerun says how to submit a job's file so that only the rows without a success run.
+func rerun(job submittedJob) string {
+	return fmt.Sprintf("submit it with the same flags and --batch-id %s --replace", job.batch)
 }
 
 // write completes a row. It is printed once all earlier rows are complete.

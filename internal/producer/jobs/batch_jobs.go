@@ -180,6 +180,7 @@ func (s Service) BatchResults(ctx context.Context, name string, after int64, lim
 		return nil, 0, err
 	}
 	mayReadAll := sync.OnceValue(func() error { return s.Caller.check(transport.VerbReadResult) })
+	mayLookUp := sync.OnceValue(func() bool { return s.Caller.check(transport.VerbGet) == nil || mayReadAll() == nil })
 	size := 0
 	for _, m := range members {
 		if size >= resultPageBytes {
@@ -187,7 +188,7 @@ func (s Service) BatchResults(ctx context.Context, name string, after int64, lim
 		}
 		outcome := jobjson.BatchResult{Position: m.position, ID: m.MessageID, State: m.Status}
 		switch {
-		case m.Status == queue.StatusDeadLettered && (!m.foreign || mayReadAll() == nil):
+		case m.Status == queue.StatusDeadLettered && (!m.foreign || mayLookUp()):
 			outcome.Reason = m.Reason
 		case m.Status == queue.StatusConfirmed:
 			if err := s.addResult(ctx, &outcome, m.JobInfo, mayReadAll); err != nil {
@@ -216,7 +217,7 @@ func (s Service) addResult(ctx context.Context, outcome *jobjson.BatchResult, jo
 		if refusal.Label != transport.LabelForbidden {
 			return refusal
 		}
-		outcome.Error = "the job is another account's, and " + refusal.Reason
+		outcome.Error = "the job is another account's, which has replaced it; ask an admin for the results, because " + refusal.Reason
 	case result.Omitted != "":
 		outcome.Error = omission(&result).Error()
 	case utf8.Valid(result.Body):

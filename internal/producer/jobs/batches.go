@@ -61,7 +61,7 @@ func (s Service) Batches(ctx context.Context, after int64, limit int) (page []jo
 	}
 	found, next, err := s.Producer.Batches().List(ctx, after, limit)
 	for _, b := range found {
-		page = append(page, batchView(b))
+		page = append(page, s.batchView(b))
 	}
 	return page, next, batchError(err)
 }
@@ -73,38 +73,46 @@ func (s Service) Batch(ctx context.Context, name string) (jobjson.Batch, error) 
 	if err != nil {
 		return jobjson.Batch{}, err
 	}
-	return batchView(b), nil
+	return s.batchView(b), nil
 }
 
 // CloseBatch says that no more jobs follow, so that the batch can complete. It can be repeated.
+// If all jobs under the name have replaced those of another batch, it returns that one.
 func (s Service) CloseBatch(ctx context.Context, name string) (jobjson.Batch, error) {
-	b, err := s.findBatch(ctx, transport.VerbCancel, name)
+	id, err := s.batchID(ctx, transport.VerbCancel, name)
 	if err != nil {
 		return jobjson.Batch{}, err
 	}
-	switch b, err = s.Producer.Batches().Close(ctx, b.ID()); {
+	switch b, err := s.Producer.Batches().Close(ctx, id); {
 	case err != nil:
 		return jobjson.Batch{}, batchError(err)
 	case b == nil:
 		return jobjson.Batch{}, noSuchBatch(name)
+	default:
+		return s.batchView(b), nil
 	}
-	return batchView(b), nil
 }
 
-// findBatch returns the caller's own batch, or with verb that of another account.
-func (s Service) findBatch(ctx context.Context, verb, name string) (*batches.Batch, error) {
+// batchID returns the id of the caller's own batch, or with verb that of another account's.
+func (s Service) batchID(ctx context.Context, verb, name string) (string, error) {
 	owner, bare, isID := strings.Cut(name, batches.Separator)
 	if !isID {
 		owner, bare = s.Caller.Owner(), name
 	}
 	if err := s.CheckBatch(ctx, bare); err != nil {
-		return nil, err
+		return "", err
 	}
 	id := batches.ID(owner, bare)
-	if id != batches.ID(s.Caller.Owner(), bare) {
-		if err := errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(verb)); err != nil {
-			return nil, err
-		}
+	if id == batches.ID(s.Caller.Owner(), bare) {
+		return id, nil
+	}
+	return id, errors.Join(protocol.CheckID("the id of a batch", id), s.Caller.check(verb))
+}
+
+func (s Service) findBatch(ctx context.Context, verb, name string) (*batches.Batch, error) {
+	id, err := s.batchID(ctx, verb, name)
+	if err != nil {
+		return nil, err
 	}
 	b, err := s.Producer.Batches().Get(ctx, id)
 	if err == nil && b == nil {
@@ -142,12 +150,12 @@ func noSuchBatch(name string) error {
 		"the caller has no batch %q: no job has joined it, it was removed with its results, or it is another account's and needs its full id", name)}
 }
 
-func batchView(b *batches.Batch) jobjson.Batch {
+func (s Service) batchView(b *batches.Batch) jobjson.Batch {
 	view := jobjson.Batch{
 		ID: b.ID(), Name: b.Name, State: b.State(), Total: b.Size, Counts: jobjson.BatchCounts(b.Counts),
 		CreatedAt: b.CreatedAt.Round(time.Millisecond), CompletedAt: b.CompletedAt.Round(time.Millisecond),
 	}
-	if rate := b.Rate(time.Now()); rate > 0 {
+	if rate := s.Producer.Batches().Rate(b); rate > 0 {
 		view.JobsPerSecond, view.SecondsLeft = rate, math.Ceil(float64(b.Counts.Stored)/rate)
 	}
 	return view

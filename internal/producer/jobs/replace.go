@@ -105,22 +105,24 @@ func (s Service) checkKey(ctx context.Context, job protocol.Job, old queue.JobIn
 		"or cancel or drop the earlier job first", protocol.ErrInvalid, old.Schedule.Key)
 }
 
-// planForForgottenID protects a success whose result has outlived the deduplication window. By then
-// only a batch remembers the job's content.
+// planForForgottenID protects a success whose result or batch has outlived the deduplication window.
+// By then only the batch remembers the job's content.
 func (s Service) planForForgottenID(ctx context.Context, job protocol.Job) (ReplacementPlan, error) {
-	result, err := s.Producer.Result(ctx, job.MessageID)
-	switch {
-	case errors.Is(err, endpoint.ErrNotFound), errors.Is(err, endpoint.ErrResultsOff):
-		return ReplacementPlan{}, nil
-	case err != nil:
-		return ReplacementPlan{}, err
-	}
-	digest, err := s.Producer.Batches().DigestOf(ctx, result.JobRef)
+	member, err := s.Producer.Batches().Member(ctx, job.MessageID)
 	if err != nil {
 		return ReplacementPlan{}, batchError(err)
 	}
-	plan := succeeded(job.MessageID, result.StoreSeq, digest == 0 || digest == batches.ShortDigest(endpoint.Digest(job)))
-	plan.ContentUnchecked = digest == 0
+	switch result, err := s.Producer.Result(ctx, job.MessageID); {
+	case err == nil && result.StoreSeq != member.Sequence:
+		member = batches.Member{Sequence: result.StoreSeq}
+	case err == nil:
+	case !errors.Is(err, endpoint.ErrNotFound) && !errors.Is(err, endpoint.ErrResultsOff):
+		return ReplacementPlan{}, err
+	case member.State != queue.StatusConfirmed:
+		return ReplacementPlan{}, nil
+	}
+	plan := succeeded(job.MessageID, member.Sequence, member.Digest == 0 || member.Digest == batches.ShortDigest(endpoint.Digest(job)))
+	plan.ContentUnchecked = member.Digest == 0
 	return plan, nil
 }
 

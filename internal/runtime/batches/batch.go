@@ -83,7 +83,7 @@ type Batch struct {
 	Size   int64  `json:"size"`
 	Counts Counts `json:"counts"`
 	Closed bool   `json:"closed,omitzero"`
-	// Reclose is set while a batch that was closed is open for a redrive.
+	// Reclose is set while a batch that was closed is open for redrives or replacements.
 	Reclose     bool      `json:"reclose,omitzero"`
 	CreatedAt   time.Time `json:"createdAt"`
 	UpdatedAt   time.Time `json:"updatedAt"`
@@ -158,6 +158,11 @@ func (b *Batch) setState(m *Member, state string, now time.Time) {
 
 // restart makes a batch complete again later, even if its restarted job has already ended.
 func (b *Batch) restart(now time.Time) { b.CompletedAt, b.UpdatedAt = time.Time{}, now }
+
+func (b *Batch) openTemporarily() { b.Closed, b.Reclose = false, b.Reclose || b.Closed }
+
+// reclose undoes openTemporarily.
+func (b *Batch) reclose() { b.Closed, b.Reclose = b.Closed || b.Reclose, false }
 
 // updateCompletion reports whether the batch has completed just now.
 func (b *Batch) updateCompletion(now time.Time) bool {

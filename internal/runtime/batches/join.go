@@ -55,12 +55,22 @@ func (x *transaction) add(owner, name string, jobs []Job) {
 		}
 		x.assign(m, job.StoreSeq, owner)
 		m.Digest = job.Digest
-		if m.batch == b { // nobody would close another batch again
+		if m.batch == b {
 			b.Closed, b.Reclose = false, false
+		} else {
+			x.hold(m.batch, ID(owner, name))
 		}
 		joined = append(joined, m)
 	}
 	x.refresh(joined, nil)
+}
+
+// hold keeps a closed batch open until the batch with an id is closed, so that it does not complete
+// between two replacements. Their submitter knows only that id.
+func (x *transaction) hold(b *Batch, id string) {
+	b.openTemporarily()
+	number := strconv.FormatInt(b.Number, 10)
+	x.written[holdKey(id, number)] = []byte(number)
 }
 
 // takesPlaceOf reports whether a job continues an earlier member with its id, whichever batch it names.

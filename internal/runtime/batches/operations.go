@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/workpulling/workpulling/runtime/queue"
 )
+
+// afterAll sorts after the rest of every key.
+const afterAll = "\U0010FFFF"
 
 // Supported returns an error that wraps errors.ErrUnsupported if the queue cannot keep batches.
 func (t *Tracker) Supported(ctx context.Context) error {
@@ -34,7 +38,7 @@ func (t *Tracker) Get(ctx context.Context, id string) (*Batch, error) {
 // Named returns at most limit batches that have a name, whoever owns them.
 func (t *Tracker) Named(ctx context.Context, name string, limit int) (found []*Batch, err error) {
 	x, prefix := t.begin(ctx), nameKey(Separator+name)
-	names, err := t.options.Queue.ListMetadata(ctx, prefix, prefix+"\U0010FFFF", limit)
+	names, err := t.options.Queue.ListMetadata(ctx, prefix, prefix+afterAll, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -79,41 +83,65 @@ func (t *Tracker) Members(ctx context.Context, b *Batch, after, limit int64) ([]
 	return members, x.err
 }
 
-// DigestOf returns the Digest of a member, which outlasts the queue's, or 0.
-func (t *Tracker) DigestOf(ctx context.Context, ref queue.JobRef) (uint32, error) {
+// Member returns the latest member with a job's id, which can outlast the job's record and its result,
+// or the zero value.
+func (t *Tracker) Member(ctx context.Context, id string) (Member, error) {
 	x := t.begin(ctx)
-	if m := x.locate(ref.MessageID); m.Member != nil && m.Sequence == ref.StoreSeq {
-		return m.Digest, x.err
+	m := x.locate(id)
+	if m.Member != nil && canRun(m.State) { // the job may have ended just now
+		x = t.read(ctx)
+		m = x.locate(id)
+	}
+	if m.Member != nil {
+		return *m.Member, x.err
 	}
 	if errors.Is(x.err, errors.ErrUnsupported) {
-		return 0, nil
+		return Member{}, nil
 	}
-	return 0, x.err
+	return Member{}, x.err
 }
 
-// Close says that no more jobs follow, so that the batch can complete. It returns nil if the batch is gone.
+// Close says that no more jobs follow under an id, so that its batch can complete, and those that its
+// replacements hold open. It returns that batch, or else one of the others, or nil.
 func (t *Tracker) Close(ctx context.Context, id string) (*Batch, error) {
-	return t.edit(ctx, id, func(b *Batch) { b.Closed, b.Reclose = true, false })
+	return t.update(ctx, 0, func(x *transaction) (closed *Batch) {
+		var holds []queue.Metadata
+		if prefix := holdKey(id, ""); x.err == nil {
+			holds, x.err = t.options.Queue.ListMetadata(x.ctx, prefix, prefix+afterAll, math.MaxInt32)
+		}
+		for _, hold := range holds {
+			x.written[hold.Key] = nil
+			if b := x.batch(decodeNumber(string(hold.Value))); b != nil {
+				b.reclose()
+				closed = b
+			}
+		}
+		if b := x.named(id); b != nil {
+			b.Closed, b.Reclose, closed = true, false, b
+		}
+		return closed
+	})
 }
 
 // BeginRedrive opens a batch until EndRedrive, so that it does not complete between two of its jobs.
 func (t *Tracker) BeginRedrive(ctx context.Context, id string) error {
-	_, err := t.edit(ctx, id, func(b *Batch) { b.Closed, b.Reclose = false, b.Reclose || b.Closed })
-	return err
+	return t.edit(ctx, id, (*Batch).openTemporarily)
 }
 
 // EndRedrive closes a batch that BeginRedrive has opened.
 func (t *Tracker) EndRedrive(ctx context.Context, id string) error {
-	_, err := t.edit(ctx, id, func(b *Batch) { b.Closed, b.Reclose = b.Closed || b.Reclose, false })
+	return t.edit(ctx, id, (*Batch).reclose)
+}
+
+func (t *Tracker) edit(ctx context.Context, id string, edit func(*Batch)) error {
+	_, err := t.update(ctx, 0, func(x *transaction) *Batch {
+		if b := x.named(id); b != nil {
+			edit(b)
+		}
+		return nil
+	})
 	return err
 }
 
-func (t *Tracker) edit(ctx context.Context, id string, edit func(*Batch)) (*Batch, error) {
-	return t.update(ctx, 0, func(x *transaction) *Batch {
-		b := x.named(id)
-		if b != nil {
-			edit(b)
-		}
-		return b
-	})
-}
+// Rate is Batch.Rate at this moment.
+func (t *Tracker) Rate(b *Batch) float64 { return b.Rate(t.options.Clock.Now()) }

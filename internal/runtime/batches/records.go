@@ -40,6 +40,10 @@ func nameKey(id string) string {
 	return "n/" + name + Separator + owner
 }
 
+// holdKey says that a batch is open until the batch with an id is closed, because replacements that
+// named the latter have stayed in it. Without a number it is the start of all such keys.
+func holdKey(id, number string) string { return "h/" + id + Separator + number }
+
 // jobKey holds the place of the job with an id. It is only a hint: the member there must have the id.
 func jobKey(id string) string { return "j/" + id }
 

@@ -30,8 +30,8 @@ func TestStoredRecordsStay(t *testing.T) {
 		LastEnded: queue.JobRef{MessageID: "a", StoreSeq: 1}, LastConfirmed: queue.JobRef{MessageID: "b", StoreSeq: 2},
 	}
 	p := place{3, 130}
-	want := []string{storedChunk, storedBatch, "b/7ffffffffffffffc", "n/may|ann", "j/id", "m/0000000000000003/00000002", "3/130"}
-	got := []string{string(encodeChunk(members)), string(encode(batch)), batchKey(3), nameKey(may), jobKey("id"), p.chunkKey(), string(p.encode())}
+	want := []string{storedChunk, storedBatch, "b/7ffffffffffffffc", "n/may|ann", "j/id", "m/0000000000000003/00000002", "3/130", "h/ann|may|3"}
+	got := []string{string(encodeChunk(members)), string(encode(batch)), batchKey(3), nameKey(may), jobKey("id"), p.chunkKey(), string(p.encode()), holdKey(may, "3")}
 	diff := cmp.Diff(want, got) + cmp.Diff(members, decodeChunk([]byte(storedChunk), 2)) + cmp.Diff(batch, decodeBatch([]byte(storedBatch)))
 	if diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

@@ -66,6 +66,8 @@ type Tracker struct {
 
 	mu      sync.Mutex
 	changes map[string]change
+	// writing is set while changes are on their way to the queue.
+	writing bool
 }
 
 // request is an update that waits for its transaction.
@@ -147,8 +149,13 @@ func (t *Tracker) step(ctx context.Context, requests []*request) error {
 	}
 	t.mu.Lock()
 	left := t.changes
-	t.changes = map[string]change{}
+	t.changes, t.writing = map[string]change{}, len(left) > 0
 	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.writing = false
+	}()
 	for {
 		part := map[string]change{}
 		for id, c := range left {
@@ -209,6 +216,13 @@ func (t *Tracker) send(ctx context.Context, to chan<- *request, r *request) (*Ba
 func (t *Tracker) Flush(ctx context.Context) error {
 	_, err := t.update(ctx, 0, func(*transaction) *Batch { return nil })
 	return err
+}
+
+// Lagging reports whether a batch may yet complete because of earlier writes.
+func (t *Tracker) Lagging() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.writing || len(t.changes) > 0 || t.Checking()
 }
 
 func signal(c chan<- struct{}) {

@@ -242,7 +242,11 @@ func TestBatches(t *testing.T) {
 			f.close(may)
 			f.expect(may, StateClosed, 0, "a confirmed", "b stored")
 			f.move(dead, "b")
+			lagged := f.Lagging()
 			f.pass(refreshDelay) // nobody asks
+			if !lagged || f.Lagging() {
+				f.t.Errorf("lagging %t, and then %t", lagged, f.Lagging())
+			}
 			want := []queue.Callback{{
 				Number: 1, JobRef: queue.JobRef{MessageID: may, StoreSeq: 2}, Status: queue.StatusBatchCompleted, At: time.Now(),
 				Reason: `{"total":2,"counts":{"stored":0,"confirmed":1,"deadLettered":1,"dropped":0,"cancelled":0}}`,
@@ -267,15 +271,18 @@ func TestBatches(t *testing.T) {
 			f.expect(may, StateOpen, 0, "a stored")
 			f.expect("ann|june", StateOpen, 0, "unanswered stored")
 		},
-		"a replacement keeps its position, and reopens only the batch that it names": func(f *flow) {
+		"a replacement keeps its position, and holds its batch open until the one that it names is closed": func(f *flow) {
 			f.submit("may", false, "a", "b", "c")
 			f.close(may)
 			f.move(dead, "a", "b")
 			f.move(cancelled, "c")
 			f.expect(may, StateComplete, 1, "a dead-lettered", "b dead-lettered", "c cancelled")
 			f.submit("june", true, "a")
+			f.move(confirmed, "a")
+			f.expect(may, StateOpen, 1, "a confirmed", "b dead-lettered", "c cancelled")
 			f.store("bob", "c", true)
-			f.expect(may, StateClosed, 1, "a stored", "b dead-lettered", "c stored")
+			f.close("ann|june")
+			f.expect(may, StateClosed, 1, "a confirmed", "b dead-lettered", "c stored")
 			f.submit("may", true, "b")
 			f.move(confirmed, "a", "b", "c")
 			f.expect(may, StateOpen, 1, "a confirmed", "b confirmed", "c confirmed")

@@ -132,11 +132,11 @@ func (x *transaction) prefetchJobs(ids []string) {
 			chunks[place{p.batch, p.position / chunkSize * chunkSize}] = true
 		}
 	}
-	keys = keys[:0]
+	var records []string
 	for p := range chunks {
-		keys = append(keys, batchKey(p.batch), p.chunkKey())
+		records = append(records, batchKey(p.batch), p.chunkKey())
 	}
-	x.prefetch(keys...)
+	x.prefetch(records...)
 }
 
 // locate returns the latest membership of a job's id, or the zero value.
