@@ -64,7 +64,7 @@ func (r *run) post(flow pod, contentType, key string, body io.Reader) (int, []by
 		header.Set("Idempotency-Key", key)
 	}
 	status, text := r.do(r.client, http.MethodPost, flow.url("/jobs"), header, body)
-	if status == http.StatusServiceUnavailable && bytes.Contains(text, []byte("queue-full")) {
+	if bytes.Contains(text, []byte("queue-full")) { // also as the answer to a line
 		r.full.Store(true)
 	}
 	return status, text

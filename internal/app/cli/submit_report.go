@@ -323,6 +323,9 @@ func (r *submitReport) finish(err error) error {
 	case s.New == 0 && s.Known > 0 && r.flags.batchID == "":
 		r.advise("The flow has had these jobs before. To run them again, add a new --batch-id.")
 	}
+	if s.Refused > 0 && s.New+s.Known > 0 && len(r.advice) > 0 {
+		r.advise("Rows that have succeeded run again if the flow has forgotten them by then. Without spec.results, it does so after its deduplication window.")
+	}
 	for _, advice := range r.advice {
 		r.say(advice)
 	}

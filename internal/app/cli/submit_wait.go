@@ -50,6 +50,8 @@ type awaitedJob struct {
 	id       string
 	sequence int64
 	ended    bool
+	// succeeded is set if the job had succeeded before it was submitted again.
+	succeeded bool
 }
 
 // reasonReplaced is that of a job whose id has gone to a later one, which may have other content.
@@ -96,7 +98,7 @@ func waitForJobs(ctx context.Context, flow *client.Flow, report *submitReport) (
 		case c.room <- struct{}{}:
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.added = append(c.added, awaitedJob{row: job.row, id: job.ID, sequence: job.sequence})
+			c.added = append(c.added, awaitedJob{row: job.row, id: job.ID, sequence: job.sequence, succeeded: job.State == queue.StatusConfirmed})
 		case <-ctx.Done():
 		}
 	}
@@ -267,6 +269,9 @@ func (c *collector) read(ctx context.Context, job awaitedJob) outcome {
 		return o
 	case refusal.Problem == "not-finished":
 		return outcome{state: queue.StatusStored}
+	case job.succeeded: // only its batch may remember it
+		o.state = queue.StatusConfirmed
+		return o
 	}
 	// Wait returns at once for a job that has ended. Job would also try the admin role for each failed
 	// one, which the API server may deny.

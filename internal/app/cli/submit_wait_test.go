@@ -60,6 +60,22 @@ func TestWaitOutlastsAnOutageAndNeedsNeitherListsNorIDs(t *testing.T) {
 	s.prints("submit jobs --wait --lines "+s.file("rows", "a\nb\nc\n"), 0, `Waiting, and trying again`, `(?ms)^a$.*^b$.*^c\n3 new, 0 known; 3 succeeded`)
 }
 
+func TestWaitTakesTheSuccessThatOnlyABatchRemembers(t *testing.T) {
+	s := startSteered(t)
+	submit := "submit jobs --wait --batch-id may --replace --lines " + s.file("rows", "a\nb\n")
+	s.prints(submit, 0, `2 succeeded`)
+	s.intercept(func(r *http.Request) int {
+		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "may-") && !strings.HasSuffix(r.URL.Path, "/result") {
+			t.Errorf("the command looked up %s, which the flow may have forgotten", r.URL.Path)
+		}
+		if strings.HasSuffix(r.URL.Path, "/result") {
+			return http.StatusGone
+		}
+		return 0
+	})
+	s.prints(submit+" -o csv", exitFailed, `a,confirmed,,`, `2 results could not be read`)
+}
+
 func TestWaitFindsAnOutcomeBehindPagesOfWaitingJobs(t *testing.T) {
 	const waiting = 2*storedPage + 10
 	s := startSteered(t)
