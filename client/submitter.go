@@ -222,7 +222,7 @@ func (s *submitter) adviseAdmin(ctx context.Context, e *Error) {
 	}
 	s.advised = true
 	if _, err := s.flow.call(ctx, request{role: access.Admin, path: "capabilities"}); errors.Is(err, ErrForbidden) {
-		e.advising("%v", err)
+		_ = e.advising("%v", err) // advising changes e in place
 	}
 }
 
