@@ -8,7 +8,6 @@ import (
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -19,7 +18,7 @@ const headerBatch = "Workpulling-Batch"
 const notInBatch = "The job is stored, but has not joined its batch. Repeat the request with the same id, which is safe."
 
 // joinBatch adds the stored jobs to the sender's batch, before anybody is told that they are stored.
-func (from sender) joinBatch(ctx context.Context, all []decoded, answers []answer) {
+func (from sender) joinBatch(ctx context.Context, answers []answer) {
 	if from.batch == "" {
 		return
 	}
@@ -29,7 +28,7 @@ func (from sender) joinBatch(ctx context.Context, all []decoded, answers []answe
 		if a := &answers[n]; a.err == nil && a.known() {
 			members, at = append(members, batches.Job{
 				JobRef: queue.JobRef{MessageID: a.stored.MessageID, StoreSeq: a.stored.StoreSeq},
-				Digest: batches.ShortDigest(endpoint.Digest(all[n].job)), New: a.stored.Verdict == protocol.StoredNew, Replace: from.replace,
+				Digest: batches.ShortDigest(a.digest), New: a.stored.Verdict == protocol.StoredNew, Replace: from.replace,
 			}), append(at, n)
 		}
 	}

@@ -277,7 +277,7 @@ func (s *stream) resubmit(ctx context.Context, jobs []decoded, answers []answer)
 		}
 	}
 	again := s.intake.submitJobs(ctx, s.from.owner, waiting)
-	s.from.joinBatch(ctx, waiting, again)
+	s.from.joinBatch(ctx, again)
 	for n, a := range again {
 		answers[at[n]] = a
 	}

@@ -113,6 +113,7 @@ func extendDeadline(w http.ResponseWriter, by time.Duration) {
 // answer is what became of one job of a request. It holds no payload once it is acknowledged.
 type answer struct {
 	id      string
+	digest  queue.Digest      // of the job, if it could be decoded
 	receipt *endpoint.Receipt // nil without one, and once it is acknowledged
 	stored  protocol.Stored   // from the receipt, or from resolveRepeat; otherwise zero
 	state   string
@@ -146,7 +147,7 @@ func (i *Intake) store(ctx context.Context, from sender, jobs []decoded) []answe
 	if from.replace {
 		i.finishReplacements(ctx, from, jobs, answers)
 	}
-	from.joinBatch(ctx, jobs, answers)
+	from.joinBatch(ctx, answers)
 	return answers
 }
 
@@ -170,6 +171,9 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 	limit := i.options.MaxPayload()
 	for n, one := range jobs {
 		answers[n] = answer{id: one.job.MessageID, err: one.err}
+		if one.err == nil {
+			answers[n].digest = endpoint.Digest(one.job)
+		}
 		if len(one.job.Payload) > limit {
 			answers[n].err = i.payloadTooLarge(limit)
 		}
@@ -179,7 +183,7 @@ func (i *Intake) submitJobs(ctx context.Context, owner string, jobs []decoded) [
 			i.applyVerdict(ctx, &answers[n], *one.plan.Succeeded)
 			answers[n].contentUnchecked = one.plan.ContentUnchecked
 		default:
-			entries = append(entries, endpoint.Submission{Job: one.job, Digest: endpoint.Digest(one.job), Submitter: owner, Replaces: one.plan.Replaces})
+			entries = append(entries, endpoint.Submission{Job: one.job, Digest: answers[n].digest, Submitter: owner, Replaces: one.plan.Replaces})
 			at = append(at, n)
 		}
 	}
