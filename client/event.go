@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/producer/jobid"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -58,9 +58,9 @@ func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
 // splitID returns a source and an id of which a producer makes jobID, or empty strings. It tries the
 // job's attributes first, because a long id is stored as a hash. A Go producer can set them freely.
 func splitID(jobID, source, id string) (string, string) {
-	joined := strings.ReplaceAll(source, "|", "%7C") + "|" + id
-	if jobID != joined && jobID != fmt.Sprintf("|sha256|%x", sha256.Sum256([]byte(joined))) {
-		source, id, _ = strings.Cut(jobID, "|")
+	joined := jobid.Join(source, id)
+	if jobID != joined && jobID != jobid.Hash(joined) {
+		source, id, _ = strings.Cut(jobID, jobid.Separator)
 	}
 	parsed, err := url.Parse(source)
 	if err != nil || source == "" || parsed.String() != source || strings.TrimSpace(id) == "" {

@@ -42,7 +42,7 @@ func TestNobodyHasTheNameOfANeighbour(t *testing.T) {
 		}
 	}
 	long := keyOf("alice", strings.Repeat("k", protocol.MaxIDBytes))
-	digest := long[strings.LastIndex(long, separator)+1:]
+	digest := long[strings.LastIndex(long, "|")+1:]
 	if got := keyOf("sha256", digest); got == long {
 		t.Errorf("the user sha256 has %s too", got)
 	}

@@ -1,0 +1,25 @@
+// Package jobid holds the forms of a job's id that the intake makes and that the client recognises.
+package jobid
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+)
+
+// Separator cannot be part of a URI, so that no source contains it after escaping.
+const Separator = "|"
+
+// hashedScope is the scope part of a hashed id. No transport.Submitter has it as its Owner.
+const hashedScope = "sha256"
+
+// Join returns the id of a CloudEvent, which is unique by source and id. It may be too long for a job.
+func Join(source, id string) string {
+	return strings.ReplaceAll(source, Separator, "%7C") + Separator + id
+}
+
+// Hash returns what takes the place of an id that is too long.
+func Hash(id string) string {
+	sum := sha256.Sum256([]byte(id))
+	return Separator + hashedScope + Separator + hex.EncodeToString(sum[:])
+}
