@@ -24,6 +24,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/shell"
 	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/kube/decoding"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -242,7 +243,7 @@ func (c *cluster) shellUser(ctx context.Context) string {
 	if plainWord.MatchString(user) {
 		return user
 	}
-	return "'" + strings.ReplaceAll(cmp.Or(user, "USER"), "'", `'\''`) + "'"
+	return shell.Quote(cmp.Or(user, "USER"))
 }
 
 // bindingName returns a name that differs from person to person.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/shell"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
@@ -102,7 +103,7 @@ func (o *observation) queueIsForeign() bool {
 func (o *observation) adoptCommand(id string) string {
 	// The id comes from the store, and the command is pasted into a shell.
 	if len(validation.IsValidLabelValue(id)) > 0 {
-		id = "'" + strings.ReplaceAll(id, "'", `'\''`) + "'"
+		id = shell.Quote(id)
 	}
 	return fmt.Sprintf("`kubectl annotate -n %s wpf %s --overwrite %s=%s`", o.flow.Namespace, o.flow.Name, v1alpha1.AnnotationQueueID, id)
 }

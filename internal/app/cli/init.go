@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/cli/scaffold"
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/shell"
 )
 
 // maxFlowName is the limit of the CRDs on the names of flows and pools.
@@ -67,7 +68,7 @@ func nextSteps(project scaffold.Project, dir string, names []string) string {
 		dir = "./" + dir
 	}
 	if !plainWord.MatchString(dir) {
-		dir = "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
+		dir = shell.Quote(dir)
 	}
 	var build string
 	if project.Language == "go" {

@@ -13,6 +13,7 @@ import (
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/shell"
 )
 
 // targetFlags select a namespace of a cluster, or with --data a standalone run.
@@ -132,7 +133,7 @@ func (f *targetFlags) hint(cmd *cobra.Command, line string) string {
 			}
 			value := flag.Value.String()
 			if !plainWord.MatchString(value) {
-				value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+				value = shell.Quote(value)
 			}
 			command += " " + cmp.Or(unlessZero("-%s", flag.Shorthand), "--"+name) + " " + value
 		}

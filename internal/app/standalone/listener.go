@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/shell"
 	"github.com/workpulling/workpulling/sidecar/intake"
 )
 
@@ -177,7 +178,7 @@ func quoted(path string) string {
 	if strings.ContainsFunc(path, func(r rune) bool {
 		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./", r)
 	}) {
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+		return shell.Quote(path)
 	}
 	return path
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/shell"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -74,7 +75,7 @@ func (f Flow) listJobs(key, state string) string {
 	case strings.ContainsFunc(key, unquotable):
 		line += " --key KEY"
 	case key != "":
-		line += " --key '" + strings.ReplaceAll(key, "'", `'\''`) + "'"
+		line += " --key " + shell.Quote(key)
 	}
 	return f.Command(line)
 }
