@@ -10,7 +10,6 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
-	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -79,9 +78,7 @@ func (p *resultPrinter) start() {
 	if p.output.format != outputCSV {
 		return
 	}
-	if !isTerminal(p.cmd.OutOrStdout()) {
-		_, _ = p.buffer.WriteString(textenc.BOM) // without it, Excel does not read UTF-8
-	}
+	_, _ = p.buffer.WriteString(byteOrderMark(p.cmd.OutOrStdout()))
 	p.write((&sheet{columns: []string{"id"}}).header())
 }
 

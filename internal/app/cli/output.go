@@ -14,6 +14,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/terminal"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 const (
@@ -91,6 +92,14 @@ func escapedFor(out io.Writer, body []byte) []byte {
 		return body
 	}
 	return []byte(strings.TrimSuffix(terminal.Text(string(body)), "\n") + "\n")
+}
+
+// byteOrderMark returns what starts CSV on out. Without it, Excel does not read a file as UTF-8.
+func byteOrderMark(out io.Writer) string {
+	if isTerminal(out) {
+		return ""
+	}
+	return textenc.BOM
 }
 
 // isTerminal reports whether a command's input or output is a terminal. Tests replace it.

@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/client"
-	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // rowPrinter prints rows in the order of the input, in whichever order they are completed.
@@ -88,9 +87,7 @@ func (p *rowPrinter) ready() bool { return p.hasNext }
 func (p *rowPrinter) flush() error {
 	if p.needsHeader {
 		p.needsHeader = false
-		if !isTerminal(p.out) {
-			_, _ = p.buffer.WriteString(textenc.BOM) // without it, Excel does not read UTF-8
-		}
+		_, _ = p.buffer.WriteString(byteOrderMark(p.out))
 		p.print(p.sheet.header())
 	}
 	for p.hasNext {

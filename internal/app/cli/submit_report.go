@@ -155,7 +155,7 @@ func (r *submitReport) refuse(job submittedJob, cause string) {
 		r.sayOf(job, cause)
 		r.write(job, client.Content{})
 		if job.batch != "" && job.Line > 0 && r.flags.read.IDField == "" {
-			r.advise(fmt.Sprintf("To add only the refused rows of %s, correct them without adding or removing a row, and %s", job.File, rerun(job)))
+			r.advise(fmt.Sprintf("To add only the refused rows of %s, correct them without adding or removing a row, and %s", job.File, rerunAdvice(job)))
 		}
 	})
 }
@@ -390,14 +390,14 @@ func (r *submitReport) adviseReplace(job submittedJob) {
 		r.advise("To run only the failed and cancelled rows again, correct them, and repeat the command with --replace.")
 	case job.Line > 0:
 		r.advise(fmt.Sprintf("To run only the failed and cancelled rows of %s again, correct them without adding or removing a row, and %s",
-			job.File, rerun(job)))
+			job.File, rerunAdvice(job)))
 	case job.batch != "":
-		r.advise(fmt.Sprintf("To run %s again, %s", job.File, rerun(job)))
+		r.advise(fmt.Sprintf("To run %s again, %s", job.File, rerunAdvice(job)))
 	}
 }
 
-// rerun says how to submit a job's file so that only the rows without a success run.
-func rerun(job submittedJob) string {
+// rerunAdvice says how to submit a job's file so that only the rows without a success run.
+func rerunAdvice(job submittedJob) string {
 	return fmt.Sprintf("submit it with the same flags and --batch-id %s --replace", job.batch)
 }
 
