@@ -292,7 +292,7 @@ microbench: ## Run the benchmarks of single packages
 	@go test -run '^$$' -bench . -benchmem ./runtime/... ./sidecar/...
 
 .PHONY: nightly
-nightly: ## Run the long work and update docs/reference/reliability.md (resumes after an interruption)
+nightly: ## Run every test in full and update docs/reference/reliability.md (STEPS=regexp; resumes after an interruption)
 	@hack/nightly.sh
 
 ##@ Develop

@@ -1,87 +1,88 @@
 #!/usr/bin/env bash
-# nightly.sh is the long work: a million seeds, every deliberate bug, every fuzzer,
-# ten minutes of killed processes in each of the crash tests, memory limits, a soak (the main job
-# with many documents and some kills), race tests, benchmarks, chaos, the local
-# cluster's own faults, the whole integration and end-to-end suites, and the tests of
-# monitoring, installation, upgrades from each release and other versions of Kubernetes and Helm.
-# A step that is done for this commit
-# is not done again, so a run that was broken off goes on where it was. After each
-# step, docs/reference/reliability.md says which steps have passed. The mutants, the fuzzers,
-# the crash tests and chaos also replace their own sections of that page.
+# nightly.sh runs every test in full, as the steps at the end of this file, and records their
+# results in docs/reference/reliability.md. A step that fails does not stop the others. A step that
+# has passed at this commit is skipped, so an interrupted run resumes.
 #
-#   SEEDS=n          seeds in all (1000000), CHUNK=n at a time (50000)
+#   STEPS=regexp     run only the steps with such a name; the others keep their last result
+#   SEEDS=n          seeds of the simulator (1000000)
 #   FUZZ_TIME=t      how long each fuzzer runs (5m)
 #   SOAK_DOCUMENTS=n documents of the soak (60000)
 #   CRASH_DURATION=t how long each crash test under load lasts (10m)
-#   CHAOS_MINUTES=n  how long the chaos run lasts (10)
+#   CHAOS_MINUTES=n  how long the chaos run lasts (35, enough for each kind of fault)
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
 commit=$(git rev-parse --short=12 HEAD)
-state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly/$commit
+state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly
 first_release=6f750452af354ada396295f6a1c0d2568180b71d
 page=docs/reference/reliability.md
-seeds=${SEEDS:-1000000}
-chunk=${CHUNK:-50000}
-fuzz=${FUZZ_TIME:-5m}
-soak=${SOAK_DOCUMENTS:-60000}
 mkdir -p "$state"
-simulated=0
-passed=()
+names=()
+failed=()
 
-# once NAME COMMAND… runs a step unless this commit has passed it, and keeps its
-# output.
-once() {
-	local name=$1
+# step NAME COMMAND… runs a step if it is due, and keeps its output and its row of the table.
+step() {
+	local name=$1 result=Passed start=$SECONDS
 	shift
-	if [ -e "$state/$name.done" ]; then
-		echo "✓ $name was done before" >&2
-	else
-		hack/progress.sh "$name" "$@" | tee "$state/$name.log"
-		touch "$state/$name.done"
+	names+=("$name")
+	[[ $name =~ ^(${STEPS:-.*})$ ]] || return 0
+	if grep -qs "| Passed | .* | $commit |" "$state/$name.row"; then
+		echo "✓ $name has passed at this commit" >&2
+		return
 	fi
-	[[ $name == seeds-* ]] || passed+=("$name")
-	report "The run stopped before its last step."
+	if ! hack/progress.sh "$name" "$@" 2>&1 | tee "$state/$name.log"; then
+		result='**Failed**'
+		failed+=("$name")
+	fi
+	echo "| $name | $result | $(((SECONDS - start + 59) / 60)) | $commit |" >"$state/$name.row"
 }
 
-# report OUTCOME replaces the nightly section of the page.
-report() {
-	local steps=${passed[*]:-none}
-	printf '%s Simulator seeds without a violation: %d. Other steps that passed: %s.\n' \
-		"$1" "$simulated" "${steps// /, }" |
-		go run ./hack/docsection "$page" nightly "make nightly"
+table() {
+	printf '| Step | Result | Minutes | Commit |\n|---|---|--:|---|\n'
+	for name in "${names[@]}"; do
+		cat "$state/$name.row" 2>/dev/null || echo "| $name | Not run | | |"
+	done
 }
 
-for ((start = 1; start <= seeds; start += chunk)); do
-	simulated=$((start + chunk - 1 < seeds ? start + chunk - 1 : seeds))
-	once "seeds-$start" go run ./runtime/simulation/cmd/sim -start "$start" -seeds "$((simulated - start + 1))"
-done
-once mutants make mutants RECORD=1
-once fuzz make fuzz TIME="$fuzz" RECORD=1
-once crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$page"
-once memory make test-memory
-once soak make demo DOCUMENTS="$soak"
-once lagging-caches go test ./controllers/pool -timeout 1h -run TestNoCacheMakesAWorkerTooMany -lagging-seeds 200
-once full-volume go test ./runtime/queue/local -timeout 1h -run TestLargeFullVolumeDrains -drain-volume 128
-once race make test-race
-once integration make test-integration
-once chaos make chaos MINUTES="${CHAOS_MINUTES:-10}" RESULTS="$page"
-once cluster make test-cluster
-hack/setup.sh nginx
-once e2e make test-e2e TIMEOUT=6h
-once sources make test-sources
-once rabbitmq4 make test-rabbitmq4
-once console make test-console
-once sdk make test-sdk
-once monitoring make test-monitoring
-once install make test-install
-once compat make compat
-once compat-first-release make compat RELEASE="$first_release"
-once upgrade make test-upgrade
-once upgrade-first-release make test-upgrade RELEASE="$first_release" FOCUS=release
-once oldest-kubernetes make test-oldest-kubernetes
-once helm4 make test-helm4
-once queue-bench go run -C test/bench/queue . -dir "$state"
-once bench make microbench
-report "The run finished."
+e2e() {
+	step "$1" bash -c "hack/setup.sh nginx brokers && make test-e2e TIMEOUT=6h FOCUS='$2'"
+}
+
+step seeds make sweep SEEDS="${SEEDS:-1000000}"
+step mutants make mutants RECORD=1
+step fuzz make fuzz TIME="${FUZZ_TIME:-5m}" RECORD=1
+step crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$page"
+step memory make test-memory
+step soak env CLUSTER_NAME=workpulling-soak DOCUMENTS="${SOAK_DOCUMENTS:-60000}" bash -c 'trap "make cluster-down" EXIT; make demo'
+step lagging-caches go test ./controllers/pool -timeout 1h -run TestNoCacheMakesAWorkerTooMany -lagging-seeds 200
+step full-volume go test ./runtime/queue/local -timeout 1h -run TestLargeFullVolumeDrains -drain-volume 128
+step race make test-race
+step integration make test-integration
+step chaos make chaos MINUTES="${CHAOS_MINUTES:-35}" RESULTS="$page"
+step cluster make test-cluster
+# The end-to-end suite takes hours, so it has three parts that can be repeated separately.
+faults='outage || fencing || partition || certs || uninstall'
+e2e e2e-elastic 'elastic'
+e2e e2e-faults "!elastic && ($faults)"
+e2e e2e-features "!elastic && !($faults)"
+step sources make test-sources
+step rabbitmq4 make test-rabbitmq4
+step console make test-console
+step sdk make test-sdk
+step monitoring make test-monitoring
+step install make test-install
+step compat make compat
+step compat-first-release make compat RELEASE="$first_release"
+step upgrade make test-upgrade
+step upgrade-first-release make test-upgrade RELEASE="$first_release" FOCUS=release
+step oldest-kubernetes make test-oldest-kubernetes
+step helm4 make test-helm4
+step queue-bench go run -C test/bench/queue . -dir "$state"
+step microbench make microbench
+
+table | go run ./hack/docsection "$page" nightly
 echo "updated $page; the logs are in $state" >&2
+if [ "${#failed[@]}" -gt 0 ]; then
+	echo "✗ these steps failed: ${failed[*]}" >&2
+	exit 1
+fi

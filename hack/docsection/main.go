@@ -1,7 +1,7 @@
 // Command docsection lets a script replace its section of a results page with standard input.
-// COMMAND is how to repeat the measurement.
+// COMMAND, if given, is how to repeat the measurement, and opens the section with the commit.
 //
-//	go run ./hack/docsection PAGE SECTION COMMAND <text
+//	go run ./hack/docsection PAGE SECTION [COMMAND] <text
 package main
 
 import (
@@ -21,12 +21,16 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 3 {
-		return errors.New("usage: docsection PAGE SECTION COMMAND <text")
+	if len(args) != 2 && len(args) != 3 {
+		return errors.New("usage: docsection PAGE SECTION [COMMAND] <text")
 	}
 	text, err := io.ReadAll(os.Stdin)
 	if err != nil {
 		return err
 	}
-	return docgen.Replace(args[0], args[1], docgen.Provenance(args[2], docgen.Commit())+string(text))
+	var origin string
+	if len(args) == 3 {
+		origin = docgen.Provenance(args[2], docgen.Commit())
+	}
+	return docgen.Replace(args[0], args[1], origin+string(text))
 }

@@ -17,30 +17,27 @@ const chunk = 5000
 
 const (
 	seedsSection = "seeds"
-	seedsText    = "Seeds 1 to %s broke no invariant. This sweep ran seeds %s and up (%s steps).\n"
+	seedsText    = "Seeds 1 to %s broke no invariant.\n"
 )
 
 var lastRecordedSeed = regexp.MustCompile(`Seeds 1 to ([\d,]+) `)
 
 // sweep runs the seeds after those that the page records, and updates the page after each chunk.
 func sweep(path, commit string, options simulation.Options, a arguments) int {
-	first, err := nextSeed(path)
+	first, err := nextSeed(path, commit)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	var all simulation.Counts
 	for done := uint64(0); done < a.seeds; {
 		part := a
 		part.start, part.seeds = first+done, min(chunk, a.seeds-done)
-		counts, failed := many(options, part)
-		if failed != nil {
+		if _, failed := many(options, part); failed != nil {
 			return report(*failed, options, a)
 		}
-		all.Add(counts)
 		done += part.seeds
-		text := fmt.Sprintf(seedsText, docgen.Number(first+done-1), docgen.Number(first), docgen.Number(all.Steps))
-		origin := docgen.Provenance(fmt.Sprintf("make sweep SEEDS=%d", done), commit)
+		text := fmt.Sprintf(seedsText, docgen.Number(first+done-1))
+		origin := docgen.Provenance(fmt.Sprintf("make sweep SEEDS=%d", first+done-1), commit)
 		if err := docgen.Replace(path, seedsSection, origin+text); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 2
@@ -50,10 +47,11 @@ func sweep(path, commit string, options simulation.Options, a arguments) int {
 	return 0
 }
 
-// nextSeed returns the first seed after those that the page records, or 1 if it records none.
-func nextSeed(path string) (uint64, error) {
+// nextSeed returns the first seed after those that the page records for this commit. A seed
+// describes another scenario at another commit, so the sweep then starts again at 1.
+func nextSeed(path, commit string) (uint64, error) {
 	text, _, err := docgen.Read(path, seedsSection)
-	if err != nil || text == "" {
+	if err != nil || !strings.Contains(text, "at commit "+commit+",") {
 		return 1, err
 	}
 	match := lastRecordedSeed.FindStringSubmatch(text)
