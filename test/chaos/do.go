@@ -53,6 +53,8 @@ func (b *Bed) do(ctx context.Context, f Fault, act *Act) error {
 		return b.fence(ctx, f, act)
 	case CutNode:
 		return b.cut(ctx, f, act)
+	case LoseNode:
+		return b.lose(ctx, f, act)
 	case DrainNode:
 		return b.drain(ctx, f, act)
 	case StopAPIServer, FreezeAPIServer:
@@ -70,7 +72,7 @@ func (b *Bed) do(ctx context.Context, f Fault, act *Act) error {
 	case ScalePool:
 		return b.scale(ctx, f, act)
 	case RenewServing:
-		return b.renew(ctx, f, act)
+		return b.renew(ctx, act)
 	case RotateAuthority:
 		return b.rotate(ctx, act)
 	case RotateKey:
@@ -80,25 +82,29 @@ func (b *Bed) do(ctx context.Context, f Fault, act *Act) error {
 	}
 }
 
-// pick chooses one of the pods of a role of all flows.
-func (b *Bed) pick(role string, f Fault) (pod, string, error) {
-	var pods []pod
-	var flows []string
-	for _, of := range b.flows {
-		for _, p := range b.view.pods(of.name, role) {
-			pods, flows = append(pods, p), append(flows, of.name)
-		}
-	}
+// pickWorker chooses a worker of the flow that a fault is aimed at.
+func (b *Bed) pickWorker(f Fault) (pod, error) {
+	pods := b.view.pods(b.flows[f.Flow].name, v1alpha1.RoleWorker)
 	if len(pods) == 0 {
-		return pod{}, "", errors.New("no " + role + " is there")
+		return pod{}, errors.New("no worker is there")
 	}
-	at := f.Target % len(pods)
-	return pods[at], flows[at], nil
+	return pods[f.Target%len(pods)], nil
+}
+
+// activeProducer waits until a producer owns the flow's queue, and returns it with its epoch.
+func (b *Bed) activeProducer(ctx context.Context, of *flow) (p pod, epoch uint64, err error) {
+	if !prober.Await(ctx, takeoverLimit, time.Second, func(ctx context.Context) bool {
+		p, epoch = b.owner(ctx, of)
+		return epoch > 0
+	}) {
+		return pod{}, 0, fmt.Errorf("no producer of %s says that it has the queue", of.name)
+	}
+	return p, epoch, nil
 }
 
 // hitWorker kills a process of a worker, or deletes its pod by force.
 func (b *Bed) hitWorker(ctx context.Context, f Fault, act *Act) error {
-	p, _, err := b.pick(v1alpha1.RoleWorker, f)
+	p, err := b.pickWorker(f)
 	if err != nil {
 		return err
 	}
@@ -120,13 +126,14 @@ func (b *Bed) kill(p pod, program string, act *Act) error {
 	return err
 }
 
-// hitProducer kills the process of a producer, or deletes its pod by force.
+// hitProducer kills the process of the active producer, or deletes its pod by force.
 func (b *Bed) hitProducer(ctx context.Context, f Fault, act *Act) error {
-	p, flow, err := b.pick(v1alpha1.RoleProducer, f)
+	of := b.flows[f.Flow]
+	p, _, err := b.activeProducer(ctx, of)
 	if err != nil {
 		return err
 	}
-	act.What, act.Flows = p.Name, []string{flow}
+	act.What, act.Flows = p.Name, []string{of.name}
 	if f.Kind == KillProducer {
 		return b.kill(p, sidecarProgram, act)
 	}
@@ -137,13 +144,9 @@ func (b *Bed) hitProducer(ctx context.Context, f Fault, act *Act) error {
 // it was fenced, or be gone.
 func (b *Bed) fence(ctx context.Context, f Fault, act *Act) error {
 	shared := b.flows[slices.IndexFunc(b.flows, func(f *flow) bool { return f.shared })]
-	var p pod
-	var epoch uint64
-	if !prober.Await(ctx, takeoverLimit, time.Second, func(ctx context.Context) bool {
-		p, epoch = b.owner(ctx, shared)
-		return epoch > 0
-	}) {
-		return errors.New("no producer says that it has the queue")
+	p, epoch, err := b.activeProducer(ctx, shared)
+	if err != nil {
+		return err
 	}
 	act.What, act.Flows, act.Killed = p.Name, []string{shared.name}, []string{p.uid()} // its probe may fail for long enough
 	before, err := b.metric(ctx, p, "workpulling_flow_member_fenced_total")
@@ -174,48 +177,6 @@ func (b *Bed) fence(ctx context.Context, f Fault, act *Act) error {
 		return fmt.Errorf("%s went on after another producer had taken over, and is not fenced", p.Name)
 	}
 	return nil
-}
-
-// cut cuts a node off with everything on it, which runs on.
-func (b *Bed) cut(ctx context.Context, f Fault, act *Act) error {
-	node := b.nodes[f.Target%len(b.nodes)]
-	b.hitNode(node, act)
-	for _, p := range b.view.on(node, v1alpha1.RoleWorker, b.flows) {
-		act.Workers = append(act.Workers, p.uid())
-	}
-	if err := b.cluster.Run(ctx, "partition", node); err != nil {
-		return err
-	}
-	prober.Pause(ctx, f.For)
-	if err := b.cluster.Run(context.WithoutCancel(ctx), "heal", node); err != nil {
-		return errors.Join(errUndo, err)
-	}
-	return nil
-}
-
-// hitNode notes whose producers are on a node. A Local queue cannot be served from elsewhere while its node is away.
-func (b *Bed) hitNode(node string, act *Act) {
-	act.What = node
-	for _, f := range b.flows {
-		if len(b.view.on(node, v1alpha1.RoleProducer, []*flow{f})) == 0 {
-			continue
-		}
-		act.Flows = append(act.Flows, f.name)
-		if !f.shared {
-			act.Halts = append(act.Halts, f.name)
-		}
-	}
-}
-
-// drain evicts what is on a node, as a person does before work on it.
-func (b *Bed) drain(ctx context.Context, f Fault, act *Act) error {
-	node := b.nodes[f.Target%len(b.nodes)]
-	b.hitNode(node, act)
-	_, err := b.kubectl.Get(ctx, "drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=3m", "--pod-selector="+v1alpha1.LabelRole)
-	if _, undo := b.kubectl.Get(context.WithoutCancel(ctx), "uncordon", node); undo != nil {
-		return errors.Join(errUndo, undo, err)
-	}
-	return err
 }
 
 // silence takes the API server away: killed and not started again, so that connections are refused, or stopped, so that they hang.
@@ -334,7 +295,7 @@ func (b *Bed) restoreEtcd(ctx context.Context, f Fault, act *Act) error {
 	if err := b.cluster.Run(ctx, "snapshot", "save", snapshot); err != nil {
 		return err
 	}
-	p, _, err := b.pick(v1alpha1.RoleWorker, f)
+	p, err := b.pickWorker(f)
 	if err == nil {
 		act.What = "after the deletion of " + p.Name
 		act.Killed = append(act.Killed, p.containers()...) // its kubelet starts them again when the pod is back
@@ -377,7 +338,7 @@ func (b *Bed) persist(ctx context.Context, do func(context.Context) error) error
 
 // roll changes a pool's template, and waits until no worker of before is left.
 func (b *Bed) roll(ctx context.Context, f Fault, act *Act) error {
-	of := b.flows[f.Target%len(b.flows)]
+	of := b.flows[f.Flow]
 	act.What = of.name
 	if err := b.view.refresh(ctx); err != nil {
 		return err
@@ -409,7 +370,7 @@ func (b *Bed) await(ctx context.Context, what string, condition func() bool) err
 
 // scale makes a pool larger for a while.
 func (b *Bed) scale(ctx context.Context, f Fault, act *Act) error {
-	of := b.flows[f.Target%len(b.flows)]
+	of := b.flows[f.Flow]
 	more := workers + 1 + f.Target%2
 	act.What = fmt.Sprintf("%s to %d and back", of.name, more)
 	to := func(ctx context.Context, n int) error {

@@ -8,11 +8,12 @@ const (
 	KillSidecar     Kind = "SIGKILL of a worker's sidecar"
 	KillApp         Kind = "SIGKILL of a worker's app"
 	DeleteWorker    Kind = "worker pod deleted by force"
-	KillProducer    Kind = "SIGKILL of a producer"
-	DeleteProducer  Kind = "producer pod deleted by force"
+	KillProducer    Kind = "SIGKILL of the active producer"
+	DeleteProducer  Kind = "active producer's pod deleted by force"
 	FenceProducer   Kind = "SIGSTOP of the active producer across a takeover"
-	CutNode         Kind = "node cut off"
-	DrainNode       Kind = "node drained"
+	CutNode         Kind = "active producer's node cut off"
+	LoseNode        Kind = "active producer's node lost, and then marked out of service"
+	DrainNode       Kind = "active producer's node drained"
 	StopAPIServer   Kind = "API server down"
 	FreezeAPIServer Kind = "API server silent"
 	RemoveOperator  Kind = "operator scaled to zero"
@@ -33,30 +34,33 @@ type trait struct {
 	kind Kind
 	// lasts: it stands for a while and is undone.
 	lasts bool
+	// perFlow: it is aimed at one flow, so each deck has it once for each.
+	perFlow bool
 	// control: it takes something of the control plane away, which the data plane must not notice.
 	control bool
 	// reason is what it explains about jobs that ran again; empty where it may make no job run again.
 	reason Reason
 }
 
-// traits of all kinds that a Plan deals, one card of each a deck.
+// traits of all kinds that a Plan deals.
 var traits = []trait{
-	{kind: KillSidecar, reason: ReasonWorkerKilled},
-	{kind: KillApp, reason: ReasonWorkerKilled},
-	{kind: DeleteWorker, reason: ReasonWorkerKilled},
-	{kind: KillProducer, reason: ReasonProducerKilled},
-	{kind: DeleteProducer, reason: ReasonProducerKilled},
+	{kind: KillSidecar, perFlow: true, reason: ReasonWorkerKilled},
+	{kind: KillApp, perFlow: true, reason: ReasonWorkerKilled},
+	{kind: DeleteWorker, perFlow: true, reason: ReasonWorkerKilled},
+	{kind: KillProducer, perFlow: true, reason: ReasonProducerKilled},
+	{kind: DeleteProducer, perFlow: true, reason: ReasonProducerKilled},
 	{kind: FenceProducer, lasts: true, reason: ReasonTakeover},
-	{kind: CutNode, lasts: true, reason: ReasonNodeCutOff},
-	{kind: DrainNode},
+	{kind: CutNode, perFlow: true, lasts: true, reason: ReasonNodeCutOff},
+	{kind: LoseNode, perFlow: true, reason: ReasonNodeLost},
+	{kind: DrainNode, perFlow: true},
 	{kind: StopAPIServer, lasts: true, control: true},
 	{kind: FreezeAPIServer, lasts: true, control: true},
 	{kind: RemoveOperator, lasts: true, control: true},
 	{kind: KillOperator},
 	{kind: KillDatabase, lasts: true, reason: ReasonDatabaseAway},
 	{kind: RestoreEtcd, lasts: true, reason: ReasonPast},
-	{kind: RollPool},
-	{kind: ScalePool, lasts: true},
+	{kind: RollPool, perFlow: true},
+	{kind: ScalePool, perFlow: true, lasts: true},
 	{kind: RenewServing},
 	{kind: RotateAuthority},
 	{kind: RotateKey},

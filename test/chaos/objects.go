@@ -41,7 +41,7 @@ const usuallyTakes = 100 * time.Millisecond
 
 // objects makes the volume, the rights of the submitter, the flows and the pools.
 func (b *Bed) objects(ctx context.Context) error {
-	b.flows = []*flow{{name: "parcels"}, {name: "invoices", shared: true}}
+	b.flows = []*flow{{name: "local"}, {name: "postgresql", shared: true}}
 	volume := filepath.Join(b.Dir, "volume")
 	if err := b.fillVolume(volume); err != nil {
 		return err

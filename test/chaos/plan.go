@@ -9,7 +9,9 @@ import (
 // Fault is one fault of a plan.
 type Fault struct {
 	Kind Kind
-	// Target picks whom it hits among those that are there, modulo their number.
+	// Flow is the index of the flow that it is aimed at, if it is aimed at one.
+	Flow int
+	// Target picks the worker that it hits among those that are there, modulo their number.
 	Target int
 	// For is how long one stands that lasts, 0 for the others.
 	For time.Duration
@@ -30,10 +32,24 @@ func (f Fault) String() string {
 	return text
 }
 
-// Plan deals faults without end. Each deck has one card of every kind, in an order of its own, so that a long run meets all of them.
+// Plan deals faults without end. Each deck has every kind, for each flow if it is aimed at one, in an order of its own.
 type Plan struct {
 	random *rand.Rand
-	deck   []trait
+	deck   []Fault
+}
+
+// flowCount is how many flows a run has.
+const flowCount = 2
+
+func newDeck() (deck []Fault) {
+	for flow := range flowCount {
+		for _, t := range traits {
+			if t.perFlow || flow == 0 {
+				deck = append(deck, Fault{Kind: t.kind, Flow: flow})
+			}
+		}
+	}
+	return deck
 }
 
 // NewPlan is the plan of a seed. The same seed gives the same faults.
@@ -45,20 +61,20 @@ var besides = []Kind{besideAnOutage, KillSidecar, KillApp, KillProducer}
 // Next deals a fault.
 func (p *Plan) Next() Fault {
 	if len(p.deck) == 0 {
-		p.deck = append([]trait{}, traits...)
+		p.deck = newDeck()
 		p.random.Shuffle(len(p.deck), func(i, j int) { p.deck[i], p.deck[j] = p.deck[j], p.deck[i] })
 	}
-	card := p.deck[0]
+	f, card := p.deck[0], traitOf(p.deck[0].Kind)
 	p.deck = p.deck[1:]
 	// Always as many draws, so that no kind changes what comes after it.
 	target, length, calm := p.random.IntN(1<<16), p.length(), 2*time.Second+upTo(p.random, 4*time.Second)
 	beside, besideTarget := besides[p.random.IntN(len(besides))], p.random.IntN(1<<16)
-	f := Fault{Kind: card.kind, Target: target, Calm: calm}
+	f.Target, f.Calm = target, calm
 	if card.lasts {
 		f.For = length
 	}
 	if card.control && beside != besideAnOutage {
-		f.Beside = &Fault{Kind: beside, Target: besideTarget}
+		f.Beside = &Fault{Kind: beside, Flow: besideTarget % flowCount, Target: besideTarget / flowCount}
 	}
 	return f
 }

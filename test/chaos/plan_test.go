@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -24,17 +25,21 @@ func TestAPlanFollowsFromItsSeed(t *testing.T) {
 	}
 }
 
-func TestADeckHasEveryKindOnce(t *testing.T) {
-	const decks = 20
-	counts := map[Kind]int{}
-	for i, f := range deal(7, decks*len(traits)) {
-		counts[f.Kind]++
-		if i%len(traits) == len(traits)-1 {
-			for _, tr := range traits {
-				if counts[tr.kind] != (i+1)/len(traits) {
-					t.Fatalf("after %d faults %d are %q", i+1, counts[tr.kind], tr.kind)
-				}
-			}
+func TestADeckHasEveryKindOnceForEachFlow(t *testing.T) {
+	want := map[Fault]int{}
+	for _, tr := range traits {
+		want[Fault{Kind: tr.kind}] = 1
+		if tr.perFlow {
+			want[Fault{Kind: tr.kind, Flow: 1}] = 1
+		}
+	}
+	for deck := range slices.Chunk(deal(7, 20*len(want)), len(want)) {
+		got := map[Fault]int{}
+		for _, f := range deck {
+			got[Fault{Kind: f.Kind, Flow: f.Flow}]++
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Fatalf("a deck (-want +got):\n%s", diff)
 		}
 	}
 }

@@ -19,6 +19,7 @@ const (
 	ReasonAgain          Reason = "submitted again after the deduplication window"
 	ReasonWorkerKilled   Reason = "the worker of the run before, or its sidecar or app, was killed"
 	ReasonNodeCutOff     Reason = "one of the two workers, or the producer, was on a node that was cut off"
+	ReasonNodeLost       Reason = "one of the two workers, or the producer, was on a node that was lost"
 	ReasonProducerKilled Reason = "the producer was killed"
 	ReasonTakeover       Reason = "the producer was paused and another took over"
 	ReasonDatabaseAway   Reason = "the database was away"

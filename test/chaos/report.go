@@ -32,6 +32,8 @@ type FlowReport struct {
 	Late    int `json:"late"`
 	// Reasons count the runs after the first of each job.
 	Reasons map[Reason]int `json:"reruns"`
+	// Stalls are the longest during each kind of fault, in seconds.
+	Stalls map[Kind]float64 `json:"stallSecondsByFault"`
 }
 
 // Report is the end of a run.
@@ -41,9 +43,8 @@ type Report struct {
 	Flows   []FlowReport `json:"flows"`
 	// Faults count those that were carried out.
 	Faults map[Kind]int `json:"faults"`
-	// LongestStall is the longest of all in seconds, and Stalls the longest of each kind of fault.
-	LongestStall float64          `json:"longestStallSeconds"`
-	Stalls       map[Kind]float64 `json:"stallSecondsByFault"`
+	// LongestStall is the longest of all in seconds.
+	LongestStall float64 `json:"longestStallSeconds"`
 	// Recovery is the longest time from the end of a fault of each kind until everything was as before it.
 	Recovery map[Kind]float64 `json:"recoverySecondsByFault"`
 	// Wrong is everything that must not be, a line each. A run without such a line is good.
@@ -106,7 +107,7 @@ func Judge(dir string) (*Report, error) {
 // judge is the judgement: books by flow, ledgers by the UID of the worker's pod.
 func judge(m Manifest, acts []Act, books map[string]map[string]prober.Record, ledgers map[string][]prober.Entry) *Report {
 	r := &Report{
-		Seed: m.Seed, Minutes: m.Length.Minutes(), Faults: map[Kind]int{}, Stalls: map[Kind]float64{}, Recovery: map[Kind]float64{},
+		Seed: m.Seed, Minutes: m.Length.Minutes(), Faults: map[Kind]int{}, Recovery: map[Kind]float64{},
 		Wrong: slices.Clone(m.Wrong),
 	}
 	r.acts(acts)
@@ -127,16 +128,15 @@ func judge(m Manifest, acts []Act, books map[string]map[string]prober.Record, le
 	}
 	// The ledgers are judged against the books of all flows at once, for a worker may hold what nobody submitted.
 	r.Wrong = append(r.Wrong, prober.Judge(all, ledgers, Pasts(acts)).Faults...)
-	var stalls []Stall
 	for _, flow := range m.Flows {
 		verdict := prober.Judge(books[flow], only(ledgers, owner, flow), Pasts(acts))
-		r.flow(m, flow, verdict, Reruns(flow, runs[flow], acts))
+		f := r.flow(m, flow, verdict, Reruns(flow, runs[flow], acts))
 		if m.Features {
 			r.Wrong = append(r.Wrong, prober.JudgeFeatures(books[flow], runs[flow])...)
 		}
-		stalls = append(stalls, Stalls(flow, books[flow], runs[flow], acts, m.Ended, m.Grace)...)
+		f.Stalls = r.stalls(Stalls(flow, books[flow], runs[flow], acts, m.Ended, m.Grace))
+		r.Flows = append(r.Flows, f)
 	}
-	r.stalls(stalls)
 	return r
 }
 
@@ -179,7 +179,7 @@ func (r *Report) acts(acts []Act) {
 }
 
 // flow judges one flow.
-func (r *Report) flow(m Manifest, name string, v prober.Verdict, reruns []Rerun) {
+func (r *Report) flow(m Manifest, name string, v prober.Verdict, reruns []Rerun) FlowReport {
 	f := FlowReport{
 		Flow: name, Submitted: v.Submitted, Accepted: v.Accepted, Confirmed: v.Confirmed + v.Forgotten, Effects: v.Effects,
 		DeadLetters: v.DeadLetters, Cancelled: v.Cancelled, Lost: v.Lost, Runs: v.Runs, Repeats: v.Repeats, Late: v.Late, Reasons: map[Reason]int{},
@@ -205,20 +205,22 @@ func (r *Report) flow(m Manifest, name string, v prober.Verdict, reruns []Rerun)
 	if err := v.Enough(m.Length, m.LeastRate); err != nil {
 		r.wrong("%s: %v", name, err)
 	}
-	r.Flows = append(r.Flows, f)
+	return f
 }
 
-// stalls keeps the longest ones and judges all.
-func (r *Report) stalls(stalls []Stall) {
+// stalls judges the stalls of a flow, and returns the seconds of the longest during each kind of fault.
+func (r *Report) stalls(stalls []Stall) map[Kind]float64 {
 	for _, s := range stalls {
 		r.LongestStall = max(r.LongestStall, s.Length().Seconds())
 		if s.Length() > s.Allowed {
 			r.wrong("nothing was done for %s", s)
 		}
 	}
+	seconds := map[Kind]float64{}
 	for kind, s := range longest(stalls) {
-		r.Stalls[kind] = s.Length().Seconds()
+		seconds[kind] = s.Length().Seconds()
 	}
+	return seconds
 }
 
 func (r *Report) wrong(format string, args ...any) {
@@ -263,38 +265,49 @@ func (r *Report) Text() string {
 	return b.String() + "\n"
 }
 
-// Summary is the report for the manual, in Markdown: the totals of all flows, and the faults.
+// Summary is the report for the manual, in Markdown: the jobs of each flow, and the faults.
 func (r *Report) Summary() string {
-	total := func(of func(FlowReport) int) string {
-		sum := 0
-		for _, f := range r.Flows {
-			sum += of(f)
-		}
-		return docgen.Number(sum)
-	}
-	verdict := "The run passed."
+	var b strings.Builder
 	if len(r.Wrong) > 0 {
-		verdict = "**The run failed.**"
+		b.WriteString("**The run failed.**\n\n")
+	} else {
+		b.WriteString("The run passed.\n\n")
 	}
-	return fmt.Sprintf("%s Jobs: %s stored, %s confirmed, %s cancelled, %s dead letters, **%s lost**.\n"+
-		"Reruns after a success: %s. Unexplained reruns: %s.\n\n%s", verdict,
-		total(func(f FlowReport) int { return f.Accepted }),
-		total(func(f FlowReport) int { return f.Confirmed }),
-		total(func(f FlowReport) int { return f.Cancelled }),
-		total(func(f FlowReport) int { return f.DeadLetters }),
-		total(func(f FlowReport) int { return f.Lost }),
-		total(func(f FlowReport) int { return f.Repeats }),
-		total(func(f FlowReport) int { return f.Reasons[Unexplained] }),
-		r.faultTable())
+	b.WriteString("| Flow | Stored | Confirmed | Cancelled | Dead letters | Lost | Reruns after a success | Unexplained reruns |\n")
+	b.WriteString("|---|--:|--:|--:|--:|--:|--:|--:|\n")
+	for _, f := range r.Flows {
+		fmt.Fprintf(&b, "| `%s` |", f.Flow)
+		for _, n := range []int{f.Accepted, f.Confirmed, f.Cancelled, f.DeadLetters, f.Lost, f.Repeats, f.Reasons[Unexplained]} {
+			fmt.Fprintf(&b, " %s |", docgen.Number(n))
+		}
+		b.WriteString("\n")
+	}
+	return b.String() + "\n" + r.faultTable()
 }
 
 func (r *Report) faultTable() string {
 	var b strings.Builder
-	b.WriteString("| Fault | Times | Longest stall, s | Longest recovery, s |\n|---|---:|---:|---:|\n")
+	b.WriteString("| Fault | Times |")
+	for _, f := range r.Flows {
+		fmt.Fprintf(&b, " Longest stall of `%s` |", f.Flow)
+	}
+	fmt.Fprintf(&b, " Longest recovery |\n|---|--:|%s--:|\n", strings.Repeat("--:|", len(r.Flows)))
 	for _, kind := range r.kinds() {
-		fmt.Fprintf(&b, "| %s | %d | %.1f | %.1f |\n", kind, r.Faults[kind], r.Stalls[kind], r.Recovery[kind])
+		fmt.Fprintf(&b, "| %s | %d |", kind, r.Faults[kind])
+		for _, f := range r.Flows {
+			fmt.Fprintf(&b, " %s |", wholeSeconds(f.Stalls[kind]))
+		}
+		fmt.Fprintf(&b, " %s |\n", wholeSeconds(r.Recovery[kind]))
 	}
 	return b.String()
+}
+
+// wholeSeconds rounds a time, because a few samples on a shared machine support no decimals.
+func wholeSeconds(seconds float64) string {
+	if seconds < 1 {
+		return "under 1 s"
+	}
+	return fmt.Sprintf("%.0f s", seconds)
 }
 
 // reasons are those that were met, without Unexplained, the most frequent first.
@@ -318,7 +331,7 @@ func (r *Report) kinds() (out []Kind) {
 			out = append(out, t.kind)
 		}
 	}
-	if _, found := r.Stalls[nothing]; found {
+	if slices.ContainsFunc(r.Flows, func(f FlowReport) bool { return f.Stalls[nothing] >= 1 }) {
 		out = append(out, nothing)
 	}
 	return out

@@ -128,6 +128,21 @@ func TestAReportCounts(t *testing.T) {
 	}
 }
 
+func TestTheSummaryShowsFlowsApart(t *testing.T) {
+	r := Report{
+		Faults: map[Kind]int{LoseNode: 2}, Recovery: map[Kind]float64{LoseNode: 1.4},
+		Flows: []FlowReport{
+			{Flow: "a", Accepted: 1200, Stalls: map[Kind]float64{LoseNode: 71.6}},
+			{Flow: "b", Accepted: 3, Stalls: map[Kind]float64{LoseNode: 0.4}},
+		},
+	}
+	for _, want := range []string{"| `a` | 1,200 |", "| `b` | 3 |", string(LoseNode) + " | 2 | 72 s | under 1 s | 1 s |"} {
+		if !strings.Contains(r.Summary(), want) {
+			t.Errorf("the summary lacks %q:\n%s", want, r.Summary())
+		}
+	}
+}
+
 func TestARunIsJudgedFromItsFiles(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, ledgersDir), 0o755); err != nil {

@@ -25,20 +25,24 @@ const (
 	certificateEnds = "workpulling_certificate_expiry_timestamp_seconds"
 )
 
-// renew replaces the serving certificates of a flow and its pool, as docs/operate/security.md does, and waits until each pod serves a new one.
-func (b *Bed) renew(ctx context.Context, f Fault, act *Act) error {
-	of := b.flows[f.Target%len(b.flows)]
-	act.What = of.name
-	before, err := b.certificates(ctx, of)
-	if err != nil {
-		return err
-	}
-	for _, kind := range []string{"workpullingflow/", "workerpool/"} {
-		if err := b.askForRenewal(ctx, b.namespace, kind+of.name); err != nil {
+// renew replaces the serving certificates of the flows and pools, as docs/operate/security.md does, and waits until each pod serves a new one.
+func (b *Bed) renew(ctx context.Context, act *Act) (err error) {
+	act.What = "all flows"
+	before := make([]map[string]float64, len(b.flows))
+	for i, of := range b.flows {
+		if before[i], err = b.certificates(ctx, of); err != nil {
 			return err
 		}
+		for _, kind := range []string{"workpullingflow/", "workerpool/"} {
+			if err := b.askForRenewal(ctx, b.namespace, kind+of.name); err != nil {
+				return err
+			}
+		}
 	}
-	return b.serve(ctx, of, before)
+	for i, of := range b.flows {
+		err = errors.Join(err, b.serve(ctx, of, before[i]))
+	}
+	return err
 }
 
 // serve waits until each pod of a flow serves a certificate that ends later than the one before; all were made by one operator.
