@@ -30,6 +30,7 @@ func comparisons() (all []report.Comparison) {
 	flood("direct-local", "jetstream-file-always")
 	flood("direct-memory-keys", "direct-memory")
 	flood("direct-local-keys", "direct-local")
+	flood("direct-local-headers", "direct-local")
 	flood("sidecars-http-local", "relay-http-durable")
 	// A source can be no faster than the slower of its two references.
 	for _, broker := range []string{"rabbitmq-quorum", "jetstream-file", "outbox"} {

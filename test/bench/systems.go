@@ -20,6 +20,7 @@ func systems() []trial.System {
 		&ours.Direct{Backend: ours.Local, Dispatch: workpulling.DispatchBatched},
 		&ours.Direct{Backend: ours.Memory, Mix: ours.Keys},
 		&ours.Direct{Backend: ours.Local, Mix: ours.Keys},
+		&ours.Direct{Backend: ours.Local, Mix: ours.Headers},
 		&ours.Direct{Backend: ours.Local, Mix: ours.DistinctKeys},
 		&ours.Direct{Backend: ours.Local, Mix: ours.Scheduled},
 		&ours.Sidecars{Backend: ours.Memory, Streams: true},

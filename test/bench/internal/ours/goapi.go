@@ -15,8 +15,8 @@ import (
 type program struct {
 	*workpulling.Producer
 	stop func() error
-	// options gives each job its scheduling options; nil for none.
-	options func(number uint64) workpulling.JobOptions
+	// options gives each job its scheduling options or headers; nil for none.
+	options func(job *workpulling.Job, number uint64)
 }
 
 // runProducer runs a producer until stop is called.
@@ -46,7 +46,7 @@ func (p *program) Submit(ctx context.Context, jobs []trial.Job) error {
 	for i, j := range jobs {
 		batch[i] = workpulling.Job{ID: j.ID(), Payload: j.Payload}
 		if p.options != nil {
-			batch[i].Options = p.options(j.Number)
+			p.options(&batch[i], j.Number)
 		}
 	}
 	for len(batch) > 0 {

@@ -14,6 +14,8 @@ type Mix string
 const (
 	// Keys gives each job one of three priorities and one of 10,000 keys.
 	Keys Mix = "keys"
+	// Headers gives each job two ordinary headers of the size that Keys adds, and no options.
+	Headers Mix = "headers"
 	// DistinctKeys gives each job a key of its own, in a flow with strict ordering.
 	DistinctKeys Mix = "distinct-keys"
 	// Scheduled makes the jobs of a backlog due after it is filled, in shuffled order.
@@ -28,6 +30,8 @@ func (m Mix) settings() string {
 	switch m {
 	case Keys:
 		return "jobs have three priorities and 10,000 keys"
+	case Headers:
+		return "jobs have two ordinary headers and no options"
 	case DistinctKeys:
 		return "each job has its own key, with strict ordering"
 	default:
@@ -35,21 +39,23 @@ func (m Mix) settings() string {
 	}
 }
 
-// options returns the function that gives a job its options.
-func (m Mix) options(s *trial.Stage) func(number uint64) workpulling.JobOptions {
+// options returns the function that gives a job its options or headers.
+func (m Mix) options(s *trial.Stage) func(job *workpulling.Job, number uint64) {
 	priorities := []workpulling.Priority{workpulling.PriorityHigh, workpulling.PriorityNormal, workpulling.PriorityLow}
 	hold := time.Duration(s.Backlog) * scheduledHold
 	first := time.Now().Add(hold)
-	return func(number uint64) (options workpulling.JobOptions) {
+	return func(job *workpulling.Job, number uint64) {
+		options := &job.Options
 		shuffled := number * 0x9e3779b97f4a7c15 >> 16
 		switch m {
 		case Keys:
 			options.Key, options.Priority = "tenant-"+strconv.FormatUint(shuffled%10_000, 10), priorities[number%3]
+		case Headers:
+			job.Headers = map[string]string{"application-key": "tenant-" + strconv.FormatUint(shuffled%10_000, 10), "application-priority": "normal"}
 		case DistinctKeys:
 			options.Key = "tenant-" + strconv.FormatUint(number, 10)
 		case Scheduled:
 			options.NotBefore = first.Add(time.Duration(shuffled) % (hold/4 + 1))
 		}
-		return options
 	}
 }
