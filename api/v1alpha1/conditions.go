@@ -532,7 +532,7 @@ const (
 	// ReasonWaitTargetUnmet: the pool scales, but jobs cannot start within
 	// spec.autoscaling.targetWaitSeconds. The message says why, and what to change.
 	ReasonWaitTargetUnmet = "WaitTargetUnmet"
-	// ReasonWaitTargetIgnored: a producer of an earlier release does not measure
+	// ReasonWaitTargetIgnored: a producer's runtime does not measure
 	// jobs, so the pool scales as without spec.autoscaling.targetWaitSeconds. Update
 	// the flow's runtime.
 	ReasonWaitTargetIgnored = "WaitTargetIgnored"

@@ -705,7 +705,7 @@ type WorkPullingFlowStatus struct {
 	InFlight *int64 `json:"inFlight,omitempty"`
 
 	// jobs counts the unfinished jobs by what they wait for. Absent means not
-	// reported, as by a producer of the first release.
+	// reported.
 	//
 	// +optional
 	Jobs *JobsStatus `json:"jobs,omitempty"`

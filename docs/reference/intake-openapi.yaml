@@ -35,7 +35,7 @@ paths:
         With `ce-specversion`, or with an `Idempotency-Key` and a first line that is no CloudEvent, the lines are the payload of one job.
 
         The `Workpulling-*` options apply to every job of the request. An event can have them as extensions, such as
-        `workpullingnotbefore`. A producer of the first release ignores them, so call `getCapabilities` first.
+        `workpullingnotbefore`. A producer without the capability `scheduling` ignores them, so call `getCapabilities` first.
       parameters:
         - {$ref: '#/components/parameters/Wait'}
         - {$ref: '#/components/parameters/Timeout'}
@@ -486,7 +486,7 @@ paths:
       operationId: getCapabilities
       security: *jobs
       summary: List the optional features of the producer and its queue
-      description: Needs the verb `create` or `get`. A producer of the first release answers 404.
+      description: Needs the verb `create` or `get`. A producer without optional features can answer 404.
       responses:
         '200':
           description: Among scheduling, cancel, results, checkpoints, inspection, callbacks, replace and batches. Later releases may add more.

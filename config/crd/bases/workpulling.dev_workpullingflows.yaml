@@ -4191,7 +4191,7 @@ spec:
                 type: string
               jobs:
                 description: jobs counts the unfinished jobs by what they wait for.
-                  Absent means not reported, as by a producer of the first release.
+                  Absent means not reported.
                 properties:
                   blocked:
                     description: blocked is the number of jobs that are due, but that
