@@ -19,8 +19,8 @@ func (r *record) table() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&text, "| %s | %d | %s | %s | %.1f s | %.1f s | %s | %d |\n", h.System.Title, f.Repeated, docgen.Number(f.Wasted.Seconds()),
-			docgen.Number(f.PodTime.Seconds()), f.WaitP50.Seconds(), f.WaitP99.Seconds(), docgen.Number(f.Writes), f.Evicted)
+		fmt.Fprintf(&text, "| %s | %d | %s | %s | %.0f s | %.0f s | %s | %d |\n", h.System.Title, f.Repeated, docgen.Rounded(f.Wasted.Seconds()),
+			docgen.Rounded(f.PodTime.Seconds()), f.WaitP50.Seconds(), f.WaitP99.Seconds(), docgen.Rounded(float64(f.Writes)), f.Evicted)
 	}
 	return text.String(), nil
 }

@@ -80,9 +80,9 @@ func (r *record) slowStartTable(ctx context.Context, o options) (string, error) 
 				return "", fmt.Errorf("simulating %s: %w; -from reports the run again", h.System.Name, err)
 			}
 			pods = fmt.Sprintf("%.0f (%+.0f %%)", s.PodSeconds, 100*(s.PodSeconds/f.PodTime.Seconds()-1))
-			p50, p95 = fmt.Sprintf("%.1f s", s.WaitSeconds.P50), fmt.Sprintf("%.1f s", s.WaitSeconds.P95)
+			p50, p95 = fmt.Sprintf("%.0f s", s.WaitSeconds.P50), fmt.Sprintf("%.0f s", s.WaitSeconds.P95)
 		}
-		fmt.Fprintf(&text, "| %s | %.1f s | %.0f | %s | %.1f s | %s | %.1f s | %s |\n", h.System.Title, start.Seconds(),
+		fmt.Fprintf(&text, "| %s | %.0f s | %.0f | %s | %.0f s | %s | %.0f s | %s |\n", h.System.Title, start.Seconds(),
 			f.PodTime.Seconds(), pods, f.WaitP50.Seconds(), p50, f.WaitP95.Seconds(), p95)
 	}
 	return text.String(), nil

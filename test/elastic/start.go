@@ -48,7 +48,7 @@ func (r *record) startTable() (string, error) {
 		}
 		starts := h.starts()
 		median, plain := percentile(starts, 50), percentile(r.Systems[0].starts(), 50)
-		fmt.Fprintf(&text, "| %s | %d | %.2f s | %.2f s | %.2f s | %+.2f s |\n", h.System.Title, len(starts),
+		fmt.Fprintf(&text, "| %s | %d | %.1f s | %.1f s | %.1f s | %+.1f s |\n", h.System.Title, len(starts),
 			starts[0].Seconds(), median.Seconds(), slices.Max(starts).Seconds(), (median - plain).Seconds())
 	}
 	return text.String(), nil

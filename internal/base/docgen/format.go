@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strconv"
 	"strings"
 )
 
@@ -34,4 +35,14 @@ func Number[T ~int | ~int64 | ~uint64 | ~float64](figure T) string {
 		digits = digits[:at] + "," + digits[at:]
 	}
 	return digits
+}
+
+// Rounded writes a measured figure that is not negative with two significant digits, because
+// repeated runs on a shared machine agree on no more.
+func Rounded(figure float64) string {
+	figure, _ = strconv.ParseFloat(strconv.FormatFloat(figure, 'e', 1, 64), 64) // its own output parses
+	if figure >= 10 || figure == 0 {
+		return Number(figure)
+	}
+	return fmt.Sprintf("%#.2g", figure)
 }

@@ -60,7 +60,7 @@ func (d Document) ratios(out *strings.Builder) {
 		c := r.Comparison
 		ours, _, _ := strings.Cut(c.Ours, "/")
 		reference, _, _ := strings.Cut(c.Reference, "/")
-		rows = append(rows, []string{c.Load, ours, reference, string(c.Of), fmt.Sprintf("%.2f", r.Ratio)})
+		rows = append(rows, []string{c.Load, ours, reference, string(c.Of), docgen.Rounded(r.Ratio)})
 	}
 	table(out, "### Ratios\n\nWorkpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.",
 		[]string{"Load", "Workpulling", "Reference", "Figure", "Ratio"}, rows)
@@ -70,11 +70,11 @@ func (d Document) ratios(out *strings.Builder) {
 func (q Quantity) text(figure float64) string {
 	switch q {
 	case P50, P99:
-		return fmt.Sprintf("%.2f ms", figure/float64(time.Millisecond))
+		return docgen.Rounded(figure/float64(time.Millisecond)) + " ms"
 	case CPU:
-		return fmt.Sprintf("%.1f µs", figure/float64(time.Microsecond))
+		return docgen.Rounded(figure/float64(time.Microsecond)) + " µs"
 	default:
-		return docgen.Number(figure)
+		return docgen.Rounded(figure)
 	}
 }
 
@@ -97,7 +97,7 @@ func (d Document) flood(out *strings.Builder) {
 	for _, r := range results {
 		s := r.Summary
 		if r.Row.shape() == results[0].Row.shape() {
-			rows = append(rows, r.cells(docgen.Number(s.JobsPerSecond), docgen.Number(s.Least)+"–"+docgen.Number(s.Most), CPU.text(float64(s.CPUPerJob))))
+			rows = append(rows, r.cells(docgen.Rounded(s.JobsPerSecond), docgen.Rounded(s.Least)+"–"+docgen.Rounded(s.Most), CPU.text(float64(s.CPUPerJob))))
 			continue
 		}
 		if !slices.Contains(systems, r.Row.System) {
@@ -106,7 +106,7 @@ func (d Document) flood(out *strings.Builder) {
 		if !slices.Contains(shapes, r.Row.shape()) {
 			shapes = append(shapes, r.Row.shape())
 		}
-		grid[[2]string{r.Row.System, r.Row.shape()}] = r.cells(docgen.Number(s.JobsPerSecond))[1]
+		grid[[2]string{r.Row.System, r.Row.shape()}] = r.cells(docgen.Rounded(s.JobsPerSecond))[1]
 	}
 	if len(rows) == 0 {
 		return
@@ -128,7 +128,7 @@ func (d Document) timed(out *strings.Builder, mode trial.Mode, title, about stri
 	var rows [][]string
 	for _, r := range d.of(mode) {
 		s := r.Summary
-		rows = append(rows, r.cells(docgen.Number(s.JobsPerSecond), P50.text(float64(s.P50)), P99.text(float64(s.P99)), CPU.text(float64(s.CPUPerJob))))
+		rows = append(rows, r.cells(docgen.Rounded(s.JobsPerSecond), P50.text(float64(s.P50)), P99.text(float64(s.P99)), CPU.text(float64(s.CPUPerJob))))
 	}
 	table(out, "### "+title+"\n\n"+about, []string{"System", "Jobs/s", "p50", "p99", "CPU per job"}, rows)
 }

@@ -33,11 +33,11 @@ func TestDocument(t *testing.T) {
 	text := d.Markdown()
 	for _, want := range []string{
 		"go run . -runs 3", "A CPU, 2 cores",
-		"| full | ours | peer | jobs/s | 2.00 |",
-		"Payload: 256 B. Workers: 4.", "| ours | 1,234,567 | 999–2,000,000 | 1.5 µs |",
+		"| full | ours | peer | jobs/s | 2.0 |",
+		"Payload: 256 B. Workers: 4.", "| ours | 1,200,000 | 1,000–2,000,000 | 1.5 µs |",
 		"| System | 4096 B × 16 |\n|---|---|\n| ours | 5,000 |",
 		"| loser | failed: job 7 was lost |",
-		"- absent: it is not installed", "| 2,000 | 0.25 ms | 2.00 ms |", "- `ours`: all features.",
+		"- absent: it is not installed", "| 2,000 | 0.25 ms | 2.0 ms |", "- `ours`: all features.",
 		"| ours/flood/256B/4w | TLS 75%, queue 25% |",
 	} {
 		if !strings.Contains(text, want) {

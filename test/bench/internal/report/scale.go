@@ -55,7 +55,7 @@ func memoryText(m trial.Memory) string {
 	return fmt.Sprintf("%s own + %s mapped", mebibytes(m.Own), mebibytes(m.Mapped))
 }
 
-func mebibytes(n uint64) string { return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20)) }
+func mebibytes(n uint64) string { return docgen.Rounded(float64(n)/(1<<20)) + " MiB" }
 
 // Backlog returns the backlog section of the performance page, or "" if no backlog was measured.
 func (d Scale) Backlog() string {
@@ -69,7 +69,7 @@ func (d Scale) Backlog() string {
 			leg  trial.Leg
 		}{{"fill", r.Figures.Fill}, {"steady", r.Figures.Steady}, {"drain", r.Figures.Drain}} {
 			rows = append(rows, []string{
-				r.System, docgen.Number(r.Backlog), p.name, docgen.Number(p.leg.JobsPerSecond),
+				r.System, docgen.Number(r.Backlog), p.name, docgen.Rounded(p.leg.JobsPerSecond),
 				CPU.text(float64(p.leg.CPUPerJob)), mebibytes(p.leg.Memory[0].Own),
 			})
 		}

@@ -24,10 +24,10 @@ func TestScaleIsWritten(t *testing.T) {
 	out := document.Backlog() + document.Soak() + document.Timeline()
 	for _, want := range []string{
 		"`bench -backlogs 1000` at commit",
-		"| direct-local | 1,000 | fill | 2,000 | 7.0 µs | 3 MiB |\n",
+		"| direct-local | 1,000 | fill | 2,000 | 7.0 µs | 3.0 MiB |\n",
 		"direct-memory handled 4,000 jobs at 2,000 per second, with a deduplication window of 1h0m0s.",
 		"direct-memory in parts of 1m0s:",
-		"| 1 | 4,000 | 1.00 ms | 2.00 ms | 0.0 µs | 3 MiB | 5 MiB |\n",
+		"| 1 | 4,000 | 1.0 ms | 2.0 ms | 0 µs | 3.0 MiB | 5.0 MiB |\n",
 		"| producer-0 | 10 MiB | 12 MiB | NOT flat |\n",
 	} {
 		if !strings.Contains(out, want) {
