@@ -179,6 +179,7 @@ func build(ctx context.Context, root, overlay, binary string) error {
 
 var (
 	seedLine      = regexp.MustCompile(`(?m)^seed (\d+), profile "([^"]*)"`)
+	hangLine      = regexp.MustCompile(`(?m)^seed (\d+) has not ended`)
 	violationLine = regexp.MustCompile(`(?m)^VIOLATION (\S+) at step`)
 )
 
@@ -186,19 +187,22 @@ var (
 func simulate(ctx context.Context, binary string, seeds uint64) verdict {
 	cmd := exec.CommandContext(ctx, binary, "-seeds", fmt.Sprint(seeds), "-lines", "0", "-parallel", "1", "-quiet")
 	out, err := cmd.CombinedOutput()
-	seed, violation := seedLine.FindSubmatch(out), violationLine.FindSubmatch(out)
+	seed, by := hangLine.FindSubmatch(out), "a step that never ends"
+	if profiled, violation := seedLine.FindSubmatch(out), violationLine.FindSubmatch(out); profiled != nil && violation != nil {
+		seed, by = profiled, fmt.Sprintf("%s in %s", violation[1], profiled[2])
+	}
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
 		return verdict{by: "nothing", seeds: seeds}
 	case ctx.Err() != nil:
 		return verdict{err: errors.New("the time was up")}
-	case seed != nil && violation != nil:
+	case seed != nil:
 		var n uint64
 		if _, err := fmt.Sscan(string(seed[1]), &n); err != nil {
 			return verdict{err: fmt.Errorf("reading the seed: %w", err)}
 		}
-		return verdict{found: true, seeds: n, by: fmt.Sprintf("%s in %s", violation[1], seed[2])}
+		return verdict{found: true, seeds: n, by: by}
 	case errors.As(err, &exit) && exit.ExitCode() == 1: // only the count of faults is short
 		return verdict{by: "nothing; " + lastLine(out), seeds: seeds}
 	default:

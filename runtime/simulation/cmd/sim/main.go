@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/pprof"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -120,13 +121,28 @@ func report(failed simulation.Result, options simulation.Options, a arguments) i
 	return 1
 }
 
+// hangLimit is hundreds of times as long as a seed takes.
+const hangLimit = time.Minute
+
+// runSeed exits if a seed does not end. The invariants are checked between steps, so none of them
+// notices a step that loops forever.
+func runSeed(seed uint64, options simulation.Options) simulation.Result {
+	watchdog := time.AfterFunc(hangLimit, func() {
+		fmt.Printf("seed %d has not ended after %v\n", seed, hangLimit)
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 1) // shows where it loops
+		os.Exit(1)
+	})
+	defer watchdog.Stop()
+	return simulation.Run(seed, options)
+}
+
 // one runs one seed with its trace.
 func one(seed uint64, options simulation.Options, a arguments) int {
 	options.Trace = a.lines
 	if a.verbose {
 		options.Trace = 1 << 30
 	}
-	r := simulation.Run(seed, options)
+	r := runSeed(seed, options)
 	if r.Violation != nil || a.verbose {
 		for _, line := range r.Trace {
 			fmt.Println(line)
@@ -157,7 +173,7 @@ func many(options simulation.Options, a arguments) (simulation.Counts, *simulati
 				if n >= a.seeds {
 					return
 				}
-				r := simulation.Run(a.start+n, options)
+				r := runSeed(a.start+n, options)
 				done.Add(1)
 				mu.Lock()
 				total.Add(r.Counts)
