@@ -22,6 +22,7 @@ func TestBatchFromItsFileToItsResults(t *testing.T) {
 	files := s.file("a", "a") + " " + s.file("b", "b")
 	name := strings.Fields(s.prints("submit jobs --delay 1h "+files, 0, `^Batch \w{16} has 2 jobs`))[1]
 	s.prints("submit jobs --delay 1h "+files, 0, `^Batch `+name+` has 2 jobs`)
+	s.prints("submit jobs --replace --batch-id "+name+" "+files, exitUsage, `every row would run again\. To correct a file, submit it alone`)
 	s.prints("submit jobs --delay 1h --no-batch --batch-id plain "+files, 0, `^2 new`)
 	s.prints("submit jobs --delay 1h --batch-id a|b "+files, 0, `keeps no record of this batch`, `2 new`)
 	s.prints("submit jobs --batch-id none --lines "+s.file("empty", ""), 0, `No batch was made, because there is no job`)
@@ -37,6 +38,12 @@ func TestBatchFromItsFileToItsResults(t *testing.T) {
 	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("1.csv", "n\na\nb\n"), 0, `has 2 jobs\.\n`)
 	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("2.csv", "n\nb\nc\n"), 0, `has 1 job\. The other rows are known jobs`)
 	s.prints("submit jobs --delay 1h --id-field n --csv "+s.file("3.csv", "n\na\nc\n"), 0, `known jobs stay in their earlier batches`)
+}
+
+func TestTheDigestOfOneFileCorrectsIt(t *testing.T) {
+	s := startSteered(t)
+	name := strings.Fields(s.prints("submit jobs --delay 1h --lines "+s.file("rows", "1\nbad\n"), 0, `^Batch \w{16} has 2 jobs`))[1]
+	s.prints("submit jobs --wait --replace --batch-id "+name+" --lines "+s.file("rows", "1\n2\n"), 0, `2 succeeded`)
 }
 
 func TestResultsWaitUntilTheBatchIsClosed(t *testing.T) {

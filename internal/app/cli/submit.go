@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"mime"
@@ -54,7 +55,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 			if err := f.parse(cmd); err != nil {
 				return err
 			}
-			if err := f.checkBatchID(cmd, flow); err != nil {
+			if err := cmp.Or(f.checkBatchID(cmd, flow), f.checkBatchNamesItsJobs(cmd.Context(), flow)); err != nil {
 				return err
 			}
 			if _, err := os.Stat(args[0]); err == nil && strings.ContainsAny(args[0], "./") { // no flow has such a name
@@ -228,6 +229,21 @@ func (f *submitFlags) checkBatchID(cmd *cobra.Command, flow *client.Flow) error 
 		return usagef("--batch-id takes a batch's name without its user; give --batch-id %s, and for another person's batch also --source %s", name, user)
 	}
 	return nil
+}
+
+// checkBatchNamesItsJobs refuses the digest that named a batch of several files, or one with
+// --id-field. The ids of such a batch's jobs do not start with it, so every row would run again.
+func (f *submitFlags) checkBatchNamesItsJobs(ctx context.Context, flow *client.Flow) error {
+	if _, err := hex.DecodeString(f.batchID); err != nil || len(f.batchID) != batchIDLength {
+		return nil //nolint:nilerr // it is no digest
+	}
+	page, err := flow.BatchResults(ctx, f.batchID, 0, 1)
+	if err != nil || len(page.Items) == 0 || strings.Contains(page.Items[0].ID, "|"+f.batchID) {
+		return nil //nolint:nilerr // a flow that does not know the batch takes it as a new one
+	}
+	return usagef("the ids of the jobs in batch %s, such as %q, do not start with its name, so every row would run again. "+
+		"To correct a file, submit it alone, with the part of its jobs' ids between | and the last - as --batch-id. "+
+		"If the first run had --id-field, leave out --batch-id", f.batchID, page.Items[0].ID)
 }
 
 // interruptedError words the end of a context for people.
