@@ -210,6 +210,9 @@ func (s *scheduleWatch) started(f *life) {
 	s.starts, s.idle, s.idleWithOptions = append(s.starts, w.now), 0, 0
 	all, byKey := s.running()
 	before := w.ledger.blocker(f, c)
+	if before != nil && before.reopensPlace(c) && w.now-before.storedAt <= 2*transit {
+		before = nil // f can have been on its way by then; checkDispatch has the exact rule
+	}
 	switch {
 	case wall.Before(o.NotBefore) && !f.hurried:
 		w.violate("early", "%v starts %v before its time", f.ref, o.NotBefore.Sub(wall))
