@@ -187,5 +187,11 @@ func (d *deadLetters) rowOf(ctx context.Context, ref queue.JobRef) (queue.Row, e
 	if !found || len(jobs) != 1 || jobs[0].MessageID != ref.MessageID {
 		return queue.Row{}, queue.ErrNotFound
 	}
-	return queue.Row{JobRef: ref, PayloadBytes: len(jobs[0].Payload), Accepted: state.Accepted, Attempts: state.Attempts}, nil
+	row := queue.Row{JobRef: ref, PayloadBytes: len(jobs[0].Payload), Accepted: state.Accepted, Attempts: state.Attempts}
+	if d.queue.require(protocol.CanInspect) == nil { // without its key, the job would run beside its successors
+		var details queue.JobDetails
+		details, _, err = d.queue.Inspect(ctx, ref.MessageID)
+		row.Schedule = details.Schedule
+	}
+	return row, err
 }
