@@ -68,7 +68,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 	c.settler = &settler{
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
 		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
-		barrier: c.barrier, replacing: map[*job]*replacement{},
+		barrier: c.barrier, replacing: map[*job]*replacement{}, replacedLetters: map[int64]*replacement{},
 	}
 	c.intake.beginReplacement = c.settler.beginReplacement
 	c.recovery = &recovery{
@@ -188,7 +188,8 @@ func (c *Controller) expire() {
 	if c.settler.settling >= maxExpiring {
 		return
 	}
-	for _, j := range c.jobs.backlog.Expired(fetchBytes) {
+	room := max(c.fetcher.freeMemory(), c.cfg.MemoryBytes/overdraftShare) // for the reads that find their ids
+	for _, j := range c.jobs.backlog.Expired(min(room, fetchBytes)) {
 		c.jobs.withdraw(j)
 		c.settler.expire(j)
 	}
@@ -265,7 +266,7 @@ func (c *Controller) handle(now Now, ev Event) {
 			c.recovery.redriven(now, ev.Row)
 		}
 	case Dropped:
-		if ev.Epoch == c.epoch {
+		if ev.Epoch == c.epoch && !c.settler.deferDrop(ev.Ref.StoreSeq) {
 			c.jobs.deadLetters--
 			c.recovery.deadLetterGone(now, ev.Ref)
 		}

@@ -18,13 +18,21 @@ type replacement struct {
 	protocol.Replacement
 	waiting *job // the earlier job, while it is kept out of the backlog
 	due     Now  // the end of its delay, or 0
+	written bool
+	dropped bool // the host has reported the earlier job, a dead letter, as dropped meanwhile
 }
+
+// rememberedLetters bounds settler.replacedLetters. A report of a drop follows the replacement
+// within a few retries of the host.
+const rememberedLetters = 4096
 
 // mustWait says why a job cannot be replaced just now, or is empty.
 func (s *settler) mustWait(j *job, r *protocol.Replacement) string {
 	switch {
 	case (j != nil) != (r.Status == queue.StatusStored):
 		return "the job to replace has just changed its state"
+	case s.replacedLetters[r.StoreSeq] != nil:
+		return "another replacement of the job is being stored"
 	case j == nil || j.place == bound:
 		return ""
 	case j.place == settling || j.cancel != notCancelled || j.dirty || j.unwritten != nil:
@@ -47,6 +55,12 @@ func (s *settler) beginReplacement(m *protocol.Produced) (_ *replacement, retry 
 		m.Schedule.Place = m.Replaces.Place
 	}
 	r := &replacement{Replacement: *m.Replaces, waiting: j}
+	if r.Status == queue.StatusDeadLettered {
+		if len(s.replacedLetters)%rememberedLetters == 0 {
+			maps.DeleteFunc(s.replacedLetters, func(_ int64, earlier *replacement) bool { return earlier.written })
+		}
+		s.replacedLetters[r.StoreSeq] = r
+	}
 	if j == nil {
 		return r, ""
 	}
@@ -63,20 +77,45 @@ func (s *settler) beginReplacement(m *protocol.Produced) (_ *replacement, retry 
 
 // replaced ends the earlier job, now that the new one is stored.
 func (s *settler) replaced(now Now, r *replacement) {
+	r.written = true
 	switch j := r.waiting; {
 	case j != nil:
 		delete(s.replacing, j)
 		s.ended(now, j)
 		r.waiting = nil
 	case r.Status == queue.StatusDeadLettered:
-		s.jobs.deadLetters--
-		s.jobs.backlog.RemoveDeadLetter(r.StoreSeq)
+		s.forgetDeadLetter(r.StoreSeq)
 	}
+}
+
+func (s *settler) forgetDeadLetter(seq int64) {
+	s.jobs.deadLetters--
+	s.jobs.backlog.RemoveDeadLetter(seq)
+}
+
+// deferDrop reports whether a replacement decides what became of a dead letter that the host reports
+// as dropped. After a failed write, the host cannot tell a letter that it has dropped from one that
+// was replaced.
+func (s *settler) deferDrop(seq int64) bool {
+	r := s.replacedLetters[seq]
+	if r != nil {
+		r.dropped = true
+	}
+	return r != nil
 }
 
 // undoReplacement returns the earlier job to the backlog, unless it was replaced. r may be nil.
 func (s *settler) undoReplacement(r *replacement) {
-	if r == nil || r.waiting == nil {
+	if r == nil || r.written {
+		return
+	}
+	if s.replacedLetters[r.StoreSeq] == r {
+		delete(s.replacedLetters, r.StoreSeq)
+		if r.dropped {
+			s.forgetDeadLetter(r.StoreSeq)
+		}
+	}
+	if r.waiting == nil {
 		return
 	}
 	j := r.waiting
@@ -96,4 +135,5 @@ func (s *settler) undoReplacements() {
 	for _, r := range slices.SortedFunc(maps.Values(s.replacing), bySeq) {
 		s.undoReplacement(r)
 	}
+	clear(s.replacedLetters) // the load counts the dead letters again
 }

@@ -78,6 +78,28 @@ func TestAFailedReplacementBlocksItsKeyAgain(t *testing.T) {
 	w.equal("after a load", []any{a.order, w.ctl.Stats().BlockedKeys}, []any{[]string{"1"}, 1})
 }
 
+// After a failed write, a host that finds the dead letter gone reports it as dropped.
+func TestAReplacedLetterThatIsReportedAsDroppedCountsOnce(t *testing.T) {
+	for name, pending := range map[string]bool{"while the replacement is written": true, "afterwards": false} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, strictKeys)
+			p := w.producer(10)
+			p.submit(optionJob("1", "key=k expires=1s"), optionJob("other", "expires=1s"))
+			w.advance(time.Second)
+			p.submit(optionJob("2", "key=k"))
+			a := w.worker("a", nil).serve(confirmAll)
+			if pending {
+				w.lostReply = func(queue.Batch) error { return errors.New("timeout") }
+			}
+			p.replace("1", "key=k")
+			w.step(Dropped{w.ctl.epoch, queue.JobRef{MessageID: "1", StoreSeq: 1}})
+			w.lostReply = nil
+			w.advance(time.Minute)
+			w.equal("order and dead letters", []any{a.order, w.ctl.Stats().DeadLetters}, []any{[]string{"1", "2"}, 1})
+		})
+	}
+}
+
 func TestARunningJobIsNotReplaced(t *testing.T) {
 	w := newWorld(t, nil)
 	a, p := w.worker("a", nil), w.producer(10)

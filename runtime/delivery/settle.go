@@ -26,6 +26,8 @@ type settler struct {
 
 	// replacing has the jobs that are settling because a submission replaces them.
 	replacing map[*job]*replacement
+	// replacedLetters has the pending and the latest written replacements of dead letters, by their sequence.
+	replacedLetters map[int64]*replacement
 	// timingOut is the job that has most recently passed its timeout again, in timingOutPool.
 	timingOut     *job
 	timingOutPool string
