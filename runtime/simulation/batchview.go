@@ -29,7 +29,7 @@ type batchView struct {
 }
 
 func (v *batchView) startSession(cursor int64) {
-	v.cursor = cursor
+	v.cursor, v.answeredAt = cursor, v.clock() // the queue was not idle during the load
 	clear(v.owed) // with the load, what the queue says of tries holds
 }
 
