@@ -270,6 +270,9 @@ func (w *writeBatcher) gather(settles bool) batch {
 	if settles {
 		b.settles = w.takeSettles(limit - len(b.stores) - len(b.accepts))
 	}
+	if room == 0 && b.empty() { // the settlements whose turn it was have all become unnecessary
+		w.takeHandshake(&b, limit)
+	}
 	return b
 }
 

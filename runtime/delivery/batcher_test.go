@@ -49,6 +49,15 @@ func TestB230_BatchOfOne(t *testing.T) {
 	}
 }
 
+func TestABatchOfOneSkipsAnUnnecessarySettlement(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxBatch = 1 })
+	writes := w.ctl.writes
+	writes.settles.Push(settleOp{job: new(job)})
+	writes.queueAccept(queue.JobRef{MessageID: "a", StoreSeq: 1})
+	writes.turn = true
+	w.equal("accepts", len(writes.gather(true).accepts), 1)
+}
+
 func TestOneBatchInFlightAndTheNextGathers(t *testing.T) {
 	w := newWorld(t, nil)
 	w.holdApply = true

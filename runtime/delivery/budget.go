@@ -179,8 +179,8 @@ func (t *jobTable) packRetry(j *job) {
 		return
 	case j.dirty || j.unwritten != nil || j.cancel != notCancelled || j.redriven || !t.live(j):
 		return
-	case j.history != nil && slices.ContainsFunc(j.history.hungOn, (*pod).hasHungHandler):
-		return
+	case j.isSuspect(), j.history != nil && slices.ContainsFunc(j.history.hungOn, (*pod).hasHungHandler):
+		return // its history decides where it may run
 	}
 	if t.backlog.PackRetry(j) {
 		t.unload(j)

@@ -133,3 +133,17 @@ func TestJobsInBackoffStayWithinTheMemory(t *testing.T) {
 	w.same("confirmed", w.ctl.Stats().Confirmed, uint64(jobs))
 	w.same("jobs counted as in back-off", w.ctl.jobs.backedOff, 0)
 }
+
+func TestASuspectIsNotPacked(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) {
+		c.MemoryBytes, c.MaxMemoryBytes = 1, 1
+		c.BackoffInitial, c.BackoffMax = time.Minute, time.Minute
+	})
+	a, p := w.worker("a", withMemory(1<<30)), w.producer(10)
+	w.submit(p, "fails", 1)
+	a.answer("fails1", HandlerDone{Outcome: protocol.Nacked})
+	w.submit(p, "crashes", 1)
+	a.answer("crashes1", HandlerDone{Outcome: protocol.Nacked, Interrupted: true})
+	w.advance(time.Second)
+	w.equal("in memory", []bool{w.ctl.jobs.named("fails1") != nil, w.ctl.jobs.named("crashes1") != nil}, []bool{false, true})
+}
