@@ -103,7 +103,7 @@ func (s *scheduleWatch) look() (some, withOptions bool) {
 	for _, f := range w.ledger.open {
 		// A job that has run waits for a back-off, and for a worker that suits it.
 		switch o := f.schedule; {
-		case f.starts > 0 || f.cancelAsked || wall.Before(o.NotBefore):
+		case f.starts > 0 || f.cancelAsked || f.replaceAsked || wall.Before(o.NotBefore):
 		case !o.Expires.IsZero() && wall.After(o.Expires):
 			if wall.Sub(o.Expires) > reactWithin && w.now-f.storedAt > reactWithin {
 				w.violate("expiry", "%v has expired and is still stored", f.ref)

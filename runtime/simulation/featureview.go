@@ -59,6 +59,14 @@ func (v *featureView) delaysLoaded(rows []queue.Row) {
 	}
 }
 
+// slotsHeard excuses a controller that believes an outdated report of no hung handlers. A report has
+// no number, because a real stream keeps the order of its messages.
+func (v *featureView) slotsHeard(b *bindingView, slots protocol.Slots) {
+	if slots.Hung == 0 && v.w.counts.Faults[MessageReordered] > 0 {
+		v.abandoned = slices.DeleteFunc(v.abandoned, func(d *deliveryView) bool { return d.binding == b })
+	}
+}
+
 // settlementHeard notes an abandoned handler, or the wait that a settlement requires.
 func (v *featureView) settlementHeard(d *deliveryView, s protocol.Settlement) {
 	if s.Outcome == protocol.Abandoned {

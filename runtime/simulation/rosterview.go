@@ -54,6 +54,7 @@ func (v *rosterView) fromWorker(e delivery.WorkerMessage) {
 	case protocol.Request:
 		if b := v.known(m.BindingRef); b != nil {
 			b.demand = max(b.demand, m.RequestUpTo)
+			v.features.slotsHeard(b, m.Slots)
 			if m.CheckRange(b.sent) == nil {
 				b.noteStarted(e.Conn, m.StartedSeq)
 			}
@@ -61,12 +62,14 @@ func (v *rosterView) fromWorker(e delivery.WorkerMessage) {
 	case protocol.Heartbeat:
 		if b := v.known(m.BindingRef); b != nil {
 			b.noteStarted(e.Conn, m.StartedSeq)
+			v.features.slotsHeard(b, m.Slots)
 		}
 	case protocol.JobReport:
 		v.features.reportHeard(e.Conn, m)
 	case protocol.Ack:
 		if b := v.known(m.BindingRef); b != nil {
 			b.noteStarted(e.Conn, m.StartedSeq)
+			v.features.slotsHeard(b, m.Slots)
 			legal := m.StartedSeq >= 0 && m.StartedSeq <= b.sent
 			for _, s := range m.Settlements {
 				if d := b.settle(s, legal && b.listens(e.Conn)); d != nil {
