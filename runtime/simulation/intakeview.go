@@ -81,7 +81,10 @@ func (v *intakeView) toProducer(a delivery.ToProducer) {
 	case protocol.Stored:
 		v.stored(ep, m)
 	case protocol.DeliveryConfirmed:
-		if f := v.w.ledger.bySeq[m.StoreSeq]; v.newest() && (f == nil || f.ref.MessageID != m.MessageID || f.confirms == 0) {
+		f := v.w.ledger.bySeq[m.StoreSeq]
+		// Once the queue has forgotten a job, a producer that saw it succeed cannot learn that another one ended it otherwise.
+		forgottenSuccess := f != nil && f.successes > 0 && v.w.ledger.byID[m.MessageID] != f
+		if v.newest() && (f == nil || f.ref.MessageID != m.MessageID || f.confirms == 0 && !forgottenSuccess) {
 			v.w.violate("I-8", "%s says that %s is confirmed, which is not durable", v.p.name, m.MessageID)
 		}
 	}
