@@ -25,6 +25,9 @@ var faultlessProfile = Profile{
 const (
 	// promptWithin is how long a job with options may wait beside a free slot.
 	promptWithin = 100 * time.Millisecond
+	// recalledWithin replaces promptWithin while a job waits at a busy worker. The controller recalls it
+	// after 100 ms, and checks every 50 ms.
+	recalledWithin = 175 * time.Millisecond
 	// reactWithin is how long the flow may take to recall, expire or cancel a job.
 	reactWithin = 250 * time.Millisecond
 	// transit is how long a dispatch takes to become a start.
@@ -161,7 +164,11 @@ func (s *scheduleWatch) poll() {
 	if !withOptions {
 		s.idleWithOptions = 0
 	}
-	if (s.idle > reactWithin || s.idleWithOptions > promptWithin) && stats.Pauses == 0 {
+	within := promptWithin
+	if stats.InFlight > stats.Jobs.Running {
+		within = recalledWithin
+	}
+	if (s.idle > reactWithin || s.idleWithOptions > within) && stats.Pauses == 0 {
 		w.violate("prompt", "a job could have started for %v: %s", s.idle, describe(*stats))
 	}
 	if w.features.failingKey != "" && stats.Pauses > 0 {
