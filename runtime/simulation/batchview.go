@@ -30,7 +30,7 @@ type batchView struct {
 
 func (v *batchView) startSession(cursor int64) {
 	v.cursor, v.answeredAt = cursor, v.clock() // the queue was not idle during the load
-	clear(v.owed) // with the load, what the queue says of tries holds
+	clear(v.owed)                              // with the load, what the queue says of tries holds
 }
 
 // checkUnwritten checks a Controller whose queue is healthy and idle: no store waits, and an accept
