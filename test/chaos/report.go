@@ -43,8 +43,9 @@ type Report struct {
 	Flows   []FlowReport `json:"flows"`
 	// Faults count those that were carried out.
 	Faults map[Kind]int `json:"faults"`
-	// LongestStall is the longest of all in seconds.
-	LongestStall float64 `json:"longestStallSeconds"`
+	// LongestStall is the longest of all in seconds, and Stalls the longest of each kind of fault.
+	LongestStall float64          `json:"longestStallSeconds"`
+	Stalls       map[Kind]float64 `json:"stallSecondsByFault"`
 	// Recovery is the longest time from the end of a fault of each kind until everything was as before it.
 	Recovery map[Kind]float64 `json:"recoverySecondsByFault"`
 	// Wrong is everything that must not be, a line each. A run without such a line is good.
@@ -107,7 +108,7 @@ func Judge(dir string) (*Report, error) {
 // judge is the judgement: books by flow, ledgers by the UID of the worker's pod.
 func judge(m Manifest, acts []Act, books map[string]map[string]prober.Record, ledgers map[string][]prober.Entry) *Report {
 	r := &Report{
-		Seed: m.Seed, Minutes: m.Length.Minutes(), Faults: map[Kind]int{}, Recovery: map[Kind]float64{},
+		Seed: m.Seed, Minutes: m.Length.Minutes(), Faults: map[Kind]int{}, Stalls: map[Kind]float64{}, Recovery: map[Kind]float64{},
 		Wrong: slices.Clone(m.Wrong),
 	}
 	r.acts(acts)
@@ -219,6 +220,7 @@ func (r *Report) stalls(stalls []Stall) map[Kind]float64 {
 	seconds := map[Kind]float64{}
 	for kind, s := range longest(stalls) {
 		seconds[kind] = s.Length().Seconds()
+		r.Stalls[kind] = max(r.Stalls[kind], seconds[kind])
 	}
 	return seconds
 }
@@ -331,7 +333,7 @@ func (r *Report) kinds() (out []Kind) {
 			out = append(out, t.kind)
 		}
 	}
-	if slices.ContainsFunc(r.Flows, func(f FlowReport) bool { return f.Stalls[nothing] >= 1 }) {
+	if r.Stalls[nothing] >= 1 {
 		out = append(out, nothing)
 	}
 	return out
