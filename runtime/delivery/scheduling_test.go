@@ -268,6 +268,19 @@ func TestRateLimitSpacesTheStarts(t *testing.T) {
 	}
 }
 
+func TestStreamOfHighJobsAtTheRateLimitStarvesNoPlainJob(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.StartsPerSecond = 1 })
+	a, p := w.worker("a", concurrency(4)).serve(confirmAll), w.producer(100)
+	p.submit(optionJob("later", "delay=1h"))
+	w.submit(p, "plain", 20)
+	for i := range 42 {
+		w.advance(time.Second / 2)
+		p.submit(optionJob(fmt.Sprint("high", i), "priority=high"))
+		w.advance(time.Second / 2)
+	}
+	w.equal("plain starts: the first, and four in each round", countPrefix(a.order, "plain"), 9)
+}
+
 func TestRateLimitCountsStartsNotDeliveries(t *testing.T) {
 	w := newWorld(t, func(c *ControllerConfig) { c.StartsPerSecond = 1 })
 	a := w.worker("a", nil)

@@ -60,6 +60,10 @@ func (b *Backlog[J]) Take(j J) {
 		b.index.Charge(e.Key, e.Priority)
 		b.recentTurns++
 		b.turnsUnforeseen++
+	} else {
+		// Nothing competed. Only a start may begin a round: under a rate limit, Next also sees the
+		// gaps between a stream of high jobs.
+		b.index.StartRound()
 	}
 	b.remove(e)
 	e.state |= taken

@@ -88,7 +88,7 @@ type Index struct {
 // New returns an empty Index.
 func New(limits Limits) *Index {
 	x := &Index{limits: limits}
-	x.refill()
+	x.StartRound()
 	return x
 }
 

@@ -322,7 +322,7 @@ func TestLimitedKeyStarvesNoneOfItsPriorities(t *testing.T) {
 		}
 		x.Charge(j.Key, j.Priority)
 		x.Remove(id)
-		x.Next(true, false)
+		x.StartRound()
 		x.Vacate(j.Key)
 	}
 	t.Error("the low job had no turn in a whole round")

@@ -57,15 +57,12 @@ type ringLinks struct{ prev, next keyID }
 // prefers a key's untried jobs to its retries, which otherwise go by sequence.
 func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 	if x.sums.runnable == 0 {
-		if plain { // nothing competes, so the next job with options starts a round
-			x.refill()
-		}
 		return 0, plain
 	}
 	if plain {
 		x.joinRing(normal, x.keys.at(x.keys.enter(0)))
 	}
-	for ; ; x.refill() {
+	for ; ; x.StartRound() {
 		for c := range classes {
 			if id, plainTurn = x.nextInClass(c, plain, untriedFirst); (id != 0 || plainTurn) && x.turns[c].credit > 0 {
 				return id, plainTurn
@@ -203,7 +200,8 @@ func (x *Index) nextOf(k *key, c class, untriedFirst bool) ID {
 	return untried
 }
 
-func (x *Index) refill() {
+// StartRound gives each priority all its turns.
+func (x *Index) StartRound() {
 	for c := range classes {
 		x.turns[c].credit = weights[c]
 	}
