@@ -241,3 +241,16 @@ func TestGateKeepsOrderAndBudget(t *testing.T) {
 	w.equal("bytes in memory", w.ctl.Stats().MemoryBytes, 0)
 	w.equal("first", a.order[0], "1")
 }
+
+func TestRunNowWaitsForAWorkerThatMayRunTheJob(t *testing.T) {
+	w := newWorld(t, nil)
+	a, b := w.worker("a", nil), w.worker("b", nil)
+	w.producer(10).submit(optionJob("1", "delay=1h"))
+	w.restart()
+	a.connect()
+	w.step(RunNowRequested{Ref: w.inspect("1").JobRef})
+	w.run()
+	w.equal("starts while a worker is awaited", len(a.starts), 0)
+	b.connect()
+	w.equal("starts", len(a.starts)+len(b.starts), 1)
+}
