@@ -170,11 +170,15 @@ var _ = Describe("A pool with scaleToZero", func() {
 	})
 
 	It("sleeps in spite of totals that moved, but later", func(ctx SpecContext) {
-		namespace, _, p := sleeper(ctx, 1, func(pool *v1alpha1.WorkerPool) { pool.Spec.ScaleToZero.IdleSeconds = 3 })
-		for range 4 {
+		namespace, _, p := sleeper(ctx, 1, func(pool *v1alpha1.WorkerPool) { pool.Spec.ScaleToZero.IdleSeconds = 86400 })
+		// A job keeps the pool awake until the short delay is in force, however long the start has taken.
+		p.set(arrive)
+		Eventually(func() *int64 { return getFlow(ctx, namespace, flowName).Status.Backlog }).Should(HaveValue(Equal(int64(1))))
+		edit(ctx, namespace, poolName, func(pool *v1alpha1.WorkerPool) { pool.Spec.ScaleToZero.IdleSeconds = 5 })
+		Consistently(func() int32 {
 			p.set(func(s *protocolv1.FlowStats) { arrive(s); settle(s) })
-			Consistently(replicas(ctx, namespace)).WithTimeout(1500 * time.Millisecond).Should(Equal(int32(1)))
-		}
+			return replicas(ctx, namespace)()
+		}).WithTimeout(8 * second).Should(Equal(int32(1)))
 		Eventually(replicas(ctx, namespace)).Should(Equal(int32(0)))
 	})
 
