@@ -19,7 +19,7 @@ type mutant struct {
 	name   string
 	patch  string // path
 	title  string
-	// tests are the packages whose tests must find it; none means the simulator.
+	// tests are the arguments of the go test that must find it; none means the simulator.
 	tests []string
 	files []string // that it changes, relative to the repository
 }
