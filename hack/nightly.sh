@@ -17,6 +17,7 @@ state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly
 first_release=6f750452af354ada396295f6a1c0d2568180b71d
 page=docs/reference/reliability.md
 mkdir -p "$state"
+recorded=$(sed -n '/<!-- nightly/,$p' "$page") # for the steps that have not run on this machine
 names=()
 failed=()
 
@@ -40,7 +41,7 @@ step() {
 table() {
 	printf '| Step | Result | Minutes | Commit |\n|---|---|--:|---|\n'
 	for name in "${names[@]}"; do
-		cat "$state/$name.row" 2>/dev/null || echo "| $name | Not run | | |"
+		cat "$state/$name.row" 2>/dev/null || grep "^| $name | " <<<"$recorded" || echo "| $name | Not run | | |"
 	done
 }
 
