@@ -238,8 +238,13 @@ func (f *submitFlags) checkBatchNamesItsJobs(ctx context.Context, flow *client.F
 		return nil //nolint:nilerr // it is no digest
 	}
 	page, err := flow.BatchResults(ctx, f.batchID, 0, 1)
-	if err != nil || len(page.Items) == 0 || strings.Contains(page.Items[0].ID, "|"+f.batchID) {
-		return nil //nolint:nilerr // a flow that does not know the batch takes it as a new one
+	switch {
+	case errors.Is(err, client.ErrNotFound), errors.Is(err, client.ErrUnsupported), errors.Is(err, client.ErrForbidden):
+		return nil // the batch is new, or the caller may only submit
+	case err != nil:
+		return fmt.Errorf("checking whether batch %s has run before: %w", f.batchID, err)
+	case len(page.Items) == 0 || strings.Contains(page.Items[0].ID, "|"+f.batchID):
+		return nil
 	}
 	return usagef("the ids of the jobs in batch %s, such as %q, do not start with its name, so every row would run again. "+
 		"To correct a file, submit it alone, with the part of its jobs' ids between | and the last - as --batch-id. "+
