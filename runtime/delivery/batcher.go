@@ -249,7 +249,10 @@ func (w *writeBatcher) choose() batch {
 		}
 	}
 	w.turn = false
-	return w.nextSettlements()
+	if b := w.nextSettlements(); !b.empty() {
+		return b
+	}
+	return w.gather(false) // the settlements whose turn it was have all become unnecessary
 }
 
 // gather takes the next operations off the queues. Handshake operations go first, but leave a

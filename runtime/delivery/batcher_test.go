@@ -616,3 +616,12 @@ func TestAcceptWaitsBrieflyForAnotherWrite(t *testing.T) {
 		})
 	}
 }
+
+func TestHandshakeTakesTheTurnOfAnUnnecessarySettlement(t *testing.T) {
+	w := newWorld(t, nil)
+	writes, ref := w.ctl.writes, queue.JobRef{MessageID: "1", StoreSeq: 1}
+	writes.settlement.lone.Push(settleOp{job: &job{}}) // the counters of a job that has ended since
+	writes.turn = true
+	writes.queueAccept(ref)
+	w.same("accepts", writes.next().accepts, []queue.JobRef{ref})
+}
