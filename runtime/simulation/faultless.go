@@ -239,6 +239,16 @@ func (s *scheduleWatch) started(f *life) {
 	s.checkTurns(f)
 }
 
+// replacing notes that a job may occupy its key while its replacement is written. A limited key
+// then loses its place among the keys, as it does while a job runs.
+func (s *scheduleWatch) replacing(old *life) {
+	for g, waiting := range s.waits {
+		if g.key == old.schedule.Key && s.keyLimit(old) > 0 {
+			waiting.passed = 0
+		}
+	}
+}
+
 // checkTurns bounds how often a start may pass the jobs of another priority or key.
 func (s *scheduleWatch) checkTurns(f *life) {
 	w, o := s.w, f.schedule

@@ -53,6 +53,9 @@ func (l *ledger) planReplacement(sub *submission) *protocol.Replacement {
 		return nil
 	}
 	old.replaceAsked = true
+	if l.w.watch != nil {
+		l.w.watch.replacing(old)
+	}
 	r := &protocol.Replacement{StoreSeq: old.ref.StoreSeq, Status: status, Audit: "the simulation replaces"}
 	if key := old.schedule.Key; key != "" && key == protocol.KeyOf(sub.job.Headers) {
 		r.Place = old.place()
