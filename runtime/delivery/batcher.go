@@ -249,7 +249,7 @@ func (w *writeBatcher) choose() batch {
 		}
 	}
 	w.turn = false
-	if b := w.nextSettlements(); !b.empty() {
+	if b := w.nextSettlements(); !b.empty() || w.repeating() {
 		return b
 	}
 	return w.gather(false) // the settlements whose turn it was have all become unnecessary

@@ -624,4 +624,8 @@ func TestHandshakeTakesTheTurnOfAnUnnecessarySettlement(t *testing.T) {
 	writes.turn = true
 	writes.queueAccept(ref)
 	w.same("accepts", writes.next().accepts, []queue.JobRef{ref})
+
+	writes.failed(w.now, batch{accepts: []queue.JobRef{ref}}, errFlaky)
+	writes.queueAccept(queue.JobRef{MessageID: "2", StoreSeq: 2})
+	w.same("nothing passes a batch that awaits its retry", writes.next().empty(), true)
 }
