@@ -159,7 +159,7 @@ func (v *dispatchView) checkAttempt(before, now *deliveryView) {
 		wrong = counted != 1 && (counted != 0 || v.stats().Excused == 0)
 	case before.sure && (before.outcome == protocol.HandedBack || before.outcome == protocol.Delayed):
 		wrong = counted != 0
-	case !before.heard && started: // its worker was lost while it ran
+	case !before.heard && started && !before.binding.endedForDamage: // its worker was lost while it ran
 		wrong = counted != 1
 	case !before.heard && before.binding.ended:
 		wrong = counted != 0

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -44,6 +45,8 @@ type bindingView struct {
 	beat        delivery.Now  // when it was acknowledged or sent a heartbeat last, by the producer's clock
 	heartbeat   time.Duration // the longest it was ever told
 	deliveries  map[int64]*deliveryView
+	// endedForDamage says that one of its jobs could not be read again, which costs the others no attempt.
+	endedForDamage bool
 }
 
 func (v *rosterView) fromWorker(e delivery.WorkerMessage) {
@@ -131,7 +134,7 @@ func (v *rosterView) toWorker(a delivery.ToWorker) bool {
 		v.bound(a.Conn, m)
 	case protocol.BindingEnded:
 		if b := v.bindings[m.BindingID]; b != nil && b.conn == a.Conn {
-			b.ended = true
+			b.ended, b.endedForDamage = true, strings.Contains(m.Reason, "damaged")
 		}
 	case protocol.Heartbeat:
 		if b := v.bindings[m.BindingID]; b != nil && b.conn == a.Conn {
