@@ -62,7 +62,10 @@ const (
 	shortTimeout = "http: {port: 8080, timeoutSeconds: 10}"
 )
 
-// Only the suspended flow is Local, because the others would alert about the disk of this machine.
+// needBroker are the alerts that need a broker with messages. Only TestScenarios covers them.
+var needBroker = []string{"WorkpullingSourceBlocked", "WorkpullingSourceBacklogGrowing"}
+
+// Flows are Local only where they must be, because they can alert about the disk of this machine.
 var flows = map[string]flow{
 	"healthy":   {spec: memory, app: "200"},
 	"long":      {spec: memory, app: "never", handler: "http: {port: 8080, timeoutSeconds: 86400}", jobs: 200},
@@ -80,6 +83,7 @@ var flows = map[string]flow{
 		spec: memory, app: "never", handler: "hangPolicy: Wait, http: {port: 8080, timeoutSeconds: 1}", jobs: 3,
 		fires: []string{"HandlersHung", "FlowStalled"},
 	},
+	"no-broker":   {spec: "queue: {type: Local}", fires: []string{"SourceFailing"}},
 	"volatile":    {spec: memory, jobs: 3, before: true, fires: []string{"JobsLost"}},
 	"no-database": {spec: "queue: {type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: db}}}", fires: []string{"ProducerDown"}},
 }
@@ -99,6 +103,13 @@ spec:
   concurrency: 1
   handler: {%[4]s}
   template: {spec: {containers: [{name: app, image: app, command: [%[5]q], env: [{name: %[6]s, value: %[7]q}]}]}}
+`
+
+const sourceManifest = `---
+apiVersion: workpulling.dev/v1alpha1
+kind: JobSource
+metadata: {name: inbox, namespace: shop}
+spec: {flow: no-broker, jetStream: {url: "nats://%s", stream: ORDERS}}
 `
 
 // scrapeConfig is that of docs/operate/monitoring.md, at the test's pace.
@@ -145,7 +156,7 @@ func TestPrometheusScrapesLoadedFlows(t *testing.T) {
 		}
 	}
 	for _, r := range rules(t, "jobs.yaml") {
-		if !slices.ContainsFunc(wanted, func(w string) bool { return strings.HasSuffix(w, r.Alert) }) {
+		if !slices.Contains(needBroker, r.Alert) && !slices.ContainsFunc(wanted, func(w string) bool { return strings.HasSuffix(w, r.Alert) }) {
 			t.Errorf("no flow provokes %s", r.Alert)
 		}
 	}
@@ -165,7 +176,7 @@ func TestPrometheusScrapesLoadedFlows(t *testing.T) {
 	}
 
 	queries := dashboardQueries(t, "shop", ".*")
-	for _, r := range rules(t, "*.yaml") {
+	for _, r := range slices.DeleteFunc(rules(t, "*.yaml"), func(r rule) bool { return slices.Contains(needBroker, r.Alert) }) {
 		for _, selector := range selectors(t, r.Expr) {
 			if selector.OriginalOffset == 0 && !strings.HasPrefix(selector.Name, "workpulling_operator_") { // a run has no operator
 				queries = append(queries, selector.String())
@@ -196,6 +207,7 @@ func manifests(t *testing.T, before bool) string {
 		}
 		fmt.Fprintf(&text, manifest, name, f.spec, min(len(f.app), 1), f.handler, self, asApp, f.app)
 	}
+	fmt.Fprintf(&text, sourceManifest, receiver.Listener.Addr()) // it does not speak NATS
 	return text.String()
 }
 
