@@ -31,5 +31,5 @@ func TestClusterGuide(t *testing.T) {
 	t.Cleanup(func() { source.run(t, "make", "cluster-down") })
 	out := source.run(t, "timeout", "30m", "bash", "-exo", "pipefail", "-c", commands)
 	t.Log(out)
-	wantText(t, out, "OK: No job is waiting.", `"eventID":"docs/guides/sdk.md"`)
+	wantText(t, out, "OK: No job is waiting.", `"source":"admin","started":1,"finished":1`)
 }
