@@ -18,9 +18,10 @@ func TestBatchesShowProgressAndTakeActions(t *testing.T) {
 	for i := range 50 {
 		r.submitTo(fmt.Sprint("old-", i), job{ID: fmt.Sprint("old-", i), Payload: []byte("ok")})
 	}
+	// The waiting jobs go first, because a batch forgets its rate whenever it has none.
+	r.submitTo("may", numbered(4, job{ID: "later", Delay: "1h", Payload: []byte("ok")})...)
 	r.submitTo("may", numbered(6, job{ID: "fine", Payload: []byte("ok")})...)
 	r.submitTo("may", numbered(3, job{ID: "bad", Payload: []byte("reject no stock")})...)
-	r.submitTo("may", numbered(4, job{ID: "later", Delay: "1h", Payload: []byte("ok")})...)
 	r.submitTo("june", job{ID: "other", Delay: "1h", Payload: []byte("ok")}, job{ID: "other-bad", Payload: []byte("reject no stock")})
 	b.lists("#batches", "june", "old-2", 50)
 	b.sees(may, "9 of 13")
