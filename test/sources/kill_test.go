@@ -169,8 +169,8 @@ func survive(t *testing.T, broker sourcetest.Broker, ordered bool) {
 	})
 	checkNumbered(t, jobs, total+1, keys)
 	t.Logf("%d messages and %d kills in %s; the last source had at most %d MiB", total, kills, time.Since(began).Round(time.Second), reader.peakMiB())
-	if limit := max(64, 6*size>>20); reader.peakMiB() >= limit { // as docs/guides/sources.md says
-		t.Errorf("the source needs %d MiB or more", limit)
+	if reader.peakMiB() >= 64 {
+		t.Error("the source needs 64 MiB or more")
 	}
 }
 
