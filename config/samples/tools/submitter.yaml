@@ -78,7 +78,7 @@ spec:
       volumes:
         - name: documents
           emptyDir:
-            sizeLimit: 512Mi
+            sizeLimit: 4Gi # room for the 60,000 documents of the nightly soak
         - name: ca
           configMap:
             name: workpulling-ca # made by the operator beside the first flow of a namespace
