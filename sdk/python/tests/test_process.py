@@ -73,6 +73,7 @@ def test_a_port_in_use_ends_the_process(kind):
         ("def startup(): threading.Thread(target=time.sleep, args=[99]).start(); 1 / 0", False),
         ("def startup(): print(flush=True); time.sleep(99)", True),
         ("async def startup(): print(flush=True); await asyncio.sleep(99)", True),
+        ("async def startup(): print(flush=True); time.sleep(99)", True),
     ],
 )
 def test_the_process_ends_during_startup(kind, startup, signalled):

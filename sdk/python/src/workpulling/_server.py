@@ -19,12 +19,14 @@ _CLEANUP_SECONDS = 2
 
 
 class _Server(uvicorn.Server):
+    signalled = False
+
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         if self.should_exit:
             return
         # This watchdog needs no GIL, and prints where each thread hangs.
         faulthandler.dump_traceback_later(_JOB_SECONDS + _CLEANUP_SECONDS, exit=True, file=2)
-        self.should_exit = True
+        self.should_exit = self.signalled = True
         if not self.started:  # interrupts the start-up hook
             sys.exit()
 
@@ -65,6 +67,10 @@ def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_a
             threads.lend(server.run)
         if not server.started:
             sys.exit(1)  # Uvicorn has logged the cause
+    except SystemExit:
+        if server.signalled:  # Uvicorn takes an async hook that the signal has interrupted for a failure
+            sys.exit(0)
+        raise
     finally:
         if not server.started:
             threading.Thread(target=_exit_after_main_thread, daemon=True).start()
