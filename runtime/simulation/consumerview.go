@@ -94,7 +94,7 @@ func (v *consumerView) heard(e delivery.FromController) {
 		return
 	}
 	l.lastHeard = v.w.now
-	if v.w.features != nil {
+	if v.w.features != nil && l.stream != nil { // a worker ignores what a broken stream still delivers
 		v.noteStartLimits(l, e.Message)
 	}
 	switch m := e.Message.(type) {
