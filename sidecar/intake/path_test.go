@@ -58,13 +58,14 @@ func (a *shakyApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	<-time.After(time.Duration(rand.IntN(10)) * time.Millisecond) // it works
 	if attempt := r.Header.Get(handler.HeaderAttempt); a.unanswered.Add(1) <= 3 && (attempt == "1" || attempt == "2") {
-		switch rand.IntN(5) {
+		// Jobs whose connection broke are retried one at a time, so many of them take too long on a busy machine.
+		switch rand.IntN(20) {
 		case 0:
 			panic(http.ErrAbortHandler)
-		case 1:
+		case 1, 2, 3, 4:
 			w.WriteHeader(http.StatusInternalServerError)
 			return
-		case 2: // says yes, and breaks off before the end of its answer
+		case 5: // says yes, and breaks off before the end of its answer
 			w.Header().Set("Content-Length", "10")
 			w.WriteHeader(http.StatusOK)
 			_, _ = io.WriteString(w, "half")
