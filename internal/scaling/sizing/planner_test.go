@@ -126,3 +126,19 @@ func BenchmarkPlanWithAMillionJobs(b *testing.B) {
 		p.Plan(withTarget(time.Minute), o)
 	}
 }
+
+func TestARaisedMaximumEndsItsWarning(t *testing.T) {
+	s := withTarget(time.Minute)
+	var p Planner
+	o := Observation{Now: time.Unix(0, 0), Runnable: 7, Running: 1, Ready: 1, Replicas: 1, StartTime: time.Second}
+	s.Max = 1
+	p.Plan(s, o)
+	o.Now = time.Unix(55, 0)
+	if d := p.Plan(s, o); d.Unmet != UnmetMax {
+		t.Fatalf("with one worker: got %+v, want %v", d, UnmetMax)
+	}
+	s.Max, o.Now = 20, time.Unix(56, 0)
+	if d := p.Plan(s, o); d.Unmet != (Unmet{}) {
+		t.Errorf("with twenty workers: got %+v, want no warning", d)
+	}
+}

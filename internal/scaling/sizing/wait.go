@@ -53,9 +53,10 @@ type waitRule struct {
 	// recent are the arrivals within two start times.
 	recent  cohorts
 	lengths lengths
-	// unmet was last true at unmetAt.
-	unmet   Unmet
-	unmetAt time.Time
+	// unmet was last true at unmetAt, with these settings.
+	unmet    Unmet
+	unmetAt  time.Time
+	settings Settings
 }
 
 func newWaitRule(o Observation) *waitRule {
@@ -187,6 +188,9 @@ func (r *waitRule) late(s Settings, o Observation) bool {
 // diagnose says why the target cannot be met. While jobs wait, a cause stays for the length of the
 // target, so that the pool's status does not change with each report.
 func (r *waitRule) diagnose(s Settings, o Observation, needed int) Unmet {
+	if s != r.settings { // the edit may be the remedy
+		r.settings, r.unmet = s, Unmet{}
+	}
 	late := r.late(s, o)
 	switch {
 	case o.Runnable > 0 && needed > s.Max, late && o.Ready >= s.Max:
