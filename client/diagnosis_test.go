@@ -310,6 +310,10 @@ func TestRatesNeedOneSession(t *testing.T) {
 	if got, ok := later.RatesSince(earlier); !ok || got != (Rates{Stored: 5, Confirmed: 20, SecondsToEmpty: 4}) {
 		t.Errorf("RatesSince() = %+v, %t", got, ok)
 	}
+	later.Live.Totals = Totals{Stored: 100, Confirmed: 11}
+	if got, _ := later.RatesSince(earlier); got != (Rates{Confirmed: 0.5}) {
+		t.Errorf("RatesSince() after one job = %+v, want no time to empty", got)
+	}
 	later.Live.Session = "b"
 	if got, ok := later.RatesSince(earlier); ok {
 		t.Errorf("RatesSince() across a restart = %+v", got)

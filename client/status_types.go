@@ -119,9 +119,13 @@ type Rates struct {
 	// FailedAttempts includes those that are retried.
 	FailedAttempts float64 `json:"failedAttempts"`
 	// SecondsToEmpty is when the due jobs and the messages at brokers will be finished at this pace. It
-	// is 0 if there are none, or if their number is not falling.
+	// is 0 if there are none, if their number is not falling, or if too few have finished to tell.
 	SecondsToEmpty float64 `json:"secondsToEmpty,omitempty"`
 }
+
+// minFinished is how many jobs must finish between two statuses for a time to empty. A single long
+// job that happens to end within a short sample would suggest a far higher rate.
+const minFinished = 10
 
 // RatesSince returns the rates between an earlier status and s. It returns false unless both are
 // live and of the same session.
@@ -137,7 +141,8 @@ func (s Status) RatesSince(earlier Status) (Rates, bool) {
 		FailedAttempts: rate(now.FailedAttempts, then.FailedAttempts),
 	}
 	arriving := max(0, rates.Stored+float64(s.Live.AtBrokers()-earlier.Live.AtBrokers())/seconds)
-	if fall := rates.Confirmed + rate(now.DeadLettered, then.DeadLettered) - arriving; fall > 0 && s.Counts != nil {
+	finished := float64(now.Confirmed+now.DeadLettered) - float64(then.Confirmed+then.DeadLettered)
+	if fall := finished/seconds - arriving; fall > 0 && finished >= minFinished && s.Counts != nil {
 		rates.SecondsToEmpty = float64(s.Counts.Blocked+s.Counts.Runnable+s.Counts.Running+s.Live.AtBrokers()) / fall
 	}
 	return rates, true

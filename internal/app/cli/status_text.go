@@ -50,7 +50,7 @@ func summarizeFlow(s flowStatus) (t table) {
 		if r.SecondsToEmpty > 0 {
 			t.addField("Empty in", "about "+span(r.SecondsToEmpty))
 		} else if s.Counts.Runnable > 0 {
-			t.addField("Empty in", "unknown: the backlog is not shrinking")
+			t.addField("Empty in", "unknown: the backlog is not shrinking, or too few jobs ended during the sample")
 		}
 	}
 	if live := s.Live; live != nil && s.Counts != nil { // before the load, totals of zero would look like a loss
@@ -118,7 +118,7 @@ func workerState(w client.Worker) string {
 	case w.Busy > 0:
 		return "busy"
 	case w.Idle == 0:
-		return "no free slot"
+		return "not taking jobs"
 	}
 	return "idle"
 }
