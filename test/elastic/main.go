@@ -63,7 +63,7 @@ func command(ctx context.Context) error {
 	})
 	flag.StringVar(&o.worker, "worker", "bin/elastic-worker", "the static program built from test/elastic/worker")
 	from := flag.String("from", "", "report this record.json of an earlier run instead of running")
-	page := flag.String("write", "", "put the table into this page, and the plot into images/elastic.svg beside it")
+	page := flag.String("write", "", "put the table into this page, and the plot into ../images/elastic.svg")
 	flag.Parse()
 	if o.scale <= 0 || o.window < 0 || flag.NArg() > 0 {
 		return errors.New("-scale must be positive, -window must not be negative, and there are no arguments; see -h")
@@ -173,7 +173,7 @@ func report(ctx context.Context, o options, path, page string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(filepath.Dir(page), "images", "elastic.svg"), svg, 0o644)
+	return os.WriteFile(filepath.Join(filepath.Dir(page), "..", "images", "elastic.svg"), svg, 0o644)
 }
 
 func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
