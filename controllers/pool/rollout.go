@@ -77,12 +77,21 @@ func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t workerC
 func (o *observation) fallbackProblem() flowstate.Problem {
 	p := cmp.Or(o.startFailure(), flowstate.FromAPI(o.fallback.Problem)).Causing(fmt.Sprintf(
 		"revision %s fails to start, so new workers get the last good revision %s", o.snapshot.Revision, o.snapshot.lastGood))
-	if p.Reason == v1alpha1.ReasonPodsFailing && len(o.snapshot.updatedPods()) == 0 {
+	noPod := len(o.snapshot.updatedPods()) == 0
+	if p.Reason == v1alpha1.ReasonPodsFailing && noPod {
 		p.Remedy = fmt.Sprintf("that pod and its log are gone, so watch the next try with `workpulling logs %s -n %s --follow`",
 			o.pool.Spec.Flows[0], o.pool.Namespace)
 	}
-	p.Remedy = fmt.Sprintf("%s; `workpulling rollout restart %s -n %s` tries again now", cmp.Or(p.Remedy, "remove the cause"), o.pool.Name, o.pool.Namespace)
+	p.Remedy = cmp.Or(p.Remedy, "remove the cause")
+	if noPod { // otherwise the kubelet keeps trying
+		p.Remedy += "; " + o.rolloutCommand("restart") + " tries again now"
+	}
+	p.Remedy += "; or go back with " + o.rolloutCommand("undo")
 	return p
+}
+
+func (o *observation) rolloutCommand(verb string) string {
+	return flowstate.Flow{Namespace: o.pool.Namespace}.Command("workpulling rollout " + verb + " " + o.pool.Name)
 }
 
 // makingRoom reports whether a rollout advances although some of its workers lack room.

@@ -196,6 +196,7 @@ func TestRolloutsWithoutRoom(t *testing.T) {
 			s.r.states, s.unready = newStateStore(), nil
 			s.want("good", "good")
 			s.wantCondition(v1alpha1.ConditionProgressing, "last good revision")
+			s.wantCondition(v1alpha1.ConditionProgressing, "rollout restart packers")
 			s.clock.Step(maxRetry)
 			s.want("typo", "typo")
 		},
@@ -343,8 +344,9 @@ func TestRevisionsWhosePodsNeverRunFallBack(t *testing.T) {
 			}
 		}
 		s.wantCondition(v1alpha1.ConditionRolledOut, want)
-		if first := s.get("packers").Status.Problems[0]; !strings.Contains(first.Cause, "last good revision") {
-			t.Errorf("%s: the first problem is %+v, want the fallback", want, first)
+		if first := s.get("packers").Status.Problems[0]; !strings.Contains(first.Cause, "last good revision") ||
+			!strings.Contains(first.Remedy, "rollout undo packers") {
+			t.Errorf("%s: the first problem is %+v, want the fallback and the way back", want, first)
 		}
 		s.clock.SetTime(s.get("packers").Status.Fallback.RetryTime.Time)
 		s.want("new")

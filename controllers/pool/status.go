@@ -213,7 +213,8 @@ func (o *observation) rolloutBlocker(refusal flowstate.Problem) flowstate.Proble
 
 func (o *observation) revisionPaused() flowstate.Problem {
 	return flowstate.New(v1alpha1.ReasonRevisionPaused, o.snapshot.Failing,
-		fmt.Sprintf("fix the handler, or go back with `workpulling rollout undo %s -n %s`", o.pool.Name, o.pool.Namespace))
+		"fix the app or what it depends on; if a new template is the cause, go back with "+o.rolloutCommand("undo")+
+			"; if a setting such as the handler's timeout is, edit the pool")
 }
 
 // problemOf returns the first problem found among the live workers.

@@ -125,7 +125,8 @@ func (c Cluster) patch(ctx context.Context, name string, kind types.PatchType, b
 }
 
 // notes are what a person should know after going back.
-func notes(pool *v1alpha1.WorkerPool) (list []string) {
+func notes(pool *v1alpha1.WorkerPool) []string {
+	list := []string{"undo does not restore settings such as the handler's timeout or spec.concurrency; to change those back, edit the pool"}
 	if err := CheckReadable(pool); err != nil {
 		list = append(list, err.Error())
 	}
