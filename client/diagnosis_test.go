@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -300,6 +301,13 @@ func TestEverySampleOfAMistakeHasADiagnosis(t *testing.T) {
 		if _, ok := diagnoses[file.Name()]; !ok && filepath.Ext(file.Name()) == ".yaml" {
 			t.Errorf("%s has no case", file.Name())
 		}
+	}
+}
+
+func TestStatusDoesNotReferToItself(t *testing.T) {
+	o := observation{name: "f", liveError: errorf(ErrUnavailable, "no answer").advising("see workpulling status f")}
+	if got := o.status().LiveError; got.Message != "no answer" || !errors.Is(got, ErrUnavailable) {
+		t.Errorf("LiveError = %v, want the cause without the advice", got)
 	}
 }
 

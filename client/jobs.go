@@ -230,7 +230,7 @@ func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error)
 	content, err = f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
 		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window. " +
-			"If someone else submitted it, give its full id, as the lists show it"
+			"If someone else submitted it, give its full id in quotes, as in 'SUBMITTER|ID'; the lists show it"
 	}
 	return content, err
 }

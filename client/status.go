@@ -126,6 +126,11 @@ func (o observation) status() Status {
 		Name: o.name, Namespace: o.namespace, State: o.state(), Counts: o.counts(),
 		Pools: []Pool{}, LiveError: o.liveError,
 	}
+	if e := o.liveError; e != nil && e.cause != "" { // its advice is to look at the status
+		withoutAdvice := *e
+		withoutAdvice.Message = e.cause
+		status.LiveError = &withoutAdvice
+	}
 	status.Diagnosis, status.OtherProblems = o.diagnose()
 	if o.flow != nil {
 		status.Queue = string(o.flow.Spec.Queue.Type)

@@ -48,7 +48,7 @@ func summarizeFlow(s flowStatus) (t table) {
 	if r := s.Rates; r != nil && s.Counts != nil {
 		t.addField("Per second", fmt.Sprintf("%s stored, %s confirmed, %s failed", rateText(r.Stored), rateText(r.Confirmed), rateText(r.FailedAttempts)))
 		if r.SecondsToEmpty > 0 {
-			t.addField("Empty in", "about "+span(r.SecondsToEmpty))
+			t.addField("Empty in", "about "+span(max(r.SecondsToEmpty, 1)))
 		} else if s.Counts.Runnable > 0 {
 			t.addField("Empty in", "unknown: the backlog is not shrinking, or too few jobs ended during the sample")
 		}
