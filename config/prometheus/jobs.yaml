@@ -100,6 +100,17 @@ spec:
             summary: The handlers of flow {{ $labels.namespace }}/{{ $labels.flow }} are failing.
             description: More than a fifth of the attempts fail, or a revision is paused because all of its attempts fail.
             runbook: docs/runbooks/WorkpullingHandlersFailing.md
+        - alert: WorkpullingHandlersDelaying
+          expr: |
+            max by (namespace, flow) (workpulling_flow_handlers_delaying) == 1
+            unless on (namespace, flow) workpulling_flow_suspended == 1
+          for: 30m
+          labels:
+            severity: warning
+          annotations:
+            summary: The handlers of flow {{ $labels.namespace }}/{{ $labels.flow }} keep delaying jobs.
+            description: The handlers keep asking to run jobs later, and no job succeeds. A service that the app needs may be down.
+            runbook: docs/runbooks/WorkpullingHandlersDelaying.md
         # The hang policies Restart and Disconnect end a hang quickly. The producer's counter outlives them.
         - alert: WorkpullingHandlersHung
           expr: |

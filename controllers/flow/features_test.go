@@ -99,6 +99,10 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			edit: func(o *observation) { o.stats.Stats.Jobs.FailingKeys = 1 },
 			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/KeysFailing"},
 		},
+		"handlers that delay every job": {
+			edit: func(o *observation) { o.stats.Stats.DelayReason = "the handler answered 503" },
+			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/JobsDelayed"},
+		},
 		"a job that keeps timing out": {
 			edit: func(o *observation) { o.stats.Stats.TimingOutJob = "slow" },
 			want: map[string]string{"Ready": "True/Serving", "DeliveryStalled": "False/JobTimesOut"},

@@ -1121,6 +1121,7 @@ components:
         state: {$ref: '#/components/schemas/State'}
         phase: {$ref: '#/components/schemas/Phase'}
         blockedBy: {type: string, description: 'What holds a blocked job back, for people.'}
+        delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}
         attempts: {type: integer, minimum: 0}
         reason: {type: string, description: 'Why it is a dead letter.'}
         worker: {type: string, description: 'The pod that holds the job.'}

@@ -45,6 +45,8 @@ type ListedJob struct {
 	BlockedBy string
 	// NotBefore is when a scheduled job is due.
 	NotBefore time.Time
+	// DelayReason says why the handler delayed a job that now waits.
+	DelayReason string
 	// Worker is the name of the pod that holds the job.
 	Worker string
 }
@@ -98,10 +100,18 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 		})
 		upTo = min(upTo, scanned)
 	}
+	delayReasons := map[int64]string{} // the scan knows only what the index does
 	for _, j := range c.jobs.byID {
-		if !j.Indexed() && wants(j.Seq, j.Key) {
+		switch {
+		case !wants(j.Seq, j.Key):
+		case !j.Indexed():
 			add(c.describe(j))
+		case j.postponed:
+			delayReasons[j.Seq] = j.reason
 		}
+	}
+	for i := range jobs {
+		jobs[i].DelayReason = cmp.Or(jobs[i].DelayReason, delayReasons[jobs[i].StoreSeq])
 	}
 	jobs = slices.DeleteFunc(jobs, func(j ListedJob) bool { return j.StoreSeq > upTo })
 	if trim(); upTo == math.MaxInt64 {
@@ -120,7 +130,11 @@ func (c *Controller) Describe(ref queue.JobRef) (ListedJob, bool) {
 
 func (c *Controller) describe(j *job) ListedJob {
 	if j.Queued() {
-		return c.describeWaiting(c.jobs.backlog.Describe(j))
+		listed := c.describeWaiting(c.jobs.backlog.Describe(j))
+		if j.postponed {
+			listed.DelayReason = j.reason
+		}
+		return listed
 	}
 	listed := ListedJob{StoreSeq: j.Seq, Phase: JobRunning}
 	if j.place == bound {

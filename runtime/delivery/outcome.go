@@ -66,7 +66,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 	}
 	attempt.StartedAt = s.wall(now - attempt.Duration)
 	if m.Outcome == protocol.Delayed {
-		attempt.Reason = protocol.ClipReason(m.Reason) // j.reason falls back to that of a failure
+		attempt.Reason = protocol.ClipReason(m.Reason) // without the filler that j.reason may have
 	}
 	if m.Output != nil && m.Outcome != protocol.Confirmed {
 		attempt.Output = m.Output.Clip(m.Outcome, 0)

@@ -31,6 +31,7 @@ type settler struct {
 	// timingOut is the job that has most recently passed its timeout again, in timingOutPool.
 	timingOut     *job
 	timingOutPool string
+	delays        delayRun
 
 	confirmed, deadLettered, nacked, abandoned, handedBack uint64 // see Stats
 	cancelled, expired, resultsOmitted, excused            uint64 // likewise
@@ -133,6 +134,8 @@ func reasonOf(m protocol.Settlement) string {
 		return "the handler rejected the job"
 	case protocol.Abandoned:
 		return "the handler ran past its timeout"
+	case protocol.Delayed:
+		return "the handler gave no reason for the delay"
 	case protocol.HandedBack:
 		return "the app could not be reached"
 	case protocol.Inadmissible:
@@ -183,7 +186,10 @@ func (s *settler) postpone(now Now, j *job, asked time.Duration) {
 	if asked <= 0 {
 		asked = s.jobBackoff(1)
 	}
-	s.retryAfter(now, j, min(asked, protocol.MaxRetryAfter))
+	wait := min(asked, protocol.MaxRetryAfter)
+	s.retryAfter(now, j, wait)
+	j.postponed = true
+	s.delays.add(now, j, wait)
 }
 
 // takeBack requeues a job that was handed back. If its app could not be reached, the job is
@@ -205,6 +211,7 @@ func (s *settler) ended(now Now, j *job) {
 	s.bindings.releaseSettling(now, j)
 	s.jobs.forget(j)
 	s.writes.discard(j)
+	s.delays.jobEnded(j)
 	switch {
 	case j.succeeded():
 		if u := j.unwritten; u != nil && u.result != nil && u.result.Omitted != "" {

@@ -111,6 +111,7 @@ func (c *Controller) Snapshot(s *Stats) {
 	s.Jobs = c.jobCounts(waiting, s.Bindings)
 	s.FailingKeys, s.KeyFailure = c.breakers.keyTrouble()
 	s.TimingOutJob, s.TimingOutPool = c.settler.timingOutJob()
+	s.DelayReason = c.settler.delays.report(c.now)
 }
 
 // jobCounts counts the jobs as ListJobs names their phases.

@@ -193,7 +193,7 @@ func (q JobQuery) matches(info queue.JobInfo) bool {
 }
 
 func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
-	return JobSummary{JobInfo: info, Phase: listed.Phase, BlockedBy: listed.BlockedBy, Worker: listed.Worker}
+	return JobSummary{JobInfo: info, Phase: listed.Phase, BlockedBy: listed.BlockedBy, Worker: listed.Worker, DelayReason: listed.DelayReason}
 }
 
 // describeEach asks the queue about the job that each item names.

@@ -28,6 +28,8 @@ type JobSummary struct {
 	Phase     delivery.JobPhase
 	BlockedBy string
 	Worker    string
+	// DelayReason says why the handler delayed a job that now waits. It is not stored.
+	DelayReason string
 }
 
 // JobPage is one page of a list. It can be empty and still have a successor.

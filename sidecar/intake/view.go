@@ -17,7 +17,7 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 		ID: job.MessageID, Sequence: job.StoreSeq, State: job.Status, Phase: string(job.Phase), BlockedBy: job.BlockedBy, Attempts: job.Attempts,
 		Worker: job.Worker, Running: job.Phase == delivery.JobRunning, CancelRequested: job.CancelRequested,
 		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(), NotBefore: job.Schedule.NotBefore.UTC(), Expires: job.Schedule.Expires.UTC(),
-		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes,
+		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes, DelayReason: job.DelayReason,
 	}
 	switch job.Status {
 	case queue.StatusDeadLettered:

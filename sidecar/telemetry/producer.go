@@ -29,7 +29,7 @@ type Producer struct {
 	stalled, suspended, maxJobs, maxBytes, regressed, timedOut                                                    *prometheus.Desc
 	awaited, adopted, claimed                                                                                     *prometheus.Desc
 	accepted, confirmed, deadLettered, redelivered, nacked, handedBack, dropped, refused                          *prometheus.Desc
-	failingKeys, fullKeys                                                                                         *prometheus.Desc
+	failingKeys, fullKeys, delaying                                                                               *prometheus.Desc
 	jobs, wantedSlots, blockedKeys, cancelled, expired, results, resultBytes, resultsOmitted                      *prometheus.Desc
 }
 
@@ -92,6 +92,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		wantedSlots:    desc("wanted_slots", "Handler slots for the running jobs and for those that could start within spec.wakeAheadSeconds."),
 		blockedKeys:    desc("blocked_keys", "Strictly ordered keys whose jobs wait behind a dead letter."),
 		failingKeys:    desc("failing_keys", "Keys whose jobs keep failing."),
+		delaying:       desc("handlers_delaying", "1 while the handlers keep asking to run jobs later, and no job succeeds."),
 		fullKeys:       desc("full_keys", "Keys that have as many unfinished jobs as spec.keys.maxJobs allows."),
 		cancelled:      desc("cancelled_jobs_total", "Jobs that ended as cancelled."),
 		expired:        desc("expired_jobs_total", "Jobs that became dead letters because they had not started in time."),
@@ -135,6 +136,7 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	gauge(p.maxJobs, float64(s.BacklogMaxJobs))
 	gauge(p.maxBytes, float64(s.BacklogMaxBytes))
 	gauge(p.stalled, flag(s.Stall != ""))
+	gauge(p.delaying, flag(s.DelayReason != ""))
 	gauge(p.suspended, flag(!s.Intake.Dispatch))
 	gauge(p.freeDemand, float64(s.FreeDemand))
 	gauge(p.grants, float64(s.OpenGrants))

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 	server := &http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), ReadHeaderTimeout: time.Minute}
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if status, err := strconv.Atoi(behaviour); err == nil {
+			w.Header().Set("Retry-After", "1") // it counts only with 429 and 503
 			w.WriteHeader(status)
 			return
 		}
@@ -76,6 +77,7 @@ var flows = map[string]flow{
 	"unserved": {spec: memory + fiveJobs, jobs: 5, fires: []string{"NoWorkers", "BacklogOld", "QueueNearlyFull"}},
 	"deaf":     {spec: memory, app: "wrong-port", jobs: 1, fires: []string{"FlowStalled"}},
 	"failing":  {spec: memory, app: "500", jobs: 30, fires: []string{"HandlersFailing"}},
+	"delayed":  {spec: memory, app: "503", jobs: 30, fires: []string{"HandlersDelaying"}},
 	"rejected": {spec: memory, app: "422", jobs: 1, fires: []string{"DeadLetters"}},
 	"ordered":  {spec: memory + ", keys: {ordering: Strict}", app: "422", jobs: 2, fires: []string{"KeysBlocked"}},
 	"unheard":  {spec: memory + `, callback: {url: "http://RECEIVER/"}`, app: "200", jobs: 1, fires: []string{"CallbackFailing"}},

@@ -14,7 +14,7 @@ func listJobs(jobs []client.Job) table {
 	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON"}}
 	for _, job := range jobs {
 		t.add(job.ID, cmp.Or(job.Phase, job.State), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
-			cmp.Or(job.Reason, job.BlockedBy, job.LastFailure.Reason))
+			cmp.Or(job.Reason, job.BlockedBy, unlessZero("delayed: %s", job.DelayReason), job.LastFailure.Reason))
 	}
 	return t.compact()
 }

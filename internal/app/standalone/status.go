@@ -112,7 +112,7 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		s.Message = p.Message()
 	}
 	if s.State == stateRunning {
-		s.Stall = report.StallMessage
+		s.Stall = cmp.Or(report.StallMessage, flow.Delays(report).Message())
 		if s.Stall == "" && s.InFlight+s.Runnable == 0 { // the screen has no warnings
 			s.Stall = flow.BlockedKeys(report).Message()
 		}

@@ -30,9 +30,18 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
 }
 
-// Slowdowns returns the problems that hold up some jobs while the others go on.
+// Slowdowns returns the problems that hold up jobs although delivery goes on.
 func (f Flow) Slowdowns(s *protocolv1.FlowStats) []Problem {
-	return List(f.timingOut(s), f.hungKey(s), f.failingKeys(s), f.fullKeys(s))
+	return List(f.Delays(s), f.timingOut(s), f.hungKey(s), f.failingKeys(s), f.fullKeys(s))
+}
+
+// Delays says that the handlers keep delaying jobs, as they do while a dependency is down.
+func (f Flow) Delays(s *protocolv1.FlowStats) Problem {
+	if s.GetDelayReason() == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers keep asking to run jobs later, and no job succeeds: "+s.GetDelayReason(),
+		"unless that is intended, find what the app waits for in "+f.Either(f.Command("workpulling logs "+f.Name), "its output"))
 }
 
 func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {

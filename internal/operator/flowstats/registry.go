@@ -300,6 +300,9 @@ func visible(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v.OldestBacklogAgeSeconds, v.FreeDemand, v.BacklogBytes, v.CreditWithheld = 0, 0, 0, false
 	v.Watermark, v.WaitingSuspect, v.UnexplainedWorkers, v.Executions = "", "", nil, nil
 	v.KeyFailure, v.TimingOutJob = "", ""
+	if v.DelayReason != "" {
+		v.DelayReason = "delayed" // each job may give another reason
+	}
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}

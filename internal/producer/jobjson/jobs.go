@@ -33,6 +33,8 @@ type Job struct {
 	StoredAt        time.Time `json:"storedAt,omitzero"`
 	PayloadBytes    int       `json:"payloadBytes,omitempty"`
 	LastFailure     Failure   `json:"lastFailure,omitzero"`
+	// DelayReason says why the handler delayed a job that now waits. Only a list sets it; otherwise see History.
+	DelayReason string `json:"delayReason,omitempty"`
 
 	// The other fields are not set in a list. NextTry is when the job's back-off ends.
 	NextTry         time.Time `json:"nextTry,omitzero"`

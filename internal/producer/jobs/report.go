@@ -60,6 +60,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans,
 		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: s.Capabilities.Names(),
 		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
+		DelayReason:    s.DelayReason,
 		WaitingSuspect: s.WaitingSuspect, UnexplainedWorkers: s.UnexplainedWorkers,
 		Jobs: &protocolv1.JobCounts{
 			Scheduled: int64(s.Jobs.Scheduled), Blocked: int64(s.Jobs.Blocked), Runnable: int64(s.Jobs.Runnable), Running: int64(s.Jobs.Running),

@@ -3777,8 +3777,10 @@ type FlowStats struct {
 	// limits_keys_and_retries is false if the producer ignores keys.maxJobs and redelivery.afterExpiry.
 	LimitsKeysAndRetries bool          `protobuf:"varint,71,opt,name=limits_keys_and_retries,json=limitsKeysAndRetries,proto3" json:"limits_keys_and_retries,omitempty"`
 	TroubledKeys         *TroubledKeys `protobuf:"bytes,72,opt,name=troubled_keys,json=troubledKeys,proto3" json:"troubled_keys,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// delay_reason is set while the handlers keep delaying jobs and none succeeds. It is the latest reason.
+	DelayReason   string `protobuf:"bytes,73,opt,name=delay_reason,json=delayReason,proto3" json:"delay_reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4243,6 +4245,13 @@ func (x *FlowStats) GetTroubledKeys() *TroubledKeys {
 		return x.TroubledKeys
 	}
 	return nil
+}
+
+func (x *FlowStats) GetDelayReason() string {
+	if x != nil {
+		return x.DelayReason
+	}
+	return ""
 }
 
 // TroubledKeys names one key for each trouble. A name is empty if the producer could not read it.
@@ -6224,7 +6233,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\x9d\x15\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xc0\x15\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6294,7 +6303,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0etiming_out_job\x18E \x01(\tR\ftimingOutJob\x12&\n" +
 	"\x0ftiming_out_pool\x18F \x01(\tR\rtimingOutPool\x125\n" +
 	"\x17limits_keys_and_retries\x18G \x01(\bR\x14limitsKeysAndRetries\x12A\n" +
-	"\rtroubled_keys\x18H \x01(\v2\x1c.workpulling.v1.TroubledKeysR\ftroubledKeys\x1aY\n" +
+	"\rtroubled_keys\x18H \x01(\v2\x1c.workpulling.v1.TroubledKeysR\ftroubledKeys\x12!\n" +
+	"\fdelay_reason\x18I \x01(\tR\vdelayReason\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\x8b\x01\n" +
