@@ -193,3 +193,10 @@ func TestEveryReportIsHeard(t *testing.T) {
 		t.Errorf("%d heard", heard)
 	}
 }
+
+func TestOnlyTheStartAndTheEndOfDelaysAreNews(t *testing.T) {
+	with := func(reason string) Snapshot { return Snapshot{Stats: &protocolv1.FlowStats{DelayReason: reason}} }
+	if !differs(with(""), with("503")) || differs(with("503"), with("429")) {
+		t.Error("want a status write when delays start or end, and none for another reason")
+	}
+}
