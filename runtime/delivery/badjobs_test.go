@@ -72,6 +72,8 @@ func (p *appPool) answer(tw *testWorker) {
 			restart = true
 		case strings.HasPrefix(id, "reject"):
 			tw.done(id, protocol.Rejected)
+		case strings.HasPrefix(id, "delay"):
+			tw.done(id, protocol.Delayed)
 		case strings.HasPrefix(id, "fail"), p.outage:
 			tw.done(id, protocol.Nacked)
 		default:

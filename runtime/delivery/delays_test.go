@@ -25,10 +25,10 @@ func TestARunOfDelaysIsReported(t *testing.T) {
 			outcome := protocol.Delayed
 			w.worker("a", nil).serve(func(protocol.Delivery) protocol.Outcome { return outcome })
 			w.producer(1).submit(newJob("1"), newJob("2"), optionJob("3", "key=k"))
-			w.advance(9 * time.Second)
-			w.equal("after nine seconds", w.ctl.Stats().DelayReason, "")
+			w.advance(29 * time.Second)
+			w.equal("after 29 seconds", w.ctl.Stats().DelayReason, "")
 			w.advance(5 * time.Second)
-			w.equal("after more than ten", w.ctl.Stats().DelayReason, "delayed")
+			w.equal("after more than 30", w.ctl.Stats().DelayReason, "delayed")
 			outcome = tc.outcome
 			if tc.cancel {
 				w.cancel("1", "2", "3")
@@ -37,6 +37,19 @@ func TestARunOfDelaysIsReported(t *testing.T) {
 			w.equal("in the end", w.ctl.Stats().DelayReason, tc.want)
 		})
 	}
+}
+
+func TestASingleDelayIsReportedOnlyWhileItLasts(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", nil)
+	w.producer(1).submit(newJob("1"))
+	w.advance(20 * time.Second)
+	a.step(HandlerDone{Run: a.running["1"].Run, Outcome: protocol.Delayed, Reason: "503", RetryAfter: 10 * time.Minute})
+	delete(a.running, "1")
+	w.advance(time.Minute)
+	w.equal("during the delay", w.ctl.Stats().DelayReason, "503")
+	w.advance(9*time.Minute + 5*time.Second)
+	w.equal("starts, and the reason during the next try", []any{len(a.order), w.ctl.Stats().DelayReason}, []any{2, ""})
 }
 
 func TestDelaysAmongSuccessesAreNotReported(t *testing.T) {
@@ -50,7 +63,7 @@ func TestDelaysAmongSuccessesAreNotReported(t *testing.T) {
 	source := w.producer(1)
 	source.submit(newJob("polls"))
 	for _, id := range []string{"1", "2", "3", "4", "5"} {
-		w.advance(9 * time.Second)
+		w.advance(29 * time.Second)
 		w.equal("before job "+id, w.ctl.Stats().DelayReason, "")
 		source.submit(newJob(id))
 	}
@@ -72,4 +85,46 @@ func TestListsSayWhyAJobWasDelayed(t *testing.T) {
 	outcome = protocol.Nacked
 	w.advance(2 * time.Second)
 	w.equal("after a failure", reasons(), []string{"", ""})
+}
+
+func TestDelayedJobsHoldUpNoOtherJob(t *testing.T) {
+	for name, options := range map[string]string{"no options": "", "one key": "key=k", "a priority": "priority=low"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newAppPool(t, 3, func(c *ControllerConfig) { c.MaxWindow = 4 }, concurrency(2))
+			p.took = time.Second
+			p.source.submit(optionJobs("delay", 40, options)...)
+			p.runFor(20 * time.Second)
+
+			p.source.submit(optionJobs("good", 3, options)...)
+			p.confirms(3, 10*time.Second)
+
+			before := make([]int, len(p.workers))
+			for i, tw := range p.workers {
+				before[i] = len(tw.order)
+			}
+			p.runFor(10 * time.Second)
+			started := map[string]bool{}
+			for i, tw := range p.workers {
+				for _, id := range tw.order[before[i]:] {
+					started[id] = true
+				}
+			}
+			p.equal("delayed jobs that had a turn", len(started), 40)
+		})
+	}
+}
+
+func TestDelayedAndFailedJobsTakeTurns(t *testing.T) {
+	for name, options := range map[string]string{"no options": "", "a priority": "priority=low"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newAppPool(t, 1, func(c *ControllerConfig) { c.MaxAttempts, c.MaxWindow = 3, 4 }, concurrency(2))
+			p.took = time.Second
+			p.source.submit(optionJobs("delay", 10, options)...)
+			p.source.submit(optionJobs("fail", 2, options)...)
+			p.runFor(time.Minute)
+			p.equal("dead letters", p.ctl.Stats().DeadLetters, int64(2))
+		})
+	}
 }

@@ -84,7 +84,7 @@ func (d *dispatcher) give(now Now, b *binding, j *job) {
 		d.redelivered++
 	}
 	d.bindings.assign(b, j)
-	j.sentAt, j.postponed = now, false
+	j.sentAt = now
 	d.countStart(now)
 	d.breakers.keys.dispatched(now, j)
 	if j.isSuspect() {

@@ -48,6 +48,7 @@ func (s *settler) recordFailure(now Now, j *job, p *pod) {
 	} else {
 		s.jobs.backlog.RetryFailed(now - j.sentAt)
 	}
+	j.Postponed = false
 	j.history.count++
 	j.history.last = Failure{Ref: j.Ref(), Attempt: j.attempt(), Worker: p.worker.PodName, Reason: j.reason, At: now}
 }

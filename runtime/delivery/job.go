@@ -50,7 +50,6 @@ type job struct {
 	redriven    bool // and not read since: it may have ended before the Redriven event arrived
 	recalled    bool // from the one place that a shared worker keeps for the flow
 	backedOff   bool // it counts in jobTable.backedOff
-	postponed   bool // its handler delayed the latest try, and it has not been dispatched since
 	sampled     bool // the current delivery tests a paused or recovering revision
 }
 

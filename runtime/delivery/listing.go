@@ -106,7 +106,7 @@ func (c *Controller) ListJobs(filter JobFilter, after int64, limit int) (jobs []
 		case !wants(j.Seq, j.Key):
 		case !j.Indexed():
 			add(c.describe(j))
-		case j.postponed:
+		case j.Postponed:
 			delayReasons[j.Seq] = j.reason
 		}
 	}
@@ -129,18 +129,16 @@ func (c *Controller) Describe(ref queue.JobRef) (ListedJob, bool) {
 }
 
 func (c *Controller) describe(j *job) ListedJob {
-	if j.Queued() {
-		listed := c.describeWaiting(c.jobs.backlog.Describe(j))
-		if j.postponed {
-			listed.DelayReason = j.reason
-		}
-		return listed
-	}
 	listed := ListedJob{StoreSeq: j.Seq, Phase: JobRunning}
-	if j.place == bound {
+	if j.Queued() {
+		listed = c.describeWaiting(c.jobs.backlog.Describe(j))
+	} else if j.place == bound {
 		if listed.Worker = j.binding.worker.PodName; j.workerSeq > j.binding.started {
 			listed.Phase = JobRunnable
 		}
+	}
+	if j.Postponed && listed.Phase != JobRunning {
+		listed.DelayReason = j.reason
 	}
 	return listed
 }

@@ -77,7 +77,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		j.history.observe(m, b.pod)
 		s.countTimeout(j, b, m.Outcome)
 		defer s.reportFailure(j)
-	} else if m.Outcome == protocol.Confirmed && j.history != nil {
+	} else if m.Outcome == protocol.Confirmed && (j.history != nil || j.Postponed) {
 		s.jobs.backlog.RetrySucceeded()
 	}
 	excused := isFailure(m.Outcome) && m.Outcome != protocol.Rejected && s.breakers.excuses(now, b.revision, j)
@@ -187,8 +187,11 @@ func (s *settler) postpone(now Now, j *job, asked time.Duration) {
 		asked = s.jobBackoff(1)
 	}
 	wait := min(asked, protocol.MaxRetryAfter)
+	if j.Postponed {
+		s.jobs.backlog.RetryPostponed(now - j.sentAt)
+	}
+	j.Postponed = true
 	s.retryAfter(now, j, wait)
-	j.postponed = true
 	s.delays.add(now, j, wait)
 }
 

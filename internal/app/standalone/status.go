@@ -112,7 +112,8 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		s.Message = p.Message()
 	}
 	if s.State == stateRunning {
-		s.Stall = cmp.Or(report.StallMessage, flow.Delays(report).Message())
+		s.Message = cmp.Or(s.Message, flow.Delays(report).Message())
+		s.Stall = report.StallMessage
 		if s.Stall == "" && s.InFlight+s.Runnable == 0 { // the screen has no warnings
 			s.Stall = flow.BlockedKeys(report).Message()
 		}

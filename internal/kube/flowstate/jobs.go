@@ -23,7 +23,7 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 	if s.GetStallMessage() == "" {
 		return Problem{}
 	}
-	remedy := "look at the waiting jobs with " + f.Command("workpulling jobs list "+f.Name)
+	remedy := "look at the waiting jobs with " + f.listJobs("", "stored")
 	if s.GetJobs().GetBlockedKeys() > 0 { // earlier producers report that as a stall
 		remedy = "see " + f.ListDeadLetters()
 	}
@@ -35,13 +35,13 @@ func (f Flow) Slowdowns(s *protocolv1.FlowStats) []Problem {
 	return List(f.Delays(s), f.timingOut(s), f.hungKey(s), f.failingKeys(s), f.fullKeys(s))
 }
 
-// Delays says that the handlers keep delaying jobs, as they do while a dependency is down.
+// Delays says that the handlers delay jobs and none succeeds, as while a dependency is down.
 func (f Flow) Delays(s *protocolv1.FlowStats) Problem {
 	if s.GetDelayReason() == "" {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers keep asking to run jobs later, and no job succeeds: "+s.GetDelayReason(),
-		"unless that is intended, find what the app waits for in "+f.Either(f.Command("workpulling logs "+f.Name), "its output"))
+	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers have asked to run jobs later, and no job has succeeded since: "+s.GetDelayReason(),
+		"unless that is intended, find what the app waits for with "+f.listJobs("", "stored")+" and in its log")
 }
 
 func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {

@@ -129,6 +129,7 @@ func (b *Backlog[J]) Requeue(j J) {
 // Delay puts a job back that must not run before due.
 func (b *Backlog[J]) Delay(j J, due time.Duration) {
 	e := b.enter(j)
+	e.state |= handedOut
 	e.due = due
 	if e.timed = e.belongsInIndex(); e.timed {
 		b.enterIndex(e)

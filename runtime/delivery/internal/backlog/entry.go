@@ -31,6 +31,9 @@ type Entry[J any] struct {
 	idHash   uint16 // stands in for a missing MessageID
 	location location
 	urgent   bool // its payload is read before any other
+	// Postponed is set if the job's handler has delayed it, and no try has failed since. The index keeps
+	// such jobs, in the order of their due times.
+	Postponed bool
 
 	id        schedule.ID // while it is in the index
 	timed     bool        // it has a NotBefore in the index, which is due
@@ -102,9 +105,9 @@ func (e *Entry[J]) Due() time.Duration { return e.due }
 // Indexed reports whether the job is Queued among the jobs with options.
 func (e *Entry[J]) Indexed() bool { return e.id != 0 }
 
-func (e *Entry[J]) belongsInIndex() bool { return e.timed || e.HasOptions() }
+func (e *Entry[J]) belongsInIndex() bool { return e.timed || e.Postponed || e.HasOptions() }
 
-func (e *Entry[J]) tried() bool { return e.failures > 0 }
+func (e *Entry[J]) tried() bool { return e.failures > 0 || e.Postponed }
 
 // owner returns the job of an entry, or the zero value for nil.
 func (e *Entry[J]) owner() (j J) {

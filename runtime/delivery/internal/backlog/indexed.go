@@ -9,7 +9,7 @@ import (
 )
 
 // indexed is the part of a Backlog that holds the jobs with options, and those that were stored or
-// loaded with a time. The index has all of them; only those in memory have an Entry too.
+// loaded with a time or are Postponed. The index has all of them; only those in memory have an Entry too.
 type indexed[J any] struct {
 	index    *schedule.Index
 	limits   schedule.Limits
@@ -207,7 +207,8 @@ func (b *Backlog[J]) indexDeadline() time.Duration {
 
 func (b *Backlog[J]) indexJob(e *Entry[J]) schedule.Job {
 	j := e.indexJob(e.Body.MessageID)
-	if j.Tried = e.tried(); e.timed {
+	j.Tried, j.Postponed = e.tried(), e.Postponed
+	if e.timed {
 		j.NotBefore = b.wall(e.due)
 	}
 	return j
@@ -253,7 +254,7 @@ func (b *Backlog[J]) peekIndexed(id schedule.ID) *Entry[J] {
 	j := b.index.Job(id)
 	e := b.unpack(packedJob{metaOfIndexed(j), j.IDHash})
 	if j.Tried {
-		e.state, e.failures = packedRetry, 1
+		e.state, e.failures, e.Postponed = packedRetry, 1, j.Postponed
 	}
 	if e.id = id; j.NotBefore != 0 {
 		e.timed, e.due = true, time.Duration(j.NotBefore-b.started)

@@ -6,11 +6,14 @@ import (
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 )
 
-// Retries have low store sequences, so jobs that always fail could take all the workers' time.
-// Each failed retry therefore lets some untried jobs go first.
+// Retries have low store sequences, so jobs that always fail or are always delayed could take all the
+// workers' time. Each such retry therefore lets some untried jobs go first.
 const (
 	yieldPerRetry = 4
 	maxYield      = 256
+	// maxPostponed is how many retries the index may hold before delays yield no more. Under an outside
+	// rate limit, the whole backlog would otherwise be tried, and would fill the memory for retries.
+	maxPostponed = 10_000
 )
 
 // Next returns the job that should run next and leaves it in the backlog. Its payload is in memory.
@@ -39,6 +42,9 @@ func (b *Backlog[J]) nextTurn() (schedule.ID, *Entry[J]) {
 }
 
 func (b *Backlog[J]) goesBefore(plain *Entry[J], indexed schedule.Job) bool {
+	if indexed.Postponed && plain.tried() {
+		return b.wall(plain.due) <= indexed.NotBefore
+	}
 	return plain.Seq < indexed.Seq || b.yield > 0 && indexed.Tried && !plain.tried()
 }
 
@@ -72,6 +78,13 @@ func (b *Backlog[J]) Take(j J) {
 // RetryFailed lets untried jobs pass the retries, more of them for each second that the try took.
 func (b *Backlog[J]) RetryFailed(took time.Duration) {
 	b.yield = min(b.yield+yieldPerRetry*(1+int(took/time.Second)), maxYield)
+}
+
+// RetryPostponed is RetryFailed for a job that its handler has delayed again.
+func (b *Backlog[J]) RetryPostponed(took time.Duration) {
+	if b.index.Tried() < maxPostponed {
+		b.RetryFailed(took)
+	}
 }
 
 // RetrySucceeded restores store order.

@@ -20,7 +20,7 @@ func (b *Backlog[J]) PackRetry(j J) bool {
 // PackedRetry reports whether the job was unpacked after PackRetry.
 func (e *Entry[J]) PackedRetry() bool { return e.state&packedRetry != 0 }
 
-// IndexedRetries counts the jobs of the index that have failed or were packed by PackRetry.
+// IndexedRetries counts the jobs of the index that have failed, are Postponed or were packed by PackRetry.
 func (b *Backlog[J]) IndexedRetries() int { return b.index.Tried() }
 
 // PauseCold stops or resumes prefetching and sampling the cold jobs without options. The others are

@@ -20,8 +20,29 @@ type Job struct {
 	Size, Attempts, Uncounted int32
 	IDHash                    uint16
 	Priority                  protocol.Priority
-	// Tried is set for a job that has failed.
-	Tried, Reloaded bool
+	// Tried is set for a job that has failed or was delayed by its handler. Postponed qualifies it: the
+	// latest try was such a delay.
+	Tried, Postponed, Reloaded bool
+}
+
+// history sorts the jobs of a class by how their latest try ended.
+type history uint8
+
+const (
+	untried history = iota
+	failed
+	postponed
+	histories
+)
+
+func (j Job) history() history {
+	switch {
+	case !j.Tried:
+		return untried
+	case j.Postponed:
+		return postponed
+	}
+	return failed
 }
 
 // Limits are the settings that decide which jobs may start.
@@ -57,9 +78,10 @@ type node struct {
 	size, attempts, uncounted int32
 	idHash                    uint16
 	priority                  protocol.Priority
-	tried, reloaded, placed   bool
+	reloaded, placed          bool
+	history                   history
 	state                     state
-	rank                      uint8 // see Index.rank
+	rank                      uint8 // see enterLane
 }
 
 // Index holds jobs. It is not safe for concurrent use.
@@ -80,7 +102,7 @@ type Index struct {
 
 	inState  [states]int
 	bytes    int64
-	tried    int // jobs that have failed; without any, no lane is searched for retries
+	tried    int // jobs with Job.Tried; without any, no lane is searched for retries
 	occupied int
 	sums     keySums // of all keys
 }
@@ -138,7 +160,7 @@ func (x *Index) Add(j Job, now int64) ID {
 	id := x.nodes.addPlaced(node{
 		seq: j.Seq, notBefore: j.NotBefore, expires: j.Expires, key: k.id,
 		size: j.Size, attempts: j.Attempts, uncounted: j.Uncounted, idHash: j.IDHash,
-		priority: j.Priority, tried: j.Tried, reloaded: j.Reloaded,
+		priority: j.Priority, history: j.history(), reloaded: j.Reloaded,
 	}, j.Place)
 	x.bytes += int64(j.Size)
 	if j.Tried {
@@ -167,7 +189,7 @@ func (x *Index) Remove(id ID) {
 	x.occupy(k, 1)
 	x.nodes.detach(bySeq, x.seqTree(id), id)
 	x.bytes -= int64(n.size)
-	if n.tried {
+	if n.history != untried {
 		x.tried--
 	}
 	x.nodes.removePlaced(id)
@@ -180,7 +202,7 @@ func (x *Index) Job(id ID) Job {
 	j := Job{
 		Seq: n.seq, NotBefore: n.notBefore, Expires: n.expires, Key: x.keys.at(n.key).hash,
 		Size: n.size, Attempts: n.attempts, Uncounted: n.uncounted, IDHash: n.idHash,
-		Priority: n.priority, Tried: n.tried, Reloaded: n.reloaded,
+		Priority: n.priority, Tried: n.history != untried, Postponed: n.history == postponed, Reloaded: n.reloaded,
 	}
 	if n.placed {
 		j.Place = x.nodes.placeOf(n)

@@ -108,7 +108,7 @@ func (x *Index) UntriedUpTo(seq int64) (last ID) {
 	return last
 }
 
-func (x *Index) untried(id ID) bool { return !x.nodes.at(id).tried && x.MayStart(id) }
+func (x *Index) untried(id ID) bool { return x.nodes.at(id).history == untried && x.MayStart(id) }
 
 // MayStart reports whether a job is due and its key would let it start out of turn.
 func (x *Index) MayStart(id ID) bool {

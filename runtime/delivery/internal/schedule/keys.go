@@ -174,20 +174,15 @@ func (x *Index) enterLane(k *key, id ID) {
 	n := x.nodes.at(id)
 	n.rank = 0
 	if !x.strict(k) {
-		n.rank = rank(classOf(n.priority), n.tried)
+		n.rank = rank(classOf(n.priority), n.history)
 	}
 	x.nodes.insert(byRank, &k.lane, id)
 }
 
-// rank sorts the jobs of a key by class, and within a class the untried jobs before the retries.
-func rank(c class, tried bool) uint8 {
-	if tried {
-		return 2*uint8(c) + 1
-	}
-	return 2 * uint8(c)
-}
+// rank sorts the jobs of a key by class, and within a class by their history.
+func rank(c class, h history) uint8 { return uint8(histories)*uint8(c) + uint8(h) }
 
-// firstOfRank returns the oldest job of a rank in the lane of a key that is not strict, or 0.
+// firstOfRank returns the first job of a rank in the lane of a key that is not strict, or 0.
 func (x *Index) firstOfRank(k *key, r uint8) ID {
 	if _, id := x.nodes.around(byRank, k.lane, position{value: int64(r)}); id != 0 && x.nodes.at(id).rank == r {
 		return id

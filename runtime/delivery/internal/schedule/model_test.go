@@ -215,12 +215,15 @@ func (r *trial) settle(j Job) {
 		r.add(j)
 		r.x.Refund(j.Key, j.Priority)
 	case 1:
-		j.Tried, j.NotBefore = true, r.now+r.rng.Int64N(20)
+		j.Tried, j.Postponed, j.NotBefore = true, false, r.now+r.rng.Int64N(20)
 		r.add(j)
 		for range FailureRun {
 			r.x.RecordFailure(j.Key, true, false)
 		}
 		r.failing[j.Key] = j.Key != 0
+	case 4:
+		j.Tried, j.Postponed, j.NotBefore = true, true, r.now+r.rng.Int64N(20)
+		r.add(j)
 	case 3:
 		r.x.RecordSuccess(j.Key)
 		r.forgetFailures(j.Key)

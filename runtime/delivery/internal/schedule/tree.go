@@ -35,6 +35,10 @@ type forest struct {
 func (f *forest) position(o order, n *node) position {
 	switch o {
 	case byRank:
+		// Delays use no attempts and may never end, so the oldest jobs would take every turn.
+		if history(n.rank)%histories == postponed {
+			return position{int64(n.rank), n.notBefore, n.seq}
+		}
 		return position{int64(n.rank), f.placeOf(n), n.seq}
 	case byNotBefore:
 		return position{value: n.notBefore, seq: n.seq}

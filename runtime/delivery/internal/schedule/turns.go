@@ -54,7 +54,7 @@ type ringLinks struct{ prev, next keyID }
 //
 // plain says that the caller has runnable jobs without options. They share the turns of the jobs with
 // normal priority and no key; plainTurn reports such a turn, and id may then be 0. untriedFirst
-// prefers a key's untried jobs to its retries, which otherwise go by sequence.
+// prefers a key's untried jobs to its retries; otherwise the older one goes first.
 func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 	if x.sums.runnable == 0 {
 		return 0, plain
@@ -158,9 +158,9 @@ func (x *Index) Upcoming(n int, visit func(ID) bool) {
 	}
 }
 
-// upcomingOf visits the first n untried jobs and the first n retries that a key has of a class.
+// upcomingOf visits the first n jobs of each history that a key has of a class.
 func (x *Index) upcomingOf(k *key, c class, n int, visit func(ID) bool) (more bool) {
-	first, last := rank(c, false), rank(c, true)
+	first, last := rank(c, untried), rank(c, postponed)
 	if x.strict(k) {
 		first, last = 0, 0
 	} else if x.tried == 0 {
@@ -189,15 +189,24 @@ func (x *Index) nextOf(k *key, c class, untriedFirst bool) ID {
 		}
 		return 0
 	}
-	untried := x.firstOfRank(k, rank(c, false))
-	if untried != 0 && (untriedFirst || x.tried == 0) {
-		return untried
+	fresh := x.firstOfRank(k, rank(c, untried))
+	if x.tried == 0 || fresh != 0 && untriedFirst {
+		return fresh
 	}
-	retry := x.firstOfRank(k, rank(c, true))
-	if retry != 0 && (untried == 0 || x.nodes.at(retry).seq < x.nodes.at(untried).seq) {
+	retry := x.nextRetry(k, c)
+	if retry != 0 && (fresh == 0 || x.nodes.at(retry).seq < x.nodes.at(fresh).seq) {
 		return retry
 	}
-	return untried
+	return fresh
+}
+
+// nextRetry returns a key's next failed or next postponed job of a class, whichever was due first.
+func (x *Index) nextRetry(k *key, c class) ID {
+	a, b := x.firstOfRank(k, rank(c, failed)), x.firstOfRank(k, rank(c, postponed))
+	if a == 0 || b != 0 && x.nodes.at(b).notBefore < x.nodes.at(a).notBefore {
+		return b
+	}
+	return a
 }
 
 // StartRound gives each priority all its turns.

@@ -1,0 +1,24 @@
+package backlog
+
+import (
+	"testing"
+	"time"
+)
+
+func TestDelaysYieldOnlyWhileThereAreFewRetries(t *testing.T) {
+	for postponed, want := range map[int64]int64{maxPostponed - 1: maxPostponed, maxPostponed: 1} {
+		b := New(func() *testJob { return new(testJob) })
+		newJob := func(seq int64) *testJob {
+			return &testJob{Entry: Entry[*testJob]{Meta: Meta{Seq: seq}, Body: bodyOf(seq), Postponed: seq <= postponed}}
+		}
+		for seq := range postponed {
+			b.Delay(newJob(seq+1), time.Second)
+		}
+		b.Add(newJob(postponed + 1))
+		b.Release(time.Second)
+		b.RetryPostponed(0)
+		if got := b.Next().Seq; got != want {
+			t.Errorf("with %d postponed jobs, job %d is next, want %d", postponed, got, want)
+		}
+	}
+}
