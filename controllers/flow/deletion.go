@@ -117,6 +117,8 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		return stuck(text+"; "+s.GetCallbackMessage(), cmp.Or(s.GetCallbackRemedy(), "repair the receiver")+", or remove spec.callback")
 	case unconfirmed == 0 && s.GetDeadLetters() == 0:
 		return waiting(text, "wait until the receiver has accepted them")
+	case unconfirmed == 0 && len(o.pools) == 0:
+		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and drop each, or add a pool and redrive them")
 	case unconfirmed == 0:
 		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and redrive or drop each")
 	case o.flow.IsSuspended():
@@ -126,7 +128,7 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 	case s.GetJobs().GetBlockedKeys() > 0:
 		return stuck(text, "re-drive or drop the dead letters that block their keys")
 	case s.GetJobs().GetScheduled() == unconfirmed:
-		return waiting(text, "wait until they are due, run them now or cancel them")
+		return waiting(text, "wait until they are due, run them now with `workpulling jobs retry`, or cancel them with `workpulling jobs cancel`")
 	case s.GetJobs().GetBlocked() > 0 && s.GetJobs().GetRunnable() == 0:
 		return waiting(text, "wait, relax spec.keys or spec.limits, or cancel them")
 	case s.GetStallMessage() != "":

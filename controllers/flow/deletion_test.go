@@ -65,9 +65,9 @@ func TestEnding(t *testing.T) {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, BacklogJobs: 2, InFlight: 1}),
 			wantText: "3 jobs are not confirmed, and no worker is bound",
 		},
-		"dead letters left": {
+		"dead letters left, and no pool": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", ConfigHash: closed, DeadLetters: 4}),
-			wantText: "4 dead letters wait; list dead letters with `workpulling dead-letters list orders -n shop` and redrive or drop each, or drop what the queue holds with `kubectl patch",
+			wantText: "4 dead letters wait; list dead letters with `workpulling dead-letters list orders -n shop` and drop each, or add a pool and redrive them, or drop what the queue holds with `kubectl patch",
 		},
 		"jobs in good hands": {
 			o: deleted(nil).reporting(&protocolv1.FlowStats{
@@ -81,7 +81,7 @@ func TestEnding(t *testing.T) {
 		},
 		"scheduled jobs and a pool that sleeps": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3}}),
-			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now or cancel them",
+			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now with `workpulling jobs retry`",
 		},
 		"limited jobs": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Blocked: 3}}),

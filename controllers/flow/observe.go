@@ -43,7 +43,9 @@ type observation struct {
 	pods  []corev1.Pod
 	pod   *corev1.Pod
 	claim *corev1.PersistentVolumeClaim
-	pools []v1alpha1.WorkerPool
+	// claimIsNew is set while a provisioner may still be making the volume.
+	claimIsNew bool
+	pools      []v1alpha1.WorkerPool
 	// sources are the JobSources that the producer admits.
 	sources []runtimeconfig.ProducerSource
 	stats   flowstats.Snapshot
@@ -201,6 +203,7 @@ func (r *Reconciler) observeVolume(ctx context.Context, o *observation) error {
 			return err
 		}
 	}
+	o.claimIsNew = o.claim != nil && r.Clock.Since(o.claim.CreationTimestamp.Time) < provisionGrace
 	if o.claim != nil && o.claim.Status.Phase == corev1.ClaimBound || r.Settings.Confined {
 		return nil
 	}

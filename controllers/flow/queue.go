@@ -103,6 +103,9 @@ func (o *observation) volumeProblem() flowstate.Problem {
 	}
 	pending := flowstate.New(v1alpha1.ReasonVolumePending, "its provisioner has not made a volume yet",
 		"see `kubectl describe pvc -n "+o.flow.Namespace+" "+o.claim.Name+"`")
+	if o.claimIsNew {
+		pending.Severity, pending.Remedy = v1alpha1.SeverityTransient, "wait, and if this lasts, "+pending.Remedy
+	}
 	if o.pod != nil {
 		pending.Cause = cmp.Or(podhealth.Diagnose(o.pod).Cause, pending.Cause)
 	}

@@ -48,6 +48,8 @@ import (
 const (
 	// retryEvery is how often a flow that is not as it should be is looked at without an event of the API.
 	retryEvery = 15 * time.Second
+	// provisionGrace is how long an unbound claim is no error.
+	provisionGrace = time.Minute
 	// restEvery is how often one at rest is.
 	restEvery = 10 * time.Minute
 )

@@ -700,3 +700,14 @@ func TestKeysThatCannotBeReadAgainAreAWarning(t *testing.T) {
 		t.Errorf("the problems are %+v", status.Problems)
 	}
 }
+
+func TestANewClaimIsNoErrorYet(t *testing.T) {
+	for isNew, want := range map[bool]v1alpha1.Severity{true: v1alpha1.SeverityTransient, false: v1alpha1.SeverityError} {
+		o := &observation{
+			flow: builders.MakeFlow("orders", "shop").Volume("1Gi", "fast").Obj(), claim: &corev1.PersistentVolumeClaim{}, claimIsNew: isNew,
+		}
+		if p := o.volumeProblem(); p.Reason != v1alpha1.ReasonVolumePending || p.Severity != want {
+			t.Errorf("new claim %t: %+v, want VolumePending as %s", isNew, p, want)
+		}
+	}
+}
