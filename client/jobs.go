@@ -229,8 +229,10 @@ func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error)
 	r.query = queryOf("source", source, "wait", r.query.Get("wait"), "timeout", r.query.Get("timeout"), "force", r.query.Get("force"))
 	content, err = f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
-		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window. " +
-			"If someone else submitted it, give its full id in quotes, as in 'SUBMITTER|ID'; the lists show it"
+		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window"
+		if !strings.Contains(id, "|") {
+			e.Message += ". Give the whole id, as `workpulling jobs list` shows it; another submitter's has the form 'SUBMITTER|ID'"
+		}
 	}
 	return content, err
 }

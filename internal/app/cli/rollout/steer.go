@@ -43,7 +43,7 @@ func (c Cluster) Undo(ctx context.Context, name string, number int64, dryRun boo
 		}
 		changed, err := c.patch(ctx, name, types.JSONPatchType, body, dryRun)
 		if err == nil {
-			return Change{Pool: changed, Did: fmt.Sprintf("goes back to revision %d", to.Revision), Notes: notes(changed)}, nil
+			return Change{Pool: changed, Did: fmt.Sprintf("goes back to revision %d", to.Revision), Notes: append(notes(changed), undoNote)}, nil
 		}
 		if !apierrors.IsConflict(err) {
 			return Change{}, c.explain("changing", name, err)
@@ -56,6 +56,8 @@ func (c Cluster) Undo(ctx context.Context, name string, number int64, dryRun boo
 		}
 	}
 }
+
+const undoNote = "undo does not restore settings such as the handler's timeout or spec.concurrency, or the contents of ConfigMaps and Secrets"
 
 func (c Cluster) target(ctx context.Context, pool *v1alpha1.WorkerPool, number int64) (*appsv1.ControllerRevision, error) {
 	history, err := c.History(ctx, pool)
@@ -125,8 +127,7 @@ func (c Cluster) patch(ctx context.Context, name string, kind types.PatchType, b
 }
 
 // notes are what a person should know after going back.
-func notes(pool *v1alpha1.WorkerPool) []string {
-	list := []string{"undo does not restore settings such as the handler's timeout or spec.concurrency; to change those back, edit the pool"}
+func notes(pool *v1alpha1.WorkerPool) (list []string) {
 	if err := CheckReadable(pool); err != nil {
 		list = append(list, err.Error())
 	}
