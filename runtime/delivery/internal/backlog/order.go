@@ -43,7 +43,9 @@ func (b *Backlog[J]) nextTurn() (schedule.ID, *Entry[J]) {
 
 func (b *Backlog[J]) goesBefore(plain *Entry[J], indexed schedule.Job) bool {
 	if indexed.Postponed && plain.tried() {
-		return b.wall(plain.due) <= indexed.NotBefore
+		// Two retries go by due time, but the postponed one passes no older untried job.
+		untried := b.firstUntried()
+		return b.wall(plain.due) <= indexed.NotBefore || untried != nil && untried.Seq < indexed.Seq
 	}
 	return plain.Seq < indexed.Seq || b.yield > 0 && indexed.Tried && !plain.tried()
 }

@@ -22,3 +22,21 @@ func TestDelaysYieldOnlyWhileThereAreFewRetries(t *testing.T) {
 		}
 	}
 }
+
+func TestAPostponedJobPassesAFailedOneButNoOlderUntriedOne(t *testing.T) {
+	for untried, want := range map[int64]int64{2: 1, 4: 3} {
+		b := New(func() *testJob { return new(testJob) })
+		newJob := func(seq int64) *testJob {
+			return &testJob{Entry: Entry[*testJob]{Meta: Meta{Seq: seq}, Body: bodyOf(seq)}}
+		}
+		failed, postponed := newJob(1), newJob(3)
+		failed.failed, postponed.Postponed = 1, true
+		b.Delay(failed, 2*time.Second)
+		b.Delay(postponed, time.Second)
+		b.Add(newJob(untried))
+		b.Release(2 * time.Second)
+		if got := b.Next().Seq; got != want {
+			t.Errorf("with untried job %d, job %d is next, want %d", untried, got, want)
+		}
+	}
+}
