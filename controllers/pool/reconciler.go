@@ -20,7 +20,6 @@ import (
 	"github.com/workpulling/workpulling/controllers/networkpolicy"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/internal/kube/podhealth"
 	"github.com/workpulling/workpulling/internal/operator/certs"
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
@@ -304,14 +303,11 @@ func (r *Reconciler) reportFailure(ctx context.Context, o *observation, state *p
 	if named := (*dependencyError)(nil); errors.As(err, &named) {
 		reason = named.reason
 	}
-	if taken := (*children.NameConflictError)(nil); errors.As(err, &taken) {
-		reason = v1alpha1.ReasonNameConflict
-	}
-	o.reconcileProblem = flowstate.Problem{Reason: reason, Cause: err.Error()}
+	o.reconcileProblem = children.Obstacle(reason, err)
 	var result ctrl.Result
-	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
+	if o.reconcileProblem.Reason == v1alpha1.ReasonQuotaExceeded {
 		// The back-off of errors would notice a raised quota minutes late.
-		o.reconcileProblem, result.RequeueAfter, err = problem, quotaRetry, nil
+		result.RequeueAfter, err = quotaRetry, nil
 	}
 	out := &applyResult{}
 	o.addFailureEvent(out)

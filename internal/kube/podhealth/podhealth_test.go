@@ -186,3 +186,11 @@ func TestTheRemedyOfAnEvictionNamesTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownCRDsAreTransient(t *testing.T) {
+	err := apierrors.NewForbidden(corev1.Resource("configmaps"), "f",
+		errors.New("cannot set blockOwnerDeletion in this case because cannot find RESTMapping for APIVersion workpulling.dev/v1alpha1"))
+	if p := WriteRefusal(err, v1alpha1.ReasonTemplateInvalid); p.Reason != v1alpha1.ReasonReconcileFailed || p.Severity != v1alpha1.SeverityTransient {
+		t.Errorf("WriteRefusal() = %+v, want a transient ReconcileFailed", p)
+	}
+}

@@ -49,6 +49,11 @@ func WriteRefusal(err error, rejected string) flowstate.Problem {
 	switch {
 	case isQuota(err) && rejected != v1alpha1.ReasonNetworkPolicyRefused:
 		return flowstate.New(v1alpha1.ReasonQuotaExceeded, err.Error(), "raise the ResourceQuota")
+	case forbiddenWith(err, "cannot find RESTMapping"): // from its check of owner references
+		return flowstate.Problem{
+			Reason: v1alpha1.ReasonReconcileFailed, Severity: v1alpha1.SeverityTransient,
+			Cause: "the API server does not know the new CRDs yet (cannot find RESTMapping)", Remedy: "wait for about a minute",
+		}
 	case isRejection(err):
 		return flowstate.New(rejected, err.Error(), "")
 	}

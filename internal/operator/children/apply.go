@@ -29,13 +29,14 @@ func Get[T client.Object](ctx context.Context, from client.Reader, key client.Ob
 	return into, nil
 }
 
-// Obstacle describes the failed write of a child. reason applies unless the name is taken or a
-// quota is exceeded.
+// Obstacle describes the failed write of a child. reason applies unless the name is taken, a quota is
+// exceeded or the cause ends by itself.
 func Obstacle(reason string, err error) flowstate.Problem {
 	if taken := (*NameConflictError)(nil); errors.As(err, &taken) {
 		reason = v1alpha1.ReasonNameConflict
 	}
-	if problem := podhealth.WriteRefusal(err, reason); problem.Reason == v1alpha1.ReasonQuotaExceeded {
+	problem := podhealth.WriteRefusal(err, reason)
+	if problem.Reason == v1alpha1.ReasonQuotaExceeded || problem.Severity == v1alpha1.SeverityTransient {
 		return problem
 	}
 	return flowstate.Problem{Reason: reason, Cause: err.Error()}
