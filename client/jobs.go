@@ -229,10 +229,8 @@ func (f *Flow) onJob(ctx context.Context, id string, r request) (Content, error)
 	r.query = queryOf("source", source, "wait", r.query.Get("wait"), "timeout", r.query.Get("timeout"), "force", r.query.Get("force"))
 	content, err = f.call(ctx, r)
 	if e, ok := errors.AsType[*Error](err); ok && e.Problem == "not-found" {
-		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window"
-		if !strings.Contains(id, "|") {
-			e.Message += ". Give the whole id, as `workpulling jobs list` shows it; another submitter's has the form 'SUBMITTER|ID'"
-		}
+		e.Message = "flow " + f.name + " has no job " + strconv.Quote(id) + ": it was never stored, or finished before the deduplication window. " +
+			"To find a job by the start of its full id, SUBMITTER|ID, use `workpulling jobs list` with `--id-prefix`"
 	}
 	return content, err
 }

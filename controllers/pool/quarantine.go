@@ -28,6 +28,16 @@ func (o *observation) failingRevisionMessage() string {
 	return ""
 }
 
+// flowsAreEmpty reports whether every flow is known to have no unfinished job.
+func (o *observation) flowsAreEmpty() bool {
+	for _, s := range o.flows {
+		if !s.stats.Connected || s.stats.Stats.GetBacklogJobs()+s.stats.Stats.GetInFlight() > 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // statusShowsRevisionPaused reports whether this rollout is already blocked by failing jobs. A missing
 // report, as after a change of leader, does not mean that the revision has recovered.
 func (o *observation) statusShowsRevisionPaused() bool {

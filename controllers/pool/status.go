@@ -212,9 +212,11 @@ func (o *observation) rolloutBlocker(refusal flowstate.Problem) flowstate.Proble
 }
 
 func (o *observation) revisionPaused() flowstate.Problem {
-	return flowstate.New(v1alpha1.ReasonRevisionPaused, o.snapshot.Failing,
-		"fix the app or what it depends on; if a new template is the cause, go back with "+o.rolloutCommand("undo")+
-			"; if a setting such as the handler's timeout is, edit the pool")
+	remedy := "fix the app, what it depends on or a setting such as the handler's timeout"
+	if o.flowsAreEmpty() {
+		remedy = "no job is left to try, so submit one when the cause is fixed"
+	}
+	return flowstate.New(v1alpha1.ReasonRevisionPaused, o.snapshot.Failing, remedy+", or go back to the previous template with "+o.rolloutCommand("undo"))
 }
 
 // problemOf returns the first problem found among the live workers.

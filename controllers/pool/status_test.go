@@ -396,3 +396,14 @@ func TestPace(t *testing.T) {
 		t.Errorf("25%% of 10: surge %d, unavailable %d, error %v; want 3 (up) and 2 (down)", surge, unavailable, err)
 	}
 }
+
+func TestAPauseWithoutJobsAsksForOne(t *testing.T) {
+	for waiting, want := range map[int64]string{0: "submit one", 1: "fix the app"} {
+		o := &observation{pool: &v1alpha1.WorkerPool{ObjectMeta: metav1.ObjectMeta{Name: "packers"}}}
+		o.flows = make([]observedFlow, 1)
+		o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{BacklogJobs: waiting}}
+		if got := o.revisionPaused().Remedy; !strings.Contains(got, want) {
+			t.Errorf("with %d jobs, the remedy is %q, want %q", waiting, got, want)
+		}
+	}
+}

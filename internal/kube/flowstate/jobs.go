@@ -40,7 +40,7 @@ func (f Flow) Delays(s *protocolv1.FlowStats) Problem {
 	if s.GetDelayReason() == "" {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers have asked to run jobs later, and no job has succeeded since: "+s.GetDelayReason(),
+	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers delay jobs, and no job succeeds: "+s.GetDelayReason(),
 		"unless that is intended, find what the app waits for with "+f.listJobs("", "stored")+" and in its log")
 }
 
@@ -48,7 +48,7 @@ func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
 	if s.GetTimingOutJob() == "" {
 		return Problem{}
 	}
-	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps passing its handler's timeout", s.GetTimingOutJob()),
+	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps exceeding its handler's timeout", s.GetTimingOutJob()),
 		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool()))
 }
 
