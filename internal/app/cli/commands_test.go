@@ -159,6 +159,7 @@ func TestDeadLettersAreFoundRedrivenAndDropped(t *testing.T) {
 	s.prints("dead-letters list jobs --group response", 0, `^No dead letters found`)
 	s.prints("dead-letters list jobs --limit 1", 0, `bad1`, `--after 1\b`)
 	s.prints("dead-letters list jobs --before 1h", 0, `^No dead letters found`)
+	s.prints("dead-letters list jobs --id-prefix nobody", 0, `(?s)^No dead letters found.*starts with its submitter`)
 	s.prints("dead-letters list jobs --before 1h -o json", 0, `"items": \[\]`)
 	s.prints("jobs get jobs bad1", 0, `1 .* echoes-0 +rejected`, `Output of attempt 1 \(4 bytes\):\n  bad1\n`)
 	s.prints("jobs payload jobs bad1", 0, `^bad1$`)

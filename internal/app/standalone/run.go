@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	jobsource "github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/sharedsecret"
@@ -271,7 +272,7 @@ func (r *run) greet() {
 		r.Screen.say("%s", note)
 	}
 	for _, pool := range r.plan.pools {
-		r.Screen.say("Pool %s: %d workers pull from %s", pool.Name, pool.replicas, strings.Join(pool.Spec.Flows, " and "))
+		r.Screen.say("Pool %s: %s from %s", pool.Name, flowstate.Count(pool.replicas, "worker pulls", "workers pull"), strings.Join(pool.Spec.Flows, " and "))
 	}
 	for _, source := range r.plan.sources {
 		r.Screen.say("Flow %s: its producing app submits to it", source.Name)
