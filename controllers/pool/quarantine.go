@@ -21,7 +21,7 @@ func (o *observation) failingRevisionMessage() string {
 		}
 		for _, p := range s.stats.Stats.GetPausedRevisions() {
 			if p.Pool == o.pool.Name && p.Revision == o.snapshot.targetRevision() {
-				return fmt.Sprintf("every job of flow %q fails with revision %s, so it gets only trial jobs until one succeeds: %s", s.name, p.Revision, p.Reason)
+				return fmt.Sprintf("every job of flow %q fails with revision %s, so it gets only trial jobs until one succeeds (last failure: %s)", s.name, p.Revision, p.Reason)
 			}
 		}
 	}
