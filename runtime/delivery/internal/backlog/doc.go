@@ -7,8 +7,8 @@
 // Invariants:
 //   - Jobs without options run in store order, whatever order they came back in (G-X14), except that
 //     retries which keep failing or being delayed yield to untried jobs.
-//   - Jobs that their handlers have delayed run in the order of their due times.
 //   - Such a job holds up no other while its payload is not in memory.
+//   - Jobs that their handlers have delayed run in the order of their due times.
 //   - Jobs with options are kept by a schedule.Index (indexed.go), which decides between them and the
 //     others. The job whose turn it is keeps that turn while its payload is read.
 //   - A job that is far from its turn is packed: it takes a few bytes and no pointer. Retries are
