@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/producer/jobid"
 )
 
 // bulkFlags are those of a command that changes many jobs.
@@ -99,7 +100,7 @@ func printPage[T any](cmd *cobra.Command, out output, page client.Page[T], noun 
 		fmt.Fprintf(cmd.ErrOrStderr(), "More %s may follow: add --after %d, or --limit 0 for all.\n", noun, page.Next)
 	} else if len(page.Items) == 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "No %s found.\n", noun)
-		if prefix, _ := cmd.Flags().GetString("id-prefix"); prefix != "" && !strings.Contains(prefix, "|") {
+		if prefix, _ := cmd.Flags().GetString("id-prefix"); prefix != "" && !strings.Contains(prefix, jobid.Separator) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "A full id starts with its submitter, as in --id-prefix 'SUBMITTER|ID'. The list without the flag shows the submitters.")
 		}
 	}
