@@ -81,7 +81,7 @@ func TestEnding(t *testing.T) {
 		},
 		"scheduled jobs and a pool that sleeps": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Scheduled: 3}}),
-			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now with `workpulling jobs retry`",
+			wantText: "3 jobs are not confirmed (3 scheduled for later, 0 blocked by keys or limits); wait until they are due, run them now with `workpulling jobs retry`, or cancel them with `workpulling jobs cancel`",
 		},
 		"limited jobs": {
 			o:        deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", BacklogJobs: 3, Jobs: &protocolv1.JobCounts{Blocked: 3}}),
@@ -260,5 +260,14 @@ func TestADeletionNamesWhatKeepsWorkersAway(t *testing.T) {
 	want := stuck("1 job is not confirmed, and no worker is bound: pool packers: no account", "create it")
 	if diff := cmp.Diff(want, o.whatIsHeld()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestDeadLettersCanBeRedrivenWhileThereIsAPool(t *testing.T) {
+	o := deleted(nil).reporting(&protocolv1.FlowStats{State: "Draining", DeadLetters: 4})
+	o.pools = make([]v1alpha1.WorkerPool, 1)
+	const want = "4 dead letters wait; list dead letters with `workpulling dead-letters list orders -n shop` and redrive or drop each"
+	if got := o.whatIsHeld().Message(); got != want {
+		t.Errorf("whatIsHeld() = %q, want %q", got, want)
 	}
 }

@@ -106,7 +106,7 @@ func TestUndo(t *testing.T) {
 		did, notes string
 		wrong      string
 	}{
-		"the one before":    {wantImage: "app:2", wantCause: "two", did: "goes back to revision 2", notes: "does not restore settings"},
+		"the one before":    {wantImage: "app:2", wantCause: "two", did: "goes back to revision 2"},
 		"one of them":       {to: 1, wantImage: "app:1", did: "goes back to revision 1"},
 		"the newest":        {to: 3, wantImage: "app:3", did: "asks for revision 3 already"},
 		"there is none":     {to: 7, wrong: "there is no revision 7; there are 1, 2, 3"},
@@ -147,7 +147,11 @@ func TestUndo(t *testing.T) {
 			if image(pool) != tc.wantImage || pool.Annotations[v1alpha1.AnnotationChangeCause] != tc.wantCause {
 				t.Errorf("%s because of %q; want %s because of %q", image(pool), pool.Annotations[v1alpha1.AnnotationChangeCause], tc.wantImage, tc.wantCause)
 			}
-			if notes := strings.Join(change.Notes, "; "); !strings.Contains(change.Did, tc.did) || !strings.Contains(notes, tc.notes) {
+			notes, aboutSettings := strings.CutSuffix(strings.Join(change.Notes, "; "), undoNote)
+			if aboutSettings != strings.HasPrefix(tc.did, "goes back") {
+				t.Errorf("it says %q, with the notes %q; want the note about settings exactly if it goes back", change.Did, change.Notes)
+			}
+			if !strings.Contains(change.Did, tc.did) || !strings.Contains(notes, tc.notes) || (notes == "") != (tc.notes == "") {
 				t.Errorf("it says %q, with the notes %q", change.Did, notes)
 			}
 		})
