@@ -87,7 +87,7 @@ func (o *observation) runtimeLag(p plan) flowstate.Problem {
 	}
 	lag.Remedy += ", run " + o.state().Command("kubectl rollout restart statefulset/"+p.set.Name)
 	if p.restartPending {
-		lag.Severity, lag.Cause = v1alpha1.SeverityWarning, "the producer runs with older resources or env than the runtime's settings ask for"
+		lag.Severity, lag.Cause = v1alpha1.SeverityWarning, "the producer runs with "+runtimeedit.OutdatedSettings
 	}
 	return lag
 }

@@ -59,11 +59,12 @@ func (o *observation) rollout(desired *appsv1.StatefulSet) rollout {
 // rollingOut reports whether a pod has to be replaced to match desired, which may be nil. A runtime
 // that the update policy holds back does not count.
 func (o *observation) rollingOut(desired *appsv1.StatefulSet) bool {
-	return desired != nil && slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool {
+	if desired == nil {
+		return false
+	}
+	return runtimeedit.Restarting(&desired.Spec.Template, o.pods) || slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool {
 		const runtime = v1alpha1.AnnotationRuntimeRevision
-		restartedAt := desired.Spec.Template.Annotations[runtimeedit.AnnotationRestartedAt]
 		return pod.Labels[v1alpha1.LabelRevision] != desired.Annotations[v1alpha1.LabelRevision] ||
-			restartedAt != "" && pod.Annotations[runtimeedit.AnnotationRestartedAt] != restartedAt ||
 			o.flow.Spec.Runtime.UpdatePolicy == v1alpha1.UpdateRolling && pod.Annotations[runtime] != desired.Annotations[runtime]
 	})
 }

@@ -357,7 +357,7 @@ func (o *observation) restartPending() flowstate.Problem {
 		return flowstate.Problem{}
 	}
 	return flowstate.Warning(v1alpha1.ReasonRestartPending,
-		flowstate.Count(n, "worker runs", "workers run")+" with older resources or env than the runtime's settings ask for", o.restartRemedy())
+		flowstate.Count(n, "worker runs", "workers run")+" with "+runtimeedit.OutdatedSettings, o.restartRemedy())
 }
 
 func drainedCondition(s Snapshot, t workerCounts) conditions.Condition {

@@ -128,9 +128,7 @@ func (o *observation) keepsTemplate(desired *corev1.PodTemplateSpec) bool {
 // replacesPodAnyway reports whether new inherited metadata or a `kubectl rollout restart` ends the running pod.
 func (o *observation) replacesPodAnyway() bool {
 	template := usermetadata.Copy(&o.deployment.Spec.Template)
-	at := template.Annotations[runtimeedit.AnnotationRestartedAt]
-	restarting := at != "" && slices.ContainsFunc(o.pods, func(pod corev1.Pod) bool { return pod.Annotations[runtimeedit.AnnotationRestartedAt] != at })
-	return restarting || usermetadata.Reinherit(template, o.inherited)
+	return runtimeedit.Restarting(template, o.pods) || usermetadata.Reinherit(template, o.inherited)
 }
 
 func templateHash(pod *metav1.ObjectMeta) string {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/controllers/internal/runtimeedit"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
@@ -190,8 +191,8 @@ func (o *observation) settingsApplied(p plan, report *protocolv1.SourceStatus) c
 	case unapplied.Found():
 		return conditions.FalseBecause(kind, unapplied)
 	case p.restartPending:
-		return conditions.False(kind, v1alpha1.ReasonSettingNotApplied, "the source runs with older resources or env than the runtime's settings ask for; "+
-			"to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "jobsource", o.source.Name))
+		return conditions.False(kind, v1alpha1.ReasonSettingNotApplied, "the source runs with "+runtimeedit.OutdatedSettings+
+			"; to replace its pod, run: "+conditions.UpdateCommand(o.source.Namespace, "jobsource", o.source.Name))
 	}
 	return conditions.True(kind, v1alpha1.ReasonSettingsApplied, "")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
@@ -14,6 +15,15 @@ import (
 
 // AnnotationRestartedAt is what `kubectl rollout restart` writes into a pod template.
 const AnnotationRestartedAt = "kubectl.kubernetes.io/restartedAt"
+
+// OutdatedSettings completes "… runs with" in the warning about a pending edit.
+const OutdatedSettings = "older resources or env than the runtime's settings ask for"
+
+// Restarting reports whether `kubectl rollout restart` has asked to replace one of the template's pods.
+func Restarting(template metav1.Object, pods []corev1.Pod) bool {
+	at := template.GetAnnotations()[AnnotationRestartedAt]
+	return at != "" && slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Annotations[AnnotationRestartedAt] != at })
+}
 
 // Pending reports whether the runtime of pod would be another with these settings and the same image.
 func Pending(pod *corev1.Pod, options podbuilder.Options, resources corev1.ResourceRequirements, env []corev1.EnvVar) bool {
