@@ -148,17 +148,14 @@ func (o observation) flowProblems() []flowstate.Problem {
 	return problems
 }
 
-// sourceProblems returns what the conditions say of the sources that no producer's report covers:
-// why they do not read, and what else needs a person.
+// sourceProblems returns what the sources' conditions add to the producer's report: why they do not
+// read, and what else needs a person.
 func (o observation) sourceProblems() (failing, hindered []Diagnosis) {
 	for _, source := range o.sources {
-		if o.report != nil && slices.ContainsFunc(o.report.Sources, func(s Source) bool { return s.Name == source.Name }) {
-			continue
-		}
 		for _, c := range source.Status.Conditions {
 			p, object := flowstate.New(c.Reason, c.Message, ""), "jobsource "+source.Name
 			switch {
-			case c.Status != troubleOfSources[c.Type]:
+			case c.Status != troubleOfSources[c.Type], o.reportCovers(source.Name, c):
 			case c.Type != v1alpha1.ConditionReady:
 				hindered = append(hindered, o.of(object, p.Causing("source "+source.Name+" needs attention").AsWarning()))
 			case c.Reason == v1alpha1.ReasonNotReporting:
@@ -169,6 +166,16 @@ func (o observation) sourceProblems() (failing, hindered []Diagnosis) {
 		}
 	}
 	return failing, hindered
+}
+
+// reportCovers reports whether the producer's report is a fresher account of a source's condition.
+// Only the operator knows of some unapplied settings, such as those that wait for a restart.
+func (o observation) reportCovers(source string, c metav1.Condition) bool {
+	if o.report == nil || !slices.ContainsFunc(o.report.Sources, func(s Source) bool { return s.Name == source }) {
+		return false
+	}
+	return c.Type != v1alpha1.ConditionSettingsApplied ||
+		slices.ContainsFunc(o.report.Problems, func(p flowstate.Problem) bool { return p.ShownBy(c) })
 }
 
 // troubleOfSources has the status with which a source's condition reports a problem.

@@ -93,6 +93,13 @@ var diagnoses = map[string]struct {
 		},
 		"Warning MessagesSetAside: Source in needs attention: cause; see `kubectl describe jobsource in -n shop`.",
 	},
+	"a source that reads, and waits for a restart": {
+		func(o *observation) {
+			o.report.Sources = []Source{{Name: "in", State: "Reading"}}
+			o.addSource(v1alpha1.ConditionSettingsApplied, metav1.ConditionFalse, v1alpha1.ReasonSettingNotApplied)
+		},
+		"Warning SettingNotApplied: Source in needs attention: cause; see `kubectl describe jobsource in -n shop`.",
+	},
 	"a source that has recovered, and one that starts, beside a missing pool": {
 		func(o *observation) {
 			o.pools, o.report.Workers, o.report.Sources = nil, nil, []Source{{Name: "in", State: "Reading"}}
