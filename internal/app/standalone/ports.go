@@ -18,19 +18,19 @@ const (
 // socket with the port's number. It leaves the TCP port to the app, excludes the runs of every user
 // whatever files they can see, and ends with the process.
 type ports struct {
-	next int
-	held []net.PacketConn
+	next, count int
+	held        []net.PacketConn
 }
 
 // newPorts begins at a place that random, in [0, 1), chooses.
-func newPorts(random float64) *ports { return &ports{next: int(random * portCount)} }
+func newPorts(random float64) *ports { return &ports{next: int(random * portCount), count: portCount} }
 
 var errNoPort = fmt.Errorf("no port between %d and %d is free for an app", lowestPort, highestPort)
 
 // take reserves a port on which nothing listens.
 func (p *ports) take() (int, error) {
-	for range portCount {
-		port := lowestPort + p.next%portCount
+	for range p.count {
+		port := lowestPort + p.next%p.count
 		p.next++
 		// The check binds the TCP port, so it must not precede the reservation: that could make the
 		// app of another run fail to listen.

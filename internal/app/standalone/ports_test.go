@@ -34,11 +34,22 @@ func TestPorts(t *testing.T) {
 		t.Errorf("gave out %d, %d and %d while somebody listens on %d", a, b, c, b+1)
 	}
 	one.close()
-	// Using up all ports would make the runs of concurrent tests fail.
 	if err := third.reserve(a); err != nil {
 		t.Errorf("port %d was given back, and then: %v", a, err)
 	}
 	if err := third.reserve(b); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("port %d belongs to another run, and then: %v", b, err)
+	}
+}
+
+func TestPortsRunOut(t *testing.T) {
+	few := &ports{count: 3} // taking all ports would make the runs of concurrent tests fail
+	defer few.close()
+	var err error
+	for range few.count + 1 {
+		_, err = few.take()
+	}
+	if !errors.Is(err, errNoPort) {
+		t.Errorf("all ports are given out, and then: %v", err)
 	}
 }
