@@ -32,6 +32,7 @@ func comparisons() (all []report.Comparison) {
 	flood("direct-local-keys", "direct-local")
 	flood("direct-local-headers", "direct-local")
 	flood("sidecars-http-local", "relay-http-durable")
+	flood("sidecars-http-local", "post-only")
 	// A source can be no faster than the slower of its two references.
 	for _, broker := range []string{"rabbitmq-quorum", "jetstream-file", "outbox"} {
 		flood("source-"+broker, broker)

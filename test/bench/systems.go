@@ -47,5 +47,6 @@ func systems() []trial.System {
 		&bounds.Relay{Hops: true, Durable: true},
 		&bounds.HTTPRelay{},
 		&bounds.HTTPRelay{Durable: true},
+		&bounds.PostOnly{},
 	}
 }
