@@ -313,11 +313,11 @@ bench-operator: cluster-bin ## Measure the operator with a thousand workers on a
 		-run TestAThousandWorkers -args $(ARGS)
 
 .PHONY: bench-elastic
-bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs, and update docs/reference/elastic-benchmark.md (SCENARIO=elastic, slow-start or start; ARGS=-h; with ARGS, printed only)
+bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs, and update docs/reference/elastic-benchmark.md (SCENARIO=elastic, slow-start, broken-worker or start; ARGS=-h; with ARGS, printed only)
 	@hack/setup.sh cluster brokers
 	@$(PROGRESS) "building the elastic benchmark" go build -C test/elastic -o $(abspath bin/elastic) .
 	@$(PROGRESS) "building its worker" go build -C test/elastic -o $(abspath bin/elastic-worker) ./worker
-	@for scenario in $(or $(SCENARIO),elastic $(if $(ARGS),,slow-start start)); do \
+	@for scenario in $(or $(SCENARIO),elastic $(if $(ARGS),,slow-start broken-worker start)); do \
 		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic -scenario $$scenario $(or $(ARGS),-write docs/reference/elastic-benchmark.md); \
 	done
 

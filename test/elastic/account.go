@@ -29,6 +29,8 @@ type history struct {
 	Submitted  int
 	Executions []*execution
 	Pods       map[string]*podLife
+	// DeadLetters are the jobs that RabbitMQ has given up on.
+	DeadLetters []int
 	// Writes counts API requests by verb and resource.
 	Writes map[string]int
 }
@@ -61,7 +63,7 @@ type figures struct {
 	Wasted, PodTime, WaitP50, WaitP95, WaitP99 time.Duration
 }
 
-// account computes a system's figures. It fails if a job was never completed.
+// account computes a system's figures. It fails if a job is neither complete nor a dead letter.
 func (r *record) account(h *history) (figures, error) {
 	var f figures
 	useful := map[int]*execution{}
@@ -79,7 +81,7 @@ func (r *record) account(h *history) (figures, error) {
 	for _, j := range cmp.Or(h.System.Trace, &r.Trace).Jobs {
 		if e := useful[j.ID]; e != nil {
 			waits = append(waits, e.Start-j.Arrival)
-		} else {
+		} else if !slices.Contains(h.DeadLetters, j.ID) {
 			lost = append(lost, j.ID)
 		}
 	}
@@ -114,7 +116,7 @@ func (h *history) unfinished() int {
 			completed[e.Job] = true
 		}
 	}
-	return max(h.Submitted-len(completed), 0)
+	return max(h.Submitted-len(completed)-len(h.DeadLetters), 0)
 }
 
 // countWrites counts the writes that a system causes: those in its namespace, whoever sends them,

@@ -56,6 +56,22 @@ func TestLostJobFailsTheReport(t *testing.T) {
 	}
 }
 
+func TestBrokenWorkerTable(t *testing.T) {
+	const s = time.Second
+	h := &history{
+		System: system{Title: "limited", Trace: &twoJobs.Trace, BreakFirstWorker: true}, Submitted: 2, DeadLetters: []int{0},
+		Executions: []*execution{{Job: 0, Pod: "a", End: s}, {Job: 0, Pod: "a", Start: s, End: 2 * s}, {Job: 1, Pod: "b", End: 5 * s, Completed: true}},
+		Pods:       map[string]*podLife{"a": {Terminating: 3 * s, End: 4 * s}, "b": {Terminating: 6 * s, End: 6 * s}},
+	}
+	if !h.isBroken("a") || h.isBroken("b") || h.unfinished() != 0 {
+		t.Errorf("broken: a %v, b %v; %d unfinished jobs", h.isBroken("a"), h.isBroken("b"), h.unfinished())
+	}
+	const want = "| limited | 1 | 2 | 3 s | 5 s | 10 |\n"
+	if got, err := (&record{End: 9 * s, Systems: []*history{h}}).brokenWorkerTable(); err != nil || !strings.HasSuffix(got, want) {
+		t.Errorf("got %q and the error %v, want the row %q", got, err, want)
+	}
+}
+
 func TestMissingJobs(t *testing.T) {
 	active := &podLife{Terminating: never, End: never}
 	running, done := []*execution{{Pod: "a", End: never}}, []*execution{{Pod: "a", End: 1, Completed: true}}
@@ -98,11 +114,15 @@ func TestCountWritesAttributesByNamespaceOrAccount(t *testing.T) {
 func TestRecorderTellsKilledFromCompletedExecutions(t *testing.T) {
 	h := &history{}
 	r := &recorder{start: time.Now(), histories: map[string]*history{"pool": h}}
-	for _, text := range []string{"pool a 1\ndone\n", "pool b 2\n", ""} {
+	for _, lines := range [][2]string{{"pool a 1\n", "done\n"}, {"pool b 2\n"}, {}} {
 		worker, conn := net.Pipe()
 		go func() {
 			defer worker.Close()
-			fmt.Fprint(worker, text)
+			if lines[0] != "" {
+				fmt.Fprint(worker, lines[0])
+				_, _ = fmt.Fscanln(worker, new(bool))
+				fmt.Fprint(worker, lines[1])
+			}
 		}()
 		r.recordExecution(conn)
 	}

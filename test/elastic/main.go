@@ -25,6 +25,7 @@ import (
 const (
 	scenarioElastic   = "elastic"
 	scenarioSlowStart = "slow-start"
+	scenarioBroken    = "broken-worker"
 	scenarioStart     = "start"
 )
 
@@ -52,10 +53,10 @@ func main() {
 
 func command(ctx context.Context) error {
 	o := options{systems: allSystems}
-	flag.StringVar(&o.scenario, "scenario", scenarioElastic, "elastic, slow-start or start; -systems and -window apply only to the first")
+	flag.StringVar(&o.scenario, "scenario", scenarioElastic, "elastic, slow-start, broken-worker or start; -systems applies only to the first")
 	flag.StringVar(&o.cli, "cli", "bin/workpulling", "the command line, whose simulation slow-start checks")
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the trace; slow-start also runs the next two")
-	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, or for the rounds of start, for a quick trial; the HPA's period and grace periods stay")
+	flag.Float64Var(&o.scale, "scale", 1, "factor for all times of the trace, or for the number of jobs in broken-worker and start, for a quick trial; the HPA's period and grace periods stay")
 	flag.DurationVar(&o.window, "window", 30*time.Second, "the HPAs' stabilization window for scaling down")
 	flag.Func("systems", "comma-separated `names` from autoscaling, pool, deployment, tuned and job (default all)", func(names string) (err error) {
 		o.systems, err = chooseSystems(names)
@@ -98,6 +99,9 @@ func measure(ctx context.Context, o options) (path string, err error) {
 		args += " -window " + o.window.String()
 	case scenarioSlowStart:
 		o.systems = slowStartSystems(o)
+	case scenarioBroken:
+		o.systems = brokenWorkerSystems(o)
+		args += " -window " + o.window.String()
 	case scenarioStart:
 		o.systems = startSystems(o)
 	default:
@@ -154,6 +158,8 @@ func report(ctx context.Context, o options, path, page string) error {
 	case scenarioSlowStart:
 		o.dir = filepath.Dir(path)
 		table, err = r.slowStartTable(ctx, o)
+	case scenarioBroken:
+		table, err = r.brokenWorkerTable()
 	case scenarioStart:
 		table, err = r.startTable()
 	default:

@@ -67,8 +67,15 @@ func (r *recorder) recordExecution(conn net.Conn) {
 	if _, err := fmt.Fscanln(lines, &name, &e.Pod, &e.Job); err != nil {
 		return // the job has not started
 	}
-	r.with(name, func(h *history, now time.Duration) { e.Start, h.Executions = now, append(h.Executions, e) })
-	_, err := lines.ReadString('\n')
+	var broken bool
+	r.with(name, func(h *history, now time.Duration) {
+		e.Start, h.Executions = now, append(h.Executions, e)
+		broken = h.isBroken(e.Pod)
+	})
+	_, err := fmt.Fprintln(conn, broken)
+	if err == nil {
+		_, err = lines.ReadString('\n')
+	}
 	r.with(name, func(_ *history, now time.Duration) { e.End, e.Completed = now, err == nil })
 }
 

@@ -5,11 +5,13 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,7 +33,16 @@ func (b *bench) brokerSubmitter(s system) (submitter, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := channel.QueueDeclare(s.Name, true, false, false, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum}); err != nil {
+	arguments := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum}
+	if s.MaxAttempts > 0 {
+		queue, err := b.recordDeadLetters(channel, s)
+		if err != nil {
+			return nil, err
+		}
+		// The limit counts the deliveries after the first.
+		arguments["x-delivery-limit"], arguments["x-dead-letter-exchange"], arguments["x-dead-letter-routing-key"] = s.MaxAttempts-1, "", queue
+	}
+	if _, err := channel.QueueDeclare(s.Name, true, false, false, false, arguments); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, _ int, body []byte) error {
@@ -46,6 +57,27 @@ func (b *bench) brokerSubmitter(s system) (submitter, error) {
 		}
 		return err
 	}, channel.Confirm(false)
+}
+
+// recordDeadLetters returns a new queue whose messages are recorded as the system's dead letters.
+func (b *bench) recordDeadLetters(channel *amqp.Channel, s system) (string, error) {
+	queue, err := channel.QueueDeclare(s.Name+"-dead", true, false, false, false, nil)
+	if err != nil {
+		return "", err
+	}
+	messages, err := channel.Consume(queue.Name, "", true, false, false, false, nil)
+	if err != nil {
+		return "", err
+	}
+	go func() {
+		for message := range messages {
+			var dead job
+			if json.Unmarshal(message.Body, &dead) == nil { // otherwise the accounting names the job as lost
+				b.recorder.with(s.Name, func(h *history, _ time.Duration) { h.DeadLetters = append(h.DeadLetters, dead.ID) })
+			}
+		}
+	}()
+	return queue.Name, nil
 }
 
 // intakeSubmitter posts to the intake of the system's flow.

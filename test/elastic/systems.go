@@ -34,13 +34,22 @@ type system struct {
 	// PodLimit and Trace, if set, replace maxPods and the run's trace.
 	PodLimit int
 	Trace    *trace
+	// BreakFirstWorker makes the pod that starts the first job fail every job.
+	BreakFirstWorker bool
+	// MaxAttempts, if set, makes RabbitMQ dead-letter a message that has failed so often.
+	MaxAttempts int
 }
 
+var (
+	autoscalingPool = system{Name: "autoscaling", Title: "WorkerPool, built-in autoscaling", Kind: kindPool, Mode: "http"}
+	tunedDeployment = system{Name: "tuned", Title: "Deployment, tuned", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", GraceSeconds: 120, HPA: true}
+)
+
 var allSystems = []system{
-	{Name: "autoscaling", Title: "WorkerPool, built-in autoscaling", Kind: kindPool, Mode: "http"},
+	autoscalingPool,
 	{Name: "pool", Title: "WorkerPool, HPA", APIVersion: "workpulling.dev/v1alpha1", Kind: kindPool, Mode: "http", HPA: true},
 	{Name: "deployment", Title: "Deployment, default grace", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", HPA: true},
-	{Name: "tuned", Title: "Deployment, tuned", APIVersion: "apps/v1", Kind: kindDeployment, Mode: "consume", GraceSeconds: 120, HPA: true},
+	tunedDeployment,
 	{Name: "job", Title: "Job per message", Kind: kindJob, Mode: "once", GraceSeconds: 120},
 }
 

@@ -50,6 +50,11 @@ func main() {
 	}
 }
 
+// failAfter is how long a job runs on a pod that the benchmark has declared broken.
+const failAfter = time.Second
+
+var errBroken = errors.New("the device is faulty")
+
 // execute holds a connection to the benchmark while the job runs. The kernel closes it if the
 // process is killed, so the benchmark sees when every execution ends.
 func execute(body io.Reader) error {
@@ -67,6 +72,14 @@ func execute(body io.Reader) error {
 	defer conn.Close()
 	if _, err := fmt.Fprintln(conn, os.Getenv("SYSTEM"), os.Getenv("POD"), job.ID); err != nil {
 		return err
+	}
+	var broken bool
+	if _, err := fmt.Fscanln(conn, &broken); err != nil {
+		return err
+	}
+	if broken {
+		<-time.After(failAfter)
+		return errBroken
 	}
 	<-time.After(job.Length)
 	_, err = fmt.Fprintln(conn, "done")
@@ -133,7 +146,9 @@ func consume(ctx context.Context, once bool) error {
 }
 
 func handle(message amqp.Delivery) error {
-	if err := execute(bytes.NewReader(message.Body)); err != nil {
+	if err := execute(bytes.NewReader(message.Body)); errors.Is(err, errBroken) {
+		return message.Reject(true)
+	} else if err != nil {
 		return err
 	}
 	return message.Ack(false)
