@@ -136,7 +136,7 @@ func (r *recovery) claimsResolved(now Now, ev ClaimsResolved) {
 			continue
 		}
 		if ev.Epoch == r.epoch {
-			r.jobs.deadLetters--
+			r.settler.uncountDeadLetter(ref.StoreSeq)
 		}
 		r.claimed++
 		reason := ""

@@ -72,6 +72,7 @@ func NewController(cfg ControllerConfig, rnd Random) *Controller {
 		env: e, jobs: c.jobs, writes: c.writes, intake: c.intake, breakers: c.breakers,
 		bindings: c.bindings, fetcher: c.fetcher, pacer: c.pacer, causes: c.causes,
 		barrier: c.barrier, replacing: map[*job]*replacement{}, replacedLetters: map[int64]*replacement{},
+		formerLetters: map[int64]bool{},
 	}
 	c.intake.beginReplacement = c.settler.beginReplacement
 	c.recovery = &recovery{
@@ -301,7 +302,7 @@ func (c *Controller) handle(now Now, ev Event) {
 		}
 	case Dropped:
 		if ev.Epoch == c.epoch && !c.settler.deferDrop(ev.Ref.StoreSeq) {
-			c.jobs.deadLetters--
+			c.settler.uncountDeadLetter(ev.Ref.StoreSeq)
 			c.recovery.deadLetterGone(now, ev.Ref)
 		}
 	}

@@ -30,6 +30,9 @@ type recovery struct {
 // says that no other writer has loaded the queue since that session.
 func (r *recovery) restore(now Now, rows *PackedRows, state queue.State, alone bool) {
 	before := r.jobs.reset(state.DeadLetters)
+	if !alone {
+		clear(r.settler.formerLetters) // they may be dead letters again
+	}
 	whole := rows.unpack(before)
 	r.jobs.backlog.RestorePacked(&rows.packed)
 	r.jobs.backlog.RestoreIndexed(rows.indexed)
@@ -143,7 +146,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	default:
 		return
 	}
-	r.jobs.deadLetters--
+	r.settler.uncountDeadLetter(row.StoreSeq)
 	j := newJobOf(backlog.MetaOfRow(row), protocol.Job{MessageID: row.MessageID})
 	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)

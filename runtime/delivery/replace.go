@@ -25,7 +25,7 @@ type replacement struct {
 	dropped bool // the host has reported the earlier job, a dead letter, as dropped meanwhile
 }
 
-// rememberedLetters bounds settler.replacedLetters. A report of a drop follows the replacement
+// rememberedLetters bounds settler.replacedLetters and formerLetters. A report of a drop follows the replacement
 // within a few retries of the host.
 const rememberedLetters = 4096
 
@@ -102,13 +102,23 @@ func (s *settler) replaced(now Now, r *replacement) {
 		delete(s.replacing, j)
 		s.ended(now, j)
 		r.waiting = nil
-	case r.Status == queue.StatusDeadLettered:
+	// The queue also stores a replacement whose dead letter has left, once it has forgotten the id.
+	case r.Status == queue.StatusDeadLettered && !s.formerLetters[r.StoreSeq]:
 		s.forgetDeadLetter(r.StoreSeq)
 	}
 }
 
-func (s *settler) forgetDeadLetter(seq int64) {
+// uncountDeadLetter notes that a job is no dead letter any more.
+func (s *settler) uncountDeadLetter(seq int64) {
 	s.jobs.deadLetters--
+	if len(s.formerLetters) == rememberedLetters {
+		clear(s.formerLetters)
+	}
+	s.formerLetters[seq] = true
+}
+
+func (s *settler) forgetDeadLetter(seq int64) {
+	s.uncountDeadLetter(seq)
 	s.jobs.backlog.RemoveDeadLetter(seq)
 }
 

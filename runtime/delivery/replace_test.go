@@ -100,6 +100,19 @@ func TestAReplacedLetterThatIsReportedAsDroppedCountsOnce(t *testing.T) {
 	}
 }
 
+func TestAnOutdatedReplacementOfADeadLetterLeavesTheCount(t *testing.T) {
+	w := newWorld(t, nil)
+	p := w.producer(10)
+	p.submit(optionJob("1", "expires=1s"), optionJob("2", "expires=1s"))
+	w.advance(time.Second)
+	w.step(Dropped{w.ctl.epoch, queue.JobRef{MessageID: "1", StoreSeq: 1}})
+	j := newJob("an id that the queue does not know")
+	p.used++
+	p.send(protocol.Produced{Session: p.session, Token: p.used, Job: j, Replaces: &protocol.Replacement{StoreSeq: 1, Status: queue.StatusDeadLettered}}, digestOf(j))
+	w.run()
+	w.equal("verdict and dead letters", []any{p.lastVerdict(), w.ctl.Stats().DeadLetters}, []any{protocol.StoredNew, 1})
+}
+
 func TestARunningJobIsNotReplaced(t *testing.T) {
 	w := newWorld(t, nil)
 	a, p := w.worker("a", nil), w.producer(10)

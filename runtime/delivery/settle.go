@@ -28,6 +28,8 @@ type settler struct {
 	replacing map[*job]*replacement
 	// replacedLetters has the pending and the latest written replacements of dead letters, by their sequence.
 	replacedLetters map[int64]*replacement
+	// formerLetters has the sequences of the latest jobs that have stopped being dead letters.
+	formerLetters map[int64]bool
 	// timingOut is the job that has most recently passed its timeout again, in timingOutPool.
 	timingOut     *job
 	timingOutPool string
@@ -238,6 +240,7 @@ func (s *settler) ended(now Now, j *job) {
 	}
 	s.deadLettered++
 	s.jobs.deadLetters++
+	delete(s.formerLetters, j.Seq)
 	if j.finished {
 		s.resolveFinished(j)
 	}
