@@ -22,7 +22,16 @@ func TestAJobKeepsItsLastAttemptForAnotherWorker(t *testing.T) {
 		dead  int
 	}{
 		"the other is free": {func(_ *world, busy, _ *testWorker) { busy.serve(confirmAll) }, 0},
-		"the other is gone": {func(_ *world, busy, _ *testWorker) { busy.step(AppReady{false}) }, 1},
+		"the other restarts": {func(w *world, busy, _ *testWorker) {
+			busy.step(AppReady{false})
+			w.advance(10 * time.Minute)
+			busy.step(AppReady{true})
+			busy.serve(confirmAll)
+		}, 0},
+		"the other does not return": {func(w *world, busy, _ *testWorker) {
+			busy.step(AppReady{false})
+			w.advance(15 * time.Minute)
+		}, 1},
 		"the first one succeeds": {func(w *world, _, broken *testWorker) {
 			broken.serve(func(d protocol.Delivery) protocol.Outcome {
 				if d.Job.MessageID == "newer1" {
@@ -248,7 +257,7 @@ func TestNeverPauseStillSlowsAHangingKey(t *testing.T) {
 	p.servesPromptly(10 * time.Second)
 }
 
-func TestAFailureThatAsksForANewWorkerIsNeverExcused(t *testing.T) {
+func TestAFailureThatAsksForANewWorkerUsesAnAttemptInAnOutage(t *testing.T) {
 	w := newWorld(t, nil)
 	a := w.worker("a", concurrency(breakerFailures+1))
 	w.submit(w.producer(100), "", breakerFailures+1)
@@ -258,6 +267,43 @@ func TestAFailureThatAsksForANewWorkerIsNeverExcused(t *testing.T) {
 	last := fmt.Sprint(breakerFailures + 1)
 	a.answer(last, HandlerDone{Outcome: protocol.Nacked, AskedReplacement: true})
 	w.equal("paused, attempts", []any{len(paused(w)), w.job(last).Attempts}, []any{1, 1})
+}
+
+func TestAFailureThatAsksForANewWorkerIsExcusedOnAWorkerThatIsPausedAlone(t *testing.T) {
+	w := newWorld(t, nil)
+	w.worker("busy", func(c *ConsumerConfig) { c.Window, c.HandlerTimeout = 1, 0 })
+	source := w.producer(100)
+	w.submit(source, "long", 1)
+	a := w.worker("a", concurrency(breakerFailures+1))
+	w.submit(source, "", breakerFailures+1)
+	for i := range breakerFailures {
+		a.finish(fmt.Sprint(i+1), protocol.Nacked)
+	}
+	last := fmt.Sprint(breakerFailures + 1)
+	a.answer(last, HandlerDone{Outcome: protocol.Nacked, AskedReplacement: true})
+	w.equal("paused, attempts", []any{w.ctl.pods.get("a").health.Paused(), w.job(last).Attempts}, []any{true, 0})
+}
+
+func TestAWorkerThatHangsIsPausedAcrossItsPods(t *testing.T) {
+	w := newWorld(t, nil)
+	w.worker("busy", func(c *ConsumerConfig) { c.Window, c.HandlerTimeout = 1, 0 })
+	source := w.producer(100)
+	w.submit(source, "long", 1)
+	w.submit(source, "job", 2*breakerFailures)
+	w.nodes = map[string]string{}
+	paused := false
+	for i := range breakerFailures + 1 {
+		name := fmt.Sprint("pod", i)
+		w.nodes[name] = "faulty"
+		pod := w.worker(name, func(c *ConsumerConfig) {
+			c.Window, c.HandlerTimeout, c.HangPolicy, c.RestartHung = 1, time.Second, protocol.HangRestart, true
+		})
+		paused = w.ctl.pods.get(name).health.Paused()
+		w.advance(time.Minute)
+		pod.kill() // as the operator does
+		w.advance(time.Minute)
+	}
+	w.equal("the last pod is paused", paused, true)
 }
 
 func TestPlainJobsAreSampledAlikeBesideAnEarlierOrScheduledKey(t *testing.T) {

@@ -82,8 +82,10 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	} else if m.Outcome == protocol.Confirmed && (j.history != nil || j.Postponed) {
 		s.jobs.backlog.RetrySucceeded()
 	}
-	// A job that costs a worker always uses an attempt, so that it cannot do so without end.
-	excused := s.breakers.judge(now, b, j, m.Outcome) && !m.AskedReplacement
+	excused := s.breakers.judge(now, b, j, m.Outcome)
+	if m.AskedReplacement { // a job must not cost workers without end, so only a fault of the worker excuses it
+		excused = excused && s.breakers.policy.BlamesWorker(now, b.health())
+	}
 	switch m.Outcome {
 	case protocol.Confirmed:
 		s.keepResult(j, m.Output, m.Reason)

@@ -284,7 +284,7 @@ type Settlement struct {
 	// OutOfMemory says that the job failed for lack of memory, and the app survived.
 	OutOfMemory bool
 	// AskedReplacement says that the handler asked for its worker to be replaced. The outcome is then
-	// Confirmed, Rejected or Nacked, and a failure must use an attempt.
+	// Confirmed, Rejected or Nacked, and a failure uses an attempt unless the worker is to blame.
 	AskedReplacement bool
 	// MaxAttempts qualifies Nacked: the handler's own limit for this job, or 0. It can only lower the flow's.
 	MaxAttempts int32

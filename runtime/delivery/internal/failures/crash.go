@@ -44,6 +44,7 @@ type crashes struct {
 
 // restarts is what a worker's crashes and restarts say about it.
 type restarts struct {
+	hadJob            bool
 	suspects          []suspect
 	readyAt, closedAt Now
 	loadTime          time.Duration // how long it was closed before readyAt
@@ -94,6 +95,9 @@ func (p *Policy) Postponed(j *Job, due Now) {
 func (w *Worker) SetClosed(now Now, closed bool) {
 	if closed {
 		w.closedAt = now
+		if w.hadJob { // its app restarts
+			w.awaitedUntil = now + successorWait
+		}
 		return
 	}
 	w.loadTime, w.readyAt, w.doubtedUntil = now-w.closedAt, now, 0

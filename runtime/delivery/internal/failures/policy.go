@@ -81,6 +81,7 @@ func (p *Policy) TakeChange() bool {
 
 // Started notes that a job was given to w.
 func (p *Policy) Started(now Now, w *Worker, t Try) {
+	w.hadJob = true
 	if t.Job.Suspect() {
 		w.suspects = append(w.suspects, suspect{t.Job, now})
 	}

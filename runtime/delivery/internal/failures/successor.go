@@ -11,8 +11,8 @@ import (
 // would hide such a fault, so a new pod continues the Worker of the pod that it succeeds on its node.
 
 const (
-	// successorWait is how long the successor of a worker that has asked for one counts as a peer
-	// before it is ready. It covers a new node and the loading of a model.
+	// successorWait is how long a worker counts as a peer while its app restarts, or while the
+	// successor that it has asked for starts. It covers a new node and the loading of a model.
 	successorWait = 15 * time.Minute
 	// maxDeparted and departedFor bound how many workers without a binding a new pod can succeed, and
 	// for how long.
@@ -24,7 +24,7 @@ const (
 type departure struct {
 	leftAt     Now
 	lastStatus Status
-	// awaitedUntil is when its successor is given up, or 0 if none is expected.
+	// awaitedUntil is when its restart or its successor is given up, or 0 if none is expected.
 	awaitedUntil Now
 }
 
@@ -67,7 +67,9 @@ func (p *Policy) depart(now Now, w *Worker) {
 	p.departed = append(p.departed, w)
 }
 
-func (s Status) wantsSuccessor() bool { return s.Slots.Replace != protocol.ReplaceNone }
+func (s Status) wantsSuccessor() bool {
+	return s.Slots.Replace != protocol.ReplaceNone || s.Slots.RestartWanted
+}
 
 func (w *Worker) status() Status {
 	if w.binding == nil {
@@ -76,8 +78,8 @@ func (w *Worker) status() Status {
 	return w.binding.Status()
 }
 
-// available reports whether w takes jobs, or its successor is expected to. A successor binds before
-// its app has loaded.
+// available reports whether w takes jobs, or is expected to after a restart or in its next pod. A pod
+// binds before its app has loaded.
 func (w *Worker) available(now Now) bool {
 	awaited := now < w.awaitedUntil
 	if w.binding == nil {

@@ -177,7 +177,14 @@ func (p *Policy) excuses(now Now, w *Worker, t Try) bool {
 	if !counts || w.broken() {
 		return true
 	}
-	return w.Paused() && p.anyAvailable(now, func(other *Worker) bool { return !other.Paused() })
+	return w.Paused() && p.anyUnpaused(now)
+}
+
+// BlamesWorker reports whether w is paused for its own failures, and another worker can judge its jobs.
+func (p *Policy) BlamesWorker(now Now, w *Worker) bool { return w.pausedAlone() && p.anyUnpaused(now) }
+
+func (p *Policy) anyUnpaused(now Now) bool {
+	return p.anyAvailable(now, func(w *Worker) bool { return !w.Paused() })
 }
 
 // OnTrial returns the revisions that have a paused worker.
