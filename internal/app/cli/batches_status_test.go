@@ -30,6 +30,8 @@ func TestABlockedBatchNamesTheCauseUntilItsKeyIsRedriven(t *testing.T) {
 		s.Expect(s.batch(key).SecondsLeft).To(gomega.BeZero())
 	}
 	s.prints("batches status jobs acme", 0, `State: +running`, `Blocked: .* dead letter of its key "acme"`)
+	s.prints("status jobs --interval 0", 0, `Blocked by: +a dead letter of its key\n`)
+	s.prints("status", 0, `\njobs: Warning: .*\njobs: Warning: `)
 	s.prints("submit jobs --batch-id behind --key acme --lines "+s.file("one", "ok\n"), 0)
 	s.prints("submit jobs --batch-id free --delay 1h --lines "+s.file("one", "ok\n"), 0)
 	s.prints("batches list jobs", 0, `free +running +1 +1 unfinished +\w+\n.*behind .* blocked .*\n.*zenith .* blocked .*\n.*acme .* blocked`)

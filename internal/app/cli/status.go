@@ -25,6 +25,8 @@ const rateWindow = 30 * time.Second
 type flowStatus struct {
 	client.Status
 	Rates *client.Rates `json:"rates,omitempty"`
+	// BlockedBy says what holds back the oldest blocked job.
+	BlockedBy string `json:"blockedBy,omitempty"`
 }
 
 // statusView reads and shows the status of one flow or of all.
@@ -85,12 +87,24 @@ func (v *statusView) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
+		if status.Live != nil && status.Counts != nil && status.Counts.Blocked > 0 {
+			status.BlockedBy = oldestBlockedBy(ctx, flow)
+		}
 		lines := []string{v.diagnosis(cmd, status.Diagnosis)}
 		for _, d := range status.OtherProblems {
 			lines = append(lines, v.diagnosis(cmd, d))
 		}
 		return v.show(out, status, describeFlow(status, strings.Join(lines, "")))
 	})
+}
+
+// oldestBlockedBy returns "" if the jobs cannot be listed, because the rest of the status still holds.
+func oldestBlockedBy(ctx context.Context, flow *client.Flow) string {
+	page, err := flow.Jobs(ctx, client.JobFilter{State: "blocked"}, 0, 1)
+	if err != nil || len(page.Items) == 0 {
+		return ""
+	}
+	return page.Items[0].BlockedBy
 }
 
 // repeat calls show once, or with --watch until the command is interrupted. A watch outlasts an
@@ -139,9 +153,14 @@ func (v *statusView) showAll(cmd *cobra.Command, c *client.Client) error {
 		blocks[0] = "This namespace has no flows; -n selects another.\n"
 	}
 	for _, flow := range flows {
-		if flow.Diagnosis.Health != client.HealthOK {
-			blocks = append(blocks, terminal.Line(flow.Name)+": "+v.diagnosis(cmd, flow.Diagnosis))
+		if flow.Diagnosis.Health == client.HealthOK {
+			continue
 		}
+		var lines strings.Builder
+		for _, d := range append([]client.Diagnosis{flow.Diagnosis}, flow.OtherProblems...) {
+			lines.WriteString(terminal.Line(flow.Name) + ": " + v.diagnosis(cmd, d))
+		}
+		blocks = append(blocks, lines.String())
 	}
 	return v.show(cmd.OutOrStdout(), client.Page[client.Status]{Items: flows}, paragraphs(blocks...))
 }

@@ -43,6 +43,7 @@ func summarizeFlow(s flowStatus) (t table) {
 	t.addField("Last loss", s.LastLoss)
 	if c := s.Counts; c != nil {
 		t.addField("Jobs", fmt.Sprintf("%d running, %d runnable, %d blocked, %d scheduled", c.Running, c.Runnable, c.Blocked, c.Scheduled))
+		t.addField("Blocked by", s.BlockedBy)
 		t.addField("Dead letters", fmt.Sprint(c.DeadLetters))
 	}
 	if r := s.Rates; r != nil && s.Counts != nil {
