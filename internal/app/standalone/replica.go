@@ -42,6 +42,8 @@ type replica struct {
 	hinted bool
 	// lastReady keeps a moment without readiness, as during a restart, from causing that hint.
 	lastReady time.Time
+	// readyRun is the start of the app's latest run that has been ready, in Unix nanoseconds.
+	readyRun atomic.Int64
 }
 
 // incarnation is what stands for one pod of a replica.
@@ -220,12 +222,12 @@ const deafFor = 10 * time.Second
 
 // ready says whether the worker takes jobs. It is called by one goroutine at a time.
 func (r *replica) ready(now time.Time) bool {
-	unready := r.sidecar().Ready()
+	since, unready := r.app.runningSince(), r.sidecar().Ready()
 	if unready == nil {
 		r.hinted, r.lastReady = false, now
+		r.readyRun.Store(since.UnixNano())
 		return true
 	}
-	since := r.app.runningSince()
 	if !r.hinted && !since.IsZero() && min(now.Sub(since), now.Sub(r.lastReady)) > deafFor && !r.sidecar().Status().Draining {
 		r.hinted = true
 		r.app.say("%s: the app runs, and %s", r.name, r.lacks(unready))
@@ -237,6 +239,9 @@ func (r *replica) ready(now time.Time) bool {
 func (r *replica) lacks(unready error) string {
 	if failed, ok := errors.AsType[*appprobe.Error](unready); ok {
 		return fmt.Sprintf("gets no jobs because %v; use --skip-probes if the probe cannot pass outside a pod", failed)
+	}
+	if r.readyRun.Load() == r.app.runningSince().UnixNano() { // so its port or socket is right
+		return fmt.Sprintf("has stopped taking jobs: %v", unready)
 	}
 	if r.pool.streams() {
 		return "has opened no stream: it has to open one to the Unix socket in the variable " + runtimeconfig.EnvSocket

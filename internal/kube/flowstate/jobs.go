@@ -28,7 +28,8 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 		remedy = "see " + f.ListDeadLetters()
 	}
 	if paused := s.GetPausedRevisions(); len(paused) > 0 {
-		remedy += "; if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never" +
+		remedy += "; if a service that they need is down, they go on when it is back" +
+			"; if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never" +
 			"; if the workers themselves are at fault, " +
 			f.Either("replace them with "+f.Command("workpulling rollout restart "+paused[0].Pool), "restart the run")
 	}

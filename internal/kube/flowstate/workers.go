@@ -41,7 +41,7 @@ func (f Flow) pausedWorkers(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonWorkerPaused,
 		"worker "+w.PodName+" keeps failing"+likeOthers(n)+", so it gets only trial jobs until one succeeds (last failure: "+w.PauseReason+")",
-		"it counts as broken once other workers have finished its jobs; to find the cause now, "+f.Either(
+		"it counts as broken once other workers have finished its jobs, unless those are all of one key; to find the cause now, "+f.Either(
 			"read "+f.Command("kubectl logs "+w.PodName)+", and check the node that "+f.Command("kubectl get pod "+w.PodName+" -o wide")+" shows",
 			"check its output and the device that it uses"))
 }

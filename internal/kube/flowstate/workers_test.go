@@ -23,7 +23,7 @@ func TestWarningsNameAWorker(t *testing.T) {
 			"worker w-1 is broken, like 1 other: it fails jobs that its peers finish, so it gets only trial jobs (last failure: CUDA error)",
 			"unless its pool keeps broken workers, the operator replaces it; if this lasts, check the node that `kubectl get pod w-1 -o wide -n shop` shows"),
 		Warning("WorkerPaused", "worker w-4 keeps failing, so it gets only trial jobs until one succeeds (last failure: 500)",
-			"it counts as broken once other workers have finished its jobs; to find the cause now, "+
+			"it counts as broken once other workers have finished its jobs, unless those are all of one key; to find the cause now, "+
 				"read `kubectl logs w-4 -n shop`, and check the node that `kubectl get pod w-4 -o wide -n shop` shows"),
 		Warning("LastAttemptKept", `job "j" has failed only on worker w-1, and keeps its last attempt for another worker`,
 			"wait until another worker is free, add a worker, or cancel the job"),
@@ -41,7 +41,8 @@ func TestWarningsNameAWorker(t *testing.T) {
 
 func TestAPausedPoolSuggestsARestart(t *testing.T) {
 	report := &protocolv1.FlowStats{StallMessage: "every job fails", PausedRevisions: []*protocolv1.PausedRevision{{Pool: "p"}}}
-	const ifBad = "if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never; "
+	const ifBad = "if a service that they need is down, they go on when it is back; " +
+		"if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never; "
 	for namespace, want := range map[string]string{
 		"shop": "look at the waiting jobs with `workpulling jobs list f --state stored -n shop`; " + ifBad +
 			"if the workers themselves are at fault, replace them with `workpulling rollout restart p -n shop`",
