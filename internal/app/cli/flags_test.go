@@ -25,6 +25,8 @@ func TestWrongCalls(t *testing.T) {
 	for want, arguments := range map[string][]string{
 		"say what to run with -f FILE":                                    {"run"},
 		"unknown flag: --file":                                            {"run", "--file", "x"},
+		`unknown command "purge"`:                                         {"queue", "purge", "words", "--data", "x"},
+		`unknown command "dlq"`:                                           {"dlq", "list", "--data", "x"},
 		"--replicas a=501: a number between 0":                            {"run", "-f", "x", "--replicas", "a=501"},
 		"--port a=0: a number between 1 and 65535":                        {"run", "-f", "x", "--port", "a=0"},
 		`--command "a" is not of the form`:                                {"run", "-f", "x", "--command", "a"},

@@ -74,6 +74,9 @@ func command(version string) *cobra.Command {
 	}, statusCommand(), jobsCommand(), batchesCommand(), deadLettersCommand(), advisingAdmin(logsCommand()), suspendCommand(), resumeCommand(), setCommand())
 	addVersionFlag(root, version)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+			return cmd.ValidateArgs(args) // the flag is unknown only because the command is
+		}
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
