@@ -434,7 +434,7 @@ const (
 	// spec.maxJobsPerWorker, and has been idle for 30 seconds without being drained.
 	// Check the operator. The condition is False.
 	ReasonReplacementOverdue = "ReplacementOverdue"
-	// ReasonLastAttemptKept: a job has failed only on one worker, and keeps its last
+	// ReasonLastAttemptKept: a job has failed on a worker, and keeps its last
 	// attempt for another. The condition is False, because other jobs go on.
 	ReasonLastAttemptKept = "LastAttemptKept"
 )

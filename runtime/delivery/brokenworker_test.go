@@ -61,6 +61,46 @@ func TestAJobKeepsItsLastAttemptForAnotherWorker(t *testing.T) {
 	}
 }
 
+func TestALastAttemptGoesToTheWorkerThatFailsLeast(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 3 })
+	sound := w.worker("sound", func(c *ConsumerConfig) { c.Window, c.HandlerTimeout = 1, 0 })
+	source := w.producer(10)
+	w.submit(source, "job", 1)
+	w.submit(source, "short", 1)
+	w.submit(source, "long", 1)
+	sound.finish("job1", protocol.Nacked)
+	sound.finish("short1", protocol.Confirmed)
+	w.nodes = map[string]string{"broken": "faulty", "successor": "faulty"}
+	broken := w.worker("broken", nil).serve(nackAll)
+	w.advance(time.Hour)
+	w.same("tries", broken.order, []string{"job1"})
+	w.same("shown", w.lastAttempt(), []string{"job1", "broken"})
+	broken.kill()
+	w.advance(time.Minute)
+	successor := w.worker("successor", nil).serve(nackAll)
+	w.advance(time.Hour)
+	w.equal("tries of the next pod on that node", len(successor.order), 0)
+	sound.serve(confirmAll)
+	w.advance(placementRetryLast)
+	w.equal("confirmed", w.ctl.Stats().Confirmed, 3)
+}
+
+func TestAfterARestartABrokenWorkerGetsOnlyOneLastAttempt(t *testing.T) {
+	threeAttempts := func(c *ControllerConfig) { c.MaxAttempts = 3 }
+	w := newWorld(t, threeAttempts)
+	busy := w.worker("busy", func(c *ConsumerConfig) { c.Window, c.HandlerTimeout = 1, 0 })
+	source := w.producer(10)
+	w.submit(source, "long", 1)
+	broken := w.worker("broken", noPrefetch).serve(nackAll)
+	w.submit(source, "job", 4)
+	w.advance(time.Minute)
+	w.boot(threeAttempts)
+	busy.connect()
+	broken.connect()
+	w.advance(time.Minute)
+	w.equal("dead letters", w.ctl.Stats().DeadLetters, 1)
+}
+
 func TestOnlyAWorkerThatFailsWhatItsPeersFinishIsBroken(t *testing.T) {
 	for name, tc := range map[string]struct {
 		revision string // of the failing worker

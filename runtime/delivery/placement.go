@@ -20,7 +20,14 @@ const (
 
 // accepts reports whether j may be given to b.
 func (d *dispatcher) accepts(b *binding, j *job) bool {
-	return b.receives(j) && (j.history == nil || d.breakers.policy.Accepts(d.now, b.health(), j.try(), d.idleTime()))
+	switch policy := d.breakers.policy; {
+	case !b.receives(j):
+		return false
+	case j.history != nil:
+		return policy.Accepts(d.now, b.health(), j.try(), d.idleTime())
+	default: // it may have failed before a restart
+		return j.Attempts == 0 || j.PackedRetry() || !policy.AvoidsOnLastAttempt(d.now, b.health(), j.try())
+	}
 }
 
 // idleTime returns how long no job was dispatched, or failures.NotIdle if more than one needs a worker.

@@ -339,7 +339,8 @@ func (d *scenarioRun) rollOut() {
 // runUntil runs the machines until done is true or the limit has passed, and calls check after each tick.
 func (d *scenarioRun) runUntil(limit Now, done func() bool, check func(Stats)) {
 	for nextCheck, steps := d.now, 0; d.now < limit; steps++ {
-		if steps > 500_000 {
+		// A job that waits for a busy worker is placed again twice in each placementRetryLast at most.
+		if steps > 500_000+2*len(d.jobs)*int(d.now/placementRetryLast) {
 			d.t.Fatalf("the machines are still busy at %v: %+v", d.now, d.ctl.Stats().Jobs)
 		}
 		d.deliver()

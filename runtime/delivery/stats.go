@@ -115,7 +115,7 @@ type Stats struct {
 	Stall string
 	// WaitingSuspect is the id of a job that may crash its worker and waits for one that can be spared.
 	WaitingSuspect string
-	// LastAttemptJob is the id of a job that has failed only on the pod LastAttemptWorker, and keeps its
+	// LastAttemptJob is the id of a job that has failed on the pod LastAttemptWorker, and keeps its
 	// last attempt for another worker.
 	LastAttemptJob, LastAttemptWorker string
 	// UnexplainedWorkers are the UIDs of the pods that a WorkersExplained is awaited for.

@@ -85,6 +85,6 @@ func lastAttempt(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonLastAttemptKept,
-		fmt.Sprintf("job %q has failed only on worker %s, and keeps its last attempt for another worker", s.GetLastAttemptJob(), s.GetLastAttemptWorker()),
+		fmt.Sprintf("job %q has failed on worker %s, and keeps its last attempt for another worker", s.GetLastAttemptJob(), s.GetLastAttemptWorker()),
 		"wait until another worker is free, add a worker, or cancel the job")
 }

@@ -25,7 +25,7 @@ func TestWarningsNameAWorker(t *testing.T) {
 		Warning("WorkerPaused", "worker w-4 keeps failing, so it gets only trial jobs until one succeeds (last failure: 500)",
 			"it counts as broken once other workers have finished its jobs, unless those are all of one key; to find the cause now, "+
 				"read `kubectl logs w-4 -n shop`, and check the node that `kubectl get pod w-4 -o wide -n shop` shows"),
-		Warning("LastAttemptKept", `job "j" has failed only on worker w-1, and keeps its last attempt for another worker`,
+		Warning("LastAttemptKept", `job "j" has failed on worker w-1, and keeps its last attempt for another worker`,
 			"wait until another worker is free, add a worker, or cancel the job"),
 	}
 	got := Flow{Name: "f", Namespace: "shop"}.Problems(report)

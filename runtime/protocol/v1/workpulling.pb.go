@@ -3816,7 +3816,7 @@ type FlowStats struct {
 	TroubledKeys         *TroubledKeys `protobuf:"bytes,72,opt,name=troubled_keys,json=troubledKeys,proto3" json:"troubled_keys,omitempty"`
 	// delay_reason is set while the handlers keep delaying jobs and none succeeds. It is the latest reason.
 	DelayReason string `protobuf:"bytes,73,opt,name=delay_reason,json=delayReason,proto3" json:"delay_reason,omitempty"`
-	// last_attempt_job has failed only on the pod last_attempt_worker, and keeps its last attempt for another.
+	// last_attempt_job has failed on the pod last_attempt_worker, and keeps its last attempt for another.
 	LastAttemptJob    string `protobuf:"bytes,80,opt,name=last_attempt_job,json=lastAttemptJob,proto3" json:"last_attempt_job,omitempty"`
 	LastAttemptWorker string `protobuf:"bytes,81,opt,name=last_attempt_worker,json=lastAttemptWorker,proto3" json:"last_attempt_worker,omitempty"`
 	// judges_workers is false if the producer ignores redelivery.pausePolicy, and reports no worker as

@@ -1,6 +1,7 @@
 package failures
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -83,29 +84,46 @@ func (j *Job) OwnFailures() int {
 
 // Restricts reports whether the history may keep a job with that many attempts off some worker.
 func (p *Policy) Restricts(j *Job, attempts int32) bool {
-	return j.Suspect() || j.HungOn() != nil || p.onLastAttempt(j, attempts)
+	return j.Suspect() || j.HungOn() != nil || int(attempts) == p.MaxAttempts(j)-1 && j.blamesWorker()
 }
 
 // Accepts reports whether a job that has failed may run on w. idle is how long no other job has been
 // dispatched, or NotIdle.
 func (p *Policy) Accepts(now Now, w *Worker, t Try, idle time.Duration) bool {
 	j := t.Job
-	return w.hasRoomForSuspect(j) && p.MayHang(w, j, idle) && p.mayCrash(now, w, j, idle) &&
-		(w != j.failedOn || !p.KeepsLastAttempt(now, t))
+	return w.hasRoomForSuspect(j) && p.MayHang(w, j, idle) && p.mayCrash(now, w, j, idle) && !p.AvoidsOnLastAttempt(now, w, t)
 }
 
-// onLastAttempt reports whether a job has one attempt left, and may have lost the others to a broken
-// worker: it has failed only there, and that worker has finished no newer job.
-func (p *Policy) onLastAttempt(j *Job, attempts int32) bool {
-	return int(attempts) == p.MaxAttempts(j)-1 && j.failedOn != nil && !j.elsewhere && j.failedOn.provenAt <= j.failedSentAt
+// blamesWorker reports whether a job may have lost all its attempts to a broken worker: it has failed
+// only there, and that worker has finished no newer job.
+func (j *Job) blamesWorker() bool {
+	return j.failedOn != nil && !j.elsewhere && j.failedOn.provenAt <= j.failedSentAt
 }
 
-// KeepsLastAttempt reports whether a job stays off the only worker on which it has failed, because
-// another one is available, however busy.
-func (p *Policy) KeepsLastAttempt(now Now, t Try) bool {
-	return p.onLastAttempt(t.Job, t.Attempts) && p.anyAvailable(now, func(other *Worker) bool {
-		return other != t.Job.failedOn && !other.broken() && int(t.Size) <= other.status().MaxPayload
+// risk rates how likely w is to waste an attempt of j.
+func (w *Worker) risk(j *Job) int {
+	if w == j.failedOn && j.blamesWorker() {
+		return math.MaxInt
+	}
+	return min(w.failuresInARow, failureRun)
+}
+
+// AvoidsOnLastAttempt reports whether a job has one attempt left, and stays off w because a worker with
+// a lower risk is available, however busy. t.Job is nil if the job's failures are forgotten.
+func (p *Policy) AvoidsOnLastAttempt(now Now, w *Worker, t Try) bool {
+	j := t.Job
+	if j == nil {
+		j = &Job{}
+	}
+	risk := w.risk(j)
+	return int(t.Attempts) == p.MaxAttempts(j)-1 && risk > 0 && p.anyAvailable(now, func(other *Worker) bool {
+		return other.risk(j) < risk && !other.broken() && int(t.Size) <= other.status().MaxPayload
 	})
+}
+
+// KeepsLastAttempt reports whether a job stays off the worker of its latest failure.
+func (p *Policy) KeepsLastAttempt(now Now, t Try) bool {
+	return t.Job.failedOn != nil && p.AvoidsOnLastAttempt(now, t.Job.failedOn, t)
 }
 
 // HungOn returns a worker on which an abandoned try of the job may still run, or nil.

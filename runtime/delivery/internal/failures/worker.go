@@ -42,6 +42,9 @@ type Worker struct {
 	lastTrial uint64 // the value of Policy.trials after its latest trial job
 	provenAt  Now    // when the newest job that it has finished was dispatched
 	reason    string // of its latest failure
+	// failuresInARow ends only with its own success. The evidence also ends with an outage or a repair,
+	// which may not have been the cause.
+	failuresInARow int
 
 	evidence
 	restarts
@@ -125,6 +128,7 @@ func (w *Worker) countFailure(now Now, t Try, keyIsFailing bool) {
 		w.longAt = now
 	}
 	w.streak.add(t)
+	w.failuresInARow++
 }
 
 // hasFailed reports whether w has failed since the latest success of its revision.
@@ -138,7 +142,7 @@ func (w *Worker) recovers() bool { return w.Paused() && w.failed || w.streak.lon
 // can change a verdict.
 func (w *Worker) succeed(t Try) (changed bool) {
 	r := w.revision
-	w.provenAt = max(w.provenAt, t.SentAt)
+	w.provenAt, w.failuresInARow = max(w.provenAt, t.SentAt), 0
 	changed = w.Paused() || w.streak.long()
 	recovered := w.recovers()
 	if w.failed {
