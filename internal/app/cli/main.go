@@ -75,7 +75,9 @@ func command(version string) *cobra.Command {
 	addVersionFlag(root, version)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
-			return cmd.ValidateArgs(args) // the flag is unknown only because the command is
+			if unknown := cmd.ValidateArgs(args); unknown != nil {
+				return unknown // the flag is unknown only because the command is
+			}
 		}
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}
 	})
