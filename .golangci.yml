@@ -229,6 +229,8 @@ linters:
           msg: take the time from an injected clock
         - pattern: ^time\.Sleep$
           msg: poll a condition
+        - pattern: ^synctest\.Test$
+          msg: use testkit.Synctest, which does not crash the race detector
 
     gocritic:
       enabled-tags: [diagnostic, style, performance]
@@ -301,6 +303,10 @@ linters:
       - path: _test\.go$
         linters: [forbidigo]
         text: time\.(Now|Since|Until)
+      # Examples are copied, so they import nothing internal.
+      - path: ^examples/
+        linters: [forbidigo]
+        text: synctest\.Test
       # A fixture has parameters for the next test.
       - path: _test\.go$
         linters: [unparam]

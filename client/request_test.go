@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -17,6 +16,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/kube/access"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // scripted is a producer that gives one answer after another, and then repeats the last. An answer is
@@ -83,7 +83,7 @@ func TestSubmitSendsNoOptionsToAProducerThatIgnoresThem(t *testing.T) {
 }
 
 func TestSubmitRepeatsOnlyTheJobsOfAFullKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const (
 			capable = `200 {"capabilities":["scheduling"]}`
 			first   = `200 {"line":1,"problem":{"type":"x/key-full","status":429,"retryAfterSeconds":1}} {"line":2,"id":"local|b","new":true}`
@@ -102,7 +102,7 @@ func TestSubmitRepeatsOnlyTheJobsOfAFullKey(t *testing.T) {
 }
 
 func TestSubmitWaitsForRoomButNotForAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const full = `200 {"line":1,"problem":{"type":"x/no-credit","status":429,"retryAfterSeconds":5}}`
 		flow, producer := script(append(slices.Repeat([]string{full}, 100), `200 {"line":1,"id":"local|1","new":true}`, "lost")...)
 		stored, waits, start := make(chan Receipt, 1), 0, time.Now()

@@ -3,13 +3,14 @@ package client
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAFailedSubmitWaitsForItsSequenceUnlessThatIsBlocked(t *testing.T) {
 	for pause, want := range map[time.Duration]bool{time.Millisecond: true, time.Hour: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			flow, _ := script(`403 {}`)
 			var ended atomic.Bool
 			payload := []byte("x")

@@ -1,5 +1,5 @@
-// Package testkit holds what the tests of many packages need: polling, free ports, child processes
-// and a certificate authority.
+// Package testkit holds what the tests of many packages need: polling, simulated time, free ports,
+// child processes and a certificate authority.
 package testkit
 
 import (

@@ -4,15 +4,15 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 func TestAwaitStoredResultsReturnsOnceTheyAreStored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, q := controlledFlow(t, 1, func(o *endpoint.ProducerOptions) { o.Config.MaxResultBytes = 100 })
 		worker, _ := joinDirectly(t, f, "a", func(context.Context, protocol.Delivery) endpoint.Result {
 			q.broken.Store(true)

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -96,7 +97,7 @@ func (f *flow) auditTrail(t *testing.T) (trail []string, err error) {
 
 func TestCancelTellsTheHandlerAndASuccessStands(t *testing.T) {
 	for outcome, want := range map[protocol.Outcome]string{protocol.Confirmed: queue.StatusConfirmed, protocol.Nacked: queue.StatusCancelled} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			f, _ := controlledFlow(t, 1, nil)
 			joinDirectly(t, f, "a", func(ctx context.Context, _ protocol.Delivery) endpoint.Result {
 				<-ctx.Done()
@@ -118,7 +119,7 @@ func TestCancelTellsTheHandlerAndASuccessStands(t *testing.T) {
 }
 
 func TestCancelReturnsOnlyWhenItIsDurable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, q := controlledFlow(t, 2, nil)
 		pass(time.Second)
 		_, err := f.producer.Cancel(t.Context(), queue.JobRef{MessageID: refOf(0).MessageID, StoreSeq: 2}, "alice")
@@ -140,7 +141,7 @@ func TestCancelReturnsOnlyWhenItIsDurable(t *testing.T) {
 }
 
 func TestJobsAreListedAndCancelledInPages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, _ := controlledFlow(t, 120, nil)
 		release := make(chan struct{})
 		defer close(release)
@@ -191,7 +192,7 @@ func TestJobsAreListedAndCancelledInPages(t *testing.T) {
 }
 
 func TestJobResumesFromItsCheckpointAndNoAnswerIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		var logged atomic.Int64
 		f, _ := controlledFlow(t, 1, func(o *endpoint.ProducerOptions) {
 			o.Config.BackoffInitial = time.Hour
@@ -237,7 +238,7 @@ func TestJobResumesFromItsCheckpointAndNoAnswerIsLogged(t *testing.T) {
 
 func TestResultsAreBoundedByBytesAndAge(t *testing.T) {
 	const each = 100 + queue.ResultOverhead
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		var woken atomic.Int64
 		f, _ := controlledFlow(t, 5, func(o *endpoint.ProducerOptions) {
 			o.Config.MaxResultBytes, o.Config.Callbacks, o.CompactEvery = 100, true, 45*time.Second
@@ -286,7 +287,7 @@ type settableClock struct {
 func (c *settableClock) Now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())) }
 
 func TestStoredTimesFollowTheWallClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		wall := &settableClock{}
 		f, _ := controlledFlow(t, 1, func(o *endpoint.ProducerOptions) { o.Clock = wall })
 		wall.offset.Store(int64(time.Hour))
@@ -301,7 +302,7 @@ func TestStoredTimesFollowTheWallClock(t *testing.T) {
 }
 
 func TestQueueWithoutCapabilitiesRefusesByName(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, _ := controlledFlow(t, 1, func(o *endpoint.ProducerOptions) {
 			o.Queue, o.Results = queuetest.WithoutCapabilities(o.Queue), queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1}
 		})
@@ -320,7 +321,7 @@ func TestQueueWithoutCapabilitiesRefusesByName(t *testing.T) {
 }
 
 func TestJobsAreListedAndCancelledByKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, _ := controlledFlow(t, 0, func(o *endpoint.ProducerOptions) { o.Config.StrictKeys = true })
 		for i, key := range []string{"small", "big", "big", "big"} {
 			job := jobNamed(refOf(i).MessageID)

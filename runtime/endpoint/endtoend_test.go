@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -99,7 +99,7 @@ func TestHalfOpenConnectionIsReplaced(t *testing.T) {
 
 // A worker that dies with jobs in hand: survivors run them (B-161).
 func TestDeadWorkersJobsGoToASurvivor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const jobs = 600
 		f := newPipedFlow(t, memoryQueue(t))
 		f.start(t)

@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -18,7 +18,7 @@ import (
 
 // A fenced writer fails once, stays up, refuses and says why; a new endpoint recovers it under a new epoch (B-070, B-234, B-237).
 func TestFencedFlowFailsOnceAndRecovers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q := &faultyQueue{WorkQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		failures := make(chan delivery.Failed, 10)
@@ -65,7 +65,7 @@ func TestFencedFlowFailsOnceAndRecovers(t *testing.T) {
 
 // A queue that hangs for a while costs nothing: submissions that got no answer are stored under their ids once it is back (B-239).
 func TestHangingQueueIsSurvived(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q := &faultyQueue{WorkQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.OperationTimeout = 100 * time.Millisecond
@@ -320,7 +320,7 @@ func TestLoadIsRetried(t *testing.T) {
 
 // A caller that goes away does not keep its credit: its job is stored, or not, and the token comes back.
 func TestCallersThatGoAwayLeakNoCredit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q := &faultyQueue{WorkQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.Credits = 4

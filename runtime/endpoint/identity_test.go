@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -14,7 +14,7 @@ import (
 
 // A refused worker is told why, gets no binding, and binds as soon as it may (B-080, B-091).
 func TestRefusedWorkerIsToldAndComesBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := newPipedFlow(t, memoryQueue(t))
 		f.tokens.Refuse(&transport.Refusal{Code: protocol.RefusedIdentity, Label: transport.LabelPodForeign, Reason: "of another flow", RetryAfter: 50 * time.Millisecond})
 		f.start(t)

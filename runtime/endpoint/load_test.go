@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -58,7 +58,7 @@ func TestALoadMayTakeAsLongAsItGoesOn(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				f := newPipedFlow(t, c.queue)
 				f.options.OperationTimeout = 100 * time.Millisecond
 				f.start(t)

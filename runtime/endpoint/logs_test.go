@@ -6,11 +6,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr/funcr"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -21,7 +21,7 @@ import (
 // An error that persists is not a log line each time: a queue that fails hundreds of times, a worker that is refused as often and a
 // flood of callers that are turned away say a handful of things in all (B-284).
 func TestB284_APersistentErrorSaysLittle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		var lines, tries, refusals atomic.Int64
 		q := &faultyQueue{WorkQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)

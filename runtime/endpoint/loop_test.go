@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 )
 
@@ -160,7 +160,7 @@ func TestLoopTakesNothingAfterItsEnd(t *testing.T) {
 // Time stands still under synctest while a goroutine runs, so a loop that spins never sees its
 // grace period end.
 func TestStoppingLoopSleepsBetweenChecks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		const maxChecks = 1000

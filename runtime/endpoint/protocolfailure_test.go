@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -34,7 +34,7 @@ func (q *rottenQueue) ReadJobs(ctx context.Context, seqs []int64) ([]protocol.Jo
 // streams that carry jobs at that time: submitters are told to come back, workers why they have no binding, and what had finished stays
 // finished. A person who has mended the row starts it anew, and everything else is delivered.
 func TestProtocolFailureEndsTheIncarnationOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q := &rottenQueue{WorkQueue: memoryQueue(t), rotten: "job-00007"}
 		f := newPipedFlow(t, q)
 		failures := make(chan delivery.Failed, 10)

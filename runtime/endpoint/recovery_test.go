@@ -3,9 +3,9 @@ package endpoint_test
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -97,7 +97,7 @@ func TestB234_EveryStageFailsOnce(t *testing.T) {
 
 // A process that starts after a terminal failure of the one before loads nothing until a person says so.
 func TestHaltedProducerLoadsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q := &faultyQueue{WorkQueue: memoryQueue(t)}
 		f := newPipedFlow(t, q)
 		f.options.OnFailed = func(delivery.Failed) { t.Error("an old failure is told again") }
@@ -131,7 +131,7 @@ func TestRecoverBeforeTheStartCounts(t *testing.T) {
 
 // B-060, G-X16: what was stored and never accepted is counted, listed and accepted by a person; nothing else removes it.
 func TestB060_OrphansAreCountedAndAccepted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := newPipedFlow(t, memoryQueue(t))
 		f.options.OrphanAge, f.options.OrphansEvery, f.options.CompactEvery = time.Nanosecond, 10*time.Millisecond, 10*time.Millisecond
 		f.start(t)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -23,7 +24,7 @@ func (q silentRedrives) Redrive(ctx context.Context, epoch queue.Epoch, ref queu
 }
 
 func TestARedriveWithALostAnswerKeepsTheJobsKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := newPipedFlow(t, silentRedrives{memoryQueue(t).(*memory.Queue)})
 		f.options.Config.StrictKeys = true
 		f.start(t)

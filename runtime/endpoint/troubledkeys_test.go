@@ -2,15 +2,15 @@ package endpoint_test
 
 import (
 	"testing"
-	"testing/synctest"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 func TestStatsNameATroubledKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f, _ := controlledFlow(t, 0, func(o *endpoint.ProducerOptions) { o.Config.KeyMaxJobs = 1 })
 		job := jobNamed("1")
 		job.Headers[protocol.HeaderKey] = "tenant"

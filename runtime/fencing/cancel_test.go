@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
 )
@@ -22,7 +22,7 @@ func cancelledContext(t *testing.T) context.Context {
 
 // An outage relaxes the Lease check, so a caller that hangs up must not pass for one.
 func TestACancelledCallerDoesNotSuspendTheLeaseCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s, clock := newServer(t), clocktesting.NewFakePassiveClock(time.Now())
 		s.now, s.leases = clock.Now, workerLease("l", "worker-uid/holder", 1)
 		s.pods[0].Annotations = map[string]string{"workpulling.dev/lease": "Required"}
@@ -43,7 +43,7 @@ func TestACancelledCallerDoesNotSuspendTheLeaseCheck(t *testing.T) {
 func TestACancelledCallerDoesNotReviveASavedPod(t *testing.T) {
 	for name, cancelledPod := range map[string]string{"of the saved pod": "worker", "of another pod": "nobody"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				s, clock, dir := newServer(t), clocktesting.NewFakePassiveClock(time.Now()), t.TempDir()
 				s.now = clock.Now
 				p := s.start(dir, clock)

@@ -5,13 +5,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // emptyServer is an API server without objects.
@@ -24,7 +25,7 @@ func (emptyServer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestReadsOfPoolsDoNotUseUpTheRateLimitOfLeases(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		clients, err := NewClients(&rest.Config{Host: "http://api.invalid", Transport: emptyServer{}}, "shop")
 		if err != nil {
 			t.Fatal(err)

@@ -377,7 +377,7 @@ func TestWorkersAreVerifiedOffline(t *testing.T) {
 // The first token with a new key causes one fetch, and unknown keys at most one in 30 seconds.
 // Every key that the API server serves is valid, and a removed one is not.
 func TestKeysRotateWithOverlap(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p := newProcess(t)
 		old := p.token("worker")
 		if got := p.label(old); got != "" {
@@ -463,7 +463,7 @@ func TestAQuestionWithoutAnAnswerIsSoonRepeated(t *testing.T) {
 
 // A producer that starts during an outage admits the saved pods, but no unknown or deleted ones.
 func TestRestartInAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p := newProcess(t)
 		dir := t.TempDir()
 		p.stop()
@@ -537,7 +537,7 @@ func TestRestartInAnOutage(t *testing.T) {
 
 // State files that are damaged, of another flow or of another format are ignored.
 func TestDamagedRecordsAreIgnored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p := newProcess(t)
 		dir := t.TempDir()
 		p.stop()
@@ -706,7 +706,7 @@ func TestSubmittersInAnOutage(t *testing.T) {
 
 // A producer that starts during an outage honours saved grants for the rest of their hour.
 func TestSubmittersOverARestartInAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p := newProcess(t)
 		dir := t.TempDir()
 		p.stop()
@@ -766,7 +766,7 @@ func TestSubmittersOverARestartInAnOutage(t *testing.T) {
 }
 
 func TestARevocationIsKeptBeforeTheWatchesAreComplete(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p := newProcess(t)
 		dir := t.TempDir()
 		p.stop()
@@ -859,7 +859,7 @@ func (l lateKeys) FetchKeys(context.Context) ([]byte, time.Time, error) {
 }
 
 func TestKeysThatArriveAfterRunAreNotWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s, dir, clock := newServer(t), t.TempDir(), clocktesting.NewFakePassiveClock(time.Now())
 		keys := lateKeys{jwks: tokentest.JWKS(t, s.key()), release: make(chan struct{})}
 		clients := s.clients(clock)

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	clocktesting "k8s.io/utils/clock/testing"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // scriptedReviews allows every access, and every token while it has no objection.
@@ -41,7 +42,7 @@ func TestWhatATokenCountsForInAnOutage(t *testing.T) {
 		"called gone by a mistake": {[]string{"", gone, ""}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				api, clock := &scriptedReviews{}, clocktesting.NewFakeClock(time.Now())
 				access := newAuthorizer(Options{Clock: clock}, api, func(time.Duration) {})
 				reviews := &tokenReviews{audience: "ours", client: api, cache: access.cache, grants: access.grants}

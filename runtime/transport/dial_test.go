@@ -6,12 +6,13 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // A silent address delays the dial by the stagger at most, and no connection is left open.
-func TestDialFirst(t *testing.T) { synctest.Test(t, testDialFirst) }
+func TestDialFirst(t *testing.T) { testkit.Synctest(t, testDialFirst) }
 
 func testDialFirst(t *testing.T) {
 	open := make(chan net.Conn, 8)

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -195,7 +196,7 @@ func TestUnusableCertificateFilesAreReported(t *testing.T) {
 	}
 	other := transporttest.NewAuthority(t)
 	otherCert, otherKey := other.Issue(t, "server")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		var complaints, served atomic.Int32
 		log := funcr.New(func(_, line string) {
 			if strings.Contains(line, "Cannot use") {

@@ -2,15 +2,15 @@ package handler
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 func TestBusyAppIsCalledSlowlyAndItsJobsBackOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		var b busyBackoff
 		call := func(outcome protocol.Outcome) time.Duration {
 			return b.pace(t.Context(), endpoint.Result{Outcome: outcome}, time.Now()).RetryAfter

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
 
@@ -26,7 +27,7 @@ func (r slowReader) Recv() (*appv1.AppFrame, error) {
 }
 
 func TestAHelloAtItsTimeoutOpensNoStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s, late := NewStreams(StreamsOptions{HelloTimeout: time.Second}), slowReader{frames: make(chan *appv1.AppFrame)}
 		if err := s.Work(late); err == nil {
 			t.Error("a stream without a hello ends well")

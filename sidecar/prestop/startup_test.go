@@ -6,11 +6,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAwaitSidecarEndsWhenItListensOrTheTimeIsUp(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		began := time.Now()
 		if err := AwaitSidecar(t.Context(), socket); err == nil || time.Since(began) != startupTimeout {
 			t.Errorf("without a sidecar: %v after %s, want an error after %s", err, time.Since(began), startupTimeout)

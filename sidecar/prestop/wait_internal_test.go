@@ -3,13 +3,14 @@ package prestop
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestWaitEndsAfterTheWorkerHasBeenIdle(t *testing.T) {
 	for _, job := range []time.Duration{0, time.Minute, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			start := time.Now()
 			awaitIdle(t.Context(), func(context.Context) bool { return time.Since(start) > job })
 			if got, want := time.Since(start), job+reportTimeout; got != want {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/process/heap"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -136,7 +137,7 @@ func TestAQueueAtItsLimitIsReportedAsFullUntilItKeepsRoom(t *testing.T) {
 		runtimeconfig.QueueFull:     queue.ErrFull,
 	} {
 		t.Run(code, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				q := &refusingQueue{}
 				p := startInBubble(t, q, false)
 				const available = "available=true code="
@@ -180,7 +181,7 @@ func TestFullMemoryInvitesNoTakeover(t *testing.T) {
 		"database": {queue.ErrFull, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				q := &refusingQueue{}
 				p := startInBubble(t, q, true)
 				<-time.After(5 * time.Second) // until the load
@@ -213,7 +214,7 @@ func TestAFailingLoadLooksTheSameDuringAndBetweenAttempts(t *testing.T) {
 		"not shared":            {false, queue.ErrNoMemory, observed{NamesMemory: true, Queue: "available=false code=no-memory"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				p := startInBubble(t, &refusingQueue{loadErr: tc.cause}, tc.shared)
 				<-time.After(5 * time.Second) // until the first failure
 				tc.want.Submission = http.StatusServiceUnavailable

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -31,7 +32,7 @@ func (l *ownLease) Hold(_ context.Context, holder string, duration time.Duration
 }
 
 func TestABoundWorkerRenewsItsLeaseRarely(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		interval := runtimeconfig.LeaseInterval(1)
 		var bound atomic.Bool
 		self, lease := protocol.Incarnation{PodUID: "pod", BootNonce: "boot"}, &ownLease{}

@@ -3,11 +3,11 @@ package worker
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/telemetry"
@@ -27,7 +27,7 @@ func (r fixedResult) Handle(context.Context, protocol.Delivery) endpoint.Result 
 }
 
 func TestOnlyABrokenRequestKeepsItsSlotWhileTheAppExits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		a := &app{durations: telemetry.NewHandlerSeconds(prometheus.NewRegistry())}
 		for broken, want := range map[bool]time.Duration{false: 0, true: exitPause} {
 			h := appHandler{app: a, http: fixedResult{Outcome: protocol.Nacked, Interrupted: broken}}

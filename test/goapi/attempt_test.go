@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 )
 
 func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := newProducer(t, quick(workpulling.Memory()))
 		resumed := make(chan string, 1)
 		newWorker(t, func(ctx context.Context, d workpulling.Delivery) error {
@@ -50,7 +50,7 @@ func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
 }
 
 func TestACheckpointAfterTheDrainNamesTheStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{})
 		var ended, detached error
 		w, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAFailedConnectionIsExplainedUntilItWorks(t *testing.T) {
@@ -51,7 +51,7 @@ func TestAFailedConnectionIsExplainedUntilItWorks(t *testing.T) {
 }
 
 func TestASupersededWorkerNamesTheRemedy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{})
 		options := workpulling.WorkerOptions{Flows: flowsOf(p), Identity: workpulling.Identity{Name: "w"}}
 		old, _ := newWorker(t, succeed, options)

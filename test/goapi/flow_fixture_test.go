@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -22,7 +21,7 @@ import (
 
 // inBubble runs a subtest in virtual time, which rules out sockets.
 func inBubble(t *testing.T, name string, test func(*testing.T)) {
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	t.Run(name, func(t *testing.T) { testkit.Synctest(t, test) })
 }
 
 func equal[T any](t *testing.T, what string, got, want T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestObserveAndTheHistoryAgreeOnAFailure(t *testing.T) {
@@ -35,7 +36,7 @@ func TestObserveAndTheHistoryAgreeOnAFailure(t *testing.T) {
 }
 
 func TestASuccessOutlastsACancelAndAPanicInObserve(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{})
 		log, logged := watchLog("Observe panicked: confirmed")
 		w, _ := newWorker(t, workFor(time.Hour), workpulling.WorkerOptions{
@@ -50,7 +51,7 @@ func TestASuccessOutlastsACancelAndAPanicInObserve(t *testing.T) {
 }
 
 func TestAHandlersContextCanBeUsedAfterItsAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{})
 		kept := make(chan context.Context, 1)
 		_, stop := newWorker(t, func(ctx context.Context, _ workpulling.Delivery) error {

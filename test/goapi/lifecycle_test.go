@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
@@ -103,7 +104,7 @@ func TestEveryMethodEndsInEveryState(t *testing.T) {
 }
 
 func TestJobOperationsWaitForTheFirstLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		ctx, options := t.Context(), workpulling.ProducerOptions{Queue: workpulling.Local(t.TempDir())}
 		p, stop := runProducer(t, options)
 		reject := func(context.Context, workpulling.Delivery) error { return workpulling.Reject(nil) }
@@ -202,7 +203,7 @@ func TestAStopWaitsForRunningJobs(t *testing.T) {
 }
 
 func TestADrainedWorkerLeavesAtOnceAndItsNameCanBeReused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{Deadline: longest})
 		for _, j := range numberedJobs("", 3) {
 			_, stop := newWorker(t, succeed, workpulling.WorkerOptions{Flows: flowsOf(p), Identity: workpulling.Identity{Name: "w"}})
@@ -261,7 +262,7 @@ func TestAStoppingClientWaitsForAnswers(t *testing.T) {
 }
 
 func TestASubmissionThatGetsNoAnswerEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		p, err := workpulling.NewProducer(workpulling.ProducerOptions{Queue: keepOpen(newSlowQueue(t, nil))})
 		wantError(t, err, nil)
 		began := time.Now()

@@ -6,10 +6,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // slowFlow answers with the number of the question, after a delay.
@@ -22,7 +23,7 @@ type slowFlow struct {
 
 func withSlowFlow(t *testing.T, cost cost, delay time.Duration, test func(*testing.T, *slowFlow)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := &slowFlow{cache: newCache(clock.RealClock{}), cost: cost, delay: delay}
 		defer f.cache.close()
 		test(t, f)

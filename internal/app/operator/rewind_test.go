@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -12,6 +11,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAStoreThatGoesBackEndsTheOperator(t *testing.T) {
@@ -29,7 +30,7 @@ func TestAStoreThatGoesBackEndsTheOperator(t *testing.T) {
 		"an API server that does not give them": {versions: []string{"", "", "7"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				asked := 0
 				r := &rewind{clock: clock.RealClock{}, log: logr.Discard(), version: func(context.Context) (string, error) {
 					now := c.versions[min(asked, len(c.versions)-1)]

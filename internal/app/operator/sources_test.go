@@ -4,7 +4,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -12,6 +11,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // lateMapper knows no kind until installed is set.
@@ -28,7 +28,7 @@ func (m *lateMapper) RESTMapping(kind schema.GroupKind, versions ...string) (*me
 }
 
 func TestTheOperatorRestartsOnlyOnceSourcesAreInstalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		mapper, done := &lateMapper{DefaultRESTMapper: meta.NewDefaultRESTMapper(nil)}, make(chan error, 1)
 		mapper.Add(v1alpha1.GroupVersion.WithKind(v1alpha1.KindJobSource), meta.RESTScopeNamespace)
 		start := func() { done <- sourcesAwaited{mapper, clock.RealClock{}}.Start(t.Context()) }

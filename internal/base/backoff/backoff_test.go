@@ -4,10 +4,11 @@ import (
 	"context"
 	"math"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestDelaysDoubleUpToTheLimit(t *testing.T) {
@@ -27,7 +28,7 @@ func TestDelaysDoubleUpToTheLimit(t *testing.T) {
 }
 
 func TestSleepEndsWithItsTimeASignalOrItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		start, signal := time.Now(), make(chan struct{})

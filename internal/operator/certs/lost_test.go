@@ -22,6 +22,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func authoritySecret() *corev1.Secret {
@@ -45,7 +46,7 @@ func TestLostAuthorityIsWrittenAgainInSeconds(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				c, clock := newClientAndClock(t)
 				a := newAuthority(t, c, clock)
 				var logged []string
@@ -103,7 +104,7 @@ func TestReplacedAuthorityServesAtOnce(t *testing.T) {
 }
 
 func TestFailuresInARowAreLoggedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		failing := false
 		c := clientBuilder().WithInterceptorFuncs(interceptor.Funcs{
 			Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, obj client.Object, options ...client.GetOption) error {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -31,7 +32,7 @@ func (s channelStream) Recv() (*protocolv1.FlowStats, error) {
 }
 
 func TestAPodIsConnectedUntilItsLastStreamEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s := &Server{Registry: NewRegistry(clock.RealClock{}, time.Second), Identify: func(context.Context) (Producer, error) {
 			return Producer{Namespace: "media", Flow: "thumbnails", PodUID: "uid-1"}, nil
 		}}

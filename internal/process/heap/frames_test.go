@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // message is the size of one.
@@ -107,7 +109,7 @@ func TestLargeMessagesAreReceivedOneAtATime(t *testing.T) {
 		"until the first sender stalls": {end: func(*sender) { <-time.After(2 * slowPeriod) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				budget := NewBudget(logr.Discard(), 1)
 				frames := budget.Frames("frames", 1)
 				first, second, small := newSender(t, frames), newSender(t, frames), newSender(t, frames)
@@ -130,7 +132,7 @@ func TestLargeMessagesAreReceivedOneAtATime(t *testing.T) {
 
 func TestStreamsThatShareAConnection(t *testing.T) {
 	t.Run("go on while their messages complete", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			frames := NewBudget(logr.Discard(), 1).Frames("frames", 1)
 			first := newSender(t, frames)
 			second := first.another(t, frames)
@@ -148,7 +150,7 @@ func TestStreamsThatShareAConnection(t *testing.T) {
 		"yield to the newest until it is idle":              func(*sender) { <-time.After(3 * slowPeriod) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				frames := NewBudget(logr.Discard(), 1).Frames("frames", 1)
 				old := newSender(t, frames)
 				newest := old.another(t, frames)

@@ -15,10 +15,12 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestOnlyIdleGRPCConnectionsMakeRoomForNewOnes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const firstCall = 3 * time.Second
 		inner := bufconn.Listen(1 << 10)
 		listener, options := NewListener(inner, 1).ForGRPC(insecure.NewCredentials(), firstCall) // two in all

@@ -8,6 +8,8 @@ import (
 	"github.com/go-logr/logr"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestALargeResponseCounts(t *testing.T) {
@@ -17,7 +19,7 @@ func TestALargeResponseCounts(t *testing.T) {
 		"until its reader is too slow": func(*sender, mem.BufferSlice) { <-time.After(readTimeout) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				responses := NewBudget(logr.Discard(), 1).Responses("responses", 1)
 				first, second, large := newSender(t, nil), newSender(t, nil), wrapperspb.Bytes(make([]byte, 2*freeBytes))
 				held, _ := responses.Hold(first.ctx, large)

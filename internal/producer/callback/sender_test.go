@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -137,7 +138,7 @@ func wantStatus(t *testing.T, f *fixture, want Status) {
 }
 
 func TestOutcomesAreDeliveredAtOnceAndOnlyOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, accept)
 		f.finish("job", 200)
 		if _, delivered := f.after(0); delivered != 200 {
@@ -151,7 +152,7 @@ func TestOutcomesAreDeliveredAtOnceAndOnlyOnce(t *testing.T) {
 }
 
 func TestALoadingQueueIsNoFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := startFixture(t, &fixture{answer: accept, loadErr: endpoint.ErrUnavailable, queueErr: endpoint.ErrUnavailable})
 		f.finish("job", 3)
 		f.after(time.Minute)
@@ -169,7 +170,7 @@ func TestAnUnavailableReceiverIsSparedAndLaterGetsEverything(t *testing.T) {
 		"the receiver is unavailable: connection refused": func(_, _ string) (int, error) { return 0, errors.New("connection refused") },
 		"the receiver is unavailable: it answered 503":    func(_, _ string) (int, error) { return http.StatusServiceUnavailable, nil },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			f := start(t, answer)
 			f.finish("job", 2000)
 			if requests, _ := f.after(2 * time.Minute); requests > 1200 {
@@ -194,7 +195,7 @@ func TestTimeoutsAndRateLimitsHaveTheirOwnRemedies(t *testing.T) {
 		{0, context.DeadlineExceeded, "within 10 seconds", "answer before slow work"},
 		{http.StatusTooManyRequests, nil, "429", "rate limit"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			f := start(t, func(_, _ string) (int, error) { return c.status, c.err })
 			f.finish("job", 1)
 			f.after(time.Minute)
@@ -206,7 +207,7 @@ func TestTimeoutsAndRateLimitsHaveTheirOwnRemedies(t *testing.T) {
 }
 
 func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, func(_, id string) (int, error) {
 			if strings.HasPrefix(id, "bad") {
 				return http.StatusBadRequest, nil
@@ -227,7 +228,7 @@ func TestRefusedOutcomesHoldUpNoOther(t *testing.T) {
 }
 
 func TestOutcomesWaitForANewURL(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, func(host, _ string) (int, error) {
 			if host == "receiver" {
 				return http.StatusNotFound, nil
@@ -250,7 +251,7 @@ func TestOutcomesWaitForANewURL(t *testing.T) {
 }
 
 func TestOutcomesThatCannotBeCountedArePending(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, accept)
 		f.after(0)
 		f.change(func() { f.queueErr = errors.New("timeout") })
@@ -266,7 +267,7 @@ func TestOutcomesThatCannotBeCountedArePending(t *testing.T) {
 }
 
 func TestNumbersThatARestoredQueueReusesAreDelivered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, accept)
 		f.finish("before", 10)
 		f.after(time.Minute)
@@ -279,7 +280,7 @@ func TestNumbersThatARestoredQueueReusesAreDelivered(t *testing.T) {
 }
 
 func TestARestoreDuringAPauseLosesNoOutcome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := startFixture(t, &fixture{retryAfter: "60", answer: func(_, _ string) (int, error) { return http.StatusTooManyRequests, nil }})
 		f.finish("before", 100)
 		f.after(time.Second)
@@ -296,7 +297,7 @@ func TestARestoreDuringAPauseLosesNoOutcome(t *testing.T) {
 }
 
 func TestAFailureEndsIfARestoreLosesItsOutcome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := start(t, func(_, _ string) (int, error) { return http.StatusBadRequest, nil })
 		f.finish("job", 1)
 		f.after(time.Minute)
@@ -321,7 +322,7 @@ func TestOnlyA429WithRetryAfterPausesAllRequests(t *testing.T) {
 		{429, "", 0},
 		{503, "60", 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Synctest(t, func(t *testing.T) {
 			f := startFixture(t, &fixture{retryAfter: c.retryAfter, answer: func(_, _ string) (int, error) { return c.status, nil }})
 			f.finish("first", 1)
 			f.after(0)

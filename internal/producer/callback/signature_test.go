@@ -8,11 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 var shortKey, longKey = bytes.Repeat([]byte{0xfb}, 24), bytes.Repeat([]byte{2}, 64)
@@ -66,7 +67,7 @@ func FuzzParseSecret(f *testing.F) {
 }
 
 func TestEveryTryIsSignedWithTheCurrentSecret(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "secret")
 		f := startFixture(t, &fixture{secretFile: file, answer: func(_, _ string) (int, error) { return http.StatusBadRequest, nil }})
 		f.SetReceiver(Receiver{URL: "http://receiver", Secret: "Secret hook"})

@@ -13,11 +13,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	. "github.com/onsi/gomega"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
@@ -122,7 +122,7 @@ func TestAFlowOfARunTakesItsOwnBatchesThroughTheSocket(t *testing.T) {
 }
 
 func TestAFlowKeepsTheOutcomesOfJobsThatItWouldSendToItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		f := &fixture{Sender: New(Options{Flow: "join", Intakes: Intakes{Socket: filepath.Join(t.TempDir(), "absent")}})}
 		f.SetReceiver(Receiver{URL: joinURL})
 		go f.Run(t.Context(), f)

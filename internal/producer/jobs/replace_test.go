@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -72,7 +73,7 @@ func blockedKey(t *testing.T, strict bool) (s Service, finishLoad func()) {
 }
 
 func TestAReplacementIsPlannedAlikeDuringAndAfterTheLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s, finishLoad := blockedKey(t, true)
 		plans := func() (all []string) {
 			for _, job := range []protocol.Job{keyedJob("first", "k", "new"), keyedJob("second", "k", "new"), keyedJob("first", "", "new")} {
@@ -106,7 +107,7 @@ func TestOnlyAReplacementThatUnblocksAKeyPassesAFullBacklog(t *testing.T) {
 		"a new job":           {true, keyedJob("fourth", "k", "new"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				s, finishLoad := blockedKey(t, c.strict)
 				finishLoad()
 				earlier := make(chan error)
@@ -126,7 +127,7 @@ func TestOnlyAReplacementThatUnblocksAKeyPassesAFullBacklog(t *testing.T) {
 }
 
 func TestRepeatsOfAnUnblockingReplacementMakeNoRoomForOtherJobs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		s, finishLoad := blockedKey(t, true)
 		finishLoad()
 		job := keyedJob("first", "k", "new")

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
@@ -63,7 +64,7 @@ type flow struct {
 
 func withFlow(t *testing.T, test func(*flow)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		q, err := memory.New(memory.Options{DeduplicationWindow: window})
 		f := &flow{t: t, q: &faultyQueue{Queue: q}}
 		f.must(err)

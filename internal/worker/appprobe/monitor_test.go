@@ -11,6 +11,7 @@ import (
 	"github.com/go-logr/logr"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Each string has one character per second: + if the probe would pass, or the app counts as ready.
@@ -28,7 +29,7 @@ func TestMonitorAppliesDelaysAndThresholds(t *testing.T) {
 		"restart":                             {startup: "++--++", readiness: "++++++", want: "++--++", restartAt: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
 				began := time.Now()
 				m := NewMonitor(logr.Discard(), []runtimeconfig.ContainerProbes{{
 					Startup: &runtimeconfig.Probe{Path: tc.startup},
@@ -63,7 +64,7 @@ func TestMonitorAppliesDelaysAndThresholds(t *testing.T) {
 }
 
 func TestResultFromBeforeAResetIsDiscarded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		release := make(chan struct{})
 		m := NewMonitor(logr.Discard(), []runtimeconfig.ContainerProbes{{Startup: &runtimeconfig.Probe{}}},
 			func(ctx context.Context, _ *runtimeconfig.Probe) error {

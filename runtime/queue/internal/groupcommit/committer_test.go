@@ -6,12 +6,12 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/internal/groupcommit"
 )
 
@@ -95,7 +95,7 @@ func TestGroups(t *testing.T) {
 
 // A caller leaves at its context's end, whoever holds the committer, and its operation may still happen.
 func TestACallerLeaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		l := newLine()
 		_ = l.Hold(t.Context())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
