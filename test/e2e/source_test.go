@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -62,6 +63,36 @@ var _ = Describe("A RabbitMQ queue", Label("sources"), Serial, func() {
 		Expect(b.get(ctx, "get", source, "-o", "jsonpath={.status.depth} {.status.setAside}")).To(Equal("0 0"))
 		Expect(b.get(ctx, "get", "pods", "-l", "workpulling.dev/role=source", "-o", "jsonpath={.items[*].status.containerStatuses[*].restartCount}")).To(Equal("0"))
 	}, SpecTimeout(15*time.Minute))
+
+	// These are the settings of "From a ScaledJob" in docs/guides/move-from-keda.md.
+	It("runs each message as a command in a pod of its own, from zero workers and back", Label("scaledjob"), func(ctx context.Context) {
+		const messages = 9
+		broker := startRabbitMQ(ctx)
+		b := newBed(ctx)
+		b.beside(ctx)
+		Expect(b.get(ctx, "create", "secret", "generic", "rabbitmq", "--from-literal=url="+broker.url)).Error().NotTo(HaveOccurred())
+		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/flow.yaml")).To(Succeed())
+		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/sources/rabbitmq.yaml")).To(Succeed())
+		Expect(kubectl.ApplyFile(ctx, root, images, b.namespace, "config/samples/pool-command.yaml",
+			"name: commands", "name: documents",
+			"replicas: 3", "autoscaling: {maxReplicas: 3, scaleDownDelaySeconds: 15}",
+			"concurrency: 4", "maxJobsPerWorker: 1",
+			`"--once"`, `"--once", "--at-least=2s"`)).To(Succeed())
+		b.wait(ctx, "jobsource/rabbitmq", "Ready")
+		b.tools(ctx)
+		b.become(ctx, 0)
+
+		documents, err := harness.Documents(ctx, messages, 16<<10)
+		Expect(err).NotTo(HaveOccurred())
+		r := &run{bed: b, documents: documents, submitter: &harness.Submitter{Source: "/e2e/rabbitmq"}}
+		broker.publish(ctx, r.submitter.Source, documents)
+		r.once(ctx)
+		pods := r.workers(ctx)
+		slices.Sort(pods)
+		Expect(slices.Compact(pods)).To(HaveLen(messages))
+		b.become(ctx, 0)
+		Expect(broker.depth()).To(BeZero())
+	}, SpecTimeout(10*time.Minute))
 })
 
 // rabbitQueue is the queue of config/samples/sources/rabbitmq.yaml.
