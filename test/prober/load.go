@@ -82,6 +82,7 @@ type answer struct {
 	Sequence int64  `json:"sequence"`
 	State    string `json:"state"`
 	New      bool   `json:"new"`
+	problem  string // the body of a response that is no success
 }
 
 // Begin makes the books. It comes before everything else.
@@ -234,7 +235,7 @@ func (l *Load) submit(ctx context.Context, job Job) (sequence int64, ok bool) {
 			l.took(a, from)
 			return a.Sequence, true
 		case err == nil && status != http.StatusTooManyRequests && status < 500:
-			l.complain("%s was refused with %d", job.EventID, status)
+			l.complain("%s was refused by %s with %d: %.300q", job.EventID, from, status, a.problem)
 			return 0, false
 		}
 		Pause(ctx, 50*time.Millisecond+rand.N(200*time.Millisecond))
@@ -307,10 +308,11 @@ func (l *Load) send(request *http.Request) (status int, a answer, err error) {
 	if err != nil {
 		return 0, a, err
 	}
-	if response.StatusCode == http.StatusCreated || response.StatusCode == http.StatusOK {
-		if err := json.Unmarshal(body, &a); err != nil {
-			return 0, a, fmt.Errorf("decoding an answer of the intake: %w", err)
-		}
+	if response.StatusCode != http.StatusCreated && response.StatusCode != http.StatusOK {
+		return response.StatusCode, answer{problem: string(body)}, nil
+	}
+	if err := json.Unmarshal(body, &a); err != nil {
+		return 0, a, fmt.Errorf("decoding an answer of the intake: %w", err)
 	}
 	return response.StatusCode, a, nil
 }
