@@ -13,11 +13,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
-	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -25,10 +23,6 @@ const (
 	requestTimeout = 10 * time.Second
 	idleTimeout    = time.Minute
 	maxRetryAfter  = time.Hour
-	// maxInlineBytes keeps a request below the 100 kB that common frameworks accept by default.
-	maxInlineBytes = 64 << 10
-	// omittedNotInline marks a stored result that is too large for a request.
-	omittedNotInline queue.Omission = "not-inline"
 )
 
 var (
@@ -50,33 +44,15 @@ type outcome struct {
 	Result    *result   `json:"result,omitempty"`
 }
 
-// result has Text or Base64, unless it is empty or Omitted.
-type result struct {
-	ContentType string         `json:"contentType,omitempty"`
-	Size        int64          `json:"size"`
-	Text        string         `json:"text,omitempty"`
-	Base64      []byte         `json:"base64,omitempty"`
-	Omitted     queue.Omission `json:"omitted,omitempty"`
-}
-
-// encode returns the body for an outcome, with the job's result if the flow still has it.
-func encode(ctx context.Context, flow Flow, options Options, c queue.Callback) ([]byte, error) {
+// encode returns the body for an outcome. kept is the job's result, or nil.
+func encode(options Options, c queue.Callback, kept *result) ([]byte, error) {
 	if c.Status == queue.StatusBatchCompleted {
 		return encodeCompletion(options, c)
 	}
-	body := outcome{
+	return marshal(outcome{
 		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key,
-		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(),
-	}
-	if c.Status == queue.StatusConfirmed {
-		switch stored, err := flow.Result(ctx, c.MessageID); {
-		case err == nil && stored.StoreSeq == c.StoreSeq: // otherwise a later job has reused the id
-			body.Result = resultOf(stored.JobResult)
-		case errors.Is(err, endpoint.ErrUnavailable):
-			return nil, queueError(err)
-		}
-	}
-	return marshal(body)
+		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(), Result: kept,
+	})
 }
 
 // completion is the body of a request about a batch.
@@ -113,20 +89,6 @@ func marshal[T outcome | completion](body T) ([]byte, error) {
 }
 
 func queueError(err error) error { return fmt.Errorf("the queue is unavailable: %w", err) }
-
-func resultOf(stored queue.JobResult) *result {
-	r := &result{ContentType: stored.ContentType, Size: stored.Size}
-	r.Omitted, _ = stored.Omitted.Split()
-	switch {
-	case len(stored.Body) > maxInlineBytes:
-		r.Omitted = omittedNotInline
-	case utf8.Valid(stored.Body):
-		r.Text = string(stored.Body)
-	default:
-		r.Base64 = stored.Body
-	}
-	return r
-}
 
 // post sends one outcome as a CloudEvent in binary mode.
 func (s *Sender) post(ctx context.Context, to *target, keys SigningKeys, c queue.Callback, body []byte) answer {

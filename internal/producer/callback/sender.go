@@ -23,7 +23,7 @@ type Flow interface {
 	Capabilities(ctx context.Context) (protocol.Capabilities, error)
 	ListCallbacks(ctx context.Context, after int64, limit int) ([]queue.Callback, int64, error)
 	RemoveCallbacks(ctx context.Context, numbers []int64) error
-	Result(ctx context.Context, messageID string) (queue.StoredResult, error)
+	Results(ctx context.Context, messageIDs []string, maxBytes int64) ([]queue.StoredResult, error)
 }
 
 // Options configure a Sender.

@@ -3,7 +3,6 @@ package callback
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -27,11 +26,13 @@ import (
 // fixture is both the flow and the receiver of a Sender.
 type fixture struct {
 	*Sender
+	results    map[string]queue.StoredResult
+	resultErrs map[string]error
+	latency    time.Duration // of each call of the queue
 
 	mu        sync.Mutex
 	pending   []queue.Callback
 	last      int64
-	results   map[string]queue.StoredResult
 	queueErr  error
 	loadErr   error
 	answer    func(host, id string) (int, error)
@@ -91,6 +92,7 @@ func (f *fixture) Capabilities(context.Context) (protocol.Capabilities, error) {
 }
 
 func (f *fixture) ListCallbacks(_ context.Context, after int64, limit int) ([]queue.Callback, int64, error) {
+	<-time.After(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	page := slices.DeleteFunc(slices.Clone(f.pending), func(c queue.Callback) bool { return c.Number <= after })
@@ -98,17 +100,25 @@ func (f *fixture) ListCallbacks(_ context.Context, after int64, limit int) ([]qu
 }
 
 func (f *fixture) RemoveCallbacks(_ context.Context, numbers []int64) error {
+	<-time.After(f.latency)
 	f.change(func() {
 		f.pending = slices.DeleteFunc(f.pending, func(c queue.Callback) bool { return slices.Contains(numbers, c.Number) })
 	})
 	return nil
 }
 
-func (f *fixture) Result(_ context.Context, id string) (queue.StoredResult, error) {
-	if stored, ok := f.results[id]; ok {
-		return stored, nil
+func (f *fixture) Results(_ context.Context, ids []string, maxBytes int64) (results []queue.StoredResult, _ error) {
+	<-time.After(f.latency)
+	for _, id := range ids {
+		if err := f.resultErrs[id]; err != nil {
+			return nil, err
+		}
+		results = append(results, f.results[id])
+		if maxBytes -= int64(len(f.results[id].Body)); maxBytes <= 0 {
+			break
+		}
 	}
-	return queue.StoredResult{}, endpoint.ErrNotFound
+	return results, nil
 }
 
 func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -355,42 +365,10 @@ func FuzzRetryAfter(f *testing.F) {
 	})
 }
 
-func TestTheBodyHasTheResultOfThatVeryJob(t *testing.T) {
-	ref := queue.JobRef{MessageID: "job", StoreSeq: 7}
-	stored := func(body []byte) queue.JobResult {
-		return queue.JobResult{JobRef: ref, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))}}
-	}
-	for name, test := range map[string]struct {
-		stored queue.JobResult
-		want   *result
-	}{
-		"text":   {stored([]byte("<é>")), &result{ContentType: "a/b", Size: 4, Text: "<é>"}},
-		"binary": {stored([]byte{0xff}), &result{ContentType: "a/b", Size: 1, Base64: []byte{0xff}}},
-		"large":  {stored(make([]byte, maxInlineBytes+1)), &result{ContentType: "a/b", Size: maxInlineBytes + 1, Omitted: "not-inline"}},
-		"oversized": {
-			queue.JobResult{JobRef: ref, Output: protocol.Output{Size: 9}, Omitted: queue.OmittedTooLarge},
-			&result{Size: 9, Omitted: "too-large"},
-		},
-		"a later job's": {queue.JobResult{JobRef: queue.JobRef{MessageID: "job", StoreSeq: 8}}, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			flow := &fixture{results: map[string]queue.StoredResult{"job": {JobResult: test.stored}}}
-			body, err := encode(t.Context(), flow, Options{}, queue.Callback{JobRef: ref, Status: queue.StatusConfirmed})
-			var got outcome
-			if err := errors.Join(err, json.Unmarshal(body, &got)); err != nil {
-				t.Fatal(err)
-			}
-			if diff := cmp.Diff(test.want, got.Result); diff != "" {
-				t.Errorf("result (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
 func TestTheCompletionOfABatchHasItsCounts(t *testing.T) {
 	const counts = `"total":3,"counts":{"stored":0,"confirmed":2,"deadLettered":1,"dropped":0,"cancelled":0}`
 	c := queue.Callback{JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 7}, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
-	body, err := encode(t.Context(), &fixture{}, Options{Namespace: "shop", Flow: "orders"}, c)
+	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, nil)
 	want := `{"namespace":"shop","flow":"orders","id":"ann|may","batch":"may","state":"complete",` + counts + `,"at":"1970-01-01T00:00:00Z"}` + "\n"
 	if diff := cmp.Diff(want, string(body)) + cmp.Diff("dev.workpulling.batch.completed", eventType(c)); err != nil || diff != "" {
 		t.Errorf("error %v (-want +got):\n%s", err, diff)
@@ -414,7 +392,7 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 		Number: 3, JobRef: queue.JobRef{MessageID: "größe 1", StoreSeq: 7}, Status: queue.StatusDeadLettered,
 		Attempts: 2, Reason: "broken", Key: "acme", At: time.Unix(1, 0),
 	}
-	body, err := encode(t.Context(), &fixture{}, s.options, callback)
+	body, err := encode(s.options, callback, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,6 @@ type session struct {
 	scheduler *scheduler
 	finished  chan finishedAttempt
 	requests  sync.WaitGroup
-	encoding  sync.Mutex // results are read one at a time, because each may have several MiB
 
 	keys       SigningKeys
 	keysErr    error
@@ -132,11 +131,12 @@ func (s *session) startRequests(ctx context.Context, now time.Time) {
 		return
 	}
 	keys := s.keys
-	for _, a := range s.scheduler.start(now) {
+	readResults(ctx, s.flow, s.scheduler.start(now), func(a attempt, kept *result, err error) {
 		s.requests.Go(func() {
-			s.encoding.Lock()
-			body, err := encode(ctx, s.flow, s.sender.options, a.Callback)
-			s.encoding.Unlock()
+			var body []byte
+			if err == nil {
+				body, err = encode(s.sender.options, a.Callback, kept)
+			}
 			got := answer{err: err}
 			if err == nil {
 				got = s.sender.post(ctx, s.target, keys, a.Callback, body)
@@ -144,7 +144,7 @@ func (s *session) startRequests(ctx context.Context, now time.Time) {
 			s.finished <- finishedAttempt{a, got}
 			signal(s.sender.woken)
 		})
-	}
+	})
 }
 
 func (s *session) status(now time.Time, queueErr error) Status {

@@ -1,0 +1,87 @@
+package callback
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
+	flow := &fixture{results: map[string]queue.StoredResult{}, resultErrs: map[string]error{
+		"damaged": errors.Join(endpoint.ErrUnavailable, queue.ErrConflict),
+		"outage":  endpoint.ErrUnavailable,
+		"off":     endpoint.ErrResultsOff,
+	}}
+	for id, body := range map[string][]byte{"text": []byte("<é>"), "binary": {0xff}, "large": make([]byte, maxReadBytes), "redriven": {1}} {
+		flow.results[id] = queue.StoredResult{JobResult: queue.JobResult{
+			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))},
+		}}
+	}
+	flow.results["reused"] = queue.StoredResult{JobResult: queue.JobResult{JobRef: queue.JobRef{MessageID: "reused", StoreSeq: 8}}}
+	flow.results["oversized"] = queue.StoredResult{JobResult: queue.JobResult{
+		JobRef: queue.JobRef{MessageID: "oversized", StoreSeq: 7}, Output: protocol.Output{Size: 9}, Omitted: queue.OmittedTooLarge,
+	}}
+	type sent struct {
+		Result *result
+		Failed bool
+	}
+	text, binary := &result{ContentType: "a/b", Size: 4, Text: "<é>"}, &result{ContentType: "a/b", Size: 1, Base64: []byte{0xff}}
+	for name, test := range map[string]struct {
+		ids  []string
+		want map[string]sent
+	}{
+		"in two reads": {[]string{"text", "redriven", "large", "reused", "expired", "binary", "oversized"}, map[string]sent{
+			"text": {Result: text}, "binary": {Result: binary}, "redriven": {}, "reused": {}, "expired": {},
+			"large":     {Result: &result{ContentType: "a/b", Size: maxReadBytes, Omitted: "not-inline"}},
+			"oversized": {Result: &result{Size: 9, Omitted: "too-large"}},
+		}},
+		"beside a damaged one": {[]string{"text", "damaged", "binary"}, map[string]sent{
+			"text": {Result: text}, "damaged": {Failed: true}, "binary": {Result: binary},
+		}},
+		"in an outage":    {[]string{"outage", "redriven", "text"}, map[string]sent{"outage": {Failed: true}, "redriven": {}, "text": {Failed: true}}},
+		"without results": {[]string{"off", "expired"}, map[string]sent{"off": {}, "expired": {}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var attempts []attempt
+			for _, id := range test.ids {
+				c := queue.Callback{JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Status: queue.StatusConfirmed}
+				if id == "redriven" { // its result belongs to the outcome after the redrive
+					c.Status = queue.StatusDeadLettered
+				}
+				attempts = append(attempts, attempt{Callback: c})
+			}
+			got := map[string]sent{}
+			readResults(t.Context(), flow, attempts, func(a attempt, kept *result, err error) {
+				if _, again := got[a.MessageID]; again {
+					t.Errorf("%s is sent twice", a.MessageID)
+				}
+				got[a.MessageID] = sent{kept, err != nil}
+			})
+			if diff := cmp.Diff(test.want, got); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestCallbacksKeepUpOnASlowQueue(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		const perSecond, seconds = 30, 60 // three for each call that the queue can answer in turn
+		f := startFixture(t, &fixture{answer: accept, latency: 100 * time.Millisecond})
+		for second := range seconds {
+			f.finish(fmt.Sprint(second), perSecond)
+			f.after(time.Second)
+		}
+		if _, delivered := f.after(time.Second); delivered != perSecond*seconds {
+			t.Errorf("%d of %d outcomes are delivered", delivered, perSecond*seconds)
+		}
+	})
+}
