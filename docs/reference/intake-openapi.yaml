@@ -130,6 +130,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '409':
           description: The batch was cancelled after the submitter began; or with wait, the job became a dead letter or was cancelled.
           headers:
@@ -221,6 +222,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -290,6 +292,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '409': {$ref: '#/components/responses/JobState'}
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
@@ -354,6 +357,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '409': {$ref: '#/components/responses/JobState'}
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
@@ -586,6 +590,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '500': {$ref: '#/components/responses/Internal'}
         '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/dead-letters/drop:
@@ -629,6 +634,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '500': {$ref: '#/components/responses/Internal'}
         '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/dead-letters/{sequence}/redrive:
@@ -643,6 +649,7 @@ paths:
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses:
         '204': {description: 'Done.'}
+        '408': {$ref: '#/components/responses/BodyLate'}
         '410': &damaged
           description: The stored job is damaged.
           content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
@@ -832,6 +839,7 @@ paths:
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses:
         <<: *many
+        '408': {$ref: '#/components/responses/BodyLate'}
         '501': {$ref: '#/components/responses/Unsupported'}
   /v1/flows/{flow}/orphans:
     parameters: [{$ref: '#/components/parameters/Flow'}]
@@ -1103,6 +1111,9 @@ components:
   responses:
     Invalid:
       description: The request breaks a rule. Nothing was stored.
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    BodyLate:
+      description: The body did not arrive within a minute. Nothing was stored, so repeat the request.
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     Unauthorized:
       description: The token is missing or not accepted.

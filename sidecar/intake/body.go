@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -101,9 +102,18 @@ func (i *Intake) read(w http.ResponseWriter, r *http.Request, kind string) (body
 		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 			return nil, nil, i.bodyTooLarge(kind)
 		}
-		return nil, nil, kindTruncated.problem()
+		return nil, nil, incompleteBody(err)
 	}
 	return buffer.Bytes(), release, nil
+}
+
+// incompleteBody is the problem for a body that could not be read to its end. A late one gets a status
+// that clients retry.
+func incompleteBody(err error) problem {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return kindBodyLate.problem()
+	}
+	return kindTruncated.problem()
 }
 
 // buffers pools the buffers for request bodies. Reuse is safe because jobs copy their data.

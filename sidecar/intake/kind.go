@@ -54,6 +54,8 @@ var (
 		"The detail says which rule. Nothing was stored, and a repeat is refused as well.")
 	kindTruncated = kind(http.StatusBadRequest, "truncated", "The body ended early",
 		"Nothing of this job was stored. Repeat the request.")
+	kindBodyLate = kind(http.StatusRequestTimeout, "body-late", "The body did not arrive in time",
+		"A request has a minute to arrive. Nothing was stored. Repeat the request.")
 	kindTooLarge = kind(http.StatusRequestEntityTooLarge, "too-large", "The body is too large",
 		"Nothing was stored. The detail names the limit: spec.payload.maxBytes of the flow, or that of an event in JSON format or of a batch.")
 	kindEncoded = kind(http.StatusUnsupportedMediaType, "encoded", "The body is compressed",

@@ -72,7 +72,7 @@ func (i *Intake) peekLine(r *http.Request) ([]byte, error) {
 		case errors.Is(err, io.EOF), errors.Is(err, errEndless):
 			return nil, nil
 		case err != nil:
-			return nil, kindTruncated.problem()
+			return nil, incompleteBody(err)
 		case len(bytes.TrimSpace(line)) > 0:
 			return line, nil
 		}

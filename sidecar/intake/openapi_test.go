@@ -9,10 +9,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
@@ -45,9 +47,15 @@ func loadDescription(t *testing.T) *description {
 	return &description{document: document, seen: map[string]bool{}}
 }
 
+// lateBody is a header with which watch fails the reading of a body, as the server's deadline does.
+const lateBody = "Test-Late-Body"
+
 // watch holds every answer of a handler against the description.
 func (d *description) watch(t *testing.T, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(lateBody) != "" {
+			r.Body = io.NopCloser(iotest.ErrReader(os.ErrDeadlineExceeded))
+		}
 		recorder := httptest.NewRecorder()
 		next.ServeHTTP(recorder, r)
 		d.check(t, r, recorder)
@@ -157,6 +165,12 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 		g.send(r[0], r[1], "") // 503
 		g.tokens.Refuse(nil)
 	}
+	for _, r := range requests("orders") {
+		if r[0] != http.MethodGet {
+			g.send(r[0], r[1], "x", lateBody, "true") // 408
+			g.send(r[0], strings.TrimSuffix(r[1], "?all=true"), "x", lateBody, "true")
+		}
+	}
 	broken := g.options
 	broken.Flow = bug{}
 	g.server.Config.Handler = d.watch(t, intake.New(broken).Handler())
@@ -218,7 +232,9 @@ func (d *description) lookAround(g *graveyard) {
 	orphans := "/v1/flows/orders/orphans"
 	g.send("GET", orphans, "")
 	g.send("GET", orphans+"?limit=x", "")
-	g.send("POST", fmt.Sprintf("%s/%d/accept", orphans, receipt.StoreSeq), "")
+	accept := fmt.Sprintf("%s/%d/accept", orphans, receipt.StoreSeq)
+	g.send("POST", accept, "x", lateBody, "true")
+	g.send("POST", accept, "")
 	g.send("POST", orphans+"/x/accept", "")
 	g.send("GET", "/v1/flows/orders/audit?limit=1", "")
 	g.send("GET", "/v1/flows/orders/audit?limit=x", "")

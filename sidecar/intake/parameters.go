@@ -72,7 +72,7 @@ func reasonOf(w http.ResponseWriter, r *http.Request) (string, error) {
 	if tooLong, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return "", malformed("the body is too long: the limit is %d bytes", tooLong.Limit)
 	} else if err != nil {
-		return "", kindTruncated.problem()
+		return "", incompleteBody(err)
 	}
 	if len(raw) == 0 {
 		return "", nil

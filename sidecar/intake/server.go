@@ -25,7 +25,7 @@ const (
 	maxHeaderBytes  = 64 << 10
 	headerTimeout   = 5 * time.Second
 	readTimeout     = time.Minute
-	writeTimeout    = time.Minute // extended for ?wait
+	writeTimeout    = readTimeout + 10*time.Second // leaves time to answer a late body; extended for ?wait
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 10 * time.Second
 	// shutdownGrace is how long a stopping server lets requests run, mainly those that wait for a

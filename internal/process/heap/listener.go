@@ -2,8 +2,10 @@ package heap
 
 import (
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -143,9 +145,21 @@ type limitedConn struct {
 	owner     *Listener
 	host      string
 	idleSince atomic.Int64 // in nanoseconds after owner.began; 0 unless it waits for a request
+	// inHeaders is set while an http.Server waits for the headers of a request.
+	inHeaders atomic.Bool
 	// Guarded by the owner's mutex.
 	calls  int // of gRPC
 	closed bool
+}
+
+// Read implements net.Conn. It closes a connection whose headers are late, so that the client retries.
+// net/http would parse the part of a line that has arrived, and answer 400.
+func (c *limitedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, os.ErrDeadlineExceeded) && c.inHeaders.Load() {
+		_ = c.Close() // the timeout is the error to report
+	}
+	return n, err
 }
 
 // Close implements net.Conn.
@@ -168,4 +182,5 @@ func NoteIdle(conn net.Conn, state http.ConnState) {
 		since = max(1, c.owner.age())
 	}
 	c.idleSince.Store(int64(since))
+	c.inHeaders.Store(state == http.StateNew || state == http.StateIdle)
 }
