@@ -43,10 +43,7 @@ var _ = Describe("A RabbitMQ queue", Label("sources"), Serial, func() {
 		b.become(ctx, 0)
 
 		By("scaling on messages that stay at the broker")
-		documents, err := harness.Documents(ctx, messages, 16<<10)
-		Expect(err).NotTo(HaveOccurred())
-		r := &run{bed: b, documents: documents, submitter: &harness.Submitter{Source: "/e2e/rabbitmq"}}
-		broker.publish(ctx, r.submitter.Source, documents)
+		r := broker.publish(ctx, b, messages)
 		Eventually(func() (int, error) {
 			depth, err := b.get(ctx, "get", source, "-o", "jsonpath={.status.depth}")
 			if err != nil {
@@ -82,10 +79,7 @@ var _ = Describe("A RabbitMQ queue", Label("sources"), Serial, func() {
 		b.tools(ctx)
 		b.become(ctx, 0)
 
-		documents, err := harness.Documents(ctx, messages, 16<<10)
-		Expect(err).NotTo(HaveOccurred())
-		r := &run{bed: b, documents: documents, submitter: &harness.Submitter{Source: "/e2e/rabbitmq"}}
-		broker.publish(ctx, r.submitter.Source, documents)
+		r := broker.publish(ctx, b, messages)
 		r.once(ctx)
 		pods := r.workers(ctx)
 		slices.Sort(pods)
@@ -129,9 +123,12 @@ func (r rabbit) depth() (int, error) {
 	return queue.Messages, err
 }
 
-// publish sends each document as a CloudEvent of source, and waits for the broker's confirmation.
-func (r rabbit) publish(ctx context.Context, source string, documents []harness.Document) {
+// publish sends n documents as CloudEvents, and returns their run once the broker has confirmed them.
+func (r rabbit) publish(ctx context.Context, b *bed, n int) *run {
 	GinkgoHelper()
+	const source = "/e2e/rabbitmq"
+	documents, err := harness.Documents(ctx, n, 16<<10)
+	Expect(err).NotTo(HaveOccurred())
 	for _, d := range documents {
 		confirmation, err := r.channel.PublishWithDeferredConfirmWithContext(ctx, "", rabbitQueue, false, false, amqp.Publishing{
 			MessageId: d.ID, Body: d.Content, ContentType: "text/plain", DeliveryMode: amqp.Persistent,
@@ -140,4 +137,5 @@ func (r rabbit) publish(ctx context.Context, source string, documents []harness.
 		Expect(err).NotTo(HaveOccurred())
 		Expect(confirmation.WaitContext(ctx)).To(BeTrue())
 	}
+	return &run{bed: b, documents: documents, submitter: &harness.Submitter{Source: source}}
 }
