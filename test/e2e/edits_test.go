@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/edits"
@@ -57,7 +60,7 @@ var _ = Describe("Pods", Label("elastic"), func() {
 		b.gone(ctx, uidsIn(before, "worker"))
 		b.become(ctx, 4)
 		Expect(b.lives(ctx)).To(ContainElements(slices.DeleteFunc(slices.Clone(before), func(l life) bool { return l.role == "worker" })), "the producer has a policy of its own")
-	}, SpecTimeout(12*time.Minute))
+	}, SpecTimeout(time.Duration(len(edits.Pool)+len(edits.Flow))*15*time.Second))
 })
 
 // life is one start of the containers of a pod.
@@ -82,17 +85,25 @@ func (b *bed) lives(ctx context.Context) (all []life) {
 func (b *bed) arrived(ctx context.Context, before map[string]string) {
 	GinkgoHelper()
 	Expect(b.get(ctx, "annotate", "pods", "-l", "workpulling.dev/role", "--overwrite", fmt.Sprintf("example.com/looked=%d", time.Now().UnixNano()))).Error().NotTo(HaveOccurred())
-	for _, p := range b.podsOf(ctx, "workpulling.dev/role") {
-		name, err := b.get(ctx, "get", "pod", p.name, "-o", `jsonpath={.spec.volumes[?(@.name=="workpulling-config")].configMap.name}`)
-		Expect(err).NotTo(HaveOccurred())
-		text, err := b.get(ctx, "get", "configmap", name, "-o", `jsonpath={.data.config\.json}`)
-		Expect(err).NotTo(HaveOccurred())
-		hash := runtimeconfig.Hash([]byte(text))
-		if old, seen := before[p.uid]; seen && old != hash {
-			Eventually(b.get).WithContext(ctx).WithArguments("logs", p.name, "--all-containers", "--tail=50").
+	var pods corev1.PodList
+	var configMaps corev1.ConfigMapList
+	text, err := b.get(ctx, "get", "pods", "-l", "workpulling.dev/role", "-o", "json")
+	Expect(errors.Join(err, json.Unmarshal([]byte(text), &pods))).To(Succeed())
+	text, err = b.get(ctx, "get", "configmaps", "-o", "json")
+	Expect(errors.Join(err, json.Unmarshal([]byte(text), &configMaps))).To(Succeed())
+	hashes := map[string]string{}
+	for _, m := range configMaps.Items {
+		hashes[m.Name] = runtimeconfig.Hash([]byte(m.Data["config.json"]))
+	}
+	for _, p := range pods.Items {
+		volume := slices.IndexFunc(p.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == "workpulling-config" })
+		hash := hashes[p.Spec.Volumes[volume].ConfigMap.Name]
+		Expect(hash).NotTo(BeEmpty(), "the ConfigMap of %s", p.Name)
+		if old, seen := before[string(p.UID)]; seen && old != hash {
+			Eventually(b.get).WithContext(ctx).WithArguments("logs", p.Name, "--all-containers", "--tail=50").
 				WithPolling(200 * time.Millisecond).Should(ContainSubstring(`"hash":"` + hash + `"`))
 		}
-		before[p.uid] = hash
+		before[string(p.UID)] = hash
 	}
 }
 
