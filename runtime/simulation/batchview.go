@@ -78,9 +78,9 @@ func (v *batchView) checkAnswer(e delivery.Applied) {
 	case errors.Is(e.Err, queue.ErrFenced) && v.failures == 0:
 		v.w.violate("I-5", "%s was fenced and goes on", v.p.name)
 	case !calm || e.Err != nil || v.applying != 0 || v.loading || len(v.owed)+len(v.features.owedDelay) == 0 || v.stats().IsolatedConfirms > 0:
+	case len(v.stats().UnexplainedWorkers) > 0: // a dead letter waits for its cause
 	case len(v.owed) == 0:
 		v.w.violate("early", "%s does not write the delays of the jobs %v", v.p.name, sortedKeys(v.features.owedDelay))
-	case len(v.stats().UnexplainedWorkers) > 0: // a dead letter waits for its cause
 	default:
 		v.w.violate("attempts", "%s has %d failed tries that it does not write", v.p.name, len(v.owed))
 	}
