@@ -71,6 +71,9 @@ func (d *dispatcher) nextJob(now Now) *job {
 		if held == 0 || held < d.share(now) {
 			break
 		}
+		if !d.mayStart(now) { // the key may hold fewer slots by the time that a job can start
+			break
+		}
 		yielded := backlog.Yield(j, func(other protocol.KeyHash) bool { return shares.Held(now, other) < held })
 		next := backlog.Next()
 		if !yielded || next == j {

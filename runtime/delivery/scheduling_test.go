@@ -121,6 +121,16 @@ func TestPrioritiesShareTheStarts(t *testing.T) {
 	}
 }
 
+// The one job that runs holds its key's share, but has ended when the next can start.
+func TestAKeyGivesUpNoTurnWhileTheFlowIsAtItsLimit(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxConcurrency = 1 })
+	w.producer(100).submit(slices.Concat(
+		optionJobs("normal", 40, "key=a"), optionJobs("own", 10, "key=a priority=low"), optionJobs("other", 10, "key=b priority=low"))...)
+	a := w.worker("a", func(c *ConsumerConfig) { c.Concurrency = 2 })
+	a.finishSlowly(39)
+	w.equal("low jobs of each key", []int{countPrefix(a.order, "own"), countPrefix(a.order, "other")}, []int{4, 4})
+}
+
 func TestRetryKeepsItsPriority(t *testing.T) {
 	w := newWorld(t, nil)
 	w.producer(10).submit(append(optionJobs("normal", 5, ""), optionJob("high", "priority=high"))...)
