@@ -410,6 +410,33 @@ func TestAKeyWithLongJobsKeepsToItsShare(t *testing.T) {
 	}
 }
 
+// The key fills its share with urgent jobs, so it gives up each turn of its other jobs.
+func TestAKeyThatHoldsItsShareStarvesNoneOfItsPriorities(t *testing.T) {
+	for _, key := range []string{"key=busy ", ""} {
+		for _, priorities := range [][2]string{{"high", "normal"}, {"high", "low"}, {"normal", "low"}} {
+			urgent, patient := key+"priority="+priorities[0], key+"priority="+priorities[1]
+			t.Run(urgent+" before "+priorities[1], func(t *testing.T) {
+				t.Parallel()
+				p := newAppPool(t, 1, nil, func(c *ConsumerConfig) { c.Concurrency, c.Window = 8, 12 })
+				p.took = time.Second
+				for _, first := range optionJobs("first", 8, urgent) { // so that the slots become free one at a time
+					p.source.submit(first)
+					p.runFor(p.took / 8)
+				}
+				p.source.submit(slices.Concat(optionJobs("urgent", 200, urgent), optionJobs("other", 200, "key=other priority="+priorities[1]))...)
+				p.runFor(2 * time.Second)
+				before := len(p.workers[0].order)
+				p.source.submit(optionJobs("patient", 10, patient)...)
+				p.runFor(15 * time.Second)
+				starts := p.workers[0].order[before:]
+				if n, passed := countPrefix(starts, "patient"), countPrefix(starts, "urgent"); n < 2 || n > passed/4 {
+					t.Errorf("%d of the key's other jobs started beside %d urgent ones", n, passed)
+				}
+			})
+		}
+	}
+}
+
 func TestANewPodInheritsAPauseOnlyAfterAPlannedReplacementOnItsNode(t *testing.T) {
 	for name, tc := range map[string]struct {
 		asks   bool

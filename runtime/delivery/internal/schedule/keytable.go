@@ -17,6 +17,7 @@ type key struct {
 	later, soon, due int32 // jobs in those states
 	occupied         int32
 	// passed counts the key's turns since one of its waiting jobs of a class had one; see Index.starved.
+	// A key without a limit counts only after it has given up a turn of that class.
 	passed [classes]uint8
 	health
 }

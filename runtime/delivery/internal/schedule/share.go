@@ -15,7 +15,13 @@ func (x *Index) Yield(hash protocol.KeyHash, p protocol.Priority, plain bool, de
 		t := &x.turns[c]
 		for id, n := t.front, 0; n < min(t.keys, scanLimit); id, n = x.keys.at(id).rings[c].next, n+1 {
 			k := x.keys.at(id)
-			if k.hash == hash || !deserves(k.hash) || !x.canStart(k, c, plain) {
+			if !x.canStart(k, c, plain) {
+				continue
+			}
+			if k.hash == hash || !deserves(k.hash) {
+				if c == own {
+					k.passed[c] = max(k.passed[c], 1)
+				}
 				continue
 			}
 			if c == own {
@@ -34,5 +40,6 @@ func (t *turns) postpone(limit int) { t.credit, t.carried = 0, min(t.credit, lim
 
 // canStart reports whether a key could use a turn of a class.
 func (x *Index) canStart(k *key, c class, plain bool) bool {
-	return plain && c == normal && k.hash == 0 || x.sumsOf(k).runnable > 0 && x.nextOf(k, c, true) != 0
+	id, plainTurn := x.turnOf(k, c, plain, true)
+	return id != 0 || plainTurn
 }

@@ -1,10 +1,6 @@
 package schedule
 
-import (
-	"cmp"
-
-	"github.com/workpulling/workpulling/runtime/protocol"
-)
+import "github.com/workpulling/workpulling/runtime/protocol"
 
 // class is a priority, numbered from the highest.
 type class uint8
@@ -75,11 +71,11 @@ func (x *Index) Next(plain, untriedFirst bool) (id ID, plainTurn bool) {
 func (x *Index) nextInClass(c class, plain, untriedFirst bool) (id ID, plainTurn bool) {
 	for t := &x.turns[c]; t.front != 0; {
 		k := x.keys.at(t.front)
-		if x.sumsOf(k).runnable > 0 {
-			id = x.nextOf(k, c, untriedFirst)
-		}
-		if plainTurn = plain && c == normal && k.hash == 0; id != 0 || plainTurn {
-			return cmp.Or(x.starved(k, untriedFirst), id), plainTurn
+		if id, plainTurn = x.turnOf(k, c, plain, untriedFirst); id != 0 || plainTurn {
+			if starved := x.starved(k, c, plain); starved != c {
+				return x.turnOf(k, starved, plain, untriedFirst)
+			}
+			return id, plainTurn
 		}
 		x.leaveRing(c, k)
 		x.setMissed(c, k, true)
@@ -87,18 +83,23 @@ func (x *Index) nextInClass(c class, plain, untriedFirst bool) (id ID, plainTurn
 	return 0, false
 }
 
-// starved returns a job that a limited key has passed over for a whole round, or 0. Such a key may be
-// busy with its other jobs each time that the job's class has a turn.
-func (x *Index) starved(k *key, untriedFirst bool) ID {
-	for c, passed := range k.passed {
-		if passed < Round || x.strict(k) {
-			continue
-		}
-		if id := x.nextOf(k, class(c), untriedFirst); id != 0 {
-			return id
+// turnOf returns what a key would start in a turn of a class, as Next does.
+func (x *Index) turnOf(k *key, c class, plain, untriedFirst bool) (id ID, plainTurn bool) {
+	if x.sumsOf(k).runnable > 0 {
+		id = x.nextOf(k, c, untriedFirst)
+	}
+	return id, plain && c == normal && k.hash == 0
+}
+
+// starved returns a class that a key has passed over for a whole round, or else the class of its turn. The
+// key's other jobs may fill its limit or its share of the slots each time that the class has a turn.
+func (x *Index) starved(k *key, turn class, plain bool) class {
+	for c := range classes {
+		if k.passed[c] == Round && !x.strict(k) && x.canStart(k, c, plain) {
+			return c
 		}
 	}
-	return 0
+	return turn
 }
 
 // Charge counts a turn against a priority and a key. Call it before Remove.
@@ -114,13 +115,10 @@ func (x *Index) Charge(hash protocol.KeyHash, p protocol.Priority) {
 			x.turns[higher].credit = weights[higher]
 		}
 	}
-	if hash == 0 || x.limits.PerKey == 0 {
-		return
-	}
-	k := x.keys.at(x.keys.enter(hash))
+	k, limited := x.keys.at(x.keys.enter(hash)), hash != 0 && x.limits.PerKey > 0
 	k.passed[c] = 0
 	for lower := c + 1; lower < classes; lower++ {
-		if x.nextOf(k, lower, true) != 0 {
+		if (limited || k.passed[lower] > 0) && x.canStart(k, lower, true) {
 			k.passed[lower] = min(k.passed[lower]+1, Round)
 		}
 	}
