@@ -236,11 +236,12 @@ func (s *scheduleWatch) started(f *life) {
 	case exceedsRate(s.starts, c.StartsPerSecond, rateSlack+transit):
 		w.violate("rate", "%v starts too soon for %v jobs a second", f.ref, c.StartsPerSecond)
 	}
-	s.checkTurns(f)
+	s.checkTurns(f, byKey)
 }
 
-// checkTurns bounds how often a start may pass the jobs of another priority or key.
-func (s *scheduleWatch) checkTurns(f *life) {
+// checkTurns bounds how often a start may pass the jobs of another priority or key. running
+// counts the handlers of each key.
+func (s *scheduleWatch) checkTurns(f *life, running map[string]int) {
 	w, o := s.w, f.schedule
 	delete(s.waits, group{o.Priority, o.Key})
 	delete(s.waits, group{o.Priority, anyKey})
@@ -250,6 +251,10 @@ func (s *scheduleWatch) checkTurns(f *life) {
 		}
 		if w.tunables.controller.StrictKeys && g.key != "" && w.active().view.features.replacesInKey(g.key) {
 			continue // a strict key waits for that write, and has the next turn after it
+		}
+		if g.key != anyKey && running[g.key] > running[o.Key] && running[g.key] >= s.leastShare() {
+			waiting.passed = 0 // a key that holds its share may have handed on its turn, and then waits for the next
+			continue
 		}
 		// A priority may be first in one round and last in the next. A key with a limit waits for a
 		// round of its own starts.
@@ -271,4 +276,16 @@ func (s *scheduleWatch) checkTurns(f *life) {
 			w.violate(rule, "%v is start %d that passes the waiting jobs of priority %v and key %q", f.ref, waiting.passed, g.priority, g.key)
 		}
 	}
+}
+
+// leastShare returns a key's share of the slots while every key has a job.
+func (s *scheduleWatch) leastShare() int {
+	slots := 0
+	for _, p := range s.w.pods {
+		slots += p.sidecar.config.Concurrency
+	}
+	if most := s.w.tunables.controller.MaxConcurrency; most > 0 {
+		slots = min(slots, most)
+	}
+	return slots / (s.w.features.keys + 1)
 }
