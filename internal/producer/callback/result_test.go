@@ -1,6 +1,7 @@
 package callback
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"testing"
@@ -20,7 +21,10 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 		"outage":  endpoint.ErrUnavailable,
 		"off":     endpoint.ErrResultsOff,
 	}}
-	for id, body := range map[string][]byte{"text": []byte("<é>"), "binary": {0xff}, "large": make([]byte, maxReadBytes), "redriven": {1}} {
+	for id, body := range map[string][]byte{
+		"text": []byte("<é>"), "binary": {0xff}, "redriven": {1},
+		"large": make([]byte, maxReadBytes), "over": make([]byte, maxInlineBytes+1),
+	} {
 		flow.results[id] = queue.StoredResult{JobResult: queue.JobResult{
 			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))},
 		}}
@@ -43,6 +47,9 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 			"large":     {Result: &result{ContentType: "a/b", Size: maxReadBytes, Omitted: "not-inline"}},
 			"oversized": {Result: &result{Size: 9, Omitted: "too-large"}},
 		}},
+		"one byte too large": {[]string{"over"}, map[string]sent{
+			"over": {Result: &result{ContentType: "a/b", Size: maxInlineBytes + 1, Omitted: "not-inline"}},
+		}},
 		"beside a damaged one": {[]string{"text", "damaged", "binary"}, map[string]sent{
 			"text": {Result: text}, "damaged": {Failed: true}, "binary": {Result: binary},
 		}},
@@ -63,7 +70,12 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 				if _, again := got[a.MessageID]; again {
 					t.Errorf("%s is sent twice", a.MessageID)
 				}
-				got[a.MessageID] = sent{kept, err != nil}
+				body, encodeErr := encode(Options{}, a.Callback, kept)
+				var decoded outcome
+				if invalid := errors.Join(encodeErr, json.Unmarshal(body, &decoded)); invalid != nil {
+					t.Fatal(invalid)
+				}
+				got[a.MessageID] = sent{decoded.Result, err != nil}
 			})
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
