@@ -11,7 +11,8 @@ import (
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
-// pipeListener accepts the connections that are sent to it.
+// pipeListener accepts the connections that are sent to it. Unlike bufconn, net.Pipe reports a
+// timeout as a socket does, with os.ErrDeadlineExceeded.
 type pipeListener chan net.Conn
 
 func (l pipeListener) Accept() (net.Conn, error) {
