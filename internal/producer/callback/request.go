@@ -88,6 +88,8 @@ func marshal[T outcome | completion](body T) ([]byte, error) {
 	return encoded.Bytes(), err
 }
 
+const queueRemedy = "check the flow's volume or database"
+
 func queueError(err error) error { return fmt.Errorf("the queue is unavailable: %w", err) }
 
 // post sends one outcome as a CloudEvent in binary mode.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -14,7 +15,7 @@ const (
 	maxInlineBytes = 64 << 10
 	// omittedNotInline marks a stored result that is too large for a request.
 	omittedNotInline queue.Omission = "not-inline"
-	// maxReadBytes ends one read of results, because each may have several MiB.
+	// maxReadBytes ends one read of results.
 	maxReadBytes = 1 << 20
 )
 
@@ -28,39 +29,55 @@ type result struct {
 }
 
 // readResults calls send once for each attempt, with its job's result or with nil if the flow keeps
-// none. It reads many results at once, so that the queue's latency does not limit the rate of callbacks.
+// none. It reads many results at once, so that the queue's latency does not limit the rate of callbacks,
+// and their sizes first, so that a body that is not sent delays nothing.
 func readResults(ctx context.Context, flow Flow, attempts []attempt, send func(attempt, *result, error)) {
-	var confirmed []attempt
-	var ids []string
+	var confirmed, inline []attempt
 	for _, a := range attempts {
 		if a.Status == queue.StatusConfirmed {
-			confirmed, ids = append(confirmed, a), append(ids, a.MessageID)
+			confirmed = append(confirmed, a)
 		} else {
 			send(a, nil, nil)
 		}
 	}
+	readPages(ctx, flow, confirmed, store.WithoutBodies, func(a attempt, head *result, err error) {
+		if head != nil && head.Omitted == "" {
+			inline = append(inline, a)
+		} else {
+			send(a, head, err)
+		}
+	})
+	readPages(ctx, flow, inline, maxReadBytes, send)
+}
+
+// readPages calls visit once for each attempt. maxBytes is as in Flow.Results.
+func readPages(ctx context.Context, flow Flow, attempts []attempt, maxBytes int64, visit func(attempt, *result, error)) {
+	var ids []string
+	for _, a := range attempts {
+		ids = append(ids, a.MessageID)
+	}
 	for len(ids) > 0 {
-		stored, err := flow.Results(ctx, ids, maxReadBytes)
+		stored, err := flow.Results(ctx, ids, maxBytes)
 		if errors.Is(err, queue.ErrConflict) && len(ids) > 1 { // a damaged result must not hold up the others
-			for i := range confirmed {
-				readResults(ctx, flow, confirmed[i:i+1], send)
+			for i := range attempts {
+				readPages(ctx, flow, attempts[i:i+1], maxBytes, visit)
 			}
 			return
 		}
 		if err != nil {
 			stored = make([]queue.StoredResult, len(ids))
 		}
-		for i, a := range confirmed[:len(stored)] {
+		for i, a := range attempts[:len(stored)] {
 			switch {
 			case errors.Is(err, endpoint.ErrUnavailable):
-				send(a, nil, queueError(err))
+				visit(a, nil, queueError(err))
 			case stored[i].JobRef == a.JobRef: // otherwise another job with the id has left it
-				send(a, resultOf(stored[i].JobResult), nil)
+				visit(a, resultOf(stored[i].JobResult), nil)
 			default:
-				send(a, nil, nil)
+				visit(a, nil, nil)
 			}
 		}
-		confirmed, ids = confirmed[len(stored):], ids[len(stored):]
+		attempts, ids = attempts[len(stored):], ids[len(stored):]
 	}
 }
 
@@ -68,7 +85,8 @@ func resultOf(stored queue.JobResult) *result {
 	r := &result{ContentType: stored.ContentType, Size: stored.Size}
 	r.Omitted, _ = stored.Omitted.Split()
 	switch {
-	case len(stored.Body) > maxInlineBytes:
+	case r.Omitted != "":
+	case max(stored.Size, int64(len(stored.Body))) > maxInlineBytes:
 		r.Omitted = omittedNotInline
 	case utf8.Valid(stored.Body):
 		r.Text = string(stored.Body)

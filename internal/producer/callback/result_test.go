@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -29,6 +30,14 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{ContentType: "a/b", Body: body, Size: int64(len(body))},
 		}}
 	}
+	full := slices.Repeat([]byte{0xff}, maxInlineBytes)
+	var pages []string
+	for i := range maxReadBytes/maxInlineBytes + 1 {
+		id := fmt.Sprint("full-", i)
+		pages, flow.results[id] = append(pages, id), queue.StoredResult{JobResult: queue.JobResult{
+			JobRef: queue.JobRef{MessageID: id, StoreSeq: 7}, Output: protocol.Output{Body: full, Size: maxInlineBytes},
+		}}
+	}
 	flow.results["reused"] = queue.StoredResult{JobResult: queue.JobResult{JobRef: queue.JobRef{MessageID: "reused", StoreSeq: 8}}}
 	flow.results["oversized"] = queue.StoredResult{JobResult: queue.JobResult{
 		JobRef: queue.JobRef{MessageID: "oversized", StoreSeq: 7}, Output: protocol.Output{Size: 9}, Omitted: queue.OmittedTooLarge,
@@ -38,11 +47,16 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 		Failed bool
 	}
 	text, binary := &result{ContentType: "a/b", Size: 4, Text: "<é>"}, &result{ContentType: "a/b", Size: 1, Base64: []byte{0xff}}
+	eachFull := map[string]sent{}
+	for _, id := range pages {
+		eachFull[id] = sent{Result: &result{Size: maxInlineBytes, Base64: full}}
+	}
 	for name, test := range map[string]struct {
 		ids  []string
 		want map[string]sent
 	}{
-		"in two reads": {[]string{"text", "redriven", "large", "reused", "expired", "binary", "oversized"}, map[string]sent{
+		"more than one read holds": {pages, eachFull},
+		"of each kind": {[]string{"text", "redriven", "large", "reused", "expired", "binary", "oversized"}, map[string]sent{
 			"text": {Result: text}, "binary": {Result: binary}, "redriven": {}, "reused": {}, "expired": {},
 			"large":     {Result: &result{ContentType: "a/b", Size: maxReadBytes, Omitted: "not-inline"}},
 			"oversized": {Result: &result{Size: 9, Omitted: "too-large"}},
@@ -65,7 +79,8 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 				}
 				attempts = append(attempts, attempt{Callback: c})
 			}
-			got := map[string]sent{}
+			got, bytesSent := map[string]sent{}, 0
+			flow.bytesRead = 0
 			readResults(t.Context(), flow, attempts, func(a attempt, kept *result, err error) {
 				if _, again := got[a.MessageID]; again {
 					t.Errorf("%s is sent twice", a.MessageID)
@@ -76,7 +91,13 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 					t.Fatal(invalid)
 				}
 				got[a.MessageID] = sent{decoded.Result, err != nil}
+				if kept != nil {
+					bytesSent += len(kept.Text) + len(kept.Base64)
+				}
 			})
+			if flow.bytesRead != bytesSent {
+				t.Errorf("%d bytes of results are read to send %d", flow.bytesRead, bytesSent)
+			}
 			if diff := cmp.Diff(test.want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
@@ -87,7 +108,14 @@ func TestEachOutcomeGetsTheResultOfItsOwnJob(t *testing.T) {
 func TestCallbacksKeepUpOnASlowQueue(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		const perSecond, seconds = 30, 60 // three for each call that the queue can answer in turn
-		f := startFixture(t, &fixture{answer: accept, latency: 100 * time.Millisecond})
+		results := map[string]queue.StoredResult{}
+		for i := range perSecond * seconds {
+			id := fmt.Sprint(i/perSecond, "-", i%perSecond)
+			results[id] = queue.StoredResult{JobResult: queue.JobResult{
+				JobRef: queue.JobRef{MessageID: id, StoreSeq: int64(i + 1)}, Output: protocol.Output{Body: []byte("x"), Size: 1},
+			}}
+		}
+		f := startFixture(t, &fixture{answer: accept, results: results, latency: 100 * time.Millisecond})
 		for second := range seconds {
 			f.finish(fmt.Sprint(second), perSecond)
 			f.after(time.Second)

@@ -29,6 +29,7 @@ type fixture struct {
 	results    map[string]queue.StoredResult
 	resultErrs map[string]error
 	latency    time.Duration // of each call of the queue
+	bytesRead  int           // of the bodies of results
 
 	mu        sync.Mutex
 	pending   []queue.Callback
@@ -109,12 +110,18 @@ func (f *fixture) RemoveCallbacks(_ context.Context, numbers []int64) error {
 
 func (f *fixture) Results(_ context.Context, ids []string, maxBytes int64) (results []queue.StoredResult, _ error) {
 	<-time.After(f.latency)
+	var read int64
 	for _, id := range ids {
 		if err := f.resultErrs[id]; err != nil {
 			return nil, err
 		}
-		results = append(results, f.results[id])
-		if maxBytes -= int64(len(f.results[id].Body)); maxBytes <= 0 {
+		stored := f.results[id]
+		if maxBytes == 0 {
+			stored.Body = nil
+		}
+		results, read = append(results, stored), read+int64(len(stored.Body))
+		f.bytesRead += len(stored.Body)
+		if maxBytes > 0 && read >= maxBytes {
 			break
 		}
 	}
@@ -257,6 +264,15 @@ func TestOutcomesWaitForANewURL(t *testing.T) {
 		if _, delivered := f.after(0); delivered != 100 {
 			t.Errorf("%d outcomes reached the new URL, want 100", delivered)
 		}
+	})
+}
+
+func TestAResultThatCannotBeReadIsNotBlamedOnTheReceiver(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := startFixture(t, &fixture{answer: accept, resultErrs: map[string]error{"job-0": endpoint.ErrUnavailable}})
+		f.finish("job", 1)
+		f.after(time.Minute)
+		wantStatus(t, f, Status{Pending: 1, Failure: "the queue is unavailable: endpoint: unavailable", Remedy: "check the flow's volume or database"})
 	})
 }
 

@@ -133,12 +133,12 @@ func (s *session) startRequests(ctx context.Context, now time.Time) {
 	keys := s.keys
 	readResults(ctx, s.flow, s.scheduler.start(now), func(a attempt, kept *result, err error) {
 		s.requests.Go(func() {
-			var body []byte
-			if err == nil {
-				body, err = encode(s.sender.options, a.Callback, kept)
-			}
-			got := answer{err: err}
-			if err == nil {
+			var got answer
+			if err != nil {
+				got = answer{err: err, remedy: queueRemedy}
+			} else if body, err := encode(s.sender.options, a.Callback, kept); err != nil {
+				got = answer{err: err}
+			} else {
 				got = s.sender.post(ctx, s.target, keys, a.Callback, body)
 			}
 			s.finished <- finishedAttempt{a, got}
@@ -154,7 +154,7 @@ func (s *session) status(now time.Time, queueErr error) Status {
 		status.Failure = fmt.Sprintf("nothing is sent, because the signing secret in %s is unusable: %v", s.to.Secret, s.keysErr)
 		status.Remedy = SecretRemedy
 	case queueErr != nil:
-		status.Failure, status.Remedy = queueError(queueErr).Error(), "check the flow's volume or database"
+		status.Failure, status.Remedy = queueError(queueErr).Error(), queueRemedy
 	default:
 		status.Failure, status.Remedy = s.scheduler.problem(now)
 	}
