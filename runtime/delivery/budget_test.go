@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,6 +51,35 @@ func TestPayloadsCountUntilTheWorkerHasReceivedThem(t *testing.T) {
 	w.advance(10 * time.Second)
 	w.same("running jobs", len(a.running), 12)
 	w.same("within the cache", w.ctl.Stats().MemoryBytes <= largeBytes, true)
+}
+
+// Each job that becomes due is older than those before it, so it takes the turn, but none can start.
+func TestJobsThatLoseTheirTurnLeaveAFullMemory(t *testing.T) {
+	const jobs = 30
+	for _, options := range []string{"", "key=k", "priority=low"} {
+		for _, slowReads := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%q, slow reads %t", options, slowReads), func(t *testing.T) {
+				w := largeWorld(t, func(*testWorker) bool { return true })
+				w.reconfigure(func(c *ControllerConfig) { c.StartsPerSecond = 0.01 })
+				a, p := w.worker("a", withMemory(1<<30)).serve(confirmAll), w.producer(jobs+1)
+				p.submit(newJob("first"))
+				for i := range jobs {
+					j := optionJob(strconv.Itoa(i), fmt.Sprintf("%s delay=%dms", options, 5000-100*i))
+					j.Payload = make([]byte, largeBytes)
+					p.submit(j)
+				}
+				w.holdReads = slowReads
+				w.advance(6 * time.Second)
+				w.release()
+				if bytes := w.ctl.Stats().MemoryBytes; bytes > 2*largeBytes {
+					t.Errorf("%d payloads are in memory, want the budget's and the next job's", bytes/largeBytes)
+				}
+				w.reconfigure(func(c *ControllerConfig) { c.StartsPerSecond = 0 })
+				w.advance(2 * time.Minute)
+				w.equal("starts", len(a.order), jobs+1)
+			})
+		}
+	}
 }
 
 func TestAJobAboveEveryBoundOfTheProducerStillRuns(t *testing.T) {

@@ -64,6 +64,7 @@ func (f *fetcher) prefetch(workers, demand int) {
 	if workers > 0 {
 		f.jobs.backlog.Prefetch(demand, f.freeMemory() > 0)
 		f.jobs.backlog.PrefetchIndexed(demand, f.freeMemory()+f.cfg.MemoryBytes/overdraftShare)
+		f.jobs.backlog.UnloadOvertaken(f.jobs.evict)
 		if f.op == 0 {
 			f.jobs.backlog.PrefetchUntried()
 		}

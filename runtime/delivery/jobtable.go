@@ -192,12 +192,15 @@ func (t *jobTable) sweep() {
 	if t.phase != PhaseRunning { // the load expects the jobs that were in memory when it began
 		return
 	}
-	t.backlog.Sweep(func(j *job, packed bool) {
-		t.unload(j)
-		if packed && t.byID[j.Body.MessageID] == j {
-			delete(t.byID, j.Body.MessageID)
-		}
-	})
+	t.backlog.Sweep(t.evict)
+}
+
+// evict drops the payload of a job that stays in the index, and its id too if it is packed.
+func (t *jobTable) evict(j *job, packed bool) {
+	t.unload(j)
+	if packed && t.byID[j.Body.MessageID] == j {
+		delete(t.byID, j.Body.MessageID)
+	}
 }
 
 // fill gives a job that is being fetched the body that was read.

@@ -334,7 +334,7 @@ func (w *world) check() {
 	if places[bound] != st.InFlight || delayed != st.DelayedJobs || places[settling]+len(w.ctl.recovery.unseen) != st.DirtyConfirms {
 		w.t.Fatalf("I-1: places %v, stats %+v", places, st)
 	}
-	if memory != st.MemoryBytes || bytes != st.BacklogBytes {
+	if memory != st.MemoryBytes+c.jobs.headerBytes || bytes != st.BacklogBytes {
 		w.t.Fatalf("memory %d, stats %d; backlog bytes %d, stats %d", memory, st.MemoryBytes, bytes, st.BacklogBytes)
 	}
 	free := 0

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
@@ -14,6 +15,8 @@ type indexed[J any] struct {
 	index    *schedule.Index
 	limits   schedule.Limits
 	resident map[schedule.ID]*Entry[J]
+	// overdrawn are the jobs that were wanted for their turn although memory had no room, latest last.
+	overdrawn []*Entry[J]
 
 	indexFetching int  // residents that are Fetching
 	holding       bool // see Hold
@@ -126,7 +129,10 @@ func (b *Backlog[J]) PrefetchIndexed(demand int, maxBytes int64) {
 	fetching := b.indexFetching
 	if demand > 0 {
 		if id, _ := b.nextTurn(); id != 0 {
-			maxBytes -= int64(b.wantIndexed(id).Size)
+			e := b.wantIndexed(id)
+			if maxBytes -= int64(e.Size); maxBytes < 0 && e.Fetching() {
+				b.overdrawn = append(slices.DeleteFunc(b.overdrawn, func(other *Entry[J]) bool { return other == e }), e)
+			}
 		}
 	}
 	lookahead := min(demand+2*b.recentTurns, maxLookahead)
@@ -151,19 +157,43 @@ func (b *Backlog[J]) PrefetchIndexed(demand int, maxBytes int64) {
 // must drop the payload. A job that has never left the backlog is packed, and of no further use.
 func (b *Backlog[J]) Sweep(unload func(j J, packed bool)) {
 	b.recentTurns = 0
-	for id, e := range b.resident {
+	for _, e := range b.resident {
 		switch {
 		case e.Fetching() || e == b.sample:
 		case e.state&idle == 0:
 			e.state |= idle
-		case e.state&handedOut != 0:
-			unload(e.job, false)
 		default:
-			delete(b.resident, id)
-			e.location, e.id = outside, 0
-			unload(e.job, true)
+			b.evict(e, unload)
 		}
 	}
+}
+
+// UnloadOvertaken calls unload, as Sweep does, for each job that was read beyond the memory for a turn
+// that another job has taken since. While no job can start, the turn can change without end.
+func (b *Backlog[J]) UnloadOvertaken(unload func(j J, packed bool)) {
+	if len(b.overdrawn) == 0 {
+		return
+	}
+	latest := b.overdrawn[len(b.overdrawn)-1]
+	b.overdrawn = slices.DeleteFunc(b.overdrawn, func(e *Entry[J]) bool {
+		if b.resident[e.id] != e {
+			return true
+		}
+		if e == latest || e.Fetching() || e == b.sample {
+			return false
+		}
+		b.evict(e, unload)
+		return true
+	})
+}
+
+func (b *Backlog[J]) evict(e *Entry[J], unload func(j J, packed bool)) {
+	packed := e.state&handedOut == 0
+	if packed {
+		delete(b.resident, e.id)
+		e.location, e.id = outside, 0
+	}
+	unload(e.job, packed)
 }
 
 func (b *Backlog[J]) wall(at time.Duration) int64 { return b.started + int64(at) }
