@@ -1,6 +1,9 @@
 package simulation
 
 import (
+	"slices"
+
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -122,12 +125,18 @@ func (v *dispatchView) checkOrder() {
 		for _, d := range dispatches {
 			_, held := v.p.machine.Holds(earlier)
 			if held && earlier.StoreSeq < d.ref.StoreSeq && waitsFor == 1 && v.p.config.MemoryBytes >= 1<<20 && !v.reconfigured &&
-				v.w.features == nil && v.stats().Pauses == 0 {
+				v.w.features == nil && v.stats().Pauses == 0 && !v.pausedAlone(d.binding) {
 				v.w.violate("order", "%s dispatches %v before %v, which came back", v.p.name, d.ref, earlier)
 				return
 			}
 		}
 	}
+}
+
+func (v *dispatchView) pausedAlone(b *bindingView) bool {
+	return slices.ContainsFunc(v.stats().Bindings, func(s delivery.BindingStats) bool {
+		return s.BindingID == b.ref.BindingID && s.PauseReason != ""
+	})
 }
 
 // checkElsewhere is I-2: the job's previous delivery of this session must be over.

@@ -50,7 +50,8 @@ const anyKey = "*"
 // wait is the time for which a group has had a job that could start, and no start.
 type wait struct {
 	since  time.Duration
-	passed int // by other starts, after the flow has had time to react
+	passed int  // by other starts, after the flow has had time to react
+	ceded  bool // one of the priority's keys has held its share meanwhile
 }
 
 // scheduleWatch checks handler starts in faultlessProfile.
@@ -256,10 +257,13 @@ func (s *scheduleWatch) checkTurns(f *life, running map[string]int) {
 			waiting.passed = 0 // a key that holds its share may have handed on its turn, and then waits for the next
 			continue
 		}
-		// A priority may be first in one round and last in the next. A key with a limit waits for a
-		// round of its own starts.
+		for key, n := range running {
+			waiting.ceded = waiting.ceded || n >= max(1, s.leastShare()) && s.waits[group{g.priority, key}] != nil
+		}
+		// A priority may be first in one round and last in the next. A key that has a limit, or has given
+		// up the priority's turn, waits for a round of its own starts.
 		limit, rule := 2*round, "starvation"
-		if w.tunables.controller.KeyConcurrency > 0 {
+		if w.tunables.controller.KeyConcurrency > 0 || waiting.ceded {
 			limit += w.features.keys * round
 		}
 		if g.key != anyKey {
