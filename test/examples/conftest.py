@@ -65,13 +65,18 @@ class Example:
         assert done.returncode == code, f"{script}\n{done.stdout}{done.stderr}"
         return done
 
-    def start(self, command, port):
-        """Starts a server, and returns its process once it listens on port. It is stopped after the test."""
+    def start(self, command, port, kill=False):
+        """Starts a server, and returns its process once it listens on port. It is stopped or killed after the test."""
         with self._log.open("a") as log:
             process = subprocess.Popen(
-                ["bash", "-c", f"exec {command}"], cwd=self.dir, env=self.env, stdout=log, stderr=log
+                ["bash", "-c", f"exec {command}"],
+                cwd=self.dir,
+                env=self.env,
+                stdout=log,
+                stderr=log,
+                start_new_session=kill,
             )
-        self._cleanup.callback(self.stop, process)
+        self._cleanup.callback(self._kill if kill else self.stop, process)
         until(lambda: process.poll() is not None or listens(port))
         assert process.poll() is None, f"{command} has exited:\n{self.log()}"
         return process
@@ -96,6 +101,12 @@ class Example:
             process.wait(TIMEOUT)
         finally:
             process.kill()
+
+    def _kill(self, process):
+        """Kills a server together with its children."""
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
 
     def log(self):
         """Returns what the servers and runs have printed so far."""

@@ -72,7 +72,8 @@ class Shop:
     def start_worker(self):
         if self.celery:
             command = "celery -A shop worker --concurrency 1 --loglevel info --without-mingle --without-gossip"
-            self.worker = self.example.start(command, int(self.example.env["PGPORT"]))  # it has no port of its own
+            port = int(self.example.env["PGPORT"])  # it has no port of its own
+            self.worker = self.example.start(command, port, kill=True)  # its warm shutdown can hang during retries
         else:
             self.worker = self.example.run(self._run)
 
