@@ -14,6 +14,19 @@ CELERY_SETTINGS = """
 CELERY_BROKER_URL = "filesystem://"
 CELERY_BROKER_TRANSPORT_OPTIONS = {"data_folder_in": "broker", "data_folder_out": "broker"}
 CELERY_RESULT_BACKEND = "file://results"
+
+# This broker can read a message's file before it is written, and Celery's worker then exits.
+import fcntl
+from kombu.transport.filesystem import Channel
+
+def exclusive(method):
+    def call(*args, **options):
+        with open("broker.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            return method(*args, **options)
+    return call
+
+Channel._put, Channel._get = exclusive(Channel._put), exclusive(Channel._get)
 """
 
 
