@@ -80,6 +80,7 @@ func startSteeredWith(t *testing.T, manifests string) *steered {
 	must(os.WriteFile(b.manifests, fmt.Appendf(nil, manifests, b.results), 0o600))
 	b.start()
 	s := &steered{WithT: gomega.NewWithT(t), bench: b, data: filepath.Join(b.dir, "data"), stdin: strings.NewReader("")}
+	s.SetDefaultEventuallyTimeout(testkit.Timeout)
 	c := client.ForDataDirectory(s.data)
 	t.Cleanup(c.Close)
 	s.flow = c.Flow("jobs")
