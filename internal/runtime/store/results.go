@@ -28,9 +28,14 @@ func (a *Adapter) ReadResults(ctx context.Context, ids []string, maxBytes int64)
 	if !errors.Is(err, ErrNotImplemented) {
 		return results, err
 	}
+	return ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) { return a.ReadResult(ctx, id) })
+}
+
+// ReadEachResult does what ResultReader asks for, with a function that reads one result.
+func ReadEachResult(ids []string, maxBytes int64, read func(id string) (queue.StoredResult, bool, error)) (results []queue.StoredResult, _ error) {
 	var bytes int64
 	for _, id := range ids {
-		result, ok, err := a.ReadResult(ctx, id)
+		result, ok, err := read(id)
 		switch {
 		case err != nil:
 			return nil, err

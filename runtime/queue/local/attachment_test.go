@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
+	adapter "github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -276,6 +277,14 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 			result, found, err := q.ReadResult(t.Context(), "job-2")
 			if err != nil || found == (bucket == "results" || bucket == "result-ids") || (result.Omitted == queue.OmittedDamaged) != (bucket == "result-bodies") {
 				t.Errorf("the result is found: %v, omitted: %q, error %v", found, result.Omitted, err)
+			}
+			head := result
+			head.Body, head.Omitted = nil, "" // only a read of the body would find its damage
+			for maxBytes, want := range map[int64]queue.StoredResult{adapter.WithoutBodies: head, 1 << 20: result} {
+				got, err := adapter.From(q).ReadResults(t.Context(), []string{"unknown", "job-2"}, maxBytes)
+				if diff := cmp.Diff([]queue.StoredResult{{}, want}, got); diff != "" || err != nil {
+					t.Errorf("the results within %d bytes: error %v (-want +got):\n%s", maxBytes, err, diff)
+				}
 			}
 			if err := q.Export(t.Context(), new(everything).read); errors.Is(err, queue.ErrConflict) != (bucket == "callbacks") {
 				t.Errorf("exporting: %v", err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
 )
@@ -161,6 +162,20 @@ func (read attachmentReader) callback(n int64) (queue.Callback, error) {
 
 // ReadResult implements queue.ResultKeeper.
 func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredResult, bool, error) {
+	return q.readResult(ctx, messageID, true)
+}
+
+// ReadResults is ReadResult for many ids. An id without a result has the zero value.
+// The list ends after the result with which the bodies reach maxBytes. If that is 0, it has every id
+// and no bodies.
+func (q *Queue) ReadResults(ctx context.Context, ids []string, maxBytes int64) ([]queue.StoredResult, error) {
+	// Each id has its own view, because a view of the whole list would block the writer.
+	return store.ReadEachResult(ids, maxBytes, func(id string) (queue.StoredResult, bool, error) {
+		return q.readResult(ctx, id, maxBytes != store.WithoutBodies)
+	})
+}
+
+func (q *Queue) readResult(ctx context.Context, messageID string, withBody bool) (queue.StoredResult, bool, error) {
 	result, err := readView(ctx, q, func(v *view) (queue.StoredResult, error) {
 		read := attachmentReader(v.locked().attachment)
 		n, err := read.resultNumber(messageID)
@@ -168,8 +183,8 @@ func (q *Queue) ReadResult(ctx context.Context, messageID string) (queue.StoredR
 			return queue.StoredResult{}, err
 		}
 		head, err := read.resultHead(n)
-		if err != nil {
-			return queue.StoredResult{}, err
+		if err != nil || !withBody {
+			return head.StoredResult, err
 		}
 		return attachmentReader(v.attachment).result(n, head)
 	})
