@@ -38,7 +38,7 @@ type writeBatcher struct {
 	full         error // why the queue has no room for new jobs; nil once it takes one
 	fullAt       Now   // when it last refused one
 
-	unwrittenBytes int // see unwritten
+	unwrittenBytes, historyBytes int // see unwritten
 	// checkpointsFull refuses new checkpoints until the settlements that a refused one held up are
 	// written. Otherwise a steady flow of them could fail every batch.
 	checkpointsFull bool
@@ -339,7 +339,7 @@ func (w *writeBatcher) takeSettles(room int) []settleOp {
 			continue
 		}
 		if u := op.job.unwritten; u != nil {
-			if bytes += u.bytes; bytes > maxSettleBytes && len(ops) > 0 {
+			if bytes += u.bytes + u.historyBytes; bytes > maxSettleBytes && len(ops) > 0 {
 				break
 			}
 		}

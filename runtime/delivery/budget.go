@@ -15,7 +15,7 @@ const (
 	// headerOverhead is what a header takes of a map besides its text.
 	headerOverhead = 48
 	// resultsShare and unstoredShare divide MaxMemoryBytes into the further bounds on unwritten
-	// results and on the unstored submissions of streams.
+	// results, likewise on unwritten history, and on the unstored submissions of streams.
 	resultsShare  = 4
 	unstoredShare = 8
 	// minResultsBytes keeps small results and history from delaying settlements.
@@ -35,7 +35,7 @@ type Throttled struct {
 	Reads uint64
 	// Windows counts how often a worker's memory became full while it had demand.
 	Windows uint64
-	// Results counts the results and checkpoints that a worker had to repeat.
+	// Results counts the results, checkpoints and failures that a worker had to repeat.
 	Results uint64
 	// Retries counts how often the jobs in back-off came to hold up the untried ones.
 	Retries uint64
@@ -128,9 +128,9 @@ func (s *bindingSet) endSending(j *job) {
 	}
 }
 
-// resultsFit reports whether the bound on memory lets another result or checkpoint wait for a write.
-func (w *writeBatcher) resultsFit() bool {
-	fits := w.cfg.MaxMemoryBytes == 0 || int64(w.unwrittenBytes) <= max(w.cfg.MaxMemoryBytes/resultsShare, minResultsBytes)
+// withinResultsShare reports whether the bound on memory lets that many unwritten bytes grow.
+func (w *writeBatcher) withinResultsShare(bytes int) bool {
+	fits := w.cfg.MaxMemoryBytes == 0 || int64(bytes) <= max(w.cfg.MaxMemoryBytes/resultsShare, minResultsBytes)
 	w.throttled.Results += uint64(oneIf(!fits))
 	return fits
 }
@@ -155,15 +155,6 @@ func (c *Controller) Congested(local ConnID) bool {
 		count(stores.At(n))
 	}
 	return bytes > c.cfg.MaxMemoryBytes/unstoredShare
-}
-
-// historyFits reports whether another attempt may wait for a write. Results leave room for some.
-func (w *writeBatcher) historyFits() bool {
-	most := int64(maxUnwrittenHistory)
-	if w.cfg.MaxMemoryBytes > 0 {
-		most = min(most, 2*max(w.cfg.MaxMemoryBytes/resultsShare, minResultsBytes)+int64(w.resultLimit()))
-	}
-	return int64(w.unwrittenBytes) <= most
 }
 
 // boundRetries holds up the cold jobs while those in back-off fill their memory.

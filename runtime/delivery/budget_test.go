@@ -164,6 +164,48 @@ func TestJobsInBackoffStayWithinTheMemory(t *testing.T) {
 	w.same("jobs counted as in back-off", w.ctl.jobs.backedOff, 0)
 }
 
+// While the queue is slow, workers keep the failures that the producer has no room for.
+func TestUnwrittenFailuresAreBoundedAndAllRecorded(t *testing.T) {
+	const (
+		failureBytes = attemptOverhead + protocol.MaxReasonBytes + protocol.MaxFailureOutputBytes
+		fit          = minResultsBytes/failureBytes + 1
+		jobs         = 3 * fit
+	)
+	reason := strings.Repeat("r", protocol.MaxReasonBytes)
+	output := &protocol.Output{Body: make([]byte, protocol.MaxFailureOutputBytes)}
+	for _, outcome := range []protocol.Outcome{protocol.Nacked, protocol.Delayed, protocol.Rejected} {
+		t.Run(fmt.Sprint(outcome), func(t *testing.T) {
+			w := newWorld(t, func(c *ControllerConfig) {
+				c.MemoryBytes, c.MaxMemoryBytes, c.MaxResultBytes = largeBytes, resultsShare*minResultsBytes, len(output.Body)
+				c.BackoffInitial, c.BackoffMax = time.Hour, time.Hour
+			})
+			a := w.worker("a", func(c *ConsumerConfig) { c.Window, c.Concurrency = jobs+1, jobs+1 })
+			w.submit(w.producer(jobs+1), "j", jobs+1)
+			w.advance(time.Second)
+			w.same("running", len(a.running), jobs+1)
+			w.holdApply = true
+			failed, sound := a.order[:jobs], a.order[jobs]
+			for _, id := range failed {
+				a.answer(id, HandlerDone{Outcome: outcome, Reason: reason, Output: output, RetryAfter: time.Hour})
+			}
+			a.answer(sound, HandlerDone{Outcome: protocol.Confirmed, Output: output})
+			w.same("unwritten history and result", []int{w.ctl.writes.historyBytes, w.ctl.writes.unwrittenBytes},
+				[]int{fit*failureBytes + attemptOverhead, len(output.Body)})
+			w.same("throttling is counted", w.ctl.Stats().Throttled.Results > 0, true)
+
+			w.release()
+			w.advance(time.Minute)
+			for _, id := range failed {
+				if history := w.inspect(id).History; len(history) != 1 || history[0].Reason != reason || history[0].Outcome != outcome {
+					t.Fatalf("%s has %d attempts, want its failure", id, len(history))
+				}
+			}
+			w.same("starts", len(a.starts), jobs+1)
+			w.idle()
+		})
+	}
+}
+
 func TestASuspectIsNotPacked(t *testing.T) {
 	w := newWorld(t, func(c *ControllerConfig) {
 		c.MemoryBytes, c.MaxMemoryBytes = 1, 1

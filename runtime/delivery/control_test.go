@@ -63,7 +63,7 @@ func (w *world) reloadQueue() {
 func (w *world) idle() {
 	w.t.Helper()
 	w.same("unwritten bytes, ends and unclaimed jobs",
-		[]int{w.ctl.writes.unwrittenBytes, w.ctl.settler.settling, len(w.ctl.settler.unclaimed)}, []int{0, 0, 0})
+		[]int{w.ctl.writes.unwrittenBytes + w.ctl.writes.historyBytes, w.ctl.settler.settling, len(w.ctl.settler.unclaimed)}, []int{0, 0, 0})
 }
 
 // answer ends a handler, and lets the worker send its settlement.

@@ -36,6 +36,14 @@ func (e *env) resultOf(ref queue.JobRef, answer *protocol.Output, reason string)
 	return result
 }
 
+// roomFor reports whether what a settlement carries can be held until it is written.
+func (s *settler) roomFor(m *protocol.Settlement) bool {
+	if m.Outcome == protocol.Confirmed {
+		return s.roomForResult(m.Output)
+	}
+	return m.Outcome == protocol.HandedBack || s.writes.hasRoomForFailure()
+}
+
 // roomForResult reports whether a result, which may be nil, can be held until it is written.
 func (s *settler) roomForResult(answer *protocol.Output) bool {
 	return answer == nil || s.writes.hasRoom(min(len(answer.Body), s.resultLimit()))
@@ -57,7 +65,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 		p.outOfMemoryUntil = now + outOfMemoryFor
 	}
 	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
-	if plain || !s.capabilities.Has(protocol.CanInspect) || !s.writes.historyFits() {
+	if plain || !s.capabilities.Has(protocol.CanInspect) {
 		return
 	}
 	attempt := queue.Attempt{

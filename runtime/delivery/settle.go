@@ -54,7 +54,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.drop("settlement-repeated") // it is on its way to the queue
 		return
 	}
-	if m.Outcome == protocol.Confirmed && !s.roomForResult(m.Output) {
+	if !s.roomFor(&m) {
 		s.drop("result-deferred") // the worker repeats the settlement
 		return
 	}

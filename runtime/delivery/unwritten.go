@@ -12,9 +12,9 @@ const (
 	// maxUnwrittenBytes bounds the results and checkpoints that wait for a write. Workers repeat
 	// those that find no room.
 	maxUnwrittenBytes = 64 << 20
-	// maxUnwrittenHistory is the total at which attempts are no longer recorded. It is higher, so that
-	// a burst of results costs no history.
-	maxUnwrittenHistory = maxUnwrittenBytes + 16<<20
+	// maxUnwrittenHistory likewise bounds the records of attempts. It is separate, so that results and
+	// failures do not delay each other.
+	maxUnwrittenHistory = 16 << 20
 	// attemptOverhead is the memory of a queue.Attempt without its texts.
 	attemptOverhead = 128
 )
@@ -29,8 +29,9 @@ type unwritten struct {
 	checkpoint  *checkpoint
 	result      *queue.JobResult
 
-	sent  sentParts
-	bytes int // its share of writeBatcher.unwrittenBytes
+	sent sentParts
+	// bytes and historyBytes are its shares of writeBatcher.unwrittenBytes and historyBytes.
+	bytes, historyBytes int
 }
 
 // sentParts says which parts of an unwritten the latest batch carried.
@@ -50,18 +51,19 @@ func (j *job) pending() *unwritten {
 	return j.unwritten
 }
 
-func (u *unwritten) size() (n int) {
+// size returns the bytes of the result and the checkpoint, and those of the history.
+func (u *unwritten) size() (bytes, history int) {
 	for i := range u.history {
 		a := &u.history[i]
-		n += attemptOverhead + len(a.Reason) + len(a.Output.ContentType) + len(a.Output.Body)
+		history += attemptOverhead + len(a.Reason) + len(a.Output.ContentType) + len(a.Output.Body)
 	}
 	if c := u.checkpoint; c != nil && !c.answered {
-		n += len(c.data)
+		bytes += len(c.data)
 	}
 	if u.result != nil {
-		n += len(u.result.Body)
+		bytes += len(u.result.Body)
 	}
-	return n
+	return bytes, history
 }
 
 func (u *unwritten) empty() bool {
@@ -94,25 +96,33 @@ func (u *unwritten) addTo(w *queue.Batch, op settleOp) {
 	}
 }
 
-// account updates the total of unwritten bytes after a change of the job's parts.
+// account updates the totals of unwritten bytes after a change of the job's parts.
 func (w *writeBatcher) account(j *job) {
+	w.discard(j)
 	u := j.unwritten
-	size := u.size()
-	w.unwrittenBytes += size - u.bytes
-	u.bytes = size
+	u.bytes, u.historyBytes = u.size()
+	w.unwrittenBytes += u.bytes
+	w.historyBytes += u.historyBytes
 }
 
 // discard stops counting the unwritten parts of a job that will not be written again.
 func (w *writeBatcher) discard(j *job) {
 	if u := j.unwritten; u != nil {
 		w.unwrittenBytes -= u.bytes
-		u.bytes = 0
+		w.historyBytes -= u.historyBytes
+		u.bytes, u.historyBytes = 0, 0
 	}
 }
 
 // hasRoom reports whether a result or checkpoint of that size may wait for a write.
 func (w *writeBatcher) hasRoom(size int) bool {
-	return size == 0 || w.resultsFit() && w.unwrittenBytes+size <= maxUnwrittenBytes
+	return size == 0 || w.withinResultsShare(w.unwrittenBytes) && w.unwrittenBytes+size <= maxUnwrittenBytes
+}
+
+// hasRoomForFailure reports whether another failed or delayed attempt may wait for a write. Such an
+// attempt frees its place in the worker's window at once, so nothing else slows a handler that fails fast.
+func (w *writeBatcher) hasRoomForFailure() bool {
+	return w.withinResultsShare(w.historyBytes) && w.historyBytes <= maxUnwrittenHistory
 }
 
 // written takes note that an operation is durable.
