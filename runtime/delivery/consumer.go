@@ -34,6 +34,10 @@ type Consumer struct {
 	lastWords    map[string]lastWord // by MessageID
 	checkpoints  map[uint64]*run     // unanswered, by CheckpointID
 
+	// moved is when bytes last moved on the stream. Messages may be on their way to the worker until
+	// incomingUntil, and from it until backlogUntil.
+	moved, incomingUntil, backlogUntil Now
+
 	resendTimer   *timer
 	resendPause   time.Duration
 	progress      bool // since the last resend tick
@@ -124,7 +128,7 @@ func (c *Consumer) unsettled() int {
 
 // inTouch reports whether there is a binding and its controller speaks.
 func (c *Consumer) inTouch(now Now) bool {
-	return c.bound() && c.connected && !c.registration.unanswered && now-c.heard < c.registration.deadline
+	return c.bound() && c.connected && !c.registration.unanswered && now-c.lastSignOfLife() < c.registration.deadline
 }
 
 func (c *Consumer) bound() bool { return c.registration.ref.BindingID != "" }

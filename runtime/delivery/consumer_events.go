@@ -8,7 +8,7 @@ import (
 
 // --- events into the Consumer ---------------------------------------------------------------------------------------
 
-// ConsumerEvent is the closed set of events that ConsumerGroup.Step takes. Connected, Disconnected and FromController concern one
+// ConsumerEvent is the closed set of events that ConsumerGroup.Step takes. Those with a Conn concern one
 // flow, all others the worker as a whole.
 type ConsumerEvent interface{ consumerEvent() }
 
@@ -26,6 +26,14 @@ type (
 	FromController struct {
 		Conn    ConnID
 		Message protocol.ToWorker
+	}
+	// StreamBusy says that messages are on their way on the open stream. Hosts repeat it within a second while that lasts.
+	StreamBusy struct {
+		Conn ConnID
+		// Moving says that the producer has sent or taken more bytes than heartbeats have.
+		Moving bool
+		// Backlog says that a new message of the worker would wait behind others.
+		Backlog bool
 	}
 	// Malformed says that a frame of the open stream could not be decoded. It is counted and changes nothing.
 	Malformed struct{ Conn ConnID }
@@ -110,6 +118,7 @@ func (ConsumerPaused) consumerEvent()      {}
 func (ReconfigureConsumer) consumerEvent() {}
 func (HoldClaims) consumerEvent()          {}
 func (OrphansGone) consumerEvent()         {}
+func (StreamBusy) consumerEvent()          {}
 func (Malformed) consumerEvent()           {}
 
 // RunID names one invocation of the handler, unique within the process.

@@ -9,9 +9,10 @@ import (
 
 // registration is the Consumer's side of its binding.
 type registration struct {
-	nonce string // of the latest attempt; "" when none is open
-	timer *timer
-	pause time.Duration
+	nonce        string // of the latest attempt; "" when none is open
+	refusedNonce string // of the latest attempt that was refused
+	timer        *timer
+	pause        time.Duration
 
 	ref       protocol.BindingRef // empty while unbound
 	session   string
@@ -142,6 +143,7 @@ func (c *Consumer) refused(now Now, m protocol.RegistrationRefused) {
 		c.drop("stale-nonce")
 		return
 	}
+	r.refusedNonce = r.nonce
 	if m.Code != protocol.RefusedUnavailable {
 		r.nonce = "" // an unavailable controller may still answer it
 	}

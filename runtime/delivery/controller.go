@@ -249,6 +249,8 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.intake.detach(ev.Conn)
 	case WorkerConnected:
 		c.streams.connect(now, ev)
+	case WorkerSending:
+		c.streams.noteSending(now, ev)
 	case WorkerDisconnected:
 		c.streams.disconnect(now, ev.Conn)
 	case WorkerGone:

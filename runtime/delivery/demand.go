@@ -74,7 +74,8 @@ func (c *Consumer) resendTick(now Now) {
 	}
 	s := &c.sub
 	switch quiet := max(c.cfg.ResendInterval, 2*c.registration.heartbeat); {
-	case now-c.heard >= quiet && c.registration.nonce == "":
+	case now < c.backlogUntil:
+	case now-c.lastSignOfLife() >= quiet && c.registration.nonce == "":
 		c.registration.pause = c.cfg.ResendInterval
 		c.register(now)
 	case !c.progress && c.resendPause >= maxBackoff && c.accepting() && c.registration.nonce == "":
@@ -82,7 +83,7 @@ func (c *Consumer) resendTick(now Now) {
 		c.registration.pause = c.cfg.ResendInterval
 		c.register(now)
 	case c.repeatSettlements(now, c.cfg.ResendInterval):
-	case s.gap() || s.buffered == 0 && s.expected <= s.demand:
+	case s.gap() || s.buffered == 0 && s.expected <= s.demand && now >= c.incomingUntil:
 		c.ask(now, true)
 	case c.target() > s.demand:
 		c.ask(now, false)

@@ -86,6 +86,11 @@ type (
 		Conn    ConnID
 		Message protocol.FromWorker
 	}
+	// WorkerSending says that a worker was alive at Since or later, although its message may be incomplete or unread.
+	WorkerSending struct {
+		Conn  ConnID
+		Since Now
+	}
 	// WorkerDisconnected is the fast path of worker loss: the stream ended. The binding survives until the liveness deadline, so
 	// that a reconnecting worker keeps what it runs; unless Gone.
 	WorkerDisconnected struct{ Conn ConnID }
@@ -170,6 +175,7 @@ func (ProducerDetached) controllerEvent()   {}
 func (ProducerMessage) controllerEvent()    {}
 func (WorkerConnected) controllerEvent()    {}
 func (WorkerMessage) controllerEvent()      {}
+func (WorkerSending) controllerEvent()      {}
 func (WorkerDisconnected) controllerEvent() {}
 func (WorkerGone) controllerEvent()         {}
 func (Paused) controllerEvent()             {}

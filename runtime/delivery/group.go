@@ -122,6 +122,10 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		if c := g.connected(ev.Conn); c != nil {
 			c.hangUp()
 		}
+	case StreamBusy:
+		if c := g.connected(ev.Conn); c != nil {
+			c.noteBusy(now, ev)
+		}
 	case AppReady:
 		g.setAppReady(now, ev.Ready)
 	case AppRestarted:

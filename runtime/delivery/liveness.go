@@ -38,6 +38,19 @@ func (ws *workerStreams) extendDeadlines(now Now, pause time.Duration) {
 	}
 }
 
+// noteSending keeps a worker whose heartbeats wait behind a large message. That may be the
+// registration on a new stream, so the binding is found by the pod.
+func (ws *workerStreams) noteSending(now Now, ev WorkerSending) {
+	w := ws.conns[ev.Conn]
+	if w == nil {
+		return
+	}
+	if p := ws.pods.get(w.worker.PodUID); p != nil && p.binding != nil && p.binding.heard < ev.Since {
+		p.binding.heard = ev.Since
+		ws.bindings.refresh(now, p.binding)
+	}
+}
+
 func (ws *workerStreams) sendHeartbeat(now Now, b *binding) {
 	ws.timers.set(b.beat, now+b.heartbeat)
 	if b.conn != nil {

@@ -18,12 +18,32 @@ func (c *Consumer) wake(now Now, pause time.Duration) {
 	c.armSilence(now)
 }
 
+// busyFor is how long a StreamBusy holds.
+const busyFor = 2 * time.Second
+
+// noteBusy keeps a stream whose messages take long, and puts off repeats, which would only wait behind them.
+// It does not end inDoubt, because a recall may wait behind them too.
+func (c *Consumer) noteBusy(now Now, ev StreamBusy) {
+	if ev.Moving {
+		c.moved, c.incomingUntil = now, now+busyFor
+		c.active(now)
+	}
+	if ev.Backlog {
+		c.backlogUntil = now + busyFor
+	}
+	if r := &c.registration; r.nonce != "" && r.nonce != r.refusedNonce { // a repeat would also make the answer on its way stale
+		c.timers.set(r.timer, now+r.pause)
+	}
+}
+
+func (c *Consumer) lastSignOfLife() Now { return max(c.heard, c.moved) }
+
 // silenceEnds is when a silent stream is given up. A worker without a binding is told little, and waits longer.
 func (c *Consumer) silenceEnds() Now {
 	if c.bound() {
-		return c.heard + c.registration.deadline
+		return c.lastSignOfLife() + c.registration.deadline
 	}
-	return max(c.heard, c.registration.notBefore) + patientDeadline
+	return max(c.lastSignOfLife(), c.registration.notBefore) + patientDeadline
 }
 
 func (c *Consumer) armSilence(now Now) {

@@ -39,11 +39,14 @@ type flow struct {
 	proxy     *transporttest.Proxy
 	pipe      atomic.Pointer[bufconn.Listener] // is dialed where there is no proxy
 	options   endpoint.ProducerOptions
+	// resendInterval is that of the workers.
+	resendInterval time.Duration
 
 	producer *endpoint.Producer
 	stop     func()
 	prepared func(*endpoint.Producer) // is called before Run
 	server   []grpc.ServerOption
+	network  func(net.Conn) net.Conn // is put between a client and the pipe
 }
 
 func fastConfig() delivery.ControllerConfig {
@@ -64,7 +67,7 @@ func newFlow(t *testing.T, q queue.WorkQueue) *flow {
 // newPipedFlow returns a flow that uses no socket, so that its test can run under synctest.
 func newPipedFlow(t *testing.T, q queue.WorkQueue) *flow {
 	t.Helper()
-	f := &flow{authority: transporttest.NewAuthority(t), tokens: &transporttest.Tokens{}}
+	f := &flow{authority: transporttest.NewAuthority(t), tokens: &transporttest.Tokens{}, resendInterval: 200 * time.Millisecond}
 	f.options = endpoint.ProducerOptions{
 		Config: fastConfig(), Queue: q, Owner: "test", Log: logr.Discard(),
 		Intake: delivery.SetIntake{Open: true, Dispatch: true}, Authenticator: f.tokens,
@@ -120,7 +123,13 @@ func (f *flow) peer(t testing.TB, token string) transport.Peer {
 	if f.proxy != nil {
 		peer.Address = f.proxy.Address()
 	} else {
-		peer.DialContext = func(ctx context.Context, _ string) (net.Conn, error) { return f.pipe.Load().DialContext(ctx) }
+		peer.DialContext = func(ctx context.Context, _ string) (net.Conn, error) {
+			conn, err := f.pipe.Load().DialContext(ctx)
+			if err == nil && f.network != nil {
+				conn = f.network(conn)
+			}
+			return conn, err
+		}
 	}
 	return peer
 }
@@ -139,7 +148,7 @@ func newCrew() *crew { return &crew{done: map[string]int{}, running: map[string]
 func (c *crew) join(t *testing.T, f *flow, uid string, handle func(context.Context, protocol.Delivery) endpoint.Result) (worker *endpoint.Worker, leave func()) {
 	t.Helper()
 	config := delivery.DefaultConsumerConfig()
-	config.Concurrency, config.Window, config.ResendInterval = 4, 50, 200*time.Millisecond
+	config.Concurrency, config.Window, config.ResendInterval = 4, 50, f.resendInterval
 	peer := f.peer(t, "pod:"+uid)
 	worker = endpoint.NewWorker(endpoint.WorkerOptions{
 		Config:      config,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
@@ -90,6 +91,7 @@ func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResul
 		l.conn, l.out, l.close = id, out, stream.Close
 		w.step(delivery.Connected{Conn: id, Flow: l.source.Flow})
 	})
+	go l.watchTraffic(sending, id, stream)
 	ended, err := l.receive(id, stream)
 	stop()
 	stream.Close()
@@ -103,6 +105,20 @@ func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResul
 		w.step(delivery.Disconnected{Conn: id})
 	})
 	return ended, err
+}
+
+// watchTraffic tells the loop of messages that are on their way, until ctx ends.
+func (l *link) watchTraffic(ctx context.Context, id delivery.ConnID, stream Stream) {
+	w := l.worker
+	grpcStream, ok := stream.(interface{ Context() context.Context })
+	if !ok {
+		return
+	}
+	traffic.Of(grpcStream.Context()).Watch(ctx, w.options.Clock, func(s traffic.Sample) {
+		if s.Received || s.Backlog {
+			w.loop.post(func() { w.step(delivery.StreamBusy{Conn: id, Moving: s.Received || s.Sent, Backlog: s.Backlog}) })
+		}
+	})
 }
 
 // receive hands the stream's messages to the loop until it ends. Malformed ones are dropped and counted.

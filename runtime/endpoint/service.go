@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -62,6 +63,11 @@ func (s service) Pull(stream pb.WorkPulling_PullServer) error {
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	defer p.loop.post(func() { p.detachWorker(conn, worker.PodUID) })
+	go traffic.Of(stream.Context()).Watch(stream.Context(), p.options.Clock, func(sample traffic.Sample) {
+		if sample.Received || sample.Unread {
+			p.loop.post(func() { p.workerSending(conn) })
+		}
+	})
 	return serve(stream.Context(), out, writer.send, func() error { return s.receiveWorker(stream, conn, worker) })
 }
 
@@ -214,6 +220,12 @@ func (p *Producer) detachWorker(conn delivery.ConnID, podUID string) {
 	p.podStreams.remove(podUID, conn)
 	delete(p.workers, conn)
 	p.step(delivery.WorkerDisconnected{Conn: conn})
+}
+
+func (p *Producer) workerSending(conn delivery.ConnID) {
+	if _, ok := p.workers[conn]; ok && p.failure == nil {
+		p.step(delivery.WorkerSending{Conn: conn, Since: p.loop.last - traffic.Period})
+	}
 }
 
 // fromWorker passes a worker's message to the Controller. If the flow has failed, it refuses

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
 )
 
@@ -44,7 +45,7 @@ type Peer struct {
 // connect again instead of relying on gRPC's retries.
 func (p Peer) Connect() (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(credentials.NewTLS(p.TLS.Clone())),
+		grpc.WithTransportCredentials(traffic.Credentials(credentials.NewTLS(p.TLS.Clone()))),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(wire.Codec{}), grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes),

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
 )
 
@@ -25,7 +26,7 @@ const windowBytes = 1 << 20
 // NewServer returns a gRPC server with TLS and with limits on what one connection can consume.
 func NewServer(config *tls.Config, options ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
-		grpc.Creds(credentials.NewTLS(config)),
+		grpc.Creds(traffic.Credentials(credentials.NewTLS(config))),
 		grpc.ConnectionTimeout(10 * time.Second),
 		grpc.ForceServerCodecV2(wire.Codec{}),
 		grpc.MaxRecvMsgSize(wire.MaxMessageBytes),

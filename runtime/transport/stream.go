@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -74,6 +75,7 @@ type WorkerStream struct {
 	stream     pb.WorkPulling_PullClient
 	stop       func()
 	route      *Route
+	meter      *traffic.Meter
 	reportFlow func()
 }
 
@@ -85,13 +87,20 @@ func (p Peer) DialWorker(ctx context.Context) (*WorkerStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &WorkerStream{stream, stop, p.Route, p.flowReporter(stream)}, nil
+	return &WorkerStream{stream, stop, p.Route, traffic.Of(stream.Context()), p.flowReporter(stream)}, nil
 }
+
+// Context returns the context of the gRPC stream.
+func (s *WorkerStream) Context() context.Context { return s.stream.Context() }
 
 // Send writes messages in order.
 func (s *WorkerStream) Send(messages ...protocol.FromWorker) error {
 	for _, message := range messages {
-		if err := wire.Send(s.stream.Send, wire.EncodeFromWorker(message)); err != nil {
+		frames := wire.EncodeFromWorker(message)
+		for _, frame := range frames {
+			s.meter.Queue(frame.SizeVT())
+		}
+		if err := wire.Send(s.stream.Send, frames); err != nil {
 			return err
 		}
 	}

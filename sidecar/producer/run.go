@@ -19,6 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/process/health"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -404,7 +405,7 @@ func listenStreams(address string, certificate *transport.Certificate, services 
 		return nil, fmt.Errorf("listening for workers: %w", err)
 	}
 	secure := transport.ServerTLS(certificate)
-	listener, options := services.memory.boundGRPC(listener, credentials.NewTLS(secure))
+	listener, options := services.memory.boundGRPC(listener, traffic.Credentials(credentials.NewTLS(secure)))
 	server := transport.NewServer(secure, options...)
 	services.register(server)
 	return &streams{listener: listener, server: server}, nil

@@ -172,6 +172,9 @@ type meteredAddr struct {
 	conn *meteredConn
 }
 
+// Unwrap returns the address of the inner connection.
+func (a meteredAddr) Unwrap() net.Addr { return a.Addr }
+
 // connOf returns the connection of a call, or nil if its server has other Credentials.
 func connOf(ctx context.Context) *meteredConn {
 	caller, ok := peer.FromContext(ctx)
