@@ -174,7 +174,7 @@ func TestUnwrittenFailuresAreBoundedAndAllRecorded(t *testing.T) {
 	reason := strings.Repeat("r", protocol.MaxReasonBytes)
 	output := &protocol.Output{Body: make([]byte, protocol.MaxFailureOutputBytes)}
 	for _, outcome := range []protocol.Outcome{protocol.Nacked, protocol.Delayed, protocol.Rejected} {
-		t.Run(fmt.Sprint(outcome), func(t *testing.T) {
+		t.Run(outcome.String(), func(t *testing.T) {
 			w := newWorld(t, func(c *ControllerConfig) {
 				c.MemoryBytes, c.MaxMemoryBytes, c.MaxResultBytes = largeBytes, resultsShare*minResultsBytes, len(output.Body)
 				c.BackoffInitial, c.BackoffMax = time.Hour, time.Hour
