@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -65,7 +66,11 @@ var _ = Describe("The history of a pool", func() {
 		atRest := atRest(namespace)
 		edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) { p.Spec.RevisionHistoryLimit = ptr.To[int32](1) })
 		Eventually(func() int64 { return getPool(ctx, namespace, poolName).Status.ObservedGeneration }).Should(Equal(getPool(ctx, namespace, poolName).Generation))
-		Expect(writes.in(namespace)[len(atRest):]).To(ConsistOf(HaveSuffix("/workerpools/"+poolName+"/status")), "nothing but the observed generation")
+		// The flow's counts follow the rollout above by up to --status-interval.
+		written := slices.DeleteFunc(writes.in(namespace)[len(atRest):], func(write string) bool {
+			return strings.HasSuffix(write, "/workpullingflows/"+flowName+"/status")
+		})
+		Expect(written).To(ConsistOf(HaveSuffix("/workerpools/"+poolName+"/status")), "nothing but the observed generation")
 
 		edit(ctx, namespace, poolName, func(p *v1alpha1.WorkerPool) { p.Spec.RevisionHistoryLimit = ptr.To[int32](0) })
 		Eventually(imagesByNumber(ctx, namespace)).Should(Equal([]string{"3 " + first}))
