@@ -38,7 +38,7 @@ var dropReasons = map[string]string{
 	"producer-forgotten":      "a producer that a worker had to forget while it talked to it",
 	"repeated-produced":       "a submission that is being stored",
 	"report-fenced":           "progress or a checkpoint of an attempt that no longer holds its job",
-	"result-deferred":         "a result or failure that its worker has to repeat, because too much waits to be written",
+	"result-deferred":         "a result that its worker has to repeat, because too much waits to be written",
 	"settlement-mismatch":     "a settlement whose job, attempt or outcome does not match",
 	"settlement-repeated":     "a settlement that is on its way into the queue",
 	"stale-connection":        "a message of a stream older than the present one",
