@@ -32,8 +32,8 @@ type (
 		Conn ConnID
 		// Moving says that the producer has sent or taken more bytes than heartbeats have.
 		Moving bool
-		// Backlog says that a new message of the worker would wait behind others.
-		Backlog bool
+		// Unsent says that a new message of the worker would wait behind others.
+		Unsent bool
 	}
 	// Malformed says that a frame of the open stream could not be decoded. It is counted and changes nothing.
 	Malformed struct{ Conn ConnID }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
@@ -75,7 +76,8 @@ type streamResult struct {
 // serveStream opens one stream and serves it until it ends, which is always an error.
 func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResult, error) {
 	w := l.worker
-	stream, err := l.source.Dial(ctx)
+	var meter atomic.Pointer[traffic.Meter]
+	stream, err := l.source.Dial(traffic.OnDial(ctx, meter.Store))
 	if err != nil {
 		return streamResult{}, err
 	}
@@ -91,7 +93,7 @@ func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResul
 		l.conn, l.out, l.close = id, out, stream.Close
 		w.step(delivery.Connected{Conn: id, Flow: l.source.Flow})
 	})
-	go l.watchTraffic(sending, id, stream)
+	go l.watchTraffic(sending, id, meter.Load())
 	ended, err := l.receive(id, stream)
 	stop()
 	stream.Close()
@@ -108,15 +110,11 @@ func (l *link) serveStream(ctx context.Context, id delivery.ConnID) (streamResul
 }
 
 // watchTraffic tells the loop of messages that are on their way, until ctx ends.
-func (l *link) watchTraffic(ctx context.Context, id delivery.ConnID, stream Stream) {
+func (l *link) watchTraffic(ctx context.Context, id delivery.ConnID, meter *traffic.Meter) {
 	w := l.worker
-	grpcStream, ok := stream.(interface{ Context() context.Context })
-	if !ok {
-		return
-	}
-	traffic.Of(grpcStream.Context()).Watch(ctx, w.options.Clock, func(s traffic.Sample) {
-		if s.Received || s.Backlog {
-			w.loop.post(func() { w.step(delivery.StreamBusy{Conn: id, Moving: s.Received || s.Sent, Backlog: s.Backlog}) })
+	meter.Watch(ctx, w.options.Clock, func(s traffic.Sample) {
+		if s.Received || s.Unsent {
+			w.loop.post(func() { w.step(delivery.StreamBusy{Conn: id, Moving: s.Received || s.Sent, Unsent: s.Unsent}) })
 		}
 	})
 }

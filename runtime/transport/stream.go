@@ -87,11 +87,8 @@ func (p Peer) DialWorker(ctx context.Context) (*WorkerStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &WorkerStream{stream, stop, p.Route, traffic.Of(stream.Context()), p.flowReporter(stream)}, nil
+	return &WorkerStream{stream, stop, p.Route, traffic.Dialed(stream.Context()), p.flowReporter(stream)}, nil
 }
-
-// Context returns the context of the gRPC stream.
-func (s *WorkerStream) Context() context.Context { return s.stream.Context() }
 
 // Send writes messages in order.
 func (s *WorkerStream) Send(messages ...protocol.FromWorker) error {

@@ -10,7 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
+
+	"github.com/workpulling/workpulling/internal/base/grpcconn"
 )
 
 // gRPC buffers a whole message before a handler learns its size, so many streams could each hold the
@@ -52,21 +53,12 @@ func (b *Budget) Frames(name string, bytes int64) *Frames {
 
 // Credentials makes the connections of a server subject to Frames.
 func Credentials(inner credentials.TransportCredentials) grpc.ServerOption {
-	return grpc.Creds(meteredCredentials{inner})
+	return grpc.Creds(grpcconn.Credentials(inner, newMeteredConn))
 }
 
-type meteredCredentials struct {
-	credentials.TransportCredentials
-}
-
-// ServerHandshake implements credentials.TransportCredentials.
-func (m meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := m.TransportCredentials.ServerHandshake(raw)
-	if err != nil {
-		return nil, nil, err
-	}
+func newMeteredConn(conn net.Conn) net.Conn {
 	lifetime, end := context.WithCancel(context.Background())
-	return &meteredConn{Conn: conn, lifetime: lifetime, end: end, wake: make(chan struct{}, 1)}, info, nil
+	return &meteredConn{Conn: conn, lifetime: lifetime, end: end, wake: make(chan struct{}, 1)}
 }
 
 // Serve passes a stream to handle, with its connection bound by frames. handle must return when the
@@ -166,27 +158,13 @@ type meteredConn struct {
 	sharing
 }
 
-// meteredAddr leads from a stream to its connection.
-type meteredAddr struct {
-	net.Addr
-	conn *meteredConn
-}
-
-// Unwrap returns the address of the inner connection.
-func (a meteredAddr) Unwrap() net.Addr { return a.Addr }
-
 // connOf returns the connection of a call, or nil if its server has other Credentials.
-func connOf(ctx context.Context) *meteredConn {
-	caller, ok := peer.FromContext(ctx)
-	if !ok {
-		return nil
-	}
-	address, _ := caller.LocalAddr.(meteredAddr)
-	return address.conn
-}
+func connOf(ctx context.Context) *meteredConn { return grpcconn.Of[*meteredConn](ctx) }
 
 // LocalAddr implements net.Conn.
-func (c *meteredConn) LocalAddr() net.Addr { return meteredAddr{c.Conn.LocalAddr(), c} }
+func (c *meteredConn) LocalAddr() net.Addr {
+	return grpcconn.Addr{Addr: c.Conn.LocalAddr(), Wrapper: c}
+}
 
 // Read implements net.Conn. Only one goroutine may call it.
 func (c *meteredConn) Read(p []byte) (int, error) {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
 
+	"github.com/workpulling/workpulling/internal/base/grpcconn"
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
@@ -48,7 +49,7 @@ type sender struct {
 
 func newSender(t *testing.T, frames *Frames) *sender {
 	client, raw := net.Pipe()
-	conn, _, err := meteredCredentials{insecure.NewCredentials()}.ServerHandshake(raw)
+	conn, _, err := grpcconn.Credentials(insecure.NewCredentials(), newMeteredConn).ServerHandshake(raw)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/tap"
+
+	"github.com/workpulling/workpulling/internal/base/grpcconn"
 )
 
 // ForGRPC returns the listener and the options, Credentials among them, of a gRPC server. Only its
@@ -15,7 +17,7 @@ import (
 // firstCall for its handshake and its first call before it is idle.
 func (l *Listener) ForGRPC(inner credentials.TransportCredentials, firstCall time.Duration) (net.Listener, []grpc.ServerOption) {
 	return grpcListener{l, firstCall}, []grpc.ServerOption{
-		grpc.Creds(limitedCredentials{meteredCredentials{inner}, l}),
+		grpc.Creds(limitedCredentials{grpcconn.Credentials(inner, newMeteredConn), l}),
 		// Unlike an interceptor, a tap sees the calls of every service. A stats handler would see each message.
 		grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) {
 			c := connOf(ctx).limited
@@ -44,7 +46,7 @@ func (l grpcListener) Accept() (net.Conn, error) {
 }
 
 type limitedCredentials struct {
-	meteredCredentials
+	credentials.TransportCredentials
 	listener *Listener
 }
 
@@ -56,7 +58,7 @@ func (m limitedCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials
 	if c == nil { // closed for another one
 		return nil, nil, net.ErrClosed
 	}
-	conn, info, err := m.meteredCredentials.ServerHandshake(c)
+	conn, info, err := m.TransportCredentials.ServerHandshake(c)
 	if err != nil {
 		_ = c.Close() // gRPC closes only raw
 		return nil, nil, err

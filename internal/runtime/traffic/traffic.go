@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
 	"k8s.io/utils/clock"
+
+	"github.com/workpulling/workpulling/internal/base/grpcconn"
 )
 
 const (
@@ -18,16 +19,16 @@ const (
 	Period = 500 * time.Millisecond
 	// noiseBytes is more than the heartbeats, pings and window updates of one Period.
 	noiseBytes = 2 << 10
-	// backlogBytes is more than a busy connection has unsent between two writes.
-	backlogBytes = 64 << 10
+	// unsentBytes is more than a busy connection has unsent between two writes.
+	unsentBytes = 64 << 10
 )
 
 // Sample describes one Period of a connection.
 type Sample struct {
-	// Received says that more than noise has arrived, and Sent that the peer has taken some of a Backlog.
+	// Received says that more than noise has arrived, and Sent that the peer has taken some of the Unsent messages.
 	Received, Sent bool
-	// Backlog says that messages waited to be written at both ends of the Period.
-	Backlog bool
+	// Unsent says that messages waited to be written at both ends of the Period.
+	Unsent bool
 	// Unread says that this process does not read, so it cannot know whether the peer is silent.
 	Unread bool
 }
@@ -39,63 +40,36 @@ type Meter struct {
 	mu            sync.Mutex
 	read, written int // since the last sample
 	unsent        int
-	hadBacklog    bool // at the last sample
+	hadUnsent     bool // at the last sample
 	reading       bool
 }
 
 // Credentials gives each connection of a client or server a Meter.
 func Credentials(inner credentials.TransportCredentials) credentials.TransportCredentials {
-	return metered{inner}
-}
-
-type metered struct {
-	credentials.TransportCredentials
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (m metered) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return withMeter(m.TransportCredentials.ClientHandshake(ctx, authority, raw))
-}
-
-// ServerHandshake implements credentials.TransportCredentials.
-func (m metered) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return withMeter(m.TransportCredentials.ServerHandshake(raw))
-}
-
-// Clone implements credentials.TransportCredentials.
-func (m metered) Clone() credentials.TransportCredentials {
-	return metered{m.TransportCredentials.Clone()}
-}
-
-func withMeter(conn net.Conn, info credentials.AuthInfo, err error) (net.Conn, credentials.AuthInfo, error) {
-	if err != nil {
-		return nil, nil, err
-	}
-	return &Meter{Conn: conn}, info, nil
-}
-
-// meterAddr leads from a stream to its connection.
-type meterAddr struct {
-	net.Addr
-	meter *Meter
+	return grpcconn.Credentials(inner, func(conn net.Conn) net.Conn { return &Meter{Conn: conn} })
 }
 
 // Of returns the Meter of a stream's context, or nil if its connection has other Credentials.
-func Of(ctx context.Context) *Meter {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return nil
+func Of(ctx context.Context) *Meter { return grpcconn.Of[*Meter](ctx) }
+
+type dialKey struct{}
+
+// OnDial returns a context in which Dialed calls found. Like httptrace, it reaches through a user's own dial function.
+func OnDial(ctx context.Context, found func(*Meter)) context.Context {
+	return context.WithValue(ctx, dialKey{}, found)
+}
+
+// Dialed is Of for the context of a stream that was just opened.
+func Dialed(ctx context.Context) *Meter {
+	m := Of(ctx)
+	if found, ok := ctx.Value(dialKey{}).(func(*Meter)); ok {
+		found(m)
 	}
-	address := p.LocalAddr
-	if outer, ok := address.(interface{ Unwrap() net.Addr }); ok {
-		address = outer.Unwrap()
-	}
-	own, _ := address.(meterAddr)
-	return own.meter
+	return m
 }
 
 // LocalAddr implements net.Conn.
-func (m *Meter) LocalAddr() net.Addr { return meterAddr{m.Conn.LocalAddr(), m} }
+func (m *Meter) LocalAddr() net.Addr { return grpcconn.Addr{Addr: m.Conn.LocalAddr(), Wrapper: m} }
 
 // Read implements net.Conn.
 func (m *Meter) Read(p []byte) (int, error) {
@@ -148,9 +122,9 @@ func (m *Meter) Watch(ctx context.Context, c clock.Clock, report func(Sample)) {
 func (m *Meter) sample() Sample {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	backlog := m.unsent > backlogBytes
-	s := Sample{Received: m.read > noiseBytes, Backlog: backlog && m.hadBacklog, Unread: !m.reading}
-	s.Sent = s.Backlog && m.written > noiseBytes // without a backlog, a local buffer may have taken the bytes
-	m.read, m.written, m.hadBacklog = 0, 0, backlog
+	unsent := m.unsent > unsentBytes
+	s := Sample{Received: m.read > noiseBytes, Unsent: unsent && m.hadUnsent, Unread: !m.reading}
+	s.Sent = s.Unsent && m.written > noiseBytes // otherwise a local buffer may have taken the bytes
+	m.read, m.written, m.hadUnsent = 0, 0, unsent
 	return s
 }

@@ -37,8 +37,8 @@ func TestSamples(t *testing.T) {
 			{name: "part of a message", received: 2 * noiseBytes, want: Sample{Received: true}},
 			{name: "a large message that left at once", queued: 1 << 20, written: 1 << 20},
 			{name: "a large message that filled a buffer", queued: 1 << 20, written: 1 << 18},
-			{name: "the peer takes some", written: 1 << 18, want: Sample{Backlog: true, Sent: true}},
-			{name: "only a ping leaves", written: 20, want: Sample{Backlog: true}},
+			{name: "the peer takes some", written: 1 << 18, want: Sample{Unsent: true, Sent: true}},
+			{name: "only a ping leaves", written: 20, want: Sample{Unsent: true}},
 			{name: "the peer takes the rest", written: 1 << 19},
 		} {
 			m.Queue(step.queued)
