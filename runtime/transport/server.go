@@ -14,8 +14,11 @@ import (
 
 // Keepalives detect half-open connections (B-170) on streams without the protocol's faster heartbeats.
 const (
-	keepaliveTime    = 10 * time.Second
-	keepaliveTimeout = 5 * time.Second
+	serverKeepaliveTime = 5 * time.Second
+	clientKeepaliveTime = 10 * time.Second // gRPC's minimum
+	// keepaliveTimeout is also the socket's TCP_USER_TIMEOUT, after which the kernel resets a connection whose peer
+	// takes no bytes. A transfer then starts again, so it must not be shorter than the default liveness deadline.
+	keepaliveTimeout = 10 * time.Second
 )
 
 // windowBytes is the flow-control window of each stream and connection. It is fixed, because gRPC
@@ -36,7 +39,7 @@ func NewServer(config *tls.Config, options ...grpc.ServerOption) *grpc.Server {
 		grpc.ReadBufferSize(0), // TLS has a buffer of its own
 		grpc.MaxHeaderListSize(64 << 10),
 		grpc.MaxConcurrentStreams(64),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveTime / 2, PermitWithoutStream: true}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: serverKeepaliveTime, Timeout: keepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: clientKeepaliveTime / 2, PermitWithoutStream: true}),
 	}, options...)...)
 }
