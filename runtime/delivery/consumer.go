@@ -35,8 +35,8 @@ type Consumer struct {
 	checkpoints  map[uint64]*run     // unanswered, by CheckpointID
 
 	// moved is when bytes last moved on the stream. Messages may be on their way to the worker until
-	// incomingUntil, and from it until unsentUntil.
-	moved, incomingUntil, unsentUntil Now
+	// incomingUntil, and a slow one holds up the stream until noRepeatUntil.
+	moved, incomingUntil, noRepeatUntil Now
 
 	resendTimer   *timer
 	resendPause   time.Duration

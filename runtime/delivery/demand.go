@@ -74,7 +74,7 @@ func (c *Consumer) resendTick(now Now) {
 	}
 	s := &c.sub
 	switch quiet := max(c.cfg.ResendInterval, 2*c.registration.heartbeat); {
-	case now < c.unsentUntil:
+	case now < c.noRepeatUntil:
 	case now-c.lastSignOfLife() >= quiet && c.registration.nonce == "":
 		c.registration.pause = c.cfg.ResendInterval
 		c.register(now)

@@ -28,8 +28,8 @@ func (c *Consumer) noteBusy(now Now, ev StreamBusy) {
 		c.moved, c.incomingUntil = now, now+busyFor
 		c.active(now)
 	}
-	if ev.Unsent {
-		c.unsentUntil = now + busyFor
+	if ev.Unsent || ev.Moving && now-c.heard >= time.Second { // a repeat, or the answer that makes it needless, would wait in line
+		c.noRepeatUntil = now + busyFor
 	}
 	if r := &c.registration; r.nonce != "" && r.nonce != r.refusedNonce { // a repeat would also make the answer on its way stale
 		c.timers.set(r.timer, now+r.pause)
