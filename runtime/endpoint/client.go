@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -37,7 +39,7 @@ type ClientOptions struct {
 	// CreditWait is how long a submission waits for a stream and for credit before it is refused (30 s).
 	CreditWait time.Duration
 	// AnswerWait is how much longer a submission waits for its answer, across reconnects, before it
-	// fails with ErrUnavailable (1 min).
+	// fails with ErrUnavailable (1 min). Neither wait counts the time that a slow network takes to carry jobs.
 	AnswerWait time.Duration
 	// StopGrace bounds how long Run keeps sending pending submissions after its context ends (5 s).
 	StopGrace time.Duration
@@ -62,6 +64,7 @@ type Client struct {
 	out       *transport.Outbox[protocol.FromProducer] // nil while no stream is open
 	stopping  bool
 	stopBy    time.Time
+	uploading time.Duration // how long the network has held jobs up; the submitter's clock leaves it out
 }
 
 // NewClient returns a client that connects with Run.
@@ -159,10 +162,14 @@ func (c *Client) stopped() bool {
 	return true
 }
 
-func (c *Client) deadline() (delivery.Now, bool) { return c.submitter.nextDeadline() }
-func (c *Client) tick()                          { c.submitter.expire() }
-func (c *Client) flush()                         {}
-func (c *Client) paused(time.Duration)           {}
+func (c *Client) deadline() (delivery.Now, bool) {
+	at, waits := c.submitter.nextDeadline()
+	return at + c.uploading, waits
+}
+
+func (c *Client) tick()                { c.submitter.expire() }
+func (c *Client) flush()               {}
+func (c *Client) paused(time.Duration) {}
 
 // pauseThreshold only sets how often the loop wakes up, because a Client ignores pauses.
 func (c *Client) pauseThreshold() time.Duration { return clientPollInterval }
@@ -202,10 +209,14 @@ func (c *Client) connect(ctx context.Context) {
 // serveStream opens one stream and serves it until it ends. err is never nil. granted reports
 // whether the producer granted credit on it.
 func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
-	stream, err := c.options.Dial(ctx)
+	var meter atomic.Pointer[traffic.Meter]
+	stream, err := c.options.Dial(traffic.OnDial(ctx, meter.Store))
 	if err != nil {
 		return false, err
 	}
+	watching, stop := context.WithCancel(ctx)
+	defer stop()
+	go c.watchUpload(watching, meter.Load())
 	out := transport.NewOutbox[protocol.FromProducer]()
 	sent := make(chan error, 1)
 	go func() {
@@ -232,6 +243,21 @@ func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
 		c.submitter.startSession("") // its credit ended with the stream
 	})
 	return granted, err
+}
+
+// watchUpload adds to c.uploading until ctx ends. A caller that gave up during an upload would send its job again,
+// behind the first copy. Bytes leave in bursts, so each burst accounts for the time since the one before.
+func (c *Client) watchUpload(ctx context.Context, meter *traffic.Meter) {
+	var waited time.Duration
+	meter.Watch(ctx, c.options.Clock, func(s traffic.Sample) {
+		waited += traffic.Period
+		if took := waited; s.Sent {
+			c.loop.post(func() { c.uploading += took })
+		}
+		if s.Sent || !s.Unsent {
+			waited = 0
+		}
+	})
 }
 
 // receive hands the stream's messages to the loop until it ends.
@@ -299,5 +325,5 @@ func (streamHost) expedite(*submission) {}
 
 func (h streamHost) creditWait() delivery.Now { return h.options.CreditWait }
 func (h streamHost) answerWait() delivery.Now { return h.options.AnswerWait }
-func (h streamHost) now() delivery.Now        { return h.loop.last }
+func (h streamHost) now() delivery.Now        { return h.loop.last - h.uploading }
 func (h streamHost) post(f func()) bool       { return h.loop.post(f) }

@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -276,8 +275,11 @@ func (s service) Produce(stream pb.WorkPulling_ProduceServer) error {
 		func() error {
 			budget, owner := p.penalties.Budget(submitter.Subject), submitter.Owner()
 			pressure := backpressure{producer: p}
+			silence := &silenceTimer{meter: traffic.Of(stream.Context()), expire: func() { out.Abort(errSilent) }}
 			for {
-				frame, err := p.receiveWithTimeout(out, stream.Recv)
+				silence.start(time.Duration(p.streamTimeout.Load()))
+				frame, err := stream.Recv()
+				silence.stop()
 				if err != nil {
 					return err
 				}
@@ -386,16 +388,4 @@ func (p *Producer) fromProducer(
 		return status.Error(codes.Unavailable, "the producer is stopping")
 	}
 	return nil
-}
-
-// errSilent ends a producer stream that says nothing, so that others get its credit.
-var errSilent = errors.New("the stream was silent for longer than the flow allows")
-
-// receiveWithTimeout waits for the next frame, but not for longer than the flow allows.
-func (p *Producer) receiveWithTimeout(out *transport.Outbox[protocol.ToProducer], receive func() (*pb.ProducerFrame, error)) (*pb.ProducerFrame, error) {
-	if limit := time.Duration(p.streamTimeout.Load()); limit > 0 {
-		timer := time.AfterFunc(limit, func() { out.Abort(errSilent) })
-		defer timer.Stop()
-	}
-	return receive()
 }

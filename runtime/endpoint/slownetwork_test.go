@@ -91,6 +91,8 @@ var slowDirections = map[string]struct{ payload, result int }{
 	"payloads": {slowBytes, 1},
 	"results":  {1, slowBytes},
 	"both":     {slowBytes, slowBytes},
+	// The answer to a result waits behind the next payload.
+	"payloads and small results": {slowBytes, slowBytes / 8},
 }
 
 func TestAMessageThatStillArrivesIsNoSilence(t *testing.T) {
@@ -150,6 +152,41 @@ func TestAMessageThatStopsArrivingIsSilence(t *testing.T) {
 				<-time.After(f.options.Config.Deadline + time.Second)
 				if bindings, registered := len(f.stats(t).Bindings), worker.Status().Registered; bindings != 0 || registered {
 					t.Errorf("a deadline after the last byte: %d bindings, registered %t", bindings, registered)
+				}
+			})
+		})
+	}
+}
+
+func TestAClientWaitsForJobsThatStillLeave(t *testing.T) {
+	const jobs = 6 // more than CreditWait and AnswerWait together allow
+	for _, fault := range []string{"none", "cut", "bursts", "frozen"} {
+		t.Run(fault, func(t *testing.T) {
+			testkit.Synctest(t, func(t *testing.T) {
+				f, network := slowFlow(t, 0, 0)
+				f.producer.SetStreamTimeout(slowTime / 2)
+				c := client(t, f)
+				var answers replies
+				for i := range jobs {
+					c.Post(endpoint.Submission{Job: protocol.Job{MessageID: fmt.Sprint("job-", i), Payload: make([]byte, slowBytes)}, Reply: &answers})
+				}
+				<-time.After(slowTime * 3 / 2)
+				want := int64(jobs)
+				switch fault {
+				case "cut":
+					(*network.latest.Load()).Close()
+				case "bursts": // as behind a proxy with a buffer
+					for second := 0; answers.stored.Load()+answers.failed.Load() < jobs; second++ {
+						network.frozen.Store(second%6 < 4)
+						<-time.After(time.Second)
+					}
+				case "frozen":
+					network.frozen.Store(true)
+					want = 1
+				}
+				<-time.After(2 * jobs * slowTime)
+				if stored, failed := answers.stored.Load(), answers.failed.Load(); stored != want || failed != jobs-want {
+					t.Errorf("%d jobs were stored and %d failed, want %d and %d", stored, failed, want, jobs-want)
 				}
 			})
 		})

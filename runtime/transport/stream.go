@@ -125,6 +125,7 @@ func (s *WorkerStream) Close() { s.stop() }
 type ProducerStream struct {
 	stream         pb.WorkPulling_ProduceClient
 	stop           func()
+	meter          *traffic.Meter
 	acceptsBatches atomic.Bool // the producer has said that a frame may hold several messages
 	reportFlow     func()
 }
@@ -137,11 +138,18 @@ func (p Peer) DialProducer(ctx context.Context) (*ProducerStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ProducerStream{stream: stream, stop: stop, reportFlow: p.flowReporter(stream)}, nil
+	return &ProducerStream{stream: stream, stop: stop, meter: traffic.Dialed(stream.Context()), reportFlow: p.flowReporter(stream)}, nil
 }
 
 // Send writes messages in order, several per frame if the producer accepts that.
 func (s *ProducerStream) Send(messages ...protocol.FromProducer) error {
+	payloads := 0
+	for _, message := range messages {
+		if produced, ok := message.(protocol.Produced); ok {
+			payloads += len(produced.Job.Payload)
+		}
+	}
+	s.meter.Queue(payloads)
 	return wire.Send(s.stream.Send, wire.EncodeFromProducer(s.acceptsBatches.Load(), messages...))
 }
 

@@ -40,6 +40,7 @@ type Meter struct {
 	mu            sync.Mutex
 	read, written int // since the last sample
 	unsent        int
+	totalRead     int64
 	hadUnsent     bool // at the last sample
 	reading       bool
 }
@@ -79,7 +80,7 @@ func (m *Meter) Read(p []byte) (int, error) {
 	n, err := m.Conn.Read(p)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.read, m.reading = m.read+n, false
+	m.read, m.totalRead, m.reading = m.read+n, m.totalRead+int64(n), false
 	return n, err
 }
 
@@ -99,6 +100,16 @@ func (m *Meter) Queue(bytes int) {
 		defer m.mu.Unlock()
 		m.unsent += bytes
 	}
+}
+
+// Received returns how many bytes have arrived so far.
+func (m *Meter) Received() int64 {
+	if m == nil {
+		return 0
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.totalRead
 }
 
 // Watch calls report after each Period until ctx ends. A Meter has one watcher.
