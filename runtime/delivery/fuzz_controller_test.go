@@ -581,10 +581,22 @@ func (w *fuzzedController) sayOn(conn ConnID, m protocol.FromWorker) {
 			proof.claim.State, proof.claim.Reason = 0, ""
 			if claim.State == protocol.ClaimConfirmed && w.given[proof] {
 				w.said[queue.JobRef(claim.Ref())] = true
+				w.claimedAsConfirmed(proof)
 			}
 		}
 	}
 	w.step(WorkerMessage{Conn: conn, Message: m})
+}
+
+// claimedAsConfirmed takes a job out of its pod's window, as a settlement does.
+func (w *fuzzedController) claimedAsConfirmed(job givenJob) {
+	for _, b := range w.bindings {
+		for seq, d := range b.deliveries {
+			if b.pod == job.pod && d.StoreSeq == job.claim.StoreSeq {
+				b.heard[seq] = true
+			}
+		}
+	}
 }
 
 // settled notes which settlements of a binding may count.
