@@ -39,7 +39,8 @@ type ClientOptions struct {
 	// CreditWait is how long a submission waits for a stream and for credit before it is refused (30 s).
 	CreditWait time.Duration
 	// AnswerWait is how much longer a submission waits for its answer, across reconnects, before it
-	// fails with ErrUnavailable (1 min). Neither wait counts the time that a slow network takes to carry jobs.
+	// fails with ErrUnavailable (1 min). Neither wait counts the time that a slow network takes to carry jobs,
+	// unless broken streams have wasted AnswerWait of that time since the last answer.
 	AnswerWait time.Duration
 	// StopGrace bounds how long Run keeps sending pending submissions after its context ends (5 s).
 	StopGrace time.Duration
@@ -64,8 +65,25 @@ type Client struct {
 	out       *transport.Outbox[protocol.FromProducer] // nil while no stream is open
 	stopping  bool
 	stopBy    time.Time
-	uploading time.Duration // how long the network has held jobs up; the submitter's clock leaves it out
+	uploading uploadTime
 }
+
+// uploadTime is how long the network has held jobs up. The submitter's clock leaves it out.
+type uploadTime struct {
+	total, sinceAnswer time.Duration
+	// futile stops the count until the next answer. Otherwise callers would wait for ever on a network that
+	// cuts every stream before a job has arrived.
+	futile bool
+}
+
+func (u *uploadTime) add(took time.Duration) {
+	if !u.futile {
+		u.total, u.sinceAnswer = u.total+took, u.sinceAnswer+took
+	}
+}
+
+func (u *uploadTime) answered()                       { u.sinceAnswer, u.futile = 0, false }
+func (u *uploadTime) streamEnded(limit time.Duration) { u.futile = u.sinceAnswer >= limit }
 
 // NewClient returns a client that connects with Run.
 func NewClient(options ClientOptions) *Client {
@@ -164,7 +182,7 @@ func (c *Client) stopped() bool {
 
 func (c *Client) deadline() (delivery.Now, bool) {
 	at, waits := c.submitter.nextDeadline()
-	return at + c.uploading, waits
+	return at + c.uploading.total, waits
 }
 
 func (c *Client) tick()                { c.submitter.expire() }
@@ -240,6 +258,7 @@ func (c *Client) serveStream(ctx context.Context) (granted bool, err error) {
 	}
 	c.loop.post(func() {
 		c.out = nil
+		c.uploading.streamEnded(c.options.AnswerWait)
 		c.submitter.startSession("") // its credit ended with the stream
 	})
 	return granted, err
@@ -252,7 +271,7 @@ func (c *Client) watchUpload(ctx context.Context, meter *traffic.Meter) {
 	meter.Watch(ctx, c.options.Clock, func(s traffic.Sample) {
 		waited += traffic.Period
 		if took := waited; s.Sent {
-			c.loop.post(func() { c.uploading += took })
+			c.loop.post(func() { c.uploading.add(took) })
 		}
 		if s.Sent || !s.Unsent {
 			waited = 0
@@ -285,11 +304,14 @@ func (c *Client) receive(stream ProducerStream) (granted bool, err error) {
 }
 
 func (c *Client) received(message protocol.ToProducer) {
-	if confirmed, ok := message.(protocol.DeliveryConfirmed); ok {
+	switch m := message.(type) {
+	case protocol.DeliveryConfirmed:
 		if c.options.OnConfirmed != nil {
-			c.options.OnConfirmed(confirmed)
+			c.options.OnConfirmed(m)
 		}
 		return
+	case protocol.Stored, protocol.Refused:
+		c.uploading.answered()
 	}
 	c.submitter.receive(message)
 }
@@ -325,5 +347,5 @@ func (streamHost) expedite(*submission) {}
 
 func (h streamHost) creditWait() delivery.Now { return h.options.CreditWait }
 func (h streamHost) answerWait() delivery.Now { return h.options.AnswerWait }
-func (h streamHost) now() delivery.Now        { return h.loop.last - h.uploading }
+func (h streamHost) now() delivery.Now        { return h.loop.last - h.uploading.total }
 func (h streamHost) post(f func()) bool       { return h.loop.post(f) }

@@ -160,7 +160,7 @@ func TestAMessageThatStopsArrivingIsSilence(t *testing.T) {
 
 func TestAClientWaitsForJobsThatStillLeave(t *testing.T) {
 	const jobs = 6 // more than CreditWait and AnswerWait together allow
-	for _, fault := range []string{"none", "cut", "bursts", "frozen"} {
+	for _, fault := range []string{"none", "cut", "cuts", "bursts", "frozen"} {
 		t.Run(fault, func(t *testing.T) {
 			testkit.Synctest(t, func(t *testing.T) {
 				f, network := slowFlow(t, 0, 0)
@@ -175,6 +175,12 @@ func TestAClientWaitsForJobsThatStillLeave(t *testing.T) {
 				switch fault {
 				case "cut":
 					(*network.latest.Load()).Close()
+				case "cuts": // each before a job has arrived
+					for range 3 * jobs {
+						(*network.latest.Load()).Close()
+						<-time.After(slowTime * 2 / 3)
+					}
+					want = 1
 				case "bursts": // as behind a proxy with a buffer
 					for second := 0; answers.stored.Load()+answers.failed.Load() < jobs; second++ {
 						network.frozen.Store(second%6 < 4)

@@ -34,7 +34,7 @@ func (s *silenceTimer) start(limit time.Duration) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.limit, s.first = limit, s.meter.Received()
+	s.limit, s.first = limit, s.meter.BytesRead()
 	s.checked = s.first
 	if s.timer == nil {
 		s.timer = time.AfterFunc(limit, s.check)
@@ -54,7 +54,7 @@ func (s *silenceTimer) stop() {
 func (s *silenceTimer) check() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch received := s.meter.Received(); {
+	switch received := s.meter.BytesRead(); {
 	case s.limit == 0:
 	case received-s.checked > pingBytes && received-s.first <= wire.MaxMessageBytes: // more would belong to other streams
 		s.checked = received

@@ -102,8 +102,8 @@ func (m *Meter) Queue(bytes int) {
 	}
 }
 
-// Received returns how many bytes have arrived so far.
-func (m *Meter) Received() int64 {
+// BytesRead returns how many bytes have arrived so far.
+func (m *Meter) BytesRead() int64 {
 	if m == nil {
 		return 0
 	}
