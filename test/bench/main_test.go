@@ -57,8 +57,13 @@ func TestFlags(t *testing.T) {
 }
 
 func TestTheRecordedCommandSurvivesMakeAndItsShell(t *testing.T) {
-	want := `make bench ARGS='-only "^(a|b)$$" -runs 3'`
-	if got := command([]string{"-only", "^(a|b)$", "-runs", "3"}); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for limit, want := range map[string]string{
+		"":       `make bench ARGS='-only "^(a|b)$$" -runs 3'`,
+		"460MiB": `GOMEMLIMIT=460MiB make bench ARGS='-only "^(a|b)$$" -runs 3'`,
+	} {
+		t.Setenv("GOMEMLIMIT", limit)
+		if got := command([]string{"-only", "^(a|b)$", "-runs", "3"}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

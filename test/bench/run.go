@@ -197,7 +197,11 @@ func command(arguments []string) string {
 			arguments[i] = `"` + argument + `"`
 		}
 	}
-	return "make bench ARGS='" + strings.ReplaceAll(strings.Join(arguments, " "), "$", "$$") + "'"
+	line := "make bench ARGS='" + strings.ReplaceAll(strings.Join(arguments, " "), "$", "$$") + "'"
+	if limit := os.Getenv("GOMEMLIMIT"); limit != "" { // the measured processes inherit it
+		return "GOMEMLIMIT=" + limit + " " + line
+	}
+	return line
 }
 
 // record replaces a section of the page that -write names. Empty text leaves the section alone.
