@@ -208,7 +208,7 @@ test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race 
 
 # The specs mostly wait, so they run in several processes. Each process of the operator's suite needs a control plane of its own.
 GINKGO = go tool ginkgo run --silence-skips
-INTEGRATION_PROCS ?= $(if $(KUBECONFIG),1,4)
+INTEGRATION_PROCS ?= $(if $(WORKPULLING_TEST_KUBECONFIG),1,4)
 E2E_PROCS ?= 1
 # The suites that a FOCUS chooses from; one that it leaves empty passes, so both are asked before.
 INTEGRATION_SPECS := ./test/integration/api ./test/integration/operator

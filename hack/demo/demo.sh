@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the main job on a real Kubernetes: the local one of `make cluster-up`, which it starts, or the one of $KUBECONFIG; see
-# prepare.sh for that. DOCUMENTS=n says how many documents (6000).
+# Runs the main job on a real Kubernetes: the local one of `make cluster-up`, which it starts, or the one of
+# $WORKPULLING_TEST_KUBECONFIG; see prepare.sh. DOCUMENTS=n says how many documents (6000).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -9,5 +9,5 @@ prepared=$(hack/demo/prepare.sh)
 while IFS='=' read -r name value; do
   export "$name=$value"
 done <<<"$prepared"
-go run ./hack/demo -documents "${DOCUMENTS:-6000}"
+WORKPULLING_TEST_KUBECONFIG=$KUBECONFIG go run ./hack/demo -documents "${DOCUMENTS:-6000}"
 printf '\nAll of it took %d s.\n' $((SECONDS - start))

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
 )
 
@@ -45,7 +46,11 @@ func main() {
 }
 
 func run(ctx context.Context, root string, count, connections int) (clean bool, err error) {
-	kubectl := harness.FromEnvironment()
+	kubeconfig := os.Getenv(testkit.KubeconfigVariable)
+	if kubeconfig == "" {
+		return false, fmt.Errorf("no cluster is named; run `make demo`, or set %s", testkit.KubeconfigVariable)
+	}
+	kubectl := harness.Use(kubeconfig)
 	kubectl.Echo = os.Stdout
 	images, err := harness.ReadImages(root)
 	if err != nil {

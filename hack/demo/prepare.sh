@@ -2,9 +2,11 @@
 # Makes a Kubernetes with the images in it ready, and prints what a program needs to use it: KUBECONFIG, KUBECTL and HELM, one a
 # line. Progress goes to standard error.
 #
-#   KUBECONFIG=file        use this cluster instead of the local one. Its nodes must have the images: give LOAD_IMAGE, or
+#   WORKPULLING_TEST_KUBECONFIG=file
+#                          use this cluster instead of the local one. Its nodes must have the images: give LOAD_IMAGE, or
 #                          load or push the images that hack/images.sh builds first
-#   LOAD_IMAGE='command'   brings an archive to the nodes, for example 'kind load image-archive'
+#   LOAD_IMAGE='command'   brings an archive to that cluster's nodes, for example 'kind load image-archive'
+#   KUBECTL='command'      kubectl for that cluster
 #   CLUSTER_NAME=name      name of the local cluster (workpulling)
 #   NODES=n                nodes of the local cluster (as many as it has, or 1)
 set -euo pipefail
@@ -17,7 +19,8 @@ if [[ -z ${HELM:-} ]]; then
   hack/progress.sh "building helm" go build -C hack/tools -trimpath -o "$HELM" helm.sh/helm/v3/cmd/helm >&2
 fi
 
-if [[ -z ${KUBECONFIG:-} ]]; then
+export KUBECONFIG=${WORKPULLING_TEST_KUBECONFIG:-}
+if [[ -z $KUBECONFIG ]]; then
   step "A local Kubernetes"
   cluster=${WORKPULLING_CLUSTER_BIN:-$PWD/bin/cluster}
   if [[ -z ${WORKPULLING_CLUSTER_BIN:-} ]]; then
@@ -26,8 +29,9 @@ if [[ -z ${KUBECONFIG:-} ]]; then
   name=${CLUSTER_NAME:-workpulling}
   nodes=${NODES:-$("$cluster" status --name "$name" | grep -c '^node-.* kubelet ' || true)}
   KUBECONFIG=$("$cluster" up --name "$name" --nodes "$((nodes > 0 ? nodes : 1))")
-  KUBECTL=${KUBECTL:-$("$cluster" assets)/kubectl}
-  LOAD_IMAGE=${LOAD_IMAGE:-$cluster load-image --name $name}
+  # The caller's commands may choose a cluster by themselves, as `minikube kubectl` does.
+  KUBECTL=$("$cluster" assets)/kubectl
+  LOAD_IMAGE="$cluster load-image --name $name"
 elif [[ -z ${LOAD_IMAGE:-} ]]; then
   echo "Using the cluster of $KUBECONFIG. LOAD_IMAGE is not set, so its nodes must have the images of dist/*.tar already." >&2
 fi

@@ -54,9 +54,7 @@ func clusterName() string {
 // next says what to look at.
 func next(kubectl *harness.Kubectl) {
 	title("What to look at next")
-	if kubectl.Kubeconfig != "" {
-		fmt.Printf("  export KUBECONFIG=%s\n", kubectl.Kubeconfig)
-	}
+	fmt.Printf("  export KUBECONFIG=%s\n", kubectl.Kubeconfig)
 	fmt.Printf(`  kubectl get workpulling -A                                    both kinds
   kubectl -n %[1]s describe workpullingflow %[2]s        what its conditions say
   kubectl -n %[1]s logs %[2]s-producer-0                  the producer

@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/integration/environment"
@@ -105,6 +106,9 @@ func (b *Bed) Stop(ctx context.Context) error {
 
 // startCluster uses the local cluster of $CLUSTER_NAME, or one of its own that ends with the run.
 func (b *Bed) startCluster(ctx context.Context) error {
+	if err := os.Unsetenv(testkit.KubeconfigVariable); err != nil { // the faults need a local cluster
+		return err
+	}
 	own := os.Getenv("CLUSTER_NAME") == ""
 	if own {
 		if err := os.Setenv("CLUSTER_NAME", "workpulling-chaos"); err != nil {

@@ -86,7 +86,7 @@ type Bed struct {
 func Start(ctx context.Context, options Options) (*Bed, error) {
 	b := &Bed{Options: options}
 	b.stopOnce = sync.OnceValue(b.stop)
-	if err := os.Unsetenv("KUBECONFIG"); err != nil { // the pods of a cluster of someone's would run there
+	if err := os.Unsetenv(testkit.KubeconfigVariable); err != nil { // the pods of a cluster of someone's would run there
 		return b, err
 	}
 	log.SetLogger(logr.Discard()) // the operator, which would say something, is a process of its own

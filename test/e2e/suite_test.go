@@ -13,6 +13,7 @@ import (
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
 )
 
@@ -32,7 +33,7 @@ var clusterVariables = []string{"KUBECONFIG", "KUBECTL", "HELM", "CLUSTER_NAME",
 
 // All Ginkgo processes share one cluster. A spec that disturbs it as a whole is Serial.
 var _ = SynchronizedBeforeSuite(func(ctx context.Context) []byte {
-	if os.Getenv("KUBECONFIG") == "" {
+	if os.Getenv(testkit.KubeconfigVariable) == "" {
 		local()
 	}
 	prepared, built, err := harness.Prepare(ctx, root, os.Stderr)
@@ -54,7 +55,7 @@ var _ = SynchronizedBeforeSuite(func(ctx context.Context) []byte {
 	for i, value := range strings.Split(string(values), "\n") {
 		Expect(os.Setenv(clusterVariables[i], value)).To(Succeed())
 	}
-	kubectl = harness.FromEnvironment()
+	kubectl = harness.Use(os.Getenv("KUBECONFIG"))
 	kubectl.Echo = GinkgoWriter
 	var err error
 	images, err = harness.ReadImages(root)

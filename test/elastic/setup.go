@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	keda "github.com/workpulling/workpulling/internal/app/scaler/kedascaler/externalscaler"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/rabbitserver"
 )
@@ -67,7 +68,7 @@ func (b *bench) close() {
 
 func (b *bench) startCluster(ctx context.Context) (err error) {
 	// The run drains a node and reads the audit log, so it never uses an existing cluster.
-	for name, value := range map[string]string{"CLUSTER_NAME": clusterName, "NODES": "2", "KUBECONFIG": "", "KUBECTL": "", "LOAD_IMAGE": ""} {
+	for name, value := range map[string]string{"CLUSTER_NAME": clusterName, "NODES": "2", testkit.KubeconfigVariable: ""} {
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}

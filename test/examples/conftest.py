@@ -45,6 +45,9 @@ class Example:
         (tmp / "bin").mkdir()
         (tmp / "bin/workpulling").symlink_to(BINARY)
         self.env = os.environ | {"PATH": f"{tmp}/bin:{os.environ['PATH']}", "PYTHONPATH": f"{ROOT}/sdk/python/src"}
+        # The guides' commands prefer a cluster to a run.
+        self.env["KUBECONFIG"] = os.devnull
+        self.env.pop("KUBERNETES_SERVICE_HOST", None)
         self._guide = ROOT / f"docs/get-started/{name}.md"
         self._log = tmp / "log"
         self._log.touch()

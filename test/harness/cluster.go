@@ -112,5 +112,5 @@ func Prepare(ctx context.Context, root string, progress io.Writer) (*Kubectl, Im
 		}
 	}
 	images, err := ReadImages(root)
-	return FromEnvironment(), images, err
+	return Use(os.Getenv("KUBECONFIG")), images, err
 }

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,25 +10,28 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Kubectl runs kubectl against one cluster.
 type Kubectl struct {
 	// Command is the program and its first arguments, for example ["kubectl"].
 	Command []string
-	// Kubeconfig is the file to use; empty means kubectl's own choice.
+	// Kubeconfig is the file to use.
 	Kubeconfig string
 	// Echo receives each command line that changes something, for a person to repeat. Nil echoes nothing.
 	Echo io.Writer
 }
 
-// FromEnvironment takes $KUBECTL, by default kubectl, and $KUBECONFIG.
-func FromEnvironment() *Kubectl {
+// Use points this process and its children at one cluster. It takes $KUBECTL, by default kubectl.
+func Use(kubeconfig string) *Kubectl {
+	testkit.UseKubeconfig(kubeconfig)
 	command := strings.Fields(os.Getenv("KUBECTL"))
 	if len(command) == 0 {
 		command = []string{"kubectl"}
 	}
-	return &Kubectl{Command: command, Kubeconfig: os.Getenv("KUBECONFIG")}
+	return &Kubectl{Command: command, Kubeconfig: kubeconfig}
 }
 
 // CommandError is a command that ended badly.
@@ -46,10 +50,7 @@ func (e *CommandError) Unwrap() error { return e.Err }
 func (k *Kubectl) command(ctx context.Context, args ...string) *exec.Cmd {
 	all := append(append([]string{}, k.Command[1:]...), args...)
 	cmd := exec.CommandContext(ctx, k.Command[0], all...)
-	cmd.Env = os.Environ()
-	if k.Kubeconfig != "" {
-		cmd.Env = append(cmd.Env, "KUBECONFIG="+k.Kubeconfig)
-	}
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+cmp.Or(k.Kubeconfig, os.DevNull))
 	return cmd
 }
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // TestClusterGuide runs the commands of the cluster guide in one shell, with the repository's own cluster.
@@ -29,6 +31,7 @@ func TestClusterGuide(t *testing.T) {
 	watch := " | tee /dev/stderr | grep -c '^words-.* idle' | grep -qx 6; do sleep 2; done"
 	commands := regexp.MustCompile(`(?m)^(.*) --watch$`).ReplaceAllString(script.String(), "until $1"+watch)
 
+	testkit.UseKubeconfig("")
 	t.Setenv("CLUSTER_NAME", clusterName)
 	t.Cleanup(func() { source.run(t, "make", "cluster-down") })
 	out := source.run(t, "timeout", "30m", "bash", "-exo", "pipefail", "-c", commands)

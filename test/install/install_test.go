@@ -91,7 +91,7 @@ func runJobs(t *testing.T, count int) {
 	defer cancel()
 	documents, err := harness.Documents(ctx, count, 64<<10)
 	check(t, err)
-	kubectl := harness.FromEnvironment()
+	kubectl := harness.Use(os.Getenv("KUBECONFIG"))
 	submitter := harness.Submitter{Kubectl: kubectl, Namespace: samples, Flow: "documents", Source: "/release", Connections: 8}
 	check(t, submitter.Bring(ctx, documents))
 	_, err = submitter.Submit(ctx, func(harness.Progress) {})

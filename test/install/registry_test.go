@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/internal/registry"
 )
@@ -24,7 +25,8 @@ func startCluster(t *testing.T) *registry.Registry {
 	dir.run(t, cluster, "up", "--name", clusterName)
 	var status struct{ Kubeconfig string }
 	check(t, json.Unmarshal([]byte(dir.run(t, cluster, "status", "--name", clusterName, "--output=json")), &status))
-	t.Setenv("KUBECONFIG", status.Kubeconfig)
+	testkit.UseKubeconfig(status.Kubeconfig)
+	t.Setenv("KUBECTL", "")
 	assets, err := exec.Command(cluster, "assets").Output()
 	check(t, err)
 	t.Setenv("PATH", strings.TrimSpace(string(assets))+":"+os.Getenv("PATH"))

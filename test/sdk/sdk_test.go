@@ -21,6 +21,11 @@ import (
 
 var binary = flag.String("workpulling", "../../bin/workpulling", "the program to test")
 
+func TestMain(m *testing.M) {
+	testkit.UseKubeconfig("") // the manual's commands prefer a cluster to a run
+	m.Run()
+}
+
 func TestScenarios(t *testing.T) {
 	t.Setenv("PYTHONPATH", absolute(t, "../../sdk/python/src"))
 	python := func(program string) []string {

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
 	"github.com/workpulling/workpulling/test/integration/environment"
 	"github.com/workpulling/workpulling/test/internal/registry"
@@ -72,8 +73,8 @@ var _ = BeforeSuite(func(ctx context.Context) {
 	SetDefaultConsistentlyPollingInterval(time.Second)
 	log.SetLogger(GinkgoLogr)
 
-	// The specs delete the CRDs, so they never use the cluster of the caller's KUBECONFIG.
-	Expect(os.Unsetenv("KUBECONFIG")).To(Succeed())
+	// The specs delete the CRDs, so they never use an existing cluster.
+	Expect(os.Unsetenv(testkit.KubeconfigVariable)).To(Succeed())
 	Expect(os.Setenv("CLUSTER_NAME", *clusterName)).To(Succeed())
 	imageRegistry = registry.New(GinkgoTB())
 	cluster := harness.LocalCluster(current.root)

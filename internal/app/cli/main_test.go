@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // The test's program is also the program under test, and the app of its workers: which of them, these variables say.
@@ -23,5 +25,6 @@ func TestMain(m *testing.M) {
 		Main("")
 		os.Exit(0)
 	}
+	testkit.UseKubeconfig("")
 	goleak.VerifyTestMain(m)
 }

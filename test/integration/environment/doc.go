@@ -1,8 +1,8 @@
 // Package environment gives a test suite a real Kubernetes API with the CRDs of
 // Workpulling installed.
 //
-// Where it comes from, in this order: the cluster of KUBECONFIG, the binaries of
-// KUBEBUILDER_ASSETS, or a control plane of its own (etcd, API server and
+// Where it comes from, in this order: the cluster of WORKPULLING_TEST_KUBECONFIG, the
+// binaries of KUBEBUILDER_ASSETS, or a control plane of its own (etcd, API server and
 // controller manager, no node) that hack/cluster builds once and starts in
 // seconds.
 //

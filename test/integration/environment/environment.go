@@ -17,14 +17,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // Options of Start. The zero value is usable.
 type Options struct {
 	// ControllerManagerArgs are further arguments of kube-controller-manager, such
-	// as a shorter sync period. A cluster of KUBECONFIG does not get them.
+	// as a shorter sync period. An existing cluster does not get them.
 	ControllerManagerArgs []string
-	// APIServerArgs are further arguments of kube-apiserver. A cluster of KUBECONFIG and the binaries of KUBEBUILDER_ASSETS do not get them; Own
+	// APIServerArgs are further arguments of kube-apiserver. An existing cluster and the binaries of KUBEBUILDER_ASSETS do not get them; Own
 	// says whether they would be used.
 	APIServerArgs []string
 }
@@ -47,6 +48,7 @@ type Environment struct {
 // Start gives an environment, or an error that says what is missing. The first
 // start on a machine builds Kubernetes and takes minutes.
 func Start(ctx context.Context, options Options) (*Environment, error) {
+	testkit.UseKubeconfig("") // child processes are given Kubeconfig
 	env, err := connect(ctx, options)
 	if err != nil {
 		return nil, err
@@ -57,7 +59,7 @@ func Start(ctx context.Context, options Options) (*Environment, error) {
 	return env, nil
 }
 
-// Stop ends what Start started. A cluster of KUBECONFIG goes on.
+// Stop ends what Start started. An existing cluster goes on.
 func (e *Environment) Stop() error { return e.stop() }
 
 // Namespace makes a new namespace. The caller deletes it with DeleteNamespace.
@@ -84,10 +86,12 @@ func Scheme() *runtime.Scheme {
 }
 
 // Own says whether Start gives a control plane of its own, which every argument reaches.
-func Own() bool { return os.Getenv("KUBECONFIG") == "" && os.Getenv("KUBEBUILDER_ASSETS") == "" }
+func Own() bool {
+	return os.Getenv(testkit.KubeconfigVariable) == "" && os.Getenv("KUBEBUILDER_ASSETS") == ""
+}
 
 func connect(ctx context.Context, options Options) (*Environment, error) {
-	if path := os.Getenv("KUBECONFIG"); path != "" {
+	if path := os.Getenv(testkit.KubeconfigVariable); path != "" {
 		return connectTo(path, func() error { return nil })
 	}
 	if os.Getenv("KUBEBUILDER_ASSETS") != "" {
@@ -105,7 +109,7 @@ func connectTo(kubeconfig string, stop func() error) (*Environment, error) {
 }
 
 func startEnvtest() (*Environment, error) {
-	assets := &envtest.Environment{}
+	assets := &envtest.Environment{UseExistingCluster: new(false)} // whatever USE_EXISTING_CLUSTER says
 	config, err := assets.Start()
 	if err != nil {
 		return nil, fmt.Errorf("starting the binaries of KUBEBUILDER_ASSETS: %w", err)
