@@ -32,6 +32,9 @@ type Client struct {
 
 // backend is a cluster or a standalone run. Its errors are of the type *Error.
 type backend interface {
+	// logIn gets the caller's credentials, unless they are still valid. It may wait for a person, so
+	// it is called before a timeout starts.
+	logIn(ctx context.Context) error
 	// objects returns all flows and pools.
 	objects(ctx context.Context) (objects, error)
 	setSuspended(ctx context.Context, flow string, suspended bool) error

@@ -59,11 +59,12 @@ func ForCluster(config *rest.Config, namespace string, options Options) (*Client
 	custom.Wrap(decoding.Transport)
 	custom.APIPath, custom.GroupVersion, custom.ContentType = "/apis", &v1alpha1.GroupVersion, runtime.ContentTypeJSON
 	custom.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
-	var coreErr, authenticationErr, customErr error
+	var coreErr, authenticationErr, customErr, loginErr error
 	c.core, coreErr = restclient.For(config, corev1.SchemeGroupVersion)
 	c.authentication, authenticationErr = restclient.For(config, authenticationv1.SchemeGroupVersion)
 	c.custom, customErr = rest.RESTClientFor(custom)
-	if err := cmp.Or(v1alpha1.AddToScheme(scheme), coreErr, authenticationErr, customErr); err != nil {
+	c.login, loginErr = newLoginTransport(config)
+	if err := cmp.Or(v1alpha1.AddToScheme(scheme), coreErr, authenticationErr, customErr, loginErr); err != nil {
 		return nil, errorf(ErrInvalid, "the cluster's configuration cannot be used: %v", err)
 	}
 	return &Client{backend: c, clock: clock.RealClock{}, namespace: namespace}, nil
@@ -78,6 +79,7 @@ type cluster struct {
 	core           rest.Interface
 	authentication rest.Interface
 	custom         rest.Interface
+	login          http.RoundTripper
 
 	mu       sync.Mutex
 	username string
@@ -91,6 +93,9 @@ type token struct {
 }
 
 func (c *cluster) objects(ctx context.Context) (objects, error) {
+	if err := c.logIn(ctx); err != nil {
+		return objects{}, err
+	}
 	var flows v1alpha1.WorkPullingFlowList
 	var pools v1alpha1.WorkerPoolList
 	if err := c.list(ctx, resourceFlows, &flows); err != nil {
@@ -123,6 +128,9 @@ func (c *cluster) flow(ctx context.Context, name string) (*v1alpha1.WorkPullingF
 }
 
 func (c *cluster) setSuspended(ctx context.Context, flow string, suspended bool) error {
+	if err := c.logIn(ctx); err != nil {
+		return err
+	}
 	value := v1alpha1.SwitchDisabled
 	if suspended {
 		value = v1alpha1.SwitchEnabled
@@ -138,6 +146,9 @@ func (c *cluster) user(ctx context.Context) (string, error) {
 	c.mu.Unlock()
 	if known != "" {
 		return known, nil
+	}
+	if err := c.logIn(ctx); err != nil {
+		return "", err
 	}
 	var review authenticationv1.SelfSubjectReview
 	err := c.authentication.Post().Resource("selfsubjectreviews").Body(&authenticationv1.SelfSubjectReview{}).Do(ctx).Into(&review)
@@ -169,6 +180,9 @@ func (c *cluster) send(flow string, role access.Role, request *http.Request) (*h
 
 // tokenFor returns a token that only producers accept.
 func (c *cluster) tokenFor(ctx context.Context, flow string, role access.Role) (string, error) {
+	if err := c.logIn(ctx); err != nil {
+		return "", err
+	}
 	if role == backupRole && c.options.ServiceAccount == "" {
 		if token, err := c.token(ctx, role.Name()); err == nil {
 			return token, nil

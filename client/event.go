@@ -28,6 +28,9 @@ type Event struct {
 // options from job, whose NotBefore can be the end of a back-off. Headers that are not CloudEvents
 // attributes are left out.
 func (f *Flow) Event(ctx context.Context, job Job) (Event, error) {
+	if err := f.client.backend.logIn(ctx); err != nil {
+		return Event{}, err
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, noAnswer(f.name, callTimeout))
 	defer cancel()
 	response, err := f.open(ctx, request{role: access.Admin, path: "jobs/" + pathSegment(job.ID) + "/payload"})

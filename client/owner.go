@@ -32,6 +32,9 @@ func (c *cluster) deniesAdmin(ctx context.Context) (bool, error) {
 	if c.options.ServiceAccount != "" { // it replaces the account of every role
 		return false, nil
 	}
+	if err := c.logIn(ctx); err != nil {
+		return false, err
+	}
 	_, err := c.token(ctx, access.Admin.Name())
 	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) { // send explains a missing account
 		return apierrors.IsForbidden(err), nil

@@ -123,6 +123,9 @@ func (f *Flow) call(ctx context.Context, r request) (Content, error) {
 }
 
 func (f *Flow) callOnce(ctx context.Context, r request) (Content, error) {
+	if err := f.client.backend.logIn(ctx); err != nil {
+		return Content{}, err
+	}
 	timeout := cmp.Or(r.timeout, callTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, noAnswer(f.name, timeout))
 	defer cancel()

@@ -26,7 +26,10 @@ func (f *Flow) Rights(ctx context.Context) (Rights, error) {
 	if !inCluster {
 		return Rights{Submit: true, Manage: true, Suspend: true}, nil
 	}
-	var err error
+	err := c.logIn(ctx)
+	if err != nil {
+		return Rights{}, err
+	}
 	allowed := func(right authorizationv1.ResourceAttributes) (ok bool) {
 		if err == nil {
 			right.Namespace = c.namespace

@@ -36,6 +36,8 @@ type standalone struct {
 	transport *http.Transport
 }
 
+func (*standalone) logIn(context.Context) error { return nil }
+
 func (s *standalone) send(flow string, _ access.Role, request *http.Request) (*http.Response, error) {
 	response, err := s.transport.RoundTrip(request)
 	dial, _ := errors.AsType[*net.OpError](err)

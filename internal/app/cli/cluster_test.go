@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/rest"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
 func TestConnectionFlagsOverrideTheKubeconfig(t *testing.T) {
@@ -33,6 +34,13 @@ contexts: [{name: x, context: {cluster: c, user: u, namespace: stored}}]
 	want := []any{"https://127.0.0.1:2", "shop", "given", 3 * time.Second, ana}
 	if diff := cmp.Diff(want, []any{config.Host, namespace, config.BearerToken, config.Timeout, config.Impersonate}); diff != "" {
 		t.Errorf("server, namespace, token, timeout and user (-want +got):\n%s", diff)
+	}
+}
+
+func TestAKubeconfigMayUseTheOIDCProvider(t *testing.T) {
+	provider := &clientcmdapi.AuthProviderConfig{Name: "oidc", Config: map[string]string{"client-id": "a", "idp-issuer-url": "https://login.invalid"}}
+	if _, err := rest.TransportFor(&rest.Config{AuthProvider: provider}); err != nil {
+		t.Error(err)
 	}
 }
 
