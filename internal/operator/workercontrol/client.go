@@ -110,6 +110,7 @@ func call[T any](ctx context.Context, c *Client, target Target, do func(context.
 	conn, err := grpc.NewClient(
 		"passthrough:///"+net.JoinHostPort(target.PodIP, strconv.Itoa(c.port)),
 		grpc.WithTransportCredentials(credentials.NewTLS(c.tls(target.Host, roots))),
+		grpc.WithNoProxy(),
 	)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to worker %s: %w", target.PodIP, err)

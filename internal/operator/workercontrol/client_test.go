@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -66,7 +68,12 @@ func TestClient(t *testing.T) {
 	defer server.Stop()
 	address, _ := listener.Addr().(*net.TCPAddr)
 	client := New(authority, (&certs.Issuer{Authority: authority, Keeper: children.Keeper{Client: c, Live: c}}).Roots).WithPort(address.Port)
-	target := Target{PodUID: "uid-1", PodIP: "127.0.0.1", Host: host}
+	proxy := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a call went to HTTPS_PROXY") }))
+	defer proxy.Close()
+	t.Setenv("HTTPS_PROXY", proxy.URL)
+	t.Setenv("NO_PROXY", "other.invalid")
+	// This address reaches the listener too, but unlike 127.0.0.1 it is not exempt from a proxy.
+	target := Target{PodUID: "uid-1", PodIP: "0.0.0.0", Host: host}
 
 	status, err := client.Status(t.Context(), target)
 	if err != nil || status.Running != 2 {
@@ -88,7 +95,8 @@ func TestClient(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if _, err := client.WithPort(1).Status(ctx, target); err == nil {
+	server.Stop()
+	if _, err := client.Status(ctx, target); err == nil {
 		t.Error("an unreachable worker answered")
 	}
 }
