@@ -103,6 +103,9 @@ func (i *Issuer) Ensure(ctx context.Context, s Serving) (Issued, error) {
 	if err != nil {
 		return Issued{}, err
 	}
+	if isForeign(secret) {
+		return Issued{}, errForeignSecret
+	}
 	exists := secret.ResourceVersion != ""
 	if exists {
 		if _, err := i.Keeper.SyncMetadata(ctx, secret); err != nil {
@@ -197,7 +200,7 @@ func (i *Issuer) Forget(ctx context.Context, namespace, entryName string) error 
 	key := client.ObjectKey{Namespace: namespace, Name: runtimeconfig.TLSSecretName}
 	var secret corev1.Secret
 	switch err := i.Keeper.Client.Get(ctx, key, &secret); {
-	case apierrors.IsNotFound(err):
+	case apierrors.IsNotFound(err), isForeign(&secret):
 		return i.deleteBundleUnlessSubscribed(ctx, namespace)
 	case err != nil:
 		return fmt.Errorf("reading the certificates of %s: %w", namespace, err)
@@ -224,6 +227,9 @@ func (i *Issuer) cachedSecret(ctx context.Context, namespace string) (*corev1.Se
 	if err := client.IgnoreNotFound(i.Keeper.Client.Get(ctx, key, secret, client.UnsafeDisableDeepCopy)); err != nil {
 		return nil, fmt.Errorf("reading the certificates of %s: %w", namespace, err)
 	}
+	if isForeign(secret) {
+		secret.Data = nil // its roots must not be trusted
+	}
 	secret.Namespace, secret.Name = key.Namespace, key.Name
 	return secret, nil
 }
@@ -241,6 +247,13 @@ func (i *Issuer) writeSecret(ctx context.Context, key client.ObjectKey, exists b
 			return nil
 		case !apierrors.IsAlreadyExists(err):
 			return fmt.Errorf("creating the certificates of %s: %w", key.Namespace, err)
+		}
+		var existing corev1.Secret
+		if err := i.Keeper.Live.Get(ctx, key, &existing); err != nil {
+			return fmt.Errorf("reading the certificates of %s: %w", key.Namespace, err)
+		}
+		if isForeign(&existing) {
+			return errForeignSecret
 		}
 	}
 	body, err := json.Marshal(map[string]any{"data": data}) // bytes become base64, and nil null

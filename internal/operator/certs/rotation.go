@@ -184,7 +184,7 @@ func (r *Rotation) staleCertificates(ctx context.Context, ca *x509.Certificate, 
 		for key, value := range secret.Data {
 			entry, isCert := strings.CutSuffix(key, runtimeconfig.TLSCertSuffix)
 			_, external := secret.Data[entry+suffixRoots]
-			if isCert && !external && isStale(value, ca, now) {
+			if isCert && !external && ownsKey(&secret, key) && isStale(value, ca, now) {
 				names = append(names, secret.Namespace+"/"+entry)
 			}
 		}
