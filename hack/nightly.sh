@@ -16,6 +16,7 @@ commit=$(git rev-parse --short=12 HEAD)
 state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly
 first_release=6f750452af354ada396295f6a1c0d2568180b71d
 second_release=f4f183cee63470f14a292d60334d04ee01fe63ac
+third_release=1cc2584882d18b546472a1e3861dbce424548cce
 page=docs/reference/reliability.md
 mkdir -p "$state"
 recorded=$(sed -n '/<!-- nightly/,$p' "$page") # for the steps that have not run on this machine
@@ -78,9 +79,11 @@ step install make test-install
 step compat make compat
 step compat-first-release make compat RELEASE="$first_release"
 step compat-second-release make compat RELEASE="$second_release"
+step compat-third-release make compat RELEASE="$third_release"
 step upgrade make test-upgrade
 step upgrade-first-release make test-upgrade RELEASE="$first_release" FOCUS=release
 step upgrade-second-release make test-upgrade RELEASE="$second_release" FOCUS=release
+step upgrade-third-release make test-upgrade RELEASE="$third_release" FOCUS=release
 step oldest-kubernetes make test-oldest-kubernetes
 step helm4 make test-helm4
 step microbench make microbench

@@ -123,17 +123,23 @@ func forEachHandover(t *testing.T, test func(*testing.T, handover)) {
 	}
 }
 
-// pass returns the installation that the reader works on. It lets the reader load the queue and calls
+// transfer returns the installation that the reader works on.
+func (h handover) transfer(t *testing.T, flow installation) installation {
+	if !h.imported {
+		return flow
+	}
+	restored := install(t, h.kind)
+	restored.spec = flow.spec
+	restored.restore(t, h.reader, flow.export(t, h.writer))
+	return restored
+}
+
+// pass is transfer for data that a load does not change. It lets the reader load the queue and calls
 // check, and then demands that the queue still holds all that the writer stored.
 func (h handover) pass(t *testing.T, flow installation, check func(*run)) installation {
 	// Only the release's exports are compared, because this tree may store more.
 	want := contentsOf(t, flow.export(t, released))
-	if h.imported {
-		restored := install(t, h.kind)
-		restored.spec = flow.spec
-		restored.restore(t, h.reader, flow.export(t, h.writer))
-		flow = restored
-	}
+	flow = h.transfer(t, flow)
 	r := flow.start(t, h.reader, 0)
 	check(r)
 	r.stop(os.Interrupt)

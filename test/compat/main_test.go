@@ -43,6 +43,12 @@ func (r tree) isEarlyRelease() bool {
 	return err != nil
 }
 
+// hasTasksAndIntents reports whether the tree is that of 83b9bf36 or later.
+func (r tree) hasTasksAndIntents() bool {
+	_, err := os.Stat(r.path("docs/guides/tasks.md"))
+	return err == nil
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -84,7 +84,7 @@ spec:
   flows: [orders]
   replicas: %d
   handler: {http: {port: 8080}}
-  template: {spec: {containers: [{name: app, image: app, command: [%q]}]}}
+  template: {spec: {containers: [{name: app, image: app, command: %s}]}}
 ---
 apiVersion: v1
 kind: Secret
@@ -96,15 +96,14 @@ stringData: {dsn: %q}
 type installation struct {
 	dir, queue, dsn string
 	spec            string    // more fields of the flow's spec
+	app             []string  // the workers' command, unless it is serveApp
 	output          io.Writer // receives a copy of what a run prints, unless it is nil
 }
 
 var queueKinds = []string{"Local", "PostgreSQL"}
 
 func install(t *testing.T, kind string) installation {
-	dir, err := os.MkdirTemp("", "compat") //nolint:usetesting // t.TempDir is too long for a socket's path
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := testkit.SocketDir(t)
 	if kind == "Local" {
 		return installation{dir: dir, queue: "{type: Local}"}
 	}
@@ -116,13 +115,22 @@ func install(t *testing.T, kind string) installation {
 
 // command returns a command of the program `workpulling` for the flow.
 func (i installation) command(t *testing.T, r tree, workers int, args ...string) *exec.Cmd {
-	app, err := os.Executable()
+	if i.app == nil {
+		self, err := os.Executable()
+		must(t, err)
+		i.app = []string{self}
+	}
+	app, err := json.Marshal(i.app)
 	must(t, err)
 	cmd := exec.Command(r.path("bin/workpulling"), append(args, "-f", "-", "--data", filepath.Join(i.dir, "data"))...)
 	cmd.Env = append(os.Environ(), effectsVariable+"="+i.dir)
 	cmd.Stdin = strings.NewReader(fmt.Sprintf(flowManifest, i.queue, i.spec, workers, app, i.dsn))
 	return cmd
 }
+
+func (i installation) socket() string { return filepath.Join(i.dir, "data", "run", "intake.sock") }
+
+const flowURL = "http://localhost/v1/flows/orders/"
 
 // run is one `workpulling run`.
 type run struct {
@@ -144,7 +152,7 @@ func (i installation) start(t *testing.T, r tree, workers int) *run {
 		client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(i.dir, "data", "run", "intake.sock"))
+				return new(net.Dialer).DialContext(ctx, "unix", i.socket())
 			},
 		}},
 	}
@@ -155,7 +163,7 @@ func (r *run) call(method, path string, header http.Header, body string) (answer
 	r.t.Helper()
 	status := 0
 	gomega.NewWithT(r.t).Eventually(func() (int, error) {
-		request, err := http.NewRequestWithContext(r.t.Context(), method, "http://localhost/v1/flows/orders/"+path, strings.NewReader(body))
+		request, err := http.NewRequestWithContext(r.t.Context(), method, flowURL+path, strings.NewReader(body))
 		if err != nil {
 			return 0, err
 		}
