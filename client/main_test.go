@@ -18,6 +18,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/standalone"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // TestMain also makes the test's program the guard and the app of a run.
@@ -101,11 +102,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "wp") //nolint:usetesting // the path of a socket must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := testkit.SocketDir(t)
 	f := &fixture{WithT: gomega.NewWithT(t), t: t, dir: dir, client: client.ForDataDirectory(filepath.Join(dir, "data"))}
 	f.SetDefaultEventuallyTimeout(time.Minute)
 	f.SetDefaultEventuallyPollingInterval(20 * time.Millisecond)

@@ -7,18 +7,16 @@ name=$1
 shift
 start=$SECONDS
 
-# A read that times out is a sleep without a process of its own, which would
-# outlive us and hold our output open.
+# The last sleep outlives this script, so it must not hold the output open.
 beat() {
-	local never
-	exec {never}<> <(:)
-	while ! read -rt 15 -u "$never"; do
+	while sleep 15 >/dev/null 2>&1; do
 		echo "… $name: $((SECONDS - start)) s" >&2
 	done
 }
 
 beat &
 beat_pid=$!
+disown # or the Bash 3.2 of macOS would report the kill
 trap 'kill "$beat_pid" 2>/dev/null || true' EXIT
 
 if "$@"; then

@@ -46,7 +46,9 @@ for need in "$@"; do
 	go)
 		want go golang-go
 		want git git
-		want_file /etc/ssl/certs/ca-certificates.crt ca-certificates
+		if command -v apt-get >/dev/null; then # other systems keep their certificates elsewhere
+			want_file /etc/ssl/certs/ca-certificates.crt ca-certificates
+		fi
 		;;
 	race)
 		want go golang-go
@@ -133,7 +135,10 @@ for need in "$@"; do
 done
 
 if [ ${#missing_packages[@]} -gt 0 ]; then
-	if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null 2>&1; then
+	if ! command -v apt-get >/dev/null; then
+		echo "Missing: ${missing_commands[*]}. Install that with your system's package manager." >&2
+		exit 1
+	elif [ "$(id -u)" -ne 0 ]; then
 		echo "Missing: ${missing_commands[*]}" >&2
 		echo "On Debian, as root: apt-get install ${missing_packages[*]}" >&2
 		exit 1
@@ -167,7 +172,7 @@ bootstrap_go() {
 	empty=$(mktemp -d)
 	echo "$(go version) is older than 1.21: fetching Go $version" >&2
 	dir=$(cd "$empty" && "$progress" "fetching Go $version" env GO111MODULE=on GOFLAGS=-modcacherw \
-		go mod download -json "golang.org/toolchain@v0.0.1-go$version.$platform" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p')
+		go mod download -json "golang.org/toolchain@v0.0.1-go$version.$platform" | sed -n 's/^[[:space:]]*"Dir": "\(.*\)",$/\1/p')
 	rmdir "$empty"
 	chmod -R a+x "$dir/bin" "$dir/pkg/tool"
 	mkdir -p "$cache"

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/sidecar/drain"
 )
 
@@ -19,7 +20,7 @@ import (
 func FuzzSocket(f *testing.F) {
 	w := &worker{drained: make(chan struct{})}
 	close(w.drained)
-	path := filepath.Join(f.TempDir(), "s")
+	path := filepath.Join(testkit.SocketDir(f), "s")
 	server, err := drain.Listen(path, w)
 	if err != nil {
 		f.Fatal(err)

@@ -48,7 +48,7 @@ func (w *worker) Status() delivery.ConsumerStatus {
 // listen serves w on a socket whose place an earlier process left behind.
 func listen(t *testing.T, w *worker) *http.Client {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "drain.sock")
+	path := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

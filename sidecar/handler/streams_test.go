@@ -32,7 +32,7 @@ import (
 func serve(t testing.TB, options handler.StreamsOptions) (streams *handler.Streams, path string) {
 	t.Helper()
 	options.Log = logr.Discard()
-	streams, path = handler.NewStreams(options), filepath.Join(t.TempDir(), "s")
+	streams, path = handler.NewStreams(options), filepath.Join(testkit.SocketDir(t), "s")
 	server, err := socket.Serve(path, handler.MaxAppFrameBytes, streams.Register)
 	if err != nil {
 		t.Fatal(err)

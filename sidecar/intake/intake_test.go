@@ -520,7 +520,7 @@ func TestHeadersReachTheHandler(t *testing.T) {
 
 func TestUnixSocketSubmitsAndLooksUpWithoutATokenAndNothingElse(t *testing.T) {
 	w := newWorld(t, nil)
-	path := filepath.Join(t.TempDir(), "intake.sock")
+	path := filepath.Join(testkit.SocketDir(t), "intake.sock")
 	server, err := intake.ListenUnix(path, intake.New(w.options).LocalHandler("system:serviceaccount:shop:app"))
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/sidecar/drain"
 	"github.com/workpulling/workpulling/sidecar/prestop"
@@ -58,7 +59,7 @@ func serve(t *testing.T, socket string, w *worker) {
 }
 
 func TestWaitReturnsWhenDrained(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "drain.sock")
+	socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	w := newWorker()
 	serve(t, socket, w)
 	go func() {
@@ -72,7 +73,7 @@ func TestWaitReturnsWhenDrained(t *testing.T) {
 }
 
 func TestWaitReportsWhatStillRunsAtTheTimeout(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "drain.sock")
+	socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	w := newWorker()
 	serve(t, socket, w)
 	_, err := prestop.Wait(t.Context(), socket, 200*time.Millisecond)
@@ -87,7 +88,7 @@ func TestWaitReportsWhatStillRunsAtTheTimeout(t *testing.T) {
 }
 
 func TestADrainThatIsOverdueIsNotWaitedForAgain(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "drain.sock")
+	socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	w := newWorker()
 	w.since = time.Hour
 	serve(t, socket, w)
@@ -100,7 +101,7 @@ func TestADrainThatIsOverdueIsNotWaitedForAgain(t *testing.T) {
 
 // A sidecar that restarts in the middle must not end the wait: its next process drains too.
 func TestWaitOutlivesARestartOfTheSidecar(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "drain.sock")
+	socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	w := newWorker()
 	result := make(chan error, 1)
 	go func() {
@@ -127,7 +128,7 @@ func TestRunDrainsBeforeItLooksAtTheHook(t *testing.T) {
 		"no such binary": {hook: `{"exec":{"command":["/nowhere/to/be/found"]}}`, wantErr: "running the hook's command"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			socket := filepath.Join(t.TempDir(), "drain.sock")
+			socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 			w := newWorker()
 			serve(t, socket, w)
 			result := make(chan error, 1)
@@ -151,7 +152,7 @@ func TestRunDrainsBeforeItLooksAtTheHook(t *testing.T) {
 }
 
 func TestRunSaysWhatStillRuns(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "drain.sock")
+	socket := filepath.Join(testkit.SocketDir(t), "drain.sock")
 	serve(t, socket, newWorker())
 	marker := filepath.Join(t.TempDir(), "ran")
 	var log strings.Builder

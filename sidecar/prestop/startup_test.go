@@ -11,7 +11,7 @@ import (
 )
 
 func TestAwaitSidecarEndsWhenItListensOrTheTimeIsUp(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testkit.SocketDir(t), "s")
 	testkit.Synctest(t, func(t *testing.T) {
 		began := time.Now()
 		if err := AwaitSidecar(t.Context(), socket); err == nil || time.Since(began) != startupTimeout {

@@ -54,7 +54,7 @@ func newPod(t testing.TB) *pod {
 // newPodOf makes a pod whose peers know the authority.
 func newPodOf(t testing.TB, authority *transporttest.Authority) *pod {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	p := &pod{t: t, authority: authority, tokens: &transporttest.Tokens{}, protocol: 2}
 	p.operator = newOperator(t, p.authority)
 	p.document = runtimeconfig.Producer{

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAStopBeforeServingIsNoFailure(t *testing.T) {
-	server, err := Serve(filepath.Join(t.TempDir(), "s"), 1<<10, func(grpc.ServiceRegistrar) {})
+	server, err := Serve(filepath.Join(testkit.SocketDir(t), "s"), 1<<10, func(grpc.ServiceRegistrar) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -169,7 +169,7 @@ type rig struct {
 // start runs a sidecar; edit changes what the rig has prepared.
 func start(t *testing.T, edit ...func(*rig, *transporttest.Authority)) *rig {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	authority := transporttest.NewAuthority(t)
 	r := &rig{flow: startFlow(t, authority), app: &app{runs: map[string]int{}, sources: map[string]int{}}, ended: make(chan error, 1)}
 	r.server = httptest.NewServer(r.app)

@@ -23,14 +23,14 @@ func TestAFullVolume(t *testing.T) {
 	if err := os.Mkdir(volume, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := mountMemory(volume, 24<<20); err != nil {
+	if err := testkit.MountMemory(volume, 24); err != nil {
 		t.Skipf("a small volume cannot be made: %v", err)
 	}
 	t.Cleanup(func() {
 		if b.run != nil {
 			b.kill()
 		}
-		if err := unmount(volume); err != nil {
+		if err := testkit.Detach(volume); err != nil {
 			t.Error(err)
 		}
 	})

@@ -49,14 +49,14 @@ func TestRunStartsOnAFullDisk(t *testing.T) {
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	volume, elsewhere := filepath.Join(b.dir, "data"), t.TempDir()
 	b.environ = []string{"XDG_RUNTIME_DIR=" + elsewhere}
-	if err := errors.Join(os.Mkdir(volume, 0o700), mountMemory(volume, 40<<20)); err != nil {
+	if err := errors.Join(os.Mkdir(volume, 0o700), testkit.MountMemory(volume, 40)); err != nil {
 		t.Skipf("a small volume cannot be made: %v", err)
 	}
 	t.Cleanup(func() {
 		if b.run != nil {
 			b.kill()
 		}
-		if err := unmount(volume); err != nil {
+		if err := testkit.Detach(volume); err != nil {
 			t.Error(err)
 		}
 	})

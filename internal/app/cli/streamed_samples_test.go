@@ -136,11 +136,7 @@ func workersOf(results string) (pids []int) {
 func TestStreamedSamplesComeBack(t *testing.T) {
 	t.Parallel()
 	forStreamedSamples(t, func(t *testing.T, dir string, command, environ []string) {
-		base, err := os.MkdirTemp("", "wp") //nolint:usetesting // t.TempDir is too long for a socket
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer os.RemoveAll(base)
+		base := testkit.SocketDir(t)
 		path := filepath.Join(base, "s")
 		app := exec.Command(command[0], command[1:]...)
 		app.Dir, app.Stderr = dir, os.Stderr

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // opened is a listener for a flow that says what it is asked with.
@@ -18,7 +20,7 @@ func opened(t *testing.T, open bool) (*listener, *http.Client) {
 		}
 	})
 	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testkit.SocketDir(t), "s")
 	l, err := listenForJobs(map[string]http.Handler{"f": flow}, metrics, nil, "right", "/run/token", socket, "127.0.0.1:0", open)
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +91,7 @@ func TestDoor(t *testing.T) {
 }
 
 func TestDoorStaysOnThisMachine(t *testing.T) {
-	if _, err := listenForJobs(nil, nil, nil, "x", "y", filepath.Join(t.TempDir(), "s"), "0.0.0.0:0", false); err == nil || !strings.Contains(err.Error(), "loopback") {
+	if _, err := listenForJobs(nil, nil, nil, "x", "y", filepath.Join(testkit.SocketDir(t), "s"), "0.0.0.0:0", false); err == nil || !strings.Contains(err.Error(), "loopback") {
 		t.Errorf("listens everywhere: %v", err)
 	}
 }

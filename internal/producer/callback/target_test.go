@@ -110,7 +110,7 @@ func TestAnswersOfAFlow(t *testing.T) {
 
 func TestAFlowOfARunTakesItsOwnBatchesThroughTheSocket(t *testing.T) {
 	g, i := NewWithT(t), newIntake(t)
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testkit.SocketDir(t), "s")
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "unix", socket)
 	g.Expect(err).NotTo(HaveOccurred())
 	g.Expect(i.Listener.Close()).To(Succeed())
@@ -123,7 +123,7 @@ func TestAFlowOfARunTakesItsOwnBatchesThroughTheSocket(t *testing.T) {
 
 func TestAFlowKeepsTheOutcomesOfJobsThatItWouldSendToItself(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
-		f := &fixture{Sender: New(Options{Flow: "join", Intakes: Intakes{Socket: filepath.Join(t.TempDir(), "absent")}})}
+		f := &fixture{Sender: New(Options{Flow: "join", Intakes: Intakes{Socket: filepath.Join(testkit.SocketDir(t), "absent")}})}
 		f.SetReceiver(Receiver{URL: joinURL})
 		go f.Run(t.Context(), f)
 		f.finish("job", 3)

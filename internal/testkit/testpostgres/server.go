@@ -147,10 +147,6 @@ func (s *Server) initialise(primary string) error {
 
 func (s *Server) data() string { return filepath.Join(s.Dir, "data") }
 
-func (s *Server) attributes() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Credential: s.user, Setpgid: true, Pdeathsig: syscall.SIGQUIT}
-}
-
 // Run starts the server again after Kill, on the same port where that is possible.
 func (s *Server) Run() error {
 	var err error

@@ -6,8 +6,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"testing"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 const volumePrefix = "volume-"
@@ -20,7 +21,7 @@ func (s *Server) Volume(t testing.TB, megabytes int) (dir string) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,mode=0700", megabytes)); err != nil {
+	if err := testkit.MountMemory(dir, megabytes); err != nil {
 		if required() && os.Getuid() == 0 {
 			t.Fatalf("mounting a small volume: %v", err)
 		}
@@ -43,7 +44,7 @@ func (s *Server) own(path string) error {
 
 // unmount takes a volume away. It is not there any more where a test ended by itself.
 func unmount(dir string) error {
-	if err := syscall.Unmount(dir, 0); err != nil {
+	if err := testkit.Unmount(dir); err != nil {
 		return fmt.Errorf("unmounting %s: %w", dir, err)
 	}
 	return nil

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
 )
 
@@ -57,11 +58,7 @@ func newSidecar(t *testing.T) *sidecar {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("needs a shell")
 	}
-	dir, err := os.MkdirTemp("", "wp") //nolint:usetesting // t.TempDir is too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := testkit.SocketDir(t)
 	s := &sidecar{t: t, socket: filepath.Join(dir, "s"), streams: make(chan *stream)}
 	listener, err := net.Listen("unix", s.socket)
 	if err != nil {

@@ -22,7 +22,8 @@ import (
 // missing ones, and never to the end of the process.
 func TestDamagedPages(t *testing.T) {
 	t.Parallel()
-	const pageBytes, jobs, rounds = 4096, 300, 75
+	const jobs, rounds = 300, 75
+	pageBytes := os.Getpagesize()
 	source := t.TempDir()
 	q := hastyQueue(t, source, 1000)
 	_, _, epoch := load(t, q)
@@ -81,12 +82,13 @@ func TestDamagedPages(t *testing.T) {
 // A page that speaks of a key beyond the end of the file is met with an error.
 func TestAKeyOfImpossibleLength(t *testing.T) {
 	t.Parallel()
-	const pageBytes, headBytes, branch, leaf = 4096, 16, 1, 2
+	const headBytes, branch, leaf = 16, 1, 2
+	pageBytes := os.Getpagesize()
 	lengthAt := map[uint16]int{branch: 4, leaf: 8}
 	source := t.TempDir()
 	q := hastyQueue(t, source, 1000)
 	_, _, epoch := load(t, q)
-	for i := range int64(300) {
+	for i := range int64(300 * pageBytes / 4096) {
 		id := fmt.Sprintf("job-%d", i+1)
 		if _, err := q.Apply(t.Context(), epoch, queue.Batch{Cursor: i, Stores: []queue.StoreRequest{request(id, payloadOf(id))}}); err != nil {
 			t.Fatal(err)

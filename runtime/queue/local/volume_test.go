@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
@@ -23,14 +23,14 @@ import (
 func smallVolume(t *testing.T, megabytes int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", megabytes)); err != nil {
+	if err := testkit.MountMemory(dir, megabytes); err != nil {
 		if os.Getenv("CI") != "" && os.Getuid() == 0 {
 			t.Fatalf("mounting a small volume: %v", err)
 		}
 		t.Skipf("skipped, because it needs root to mount a small volume: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, 0); err != nil {
+		if err := testkit.Unmount(dir); err != nil {
 			t.Errorf("unmounting: %v", err)
 		}
 	})
