@@ -103,9 +103,12 @@ TESTS_AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 4))
 # The tests keep the default, because the sidecars size their memory by it.
 FAST_LINK := -toolexec 'env GOGC=400'
 TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
+# Unlike plain `go test`, this names the tests that were skipped. Its argument is a module's directory.
+GO_TEST_IN = $(TEST_SUMMARY) --raw-command -- go test -C $(1) -json
+TEST_SEEDS ?= 500
 
-# hack/long-tests.txt divides the main module's tests into a short and a long set.
-UNIT_TESTS = TEST_SUMMARY='$(TEST_SUMMARY)' SLOW_TESTS='$(SLOW_TESTS)' \
+# testkit.Long divides the main module's tests into a short and a long set.
+UNIT_TESTS = TEST_SUMMARY='$(TEST_SUMMARY) $(if $(CI),,--hide-summary skipped)' SLOW_TESTS='$(SLOW_TESTS)' \
 	$(PROGRESS) "$(1) unit tests" hack/unit-tests.sh $(1) $(FAST_LINK) -timeout 30m -p $(2)
 
 # Most long tests wait, so the other modules use the CPU meanwhile. The benchmark's tests come
@@ -125,18 +128,18 @@ test-long: $(GOTESTSUM)
 	@$(call UNIT_TESTS,long,3)
 
 .PHONY: test-modules
-test-modules:
-	@$(PROGRESS) "chart tests" go test -C test/helm -count=1 ./...
-	@$(PROGRESS) "GitOps tests" go test -C test/gitops -count=1 ./...
-	@$(PROGRESS) "tests of the alerts" go test -C hack/tools/alerts ./...
-	@$(PROGRESS) "tests of the release tool" go test -C hack/release .
-	@$(PROGRESS) "tests of the cluster command" go test -C hack/cluster ./internal/...
-	@$(PROGRESS) "tests of the elastic benchmark" go test -C test/elastic ./...
-	@$(MAKE) sim SEEDS=500
+test-modules: $(GOTESTSUM)
+	@$(PROGRESS) "chart tests" $(call GO_TEST_IN,test/helm) -count=1 ./...
+	@$(PROGRESS) "GitOps tests" $(call GO_TEST_IN,test/gitops) -count=1 ./...
+	@$(PROGRESS) "tests of the alerts" $(call GO_TEST_IN,hack/tools/alerts) ./...
+	@$(PROGRESS) "tests of the release tool" $(call GO_TEST_IN,hack/release) .
+	@$(PROGRESS) "tests of the cluster command" $(call GO_TEST_IN,hack/cluster) ./internal/...
+	@$(PROGRESS) "tests of the elastic benchmark" $(call GO_TEST_IN,test/elastic) ./...
+	$(if $(TEST_SEEDS),@$(MAKE) sim SEEDS=$(TEST_SEEDS))
 
 .PHONY: test-benchmarks
-test-benchmarks:
-	@$(PROGRESS) "tests of the benchmark" go test -C test/bench ./...
+test-benchmarks: $(GOTESTSUM)
+	@$(PROGRESS) "tests of the benchmark" $(call GO_TEST_IN,test/bench) ./...
 	@$(MAKE) bench-smoke
 
 .PHONY: test-sources
@@ -159,9 +162,9 @@ test-memory: ## Run the sidecars at extreme settings under real memory limits, a
 		go test -v -tags crash -count=1 -timeout 0 $(ARGS) ./test/memory -run '$(or $(FOCUS),.)'
 
 .PHONY: test-console
-test-console: workpulling ## Test the web console in Chromium against a real run (FOCUS=regexp)
+test-console: workpulling $(GOTESTSUM) ## Test the web console in Chromium against a real run (FOCUS=regexp)
 	@hack/setup.sh browser
-	@$(PROGRESS) "console tests" go test -C test/console -tags browser -count=1 -run '$(FOCUS)' . $(ARGS)
+	@$(PROGRESS) "console tests" $(call GO_TEST_IN,test/console) -tags browser -count=1 -run '$(FOCUS)' . $(ARGS)
 
 # The SDKs' tools come from conda-forge and npm. SDK_PATH is a shell word.
 SDK_PATH = PATH="$$(hack/conda-tool.sh sdk/conda-packages.txt):$$PATH"
@@ -176,10 +179,10 @@ build-sdk: sdk/node_modules
 	@npm run --silent --prefix sdk/typescript build
 
 .PHONY: test-sdk
-test-sdk: workpulling build-sdk ## Test both SDKs against a real run, and install their packages (FOCUS=regexp; needs Node.js and micromamba or conda)
-	$(if $(FOCUS),,@$(SDK_PATH) PYTHONPATH=sdk/python/src pytest --quiet sdk/python/tests)
+test-sdk: workpulling build-sdk $(GOTESTSUM) ## Test both SDKs against a real run, and install their packages (FOCUS=regexp; needs Node.js and micromamba or conda)
+	$(if $(FOCUS),,@$(SDK_PATH) PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests)
 	$(if $(FOCUS),,@npm test --silent --prefix sdk)
-	@$(SDK_PATH) $(PROGRESS) "SDK scenarios" go test -tags sdk -count=1 -parallel 8 -run '$(FOCUS)' ./test/sdk $(ARGS)
+	@$(SDK_PATH) $(PROGRESS) "SDK scenarios" $(call GO_TEST_IN,.) -tags sdk -count=1 -parallel 8 -run '$(FOCUS)' ./test/sdk $(ARGS)
 
 # The examples in Python that test/examples runs.
 EXAMPLES = $(wildcard $(addprefix examples/,bucket celery llm-batch pipeline))
@@ -189,8 +192,8 @@ test-examples: workpulling ## Type-check the Celery, LLM batch, bucket and pipel
 	@hack/setup.sh postgres
 	@binaries=$$(hack/conda-tool.sh test/examples/conda-packages.txt); export PATH="$$binaries:$$PATH"; \
 		$(if $(FOCUS),,for example in $(EXAMPLES); do mypy --config-file test/examples/mypy.ini $$example; done;) \
-		$(PROGRESS) "tests of the examples" pytest --quiet -k '$(FOCUS)' test/examples $(ARGS)$(if $(FOCUS),,; \
-		PYTHONPATH=sdk/python/src pytest --quiet sdk/python/tests/test_django.py)
+		$(PROGRESS) "tests of the examples" pytest --quiet -ra -k '$(FOCUS)' test/examples $(ARGS)$(if $(FOCUS),,; \
+		PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests/test_django.py)
 
 .PHONY: test-monitoring
 test-monitoring: ## Provoke the job alerts and run the dashboard's queries with a real Prometheus
@@ -202,9 +205,9 @@ test-monitoring: ## Provoke the job alerts and run the dashboard's queries with 
 RACE_TESTS = $$(go list $(SLOW_TESTS) . ./test/goapi ./runtime/... ./sidecar/... ./internal/... | grep -vE '/runtime/(delivery|simulation)|/internal/scaling/sizing|/internal/app/(standalone/manifest|cli)$$')
 
 .PHONY: test-race
-test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (SKIP=regexp of tests; needs a C compiler)
+test-race: $(GOTESTSUM) ## Run the tests of the concurrent parts under the race detector (QUICK=1 without the longest, SKIP=regexp of tests; needs a C compiler)
 	@hack/setup.sh race
-	@$(PROGRESS) "race tests" env CGO_ENABLED=1 $(TEST_SUMMARY) -- $(FAST_LINK) -race -skip '$(SKIP)' -p $(TESTS_AT_ONCE) $(RACE_TESTS)
+	@$(PROGRESS) "race tests" env CGO_ENABLED=1 WORKPULLING_QUICK_RACE=$(QUICK) $(TEST_SUMMARY) -- $(FAST_LINK) -race -skip '$(SKIP)' -p $(TESTS_AT_ONCE) $(RACE_TESTS)
 
 # The specs mostly wait, so they run in several processes. Each process of the operator's suite needs a control plane of its own.
 GINKGO = go tool ginkgo run --silence-skips
@@ -214,10 +217,10 @@ E2E_PROCS ?= 1
 INTEGRATION_SPECS := ./test/integration/api ./test/integration/operator
 
 .PHONY: test-integration
-test-integration: cluster-bin ## Run the integration tests against a real control plane (FOCUS=regexp of specs, SKIP=regexp of tests)
+test-integration: cluster-bin $(GOTESTSUM) ## Run the integration tests against a real control plane (FOCUS=regexp of specs, SKIP=regexp of tests)
 	@hack/setup.sh go
 	$(if $(FOCUS),,@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) $(PROGRESS) "integration tests" \
-		go test -tags integration -count=1 -skip '$(SKIP)' $$(go list -tags integration ./test/integration/storm ./test/integration/... | grep -v '/operator$$'))
+		$(call GO_TEST_IN,.) -tags integration -count=1 -skip '$(SKIP)' $$(go list -tags integration ./test/integration/storm ./test/integration/... | grep -v '/operator$$'))
 	$(if $(FOCUS),@chosen=$$(go test -v -tags integration -count=1 $(INTEGRATION_SPECS) -ginkgo.dry-run -ginkgo.no-color -ginkgo.focus='$(FOCUS)'); \
 		grep -qE 'Ran [1-9][0-9]* of ' <<<"$$chosen" || { echo "no spec of test/integration matches FOCUS=$(FOCUS)" >&2; exit 2; })
 	@WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) $(PROGRESS) "integration specs" $(GINKGO) --timeout $(TIMEOUT) --tags integration \
@@ -376,9 +379,9 @@ verify: ## Regenerate everything, run every check, and demand a clean tree
 	@hack/verify.sh
 
 .PHONY: compat
-compat: $(BUF) sdk/node_modules ## Check that programs, SDKs and stored data of a release still work (RELEASE=commit)
+compat: $(BUF) $(GOTESTSUM) sdk/node_modules ## Check that programs, SDKs and stored data of a release still work (RELEASE=commit)
 	@hack/setup.sh go postgres
-	@$(SDK_PATH) BUF=$(BUF) hack/compat.sh $(RELEASE)
+	@$(SDK_PATH) BUF=$(BUF) TEST_SUMMARY='$(TEST_SUMMARY)' hack/compat.sh $(RELEASE)
 
 MODULES = . $(patsubst %/go.mod,%,$(shell find hack test -name go.mod -not -path '*/testdata/*' | sort))
 
@@ -387,6 +390,10 @@ lint: $(GOLANGCI_LINT) ## Lint every Go module (MODULES='dir …' for some)
 	@status=0; for module in $(MODULES); do \
 		(cd $$module && $(abspath $(PROGRESS)) "golangci-lint in $$module" $(GOLANGCI_LINT) run --config $(CURDIR)/.golangci.yml) || status=1; \
 	done; exit $$status
+
+.PHONY: vet-darwin
+vet-darwin: ## Check that the CLI, `make try` and the tests of `make test` compile for macOS, and vet them
+	@packages=$$(hack/unit-tests.sh packages); $(PROGRESS) "vetting for macOS" go run ./hack/crossvet -os darwin ./hack/try $$packages
 
 RUFF_PATHS = sdk examples/ocr $(EXAMPLES) test/examples
 

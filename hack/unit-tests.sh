@@ -1,65 +1,82 @@
 #!/usr/bin/env bash
-# unit-tests.sh short|long runs one of two sets of the main module's tests. The long set is what
-# hack/long-tests.txt names, and the short set is everything else, so each test is in exactly one.
+# unit-tests.sh short|long runs one of two sets of the main module's tests. The long set has the
+# tests that call testkit.Long or testkit.LongPackage, and the packages that are not the product. The
+# short set is everything else, so each test is in exactly one.
 # The long set also joins the results of both in bin/test-results.json, for `make contract`.
 # The Makefile sets TEST_SUMMARY and SLOW_TESTS, and adds flags of `go test`.
+#
+# unit-tests.sh packages prints the packages of the short set.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
-list=hack/long-tests.txt
-read -ra summary <<<"$TEST_SUMMARY"
-read -ra tag_flags <<<"$SLOW_TESTS"
+read -ra summary <<<"${TEST_SUMMARY:-}"
 
-if grep -vE '^(#.*|!?\./[^ ]+|(Test|Fuzz|Example)[A-Za-z0-9_]*|)$' "$list" >&2; then
-	echo "These lines of $list are neither a package pattern nor the name of a top-level test." >&2
-	exit 2
-fi
-long_names=$(grep -E '^[A-Z]' "$list" | paste -sd'|' -)
-exceptions=$(sed -n 's/^!//p' "$list" | xargs go list -f '{{.Dir}}')
-long_packages=$(grep '^\./' "$list" | xargs go list -f '{{.Dir}}' | grep -vxF "$exceptions")
-packages=$(go list -f '{{.Dir}}' "${tag_flags[@]}" ./... | grep -vxF "$long_packages")
+is_long_package() {
+	case $1/ in
+	./test/goapi/) false ;;
+	./examples/* | ./hack/* | ./test/* | ./runtime/simulation/cmd/*) true ;;
+	*) grep -qs '^[[:space:]]*testkit\.LongPackage()' "$1"/*_test.go ;;
+	esac
+}
 
-# run NAME FLAGS… tests the directories on its standard input, and writes bin/test-results-NAME.json.
+module=$(go list -m)
+# shellcheck disable=SC2086 # a list of packages
+all=$(go list -find ${SLOW_TESTS:-} ./...)
+packages=() long_packages=()
+for package in $all; do
+	dir=.${package#"$module"}
+	if is_long_package "$dir"; then
+		long_packages+=("$dir")
+	else
+		packages+=("$dir")
+	fi
+done
+
+# The names come from the source, so that neither set starts the other's tests only to skip them.
+# A name counts for every package.
+long_names=$(find "${packages[@]}" -maxdepth 1 -name '*_test.go' -exec awk -F '[ (]' '
+	/^func / { name = $2 }
+	/^\t+testkit\.Long\(/ {
+		if (/^\t\t/ || name !~ /^(Test|Fuzz)/) {
+			print FILENAME ":" FNR ": move testkit.Long to the start of the top-level test" > "/dev/stderr"
+			exit 1
+		}
+		print name
+	}' {} + | sort -u | paste -sd'|' -)
+
+# run NAME ARGUMENTS… runs `go test`, and writes bin/test-results-NAME.json.
 run() {
 	local results=bin/test-results-$1.json
 	shift
-	rm -f "$results"
-	tr '\n' '\0' | xargs -0 "${summary[@]}" --hide-summary skipped --jsonfile "$results" -- "$@"
-}
-
-# with_long_tests leaves out the directories that have no long test, to save linking their programs.
-with_long_tests() {
-	local dir
-	while read -r dir; do
-		if grep -qsE "^func ($long_names)\(" "$dir"/*_test.go; then
-			echo "$dir"
-		fi
-	done
+	rm -f "$results" bin/test-results.json
+	"${summary[@]}" --jsonfile "$results" -- "$@"
 }
 
 part=$1
 shift
-rm -f bin/test-results.json
 case $part in
+packages)
+	printf '%s\n' "${packages[@]}"
+	;;
 short)
-	run short -skip "^($long_names)\$" "$@" <<<"$packages"
+	run short -skip "^($long_names)\$" "$@" "${packages[@]}"
 	;;
 long)
-	status=0
-	run long-packages "$@" <<<"$long_packages" &
-	with_long_tests <<<"$packages" | run long-names -run "^($long_names)\$" "$@" || status=1
-	wait $! || status=1
-	cat bin/test-results-{short,long-packages,long-names}.json >bin/test-results.json
-	for name in ${long_names//|/ }; do
-		if ! grep -qF "\"Test\":\"$name\"" bin/test-results-long-names.json; then
-			echo "$name did not run. If it was renamed or removed, update $list." >&2
-			status=1
+	with_long_tests=() # the other packages need not be linked
+	for dir in "${packages[@]}"; do
+		if grep -qsE "^func ($long_names)\(" "$dir"/*_test.go; then
+			with_long_tests+=("$dir")
 		fi
 	done
+	status=0
+	run long-packages "$@" "${long_packages[@]}" &
+	run long-names -run "^($long_names)\$" "$@" "${with_long_tests[@]}" || status=1
+	wait $! || status=1
+	cat bin/test-results-{short,long-packages,long-names}.json >bin/test-results.json
 	exit "$status"
 	;;
 *)
-	echo "usage: $0 short|long [flags of go test]" >&2
+	echo "usage: $0 packages|short|long [flags of go test]" >&2
 	exit 2
 	;;
 esac

@@ -28,6 +28,7 @@ step "format" make fmt
 step "modules" hack/verify-modules.sh
 step "wire schema" make proto-lint
 step "lint" make lint
+step "macOS" make vet-darwin
 step "API lint" make lint-api
 step "SDKs" make lint-sdk
 step "charts" make chart-lint

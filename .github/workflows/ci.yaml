@@ -10,9 +10,26 @@ permissions:
   contents: read
 
 jobs:
-  ci:
+  groups:
     runs-on: ubuntu-24.04
-    # Without a cache, the run first builds Kubernetes and the linters.
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: echo "names=$(.ci/run --list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  ci:
+    needs: groups
+    strategy:
+      fail-fast: false
+      matrix:
+        group: ${{ fromJSON(needs.groups.outputs.names) }}
+    runs-on: ubuntu-24.04
+    # Without a cache, a group may first build Kubernetes or the linters.
     timeout-minutes: 120
     env:
       XDG_CACHE_HOME: /tmp/cache
@@ -30,12 +47,12 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: /tmp/cache
-          key: ci-${{ hashFiles('**/go.sum') }}
-          restore-keys: ci-
-      - name: Run every check as root, which the local cluster needs
+          key: ci-${{ matrix.group }}-${{ hashFiles('**/go.sum') }}
+          restore-keys: ci-${{ matrix.group }}-
+      - name: Run the group's checks as root, which the local cluster needs
         run: |
           sudo git config --system --add safe.directory '*'
-          sudo env "PATH=$PATH" "XDG_CACHE_HOME=$XDG_CACHE_HOME" "GOMODCACHE=$GOMODCACHE" .ci/run
+          sudo env "PATH=$PATH" "XDG_CACHE_HOME=$XDG_CACHE_HOME" "GOMODCACHE=$GOMODCACHE" .ci/run ${{ matrix.group }}
       - name: Make the cache readable
         run: sudo chown -R "$USER" /tmp/cache
 
@@ -44,6 +61,9 @@ jobs:
       matrix:
         os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
+    env: # as in the Makefile, so that the steps share one build cache
+      CGO_ENABLED: "0"
+      GOFLAGS: -trimpath
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
@@ -53,4 +73,7 @@ jobs:
         with:
           go-version: "1.26"
       - run: go build .
-      - run: go run ./cmd/workpulling version
+      - if: runner.os == 'Windows'
+        run: go run ./cmd/workpulling version
+      - if: runner.os == 'macOS'
+        run: make try

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
@@ -18,6 +19,7 @@ func TestMain(m *testing.M) { os.Exit(postgrestest.Main(m)) }
 
 // The command deletes the jobs of the flow that it is given and of no other, and says when there is no such flow.
 func TestRemoveQueue(t *testing.T) {
+	testkit.Long(t)
 	server := postgrestest.Shared(t)
 	dsn := server.URL(server.Database(t))
 	root := t.TempDir()

@@ -27,12 +27,14 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 	"github.com/workpulling/workpulling/test/certmanager"
 )
 
 // No worker is made before cert-manager has given the pool's certificate, whose absence the pool explains; after that they are.
 func TestWorkersWaitForTheIssuer(t *testing.T) {
+	testkit.Long(t)
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{clientscheme.AddToScheme, v1alpha1.AddToScheme} {
 		if err := add(scheme); err != nil {

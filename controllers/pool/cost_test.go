@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -68,6 +69,7 @@ func (s *site) costOfSettling() map[string]int {
 }
 
 func TestScalingCostsOneStatusAndOneEvent(t *testing.T) {
+	testkit.Long(t)
 	for name, tc := range map[string]struct {
 		replicas int32
 		want     map[string]int

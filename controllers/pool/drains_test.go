@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -37,6 +38,7 @@ func siteAwaitingJob(t *testing.T) (*site, *fakeSidecars) {
 }
 
 func TestADrainWaitsForAnExtendedJob(t *testing.T) {
+	testkit.Long(t)
 	grace := func(seconds int64) func(*site, *fakeSidecars) {
 		return func(s *site, _ *fakeSidecars) {
 			s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Template.Spec.TerminationGracePeriodSeconds = &seconds })

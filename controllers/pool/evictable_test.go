@@ -22,6 +22,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -202,6 +203,7 @@ func (h *herd) all(value Evictable) {
 
 // Nothing is written while a thousand workers stay busy or idle, and at most one a second, after the first 60, when all change at once.
 func TestMarkingAThousandWorkersIsBounded(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	h := newHerd(t)
 	if n := h.minutes(30, thousand); n != thousand {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/controllers/podbuilder"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/builders"
 )
 
@@ -119,6 +120,7 @@ func TestARevisionGetsItsLabelsBack(t *testing.T) {
 }
 
 func TestHistoryIsKeptToItsLimit(t *testing.T) {
+	testkit.Long(t)
 	for name, tc := range map[string]struct {
 		limit *int32
 		want  []string

@@ -25,6 +25,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -297,6 +298,7 @@ func (c *cluster) step() {
 // Whatever an operator's cache has not seen yet, whichever answers it does not get and whenever it dies and another one follows: no worker is
 // made beyond those that are wanted and a rollout's surge. When the caches are up to date again there are as many as there should be.
 func TestNoCacheMakesAWorkerTooMany(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, rash := range map[string]bool{"one namespace or all": false, "several namespaces": true} {
 		t.Run(name, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -113,6 +114,7 @@ func TestIdleUnreachableWorkersLeaveFirst(t *testing.T) {
 }
 
 func TestUnreachableWorkersHoldUpOneReconcileOnly(t *testing.T) {
+	testkit.Long(t)
 	s, f := siteWithFirewall(t, maxProbes+maxConcurrentCalls)
 	f.release = make(chan struct{})
 	s.scaleTo(0)

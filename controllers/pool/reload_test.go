@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/controllers/podbuilder"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -42,6 +43,7 @@ func (s *site) documentOf(pod *corev1.Pod) []byte {
 }
 
 func TestAnEditIsDoneWhenEveryReachableWorkerHasIt(t *testing.T) {
+	testkit.Long(t)
 	for name, tc := range map[string]struct {
 		workers, unreachable int
 		restart              bool

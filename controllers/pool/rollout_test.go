@@ -19,6 +19,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -59,6 +60,7 @@ func (w *scarceWorld) run(random *rand.Rand, steps int) (fewest int) {
 }
 
 func TestRolloutsOnScarceGPUsEndAndKeepTheirWorkers(t *testing.T) {
+	testkit.Long(t)
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 29))
 		w := &scarceWorld{world: newWorld(t, 1+random.IntN(6)), gpus: 1 + random.IntN(5)}
@@ -170,6 +172,7 @@ func (s *site) wantCondition(kind, text string) {
 }
 
 func TestRolloutsWithoutRoom(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, story := range map[string]func(*gpuSite){
 		"finishes": func(s *gpuSite) {
@@ -235,6 +238,7 @@ func TestRolloutsWithoutRoom(t *testing.T) {
 }
 
 func TestAPoolWakesOnTheLastGoodRevisionOnlyAfterAFailure(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	runs := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 1}}
@@ -293,6 +297,7 @@ func TestOnlyARevisionThatNeverRanIsCalledUntried(t *testing.T) {
 }
 
 func TestAFallbackEnds(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, image := range map[string]string{"when the image appears": "typo", "with a correction": "new", "with an undo": "good"} {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -340,6 +341,7 @@ func TestZeroSequences(t *testing.T) {
 // TestZeroInRandomOrder lets everything happen in any order. No move is ever wrong, none is taken twice, and in the end the pool sleeps, and
 // wakes.
 func TestZeroInRandomOrder(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	moves := map[scaleAction]int{}
 	for seed := range uint64(200) {

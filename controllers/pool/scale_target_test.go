@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/scaling/sizing"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -67,6 +68,7 @@ func shortJobs(submitted, ended int64) *protocolv1.FlowStats {
 }
 
 func TestPoolWithAWaitTarget(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	type result struct {
 		Peak, Replicas int32

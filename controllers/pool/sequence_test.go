@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -249,6 +251,7 @@ func tells(t *testing.T, name, story string) {
 
 // TestRandomOrder lets everything happen in any order, and expects the same end.
 func TestRandomOrder(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 7))

@@ -29,6 +29,7 @@ import (
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/internal/operator/metrics"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/test/builders"
 )
@@ -172,6 +173,7 @@ func (f *fleet) report(second, n int) {
 // A pool of a thousand busy workers costs one status patch an interval of ten seconds, whatever its jobs do, and nothing where nothing
 // changes (B-268).
 func TestAThousandWorkersCostOneStatusPatchAnInterval(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	f := newFleet(t)
 	f.report(0, 1)

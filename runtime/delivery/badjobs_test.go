@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -108,6 +109,7 @@ func TestRejectsRunAtFullSpeed(t *testing.T) {
 }
 
 func TestGoodJobsFinishBehindFailingOnes(t *testing.T) {
+	testkit.Long(t)
 	for name, tc := range map[string]struct {
 		workers, slots int
 		took, gap      time.Duration

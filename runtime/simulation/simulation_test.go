@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // seedsPerTest is what `go test` runs; `make sim` runs many more.
@@ -37,6 +39,7 @@ func TestSeeds(t *testing.T) {
 
 // TestReplay runs each profile twice with one seed: every line of the two traces must be the same.
 func TestReplay(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for i, p := range Profiles {
 		t.Run(p.Name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -105,6 +106,7 @@ func TestEventsReachTheApp(t *testing.T) {
 }
 
 func TestLargestPayloadReachesTheApp(t *testing.T) {
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	payload := bytes.Repeat([]byte("x"), protocol.MaxPayloadBytes)
 	event := inJSON(`,"data_base64":"` + base64.StdEncoding.EncodeToString(payload) + `"`)

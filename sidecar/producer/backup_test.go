@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
 
@@ -21,6 +22,7 @@ func (p *pod) backupRequest(method, route, body string) (int, string) {
 }
 
 func TestImportIntoASuspendedFlowRunsAfterResume(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	source := newPod(t)
 	source.start()

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -153,6 +154,7 @@ func TestTheSocketServesProducersAlone(t *testing.T) {
 
 // The app beside a standby produces too: its stream is passed on, with the token of the pod.
 func TestTheProducerSocketOfAStandbyWorks(t *testing.T) {
+	testkit.Long(t)
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")

@@ -13,9 +13,11 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestCallbackAndResultsAreConfiguredWithoutARestart(t *testing.T) {
+	testkit.Long(t)
 	t.Setenv("CALLBACK_TOKEN", "secret\n")
 	var delivered atomic.Int64
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
 // A failure for good of the member that has the queue ends the flow, not that member alone: the others do not load what no load heals, also
 // when the pod of the failed one is gone, until a person has changed spec.recoverNonce (B-237).
 func TestAHaltedFlowIsNotTakenOver(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 3)
 	active := c.active()
 	c.stored(c.members[active], "kept", "")
@@ -68,6 +70,7 @@ func TestAHaltedFlowIsNotTakenOver(t *testing.T) {
 // A member may take the queue over before the operator has told it of the failure, as when the failed one's pod is deleted at once. The
 // Lease, which it has to acquire, tells it; and says nothing any more once somebody delivers again.
 func TestTheLeaseTellsOfAFailureForGood(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 3)
 	active := c.active()
 	failed := c.members[active]
@@ -112,6 +115,7 @@ func (c *replicas) halted(failed int, epoch queue.Epoch) []*pod {
 
 // A failure that a person has answered is over: a flow that works does not end by it at the next takeover because the nonce was changed back.
 func TestAnAnsweredFailureDoesNotComeBack(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 2)
 	failed := c.members[c.active()]
 	c.database.fail(fmt.Errorf("%w: row 7 is torn", queue.ErrConflict))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
@@ -22,6 +23,7 @@ func onDurableQueues(t *testing.T, test func(*testing.T, *pod)) {
 }
 
 func TestOnlyARestoredFlowAdoptsItsQueue(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	onDurableQueues(t, func(t *testing.T, p *pod) {
 		p.start()
@@ -52,6 +54,8 @@ func TestOnlyARestoredFlowAdoptsItsQueue(t *testing.T) {
 }
 
 func TestLargestPayloadRunsAndRaisesTheReportedFormat(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	onDurableQueues(t, func(t *testing.T, p *pod) {
 		p.document.PayloadMaxBytes = protocol.MaxPayloadBytes

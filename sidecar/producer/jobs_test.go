@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -17,6 +18,7 @@ import (
 
 // Every token of this test has every verb, also the one under which the standby relays its app.
 func TestStandbyRelaysJobCallsWithTheCallersRights(t *testing.T) {
+	testkit.Long(t)
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
@@ -127,6 +128,8 @@ func TestVolumeForwardsHasRoom(t *testing.T) {
 
 // The layers are those of a running sidecar: the endpoint's adapter, boundedQueue and lazyQueue.
 func TestContractThroughTheWrappers(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	bounds := newMemoryBounds(Options{MemoryLimit: ample})
 	queuetest.Run(t, queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {

@@ -4,6 +4,8 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // service is the operator's Service: the next misses connections go to a replica that does not lead.
@@ -24,6 +26,7 @@ func (s *service) Accept() (net.Conn, error) {
 
 // Of a thousand flows, one meets the standby ten times in a row. A back-off for each would outlast the patience of this test.
 func TestTheLeaderIsFoundBehindItsStandbys(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	p := newPod(t)
 	p.operator.service.misses.Store(10)

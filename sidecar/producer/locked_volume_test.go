@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
 
 // A producer that finds its volume in use says who has it, lives on, and works as soon as that process has let it go.
 func TestAProducerWaitsForItsVolume(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	p := newPod(t)
 	p.configure(nil)

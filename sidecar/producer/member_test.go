@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -348,6 +349,7 @@ func TestOneHopIsTheLimit(t *testing.T) {
 
 // The app beside a standby reaches the flow over its socket; the pod's own token goes along.
 func TestTheSocketOfAStandbyWorks(t *testing.T) {
+	testkit.Long(t)
 	c := newReplicas(t, 2)
 	for _, p := range c.members {
 		p.options.TokenFile = transporttest.TokenFile(t, "user:beside")
@@ -375,6 +377,7 @@ func TestTheSocketOfAStandbyWorks(t *testing.T) {
 
 // A planned end hands the queue over at once, and nothing that was accepted is lost (B-074).
 func TestAStopHandsTheQueueOver(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 3, func(d *runtimeconfig.Producer) { d.DeadlineSec = 600 }) // a takeover after silence would be too late
 	active := c.active()
 	other := c.another(active)
@@ -400,6 +403,7 @@ func TestAStopHandsTheQueueOver(t *testing.T) {
 
 // Without the API server there is no Lease, and a standby takes over all the same (B-252).
 func TestTakeoverWithoutTheAPIServer(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 3)
 	active := c.active()
 	c.leases.set(func(l *leases) { l.away = true })
@@ -415,6 +419,7 @@ func TestTakeoverWithoutTheAPIServer(t *testing.T) {
 
 // The loss of the Lease ends nobody who has the queue (B-253).
 func TestALostLeaseStopsNobody(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 3)
 	active, epoch := c.active(), c.database.owner.Epoch
 	c.leases.set(func(l *leases) { l.record = fencing.LeaseRecord{Holder: "somebody", Version: "stolen"} })
@@ -436,6 +441,7 @@ func TestALostLeaseStopsNobody(t *testing.T) {
 
 // A member that is fenced out stands by, and its flow goes on: no failure is reported (B-070).
 func TestAFencedMemberStandsBy(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 2)
 	active := c.active()
 	p := c.members[active]
@@ -475,6 +481,7 @@ func TestAFencedMemberStandsBy(t *testing.T) {
 
 // A member whose own way to the queue is broken loses it to one whose way is not, and does not take it back when it heals.
 func TestAMemberThatIsCutOffFromTheQueueIsReplaced(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 2)
 	active := c.active()
 	c.stored(c.members[active], "kept", "")
@@ -504,6 +511,7 @@ func TestAMemberThatIsCutOffFromTheQueueIsReplaced(t *testing.T) {
 
 // While the database is away nobody takes anything from anybody.
 func TestAnOutageOfTheQueueMovesNothing(t *testing.T) {
+	testkit.Long(t)
 	c := startReplicas(t, 2)
 	active := c.active()
 	c.stored(c.members[active], "kept", "")

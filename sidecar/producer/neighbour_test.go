@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -81,6 +82,7 @@ func TestTheSwitchTakesEffectWithoutARestart(t *testing.T) {
 // A standby judges who has no token itself: the active producer sees the standby's address, which is that of a pod of the namespace. Whichever
 // producer takes a job, its id is the same.
 func TestAStandbyLetsNobodyInByItsOwnAddress(t *testing.T) {
+	testkit.Long(t)
 	c := newReplicas(t, 2)
 	villages := map[*pod]*village{}
 	for _, p := range c.members {

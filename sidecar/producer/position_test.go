@@ -11,6 +11,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/producer/position"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
@@ -31,6 +32,7 @@ func (p *pod) savedPosition() string {
 }
 
 func TestAbsentQueueIsCreatedOnlyAfterTheNonceChanges(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	for name, tc := range map[string]struct{ newPods, restore bool }{
@@ -78,6 +80,7 @@ func TestAbsentQueueIsCreatedOnlyAfterTheNonceChanges(t *testing.T) {
 }
 
 func TestFailoverThatLosesACancellationHaltsTheFlow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, name := range []string{"running", "restart", "standby", "nothing lost"} {
 		t.Run(name, func(t *testing.T) {
@@ -155,6 +158,7 @@ func TestLocalQueueThatLostACancellationHaltsTheFlow(t *testing.T) {
 }
 
 func TestAnIdleLeaderReportsThatItsDatabaseIsDown(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	c := newReplicas(t, 1)

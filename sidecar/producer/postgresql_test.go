@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/fencing"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
@@ -56,6 +57,7 @@ func (c *replicas) worker(except int) int {
 
 // Two producers on a real database: jobs survive a hand-over, and nothing runs twice that was confirmed.
 func TestProducersShareAPostgreSQLDatabase(t *testing.T) {
+	testkit.Long(t)
 	server := postgrestest.Start(t)
 	c := newReplicas(t, 2)
 	c.connectAll(server.URL(server.Database(t)))
@@ -86,6 +88,7 @@ func TestProducersShareAPostgreSQLDatabase(t *testing.T) {
 
 // A Secret that appears late, and one that changes, are read without a restart.
 func TestTheConnectionStringIsReadAnew(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	database := server.Database(t)
@@ -124,6 +127,7 @@ func startAlone(t *testing.T, dsn string) (c *replicas, p *pod, file string) {
 }
 
 func TestAnIdleProducerThatIsCutOffReportsThatItStartsNoJob(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	proxy := transporttest.NewProxy(t, server.Address())
@@ -140,6 +144,7 @@ func TestAnIdleProducerThatIsCutOffReportsThatItStartsNoJob(t *testing.T) {
 
 // A changed connection that does not work is told of, and costs nothing while the one before works.
 func TestAConnectionStringThatDoesNotWorkIsTold(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	dsn := server.URL(server.Database(t))
@@ -159,6 +164,7 @@ func TestAConnectionStringThatDoesNotWorkIsTold(t *testing.T) {
 
 // A certificate beside the connection string is a part of the connection.
 func TestEveryKeyOfTheSecretIsReadAnew(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	c, p, file := startAlone(t, server.URL(server.Database(t)))
@@ -186,6 +192,7 @@ func TestEveryKeyOfTheSecretIsReadAnew(t *testing.T) {
 // A Secret that comes to name another database does not carry an owner into it: it loads what is there, once
 // a person has accepted that the jobs of the first are missing.
 func TestAnotherDatabaseIsLoadedFirst(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	c, p, file := startAlone(t, server.URL(server.Database(t)))

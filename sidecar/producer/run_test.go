@@ -331,6 +331,7 @@ func TestRestartKeepsJobs(t *testing.T) {
 // A stop answers everybody who waits for a confirmation: those whose job ends meanwhile by its end, the others by what is known.
 // Nobody finds a broken connection.
 func TestA008_StopAnswersThoseWhoWaitForAConfirmation(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	p := newPod(t)
 	p.start()

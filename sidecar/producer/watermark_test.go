@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -53,6 +54,7 @@ func (p *pod) awaitRegression(missing string) {
 }
 
 func TestFailoverToLaggingReplicaHaltsTheFlow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for name, run := range map[string]func(first, second *pod, failOver func()) *pod{
 		"running": func(first, _ *pod, failOver func()) *pod {

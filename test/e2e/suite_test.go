@@ -15,6 +15,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/harness"
+	"github.com/workpulling/workpulling/test/internal/skipped"
 )
 
 var (
@@ -81,3 +82,5 @@ func local() {
 func cluster(ctx context.Context, args ...string) error {
 	return harness.LocalCluster(root).Run(ctx, args...)
 }
+
+var _ = ReportAfterSuite("Skipped specs", skipped.Print)

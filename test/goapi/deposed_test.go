@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -65,6 +66,7 @@ func cutOff(t *testing.T, server *postgrestest.Server) *cutOffProducer {
 }
 
 func TestAProducerThatIsCutOffFromPostgreSQLStartsNoJob(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 

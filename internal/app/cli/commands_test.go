@@ -196,6 +196,7 @@ func TestDeadLettersAreFoundRedrivenAndDropped(t *testing.T) {
 }
 
 func TestJobsAreWatchedCancelledAndSuspended(t *testing.T) {
+	testkit.Long(t)
 	s := startSteered(t)
 	shows, stop := s.background("status jobs --watch --interval 20ms")
 	s.add(client.Submission{ID: "long", Payload: []byte("hold")})

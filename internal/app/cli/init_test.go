@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/onsi/gomega"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func runInit(t *testing.T, arguments ...string) (code int, output string) {
@@ -34,6 +36,7 @@ func edit(g *gomega.WithT, file, old, replacement string) {
 }
 
 func TestInitWritesAProjectThatRuns(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for language, program := range map[string]string{"python": "python3", "node": "node", "go": "go", "command": "sh"} {
 		t.Run(language, func(t *testing.T) {

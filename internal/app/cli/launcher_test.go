@@ -29,6 +29,7 @@ func commandManifests() string {
 }
 
 func TestACommandEndsWithAKilledRunAndResumesFromItsCheckpoint(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, commandManifests())
 	b.environ = []string{"RESULTS=" + b.results}

@@ -20,6 +20,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/producer/backup"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
 )
@@ -70,6 +71,7 @@ func (b *bench) finishes(ids []string, arguments ...string) {
 }
 
 func TestRestoreOfAnOlderExportEndsInARunningFlow(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b, ids := startBacklog(t)
 	export := b.queue("export FLOW", "", 0, "Exported: 3 pending")
@@ -87,6 +89,7 @@ func TestRestoreOfAnOlderExportEndsInARunningFlow(t *testing.T) {
 }
 
 func TestQueueMovesFromLocalToPostgreSQL(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	b, ids := startBacklog(t)
@@ -104,6 +107,7 @@ func TestQueueMovesFromLocalToPostgreSQL(t *testing.T) {
 }
 
 func TestSalvagedJournalRuns(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b, ids := startBacklog(t)
 	b.kill()

@@ -214,6 +214,7 @@ func (b *bench) allGone(pids []int) {
 }
 
 func TestNoJobIsLost(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	t.Run("Local", func(t *testing.T) { losesNothing(newBench(t, fmt.Sprintf(manifests, "Local"))) })
 	t.Run("PostgreSQL", func(t *testing.T) {

@@ -11,10 +11,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 // The samples that run without a cluster do: their handlers confirm jobs, and send what they can never handle to the dead letters.
 func TestSamples(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, c := range []struct{ interpreter, dir string }{
 		{"python3", "../../../config/samples/standalone"},

@@ -45,6 +45,7 @@ func (b *bench) fails(text string, arguments ...string) {
 }
 
 func TestRunStartsOnAFullDisk(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	volume, elsewhere := filepath.Join(b.dir, "data"), t.TempDir()
@@ -74,6 +75,7 @@ func TestRunStartsOnAFullDisk(t *testing.T) {
 }
 
 func TestRunPrintsTheFlagThatAdoptsStrandedJobs(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	b := newBench(t, fmt.Sprintf(manifests, "PostgreSQL\n    postgreSQL: {connectionSecretRef: {name: db}}"))
@@ -98,6 +100,7 @@ func TestRunPrintsTheFlagThatAdoptsStrandedJobs(t *testing.T) {
 }
 
 func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.leaveTwoJobs()
@@ -123,6 +126,7 @@ func TestRunCountsTheJobsOfADeletedQueueAsLost(t *testing.T) {
 }
 
 func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	setType := func(name string) { must(os.WriteFile(b.manifests, fmt.Appendf(nil, manifests, name), 0o600)) }
@@ -138,6 +142,7 @@ func TestRunRefusesAQueueTypeThatStrandsJobs(t *testing.T) {
 }
 
 func TestRegressedQueueIsNotExported(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, fmt.Sprintf(manifests, "Local"))
 	b.leaveTwoJobs()
@@ -159,6 +164,7 @@ func TestRegressedQueueIsNotExported(t *testing.T) {
 }
 
 func TestRunOnPostgreSQLExplainsItself(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	server := postgrestest.Start(t)
 	b := newBench(t, fmt.Sprintf(manifests, postgreSQLQueue))

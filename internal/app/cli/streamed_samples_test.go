@@ -71,6 +71,7 @@ func nodeWithModules(t *testing.T, dir string) string {
 
 // One app is killed and one told to stop while 300 jobs come in: all of them are done, but the one that can never be.
 func TestStreamedSamples(t *testing.T) {
+	testkit.Long(t)
 	const jobs = 300
 	kinds := []string{"word", "word", "fail", "word", "later", "word", "word", "slow", "word", "word"}
 	forStreamedSamples(t, func(t *testing.T, dir string, _, environ []string) {
@@ -134,6 +135,7 @@ func workersOf(results string) (pids []int) {
 
 // The sidecar goes away under the app and comes back: the app opens a new stream once its job is over. Told to stop, it ends what it runs.
 func TestStreamedSamplesComeBack(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	forStreamedSamples(t, func(t *testing.T, dir string, command, environ []string) {
 		base := testkit.SocketDir(t)

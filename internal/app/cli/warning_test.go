@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/onsi/gomega"
 	"github.com/onsi/gomega/gbytes"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestAWarningIsPrintedOnceAndThenRarely(t *testing.T) {
@@ -29,6 +31,7 @@ func TestAWarningIsPrintedOnceAndThenRarely(t *testing.T) {
 }
 
 func TestEveryCommandThatWaitsWarnsOfItsOwnFailingJobs(t *testing.T) {
+	testkit.Long(t)
 	s := startSteeredWith(t, strings.NewReplacer(
 		"maxAttempts: 1", "maxAttempts: 1000, backoff: {initialMilliseconds: 400, maxMilliseconds: 400}", "exit 65", "exit 9",
 	).Replace(steeredFlow))

@@ -32,6 +32,7 @@ spec:
 `
 
 func TestWatchRestartsWithoutUsingAnAttempt(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	b := newBench(t, watchedFlow)
 	self, err := os.Executable()

@@ -23,6 +23,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/certmanager"
 	"github.com/workpulling/workpulling/test/seeds"
 )
@@ -211,6 +212,8 @@ func TestAtRestNothingIsWritten(t *testing.T) {
 
 // Every failure of cert-manager is reported once, and the operator's CA never stands in.
 func TestWithoutAnAnswer(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	missing := &meta.NoKindMatchError{GroupKind: certmanager.Kind.GroupKind(), SearchedVersions: []string{"v1"}}
 	create := func(err error) interceptor.Funcs {
 		return interceptor.Funcs{Create: func(context.Context, client.WithWatch, client.Object, ...client.CreateOption) error { return err }}
@@ -298,6 +301,8 @@ func TestAFailedRenewalKeepsTheCertificate(t *testing.T) {
 
 // Short-lived certificates are reported, and are not requested continuously.
 func TestAnIssuerWithShortCertificates(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	f := newExternalFixture(t)
 	f.manager.Life = 5 * time.Minute
 	out := f.runFor(5 * time.Second)
@@ -473,6 +478,8 @@ func (s *switchingCluster) check(ca *x509.Certificate, roots int) {
 // issuer and back. Despite late kubelets and leader changes no connection is refused, and former
 // roots end up untrusted.
 func TestSwitchingTheIssuer(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	s := newSwitchingCluster(t, seeds.New(t), 3*time.Minute)
 	own := s.current()
 	s.runFor(5*time.Minute, true)

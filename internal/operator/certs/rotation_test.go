@@ -23,6 +23,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/seeds"
 )
 
@@ -261,6 +262,7 @@ func phases(list []Phase) string { return fmt.Sprint(list) }
 // A requested rotation refuses no connection, despite late kubelets and leader changes, and leaves
 // the former CA untrusted.
 func TestRotationOnDemand(t *testing.T) {
+	testkit.LongUnderRace(t)
 	for range 2 {
 		seed := seeds.New(t)
 		f := newCluster(t, seed, 3*time.Minute)
@@ -325,6 +327,8 @@ func TestRotationWithoutAPauseIsNoticed(t *testing.T) {
 
 // A CA rotates at half of its lifetime. Its successor is announced for a day, across leader changes.
 func TestRotationInTime(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	seed := seeds.New(t)
 	f := newCluster(t, seed, 3*time.Minute)
 	first := f.current()
@@ -348,6 +352,8 @@ func TestRotationInTime(t *testing.T) {
 
 // A certificate that is not replaced keeps the former CA trusted until it expires.
 func TestRotationWaitsForTheLastCertificate(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	f := newCluster(t, 1, 3*time.Minute)
 	lost := f.pods[0]
 	f.pods = f.pods[1:] // its reconciles fail
@@ -422,6 +428,8 @@ func TestRenewBefore(t *testing.T) {
 
 // A bundle that cannot be written holds the rotation up, because its pods would refuse the new CA.
 func TestRotationWaitsForEveryBundle(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	f := newCluster(t, 1, 3*time.Minute)
 	f.requestRotation(f.clock.Now().UTC().Format(time.RFC3339))
 	f.rotation.Issuer.Keeper.Client = bundlePatchRefuser{f.c, "shop"}

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/operator/children"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/seeds"
 )
 
@@ -156,6 +157,8 @@ type separateServer struct {
 
 // During a rotation, clients never refuse the server and the server never refuses the operator.
 func TestRotationOfASeparateCertificate(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	for range 2 {
 		seed := seeds.New(t)
 		f := newCluster(t, seed, 3*time.Minute)
@@ -197,6 +200,8 @@ func TestRotationOfASeparateCertificate(t *testing.T) {
 
 // A rotation waits for a certificate that cannot be replaced.
 func TestRotationWaitsForASeparateCertificate(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	f := newCluster(t, 1, 3*time.Minute)
 	f.separate = func(authority *Authority) *Separate { return newSeparate(f.c, authority, f.clock) }
 	f.changeLeader()

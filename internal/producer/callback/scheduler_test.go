@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -262,6 +263,7 @@ func TestRefusedOutcomesAreRetriedWithinThirtySeconds(t *testing.T) {
 }
 
 func TestNoOutcomeStarvesAmongLastingFailures(t *testing.T) {
+	testkit.Long(t)
 	for _, keys := range []int{1, 3, 40, 400, 900, 100_000} {
 		t.Run(fmt.Sprint(keys, " keys"), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(uint64(keys), 0))

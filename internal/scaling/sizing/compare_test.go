@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 var (
@@ -57,6 +59,7 @@ func simulate(tb testing.TB, jobs []Job, s Settings, start time.Duration) Result
 }
 
 func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
+	testkit.Long(t)
 	// Each start can be a node and a model download, so the starts for a hundred jobs have a bound too.
 	maxStarts := map[string][]float64{"steady": {17, 6, 2}, "daily": {16, 6, 3}, "bursts": {74, 51, 25}, "heavy tail": {18, 8, 3}}
 	for _, s := range shapes[:4] {
@@ -74,6 +77,7 @@ func TestTargetsAreMetAtTheCostOfTheBestHPA(t *testing.T) {
 
 // Long jobs fill the slots now and then, and no job ends. That must not start a worker for each short one.
 func TestAFewLongJobsStartFewWorkers(t *testing.T) {
+	testkit.Long(t)
 	const maxCost = 1.15 // no HPA costs less than 1
 	for _, c := range []struct{ share, long, maxStarts float64 }{
 		{0.0002, 3600, 0.05}, {0.001, 3600, 0.25}, {0.01, 600, 0.8}, {0.1, 3600, 13}, {0.5, 600, 12},

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 const troubleStart = 30 * time.Second
@@ -102,6 +104,7 @@ func troubled(t *testing.T, jobs []Job, s Settings, names ...string) Result {
 }
 
 func TestTroublesCostLittleAloneAndInPairs(t *testing.T) {
+	testkit.Long(t)
 	names := slices.Sorted(maps.Keys(troubles))
 	for _, load := range []float64{0.5, 8} {
 		jobs := shape{hours: 2, load: constant(load), length: logNormal(0.5)}.generate(1, 60)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -260,6 +261,7 @@ func ackWith(m *pb.RegistrationAck) *pb.ControllerFrame {
 
 // A registration with all the claims that may be in it, and its answer, fit into one frame each.
 func TestTheMostClaimsFit(t *testing.T) {
+	testkit.LongUnderRace(t)
 	id := strings.Repeat("m", protocol.MaxIDBytes)
 	m := protocol.RegisterConsumer{Version: 1, Nonce: id, Incarnation: protocol.Incarnation{PodUID: id, BootNonce: id}, Window: 10_000}
 	answer := protocol.RegistrationAck{

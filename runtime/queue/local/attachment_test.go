@@ -15,6 +15,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	adapter "github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -302,6 +303,8 @@ func TestADamagedAttachmentHarmsNoJob(t *testing.T) {
 }
 
 func TestFullVolumeIsWorkedOffWithJobFeatures(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	dir := smallVolume(t, 12)

@@ -19,6 +19,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/test/seeds"
@@ -132,6 +133,8 @@ type history struct {
 // A process that is killed at any moment loses nothing that it acknowledged, and leaves nothing half done (B-022…B-026): neither while all
 // is in the journal, nor while that is written to the tree.
 func TestKill(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	for name, rows := range map[string]int{"in the journal": 0, "in the tree": 16} {
 		t.Run(name, func(t *testing.T) { testKill(t, t.TempDir(), 12, rows, func(*history) {}, func() {}) })
 	}
@@ -140,6 +143,7 @@ func TestKill(t *testing.T) {
 // Each child starts on a file whose free pages lie between those of stored jobs, and is killed while it
 // makes holes of them.
 func TestKillWhileSpaceIsGivenBack(t *testing.T) {
+	testkit.Long(t)
 	f := newSpaceFlow(t, local.Hasty(local.Options{Dir: t.TempDir()}, 16))
 	skipWithoutHoles(t, f.q)
 	testKill(t, f.options.Dir, 4, 16, func(all *history) {

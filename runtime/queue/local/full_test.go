@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 )
@@ -19,6 +20,8 @@ func init() { children["starved"] = starvedChild }
 // A disk without space is a retriable error that loses nothing and heals as soon as there is space. A limit on the size of
 // files stands for the full disk; it holds for a whole process, so a child has it.
 func TestDiskFull(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	child := exec.CommandContext(t.Context(), os.Args[0])
 	child.Env = append(os.Environ(), childVariable+"=starved", dirVariable+"="+t.TempDir())
 	if output, err := child.CombinedOutput(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
@@ -46,6 +47,8 @@ func historianChild() {
 
 // What the clients of a queue see is linearizable, over processes that are killed at any moment and start again (G-120, B-022…B-026).
 func TestLinearizableOverKills(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for round, undecided := 0, 0; round < 4; {

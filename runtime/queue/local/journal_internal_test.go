@@ -11,6 +11,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/test/seeds"
 )
@@ -92,6 +93,8 @@ func replayed(t *testing.T, j *journal, mark journalMark) (bodies [][]byte) {
 // Whatever fails and whenever the power goes: what was synced is there, once and in order, and nothing else, but perhaps the one group that
 // was under way; and that is gone for good when another is written.
 func TestJournalOnAnUnreliableDisk(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 1))
 	losses, failed, turns, kept := 0, 0, 0, 0

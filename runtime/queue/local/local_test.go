@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/goleak"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/flowtest"
@@ -57,7 +58,11 @@ func place(t testing.TB, options queuetest.Options, adjust func(local.Options) l
 
 func TestContract(t *testing.T) { queuetest.Run(t, backend) }
 
-func TestContractInTheTree(t *testing.T) { queuetest.Run(t, hasty) }
+func TestContractInTheTree(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
+	queuetest.Run(t, hasty)
+}
 
 func TestFlow(t *testing.T) {
 	t.Parallel()
@@ -65,6 +70,7 @@ func TestFlow(t *testing.T) {
 }
 
 func TestFlowInTheTree(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	flowtest.Run(t, hasty)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/runtime/queue/queuetest"
@@ -94,6 +95,7 @@ func TestDamagedMetadataIsAbsent(t *testing.T) {
 }
 
 func TestMetadataLeavesTheReserveOfAFullVolume(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const jobs, perRemoval = 2000, 5000
 	long := strings.Repeat("j", 100)

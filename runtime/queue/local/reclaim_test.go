@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
@@ -231,6 +232,7 @@ func skipWithoutHoles(t *testing.T, q *local.Queue) {
 }
 
 func TestAnExportKeepsItsPages(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const jobs, size = 250, 100_000
 	f := newSpaceFlow(t, local.WithJournal(local.Options{Dir: t.TempDir()}, 4*mib))
@@ -266,6 +268,7 @@ func TestWithoutHolesFreePagesStayInUse(t *testing.T) {
 
 // Holes are no room: a volume that others fill after the queue has shrunk still drains.
 func TestFullVolumeAfterSpaceWasGivenBack(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart ", restart), func(t *testing.T) {

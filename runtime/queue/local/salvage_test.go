@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
@@ -113,6 +114,8 @@ func pendingJobs(records []queue.Record) map[string]string {
 }
 
 func TestSalvageOfASoundQueueIsItsExport(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	for _, set := range append(fileHistory(t, 1, 1<<20, 1, 1), crashedQueue(t)) {
 		r := salvageAndExport(t, set)
 		if diff := cmp.Diff(r.exported, r.salvaged, cmp.Comparer(bytes.Equal)); diff != "" || r.report != "" || r.exportErr != nil {
@@ -122,6 +125,8 @@ func TestSalvageOfASoundQueueIsItsExport(t *testing.T) {
 }
 
 func TestSalvageSaysWhatIsLost(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	own, other, history := crashedQueue(t), crashedQueue(t), fileHistory(t, 1, 1, 1, 1)
 	damage := func(data []byte, text string) []byte {
 		return bytes.ReplaceAll(data, []byte(text), bytes.ToUpper([]byte(text)))
@@ -166,6 +171,8 @@ func TestSalvageSaysWhatIsLost(t *testing.T) {
 }
 
 func TestSalvageKeepsTheIntactJobsOfADamagedWrite(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	dir := t.TempDir()
 	q, err := local.Open(t.Context(), local.WithJournal(local.Options{Dir: dir, FlowUID: "uid-1"}, 256<<10))
 	must(t, err)
@@ -203,6 +210,8 @@ func checkSalvage(t *testing.T, want map[string]string, set fileSet) (lost int) 
 }
 
 func TestSalvageLosesOnlyThePayloadsOnADamagedPage(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	set, size, random := crashedQueue(t), os.Getpagesize(), rand.New(rand.NewPCG(1, 2))
 	want := pendingJobs(salvageAndExport(t, set).exported)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
@@ -22,6 +23,8 @@ import (
 // A new file on a volume that is full before the first job is settled has no free page but those of its reserve: everything that
 // stores no job passes all the same, whatever the size of the jobs and the order in which they end (B-022).
 func TestFullVolumeIsWorkedOff(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	seed := seeds.New(t)
 	random := rand.New(rand.NewPCG(seed, 2))
@@ -203,6 +206,7 @@ func (v *volume) storeAgain(size int) {
 
 // A queue opens on a volume that is full already, and is worked off there.
 func TestOpenOnAFullVolume(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 3))
 	dir := smallVolume(t, 24)
@@ -311,6 +315,7 @@ func TestReserveOfAnOlderFile(t *testing.T) {
 
 // A volume that stays full for long, and whose file falls to pieces as jobs of all sizes come and go, takes confirms all the time.
 func TestFullVolumeInPieces(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.New(t), 6))
 	dir := smallVolume(t, 12)

@@ -13,6 +13,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/local"
 	"github.com/workpulling/workpulling/test/seeds"
@@ -21,6 +22,7 @@ import (
 // A page that the disk lost, tore or filled with something else leads to the right jobs or to a clear error: never to wrong or
 // missing ones, and never to the end of the process.
 func TestDamagedPages(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const jobs, rounds = 300, 75
 	pageBytes := os.Getpagesize()
@@ -127,6 +129,7 @@ func TestAKeyOfImpossibleLength(t *testing.T) {
 // A journal that is damaged anywhere leads to the right jobs or to a clear error, but for one case: a damaged last group looks as one that
 // a crash cut off.
 func TestDamagedJournal(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	const jobs, rounds, blockBytes = 40, 60, 4096
 	source := t.TempDir()

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/test/seeds"
 )
@@ -20,6 +21,8 @@ import (
 // Whichever bit of a page turns, the file is refused before the engine scans it, or the engine finds no fault and as many records as before.
 // Under the race detector this also shows that nobody reads beyond a small bucket, which the engine copies to the heap.
 func TestEveryBitOfEachKindOfPage(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	const filler = 0xff
 	path := treePath(t)

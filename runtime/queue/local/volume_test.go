@@ -40,6 +40,7 @@ func smallVolume(t *testing.T, megabytes int) (dir string) {
 // A volume that fills up in the middle of batches costs errors that may be repeated and nothing else: what was acknowledged stays,
 // nothing is half there, confirms pass, and stores do again as soon as there is space (B-022).
 func TestVolumeFillsUp(t *testing.T) {
+	testkit.Long(t)
 	t.Parallel()
 	dir := smallVolume(t, 24)
 	random := rand.New(rand.NewPCG(seeds.New(t), 1))

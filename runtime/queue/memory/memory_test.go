@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/flowtest"
 	"github.com/workpulling/workpulling/runtime/queue/memory"
@@ -24,6 +25,8 @@ func TestContract(t *testing.T) { queuetest.Run(t, backend) }
 
 // The contract does not depend on what the hashes of ids are.
 func TestContractWhenIDsShareOneHash(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	t.Setenv("QUEUETEST_ROWS", "2000") // with one hash, storing takes quadratic time
 	queuetest.Run(t, queuetest.Backend{Volatile: true, New: func(t testing.TB, options queuetest.Options) queuetest.Place {
 		return queuetest.Place{Open: func(string) (queue.WorkQueue, error) {

@@ -14,6 +14,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -66,6 +67,8 @@ type twins struct {
 // What was put is found by either name and nothing else, whatever ids share of their hashes, however many there are, in the order of their
 // sequences, until it is forgotten in the order in which the windows started; and then nothing is left.
 func TestTableIsAPlainTable(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	for name, bits := range map[string]uint32{"whole hashes": math.MaxUint32, "few hashes": 0xc0000003, "one hash": 0} {
 		t.Run(name, func(t *testing.T) {
 			seed := seeds.New(t)

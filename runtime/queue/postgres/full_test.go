@@ -99,6 +99,7 @@ func smallDatabase(t *testing.T) (server *postgrestest.Server, volume, database 
 // A file system that is full costs new jobs, which are told so, and nothing else: what is stored is known, is there and can be read, taken
 // over and settled, and with room again the queue goes on under the same epoch (B-239).
 func TestDiskFull(t *testing.T) {
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	server, volume, database := smallDatabase(t)
 	c := &crate{q: opened(t, optionsAt(server.Address(), database)), bytes: 64 << 10}

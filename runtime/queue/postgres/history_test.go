@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -17,6 +18,7 @@ import (
 
 // What the clients of two processes see is linearizable, whatever happens to their connections (G-120, B-059).
 func TestLinearizableOverCuts(t *testing.T) {
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	seed := seeds.New(t)
 	server := postgrestest.Shared(t)
@@ -47,6 +49,7 @@ func TestLinearizableOverCuts(t *testing.T) {
 
 // The same over servers that crash.
 func TestLinearizableOverCrashes(t *testing.T) {
+	testkit.LongUnderRace(t)
 	t.Parallel()
 	seed := seeds.New(t)
 	server := postgrestest.Start(t)

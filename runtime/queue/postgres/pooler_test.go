@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/postgres"
 	"github.com/workpulling/workpulling/runtime/queue/postgres/postgrestest"
@@ -12,6 +13,7 @@ import (
 )
 
 func TestContractBehindPgBouncer(t *testing.T) {
+	testkit.LongUnderRace(t)
 	address := postgrestest.Shared(t).Pooler(t, 8)
 	queuetest.Run(t, queuetest.Backend{New: placesAt(t, address, func(o postgres.Options) (queue.WorkQueue, error) {
 		return postgres.New(t.Context(), o)

@@ -25,6 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	testkit.LongPackage()
 	// Each step of the random model is some round trips to a server, so there are fewer walks than in memory.
 	if err := flag.Set("rapid.checks", "8"); err != nil {
 		panic(err)
@@ -271,6 +272,7 @@ func (p *pair) Close() error { return errors.Join(p.queues[0].Close(), p.queues[
 // The whole contract with two processes that take turns: what one wrote the other sees at once, and what one loaded the other may
 // write under (B-059, G-120, G-135).
 func TestContractOfTwoProcesses(t *testing.T) {
+	testkit.LongUnderRace(t)
 	queuetest.Run(t, queuetest.Backend{New: places(t, func(o postgres.Options) (queue.WorkQueue, error) {
 		p := &pair{}
 		for i := range p.queues {

@@ -20,6 +20,7 @@ import (
 	operatorpkg "github.com/workpulling/workpulling/internal/app/operator"
 	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/test/integration/environment"
+	"github.com/workpulling/workpulling/test/internal/skipped"
 )
 
 const (
@@ -130,3 +131,5 @@ func create(ctx context.Context, obj client.Object) {
 		Expect(client.IgnoreNotFound(env.Client.Delete(ctx, obj))).To(Succeed())
 	})
 }
+
+var _ = ReportAfterSuite("Skipped specs", skipped.Print)

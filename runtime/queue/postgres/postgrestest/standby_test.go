@@ -8,6 +8,7 @@ import (
 )
 
 func TestPromoteWithAVacuumLeftToReplay(t *testing.T) {
+	testkit.Long(t)
 	exec := func(s *postgrestest.Server, statements ...string) {
 		t.Helper()
 		for _, sql := range statements {
