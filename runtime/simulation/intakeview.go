@@ -141,7 +141,8 @@ func (v *intakeView) granted(ep *endpointView, m protocol.RequestNext) {
 			allowed += int(v.workers.bindings[b.BindingID].demand - v.workers.bindings[b.BindingID].sent)
 		}
 	}
-	if len(s.Paused) > 0 { // one job to sample
+	workerPaused := slices.ContainsFunc(s.Bindings, func(b delivery.BindingStats) bool { return b.PauseReason != "" })
+	if len(s.Paused) > 0 || workerPaused { // one job to sample
 		allowed = max(allowed, 1)
 	}
 	switch {
