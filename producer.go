@@ -133,12 +133,17 @@ func NewProducer(options ProducerOptions) (*Producer, error) {
 	if err := p.listen(); err != nil {
 		return nil, errors.Join(err, opened.Close())
 	}
+	var listeningSince time.Time
+	if p.listener != nil {
+		listeningSince = time.Now() //nolint:forbidigo // the endpoint runs on the real clock
+	}
 	p.endpoint = endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: config, Queue: opened, Owner: p.Address(), Shared: store.From(opened).Shared(), Log: options.Logger,
 		Intake:  delivery.SetIntake{Open: true, Dispatch: true},
 		Credits: options.MaxPending, CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnFailed:       func(f delivery.Failed) { p.failed <- f },
 		Authenticator:  options.Authenticator,
+		ListeningSince: listeningSince,
 		TracerProvider: options.TracerProvider, Flow: options.Flow, Results: options.Results.bounds(),
 	})
 	server := p.jobServer(jobs.AsAdministrator("the producer's program"))

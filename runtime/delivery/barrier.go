@@ -8,8 +8,9 @@ import (
 )
 
 // recoveryBarrier holds reloaded jobs back until the workers that may be running them have
-// registered, or one liveness period has passed. Jobs stored meanwhile pass, because no worker can
-// hold them, unless that could break a limit; see Backlog.Hold and limitReached.
+// registered, or have had one liveness period in which they could find this producer. Jobs stored
+// meanwhile pass, because no worker can hold them, unless that could break a limit; see Backlog.Hold
+// and limitReached.
 type recoveryBarrier struct {
 	*env
 	jobs    *jobTable
@@ -19,6 +20,8 @@ type recoveryBarrier struct {
 	// holders are the pods that were bound or awaited when the previous session ended.
 	holders map[string]struct{}
 	timer   *timer
+
+	discoverableAt Now // see Start.DiscoverableIn
 }
 
 func newRecoveryBarrier(e *env, jobs *jobTable, members *memberList) *recoveryBarrier {
@@ -43,17 +46,12 @@ func (r *recoveryBarrier) beginSession(now Now, listed []protocol.Incarnation, p
 	}
 	r.awaited = awaited
 	r.jobs.backlog.Hold()
-	// A job that is not due yet may run all the same, if the previous producer's clock was ahead or a
-	// request to run it now was not written.
-	if due, ok := r.jobs.backlog.NextDeadline(); ok && due <= now+r.cfg.Deadline {
-		r.jobs.backlog.HoldIndexed()
-	}
-	for _, j := range r.jobs.byID {
-		if j.Key != 0 && j.cancel != notCancelled { // it is delayed, but may still run
-			r.jobs.backlog.HoldIndexed()
-		}
-	}
-	r.timers.set(r.timer, now+r.cfg.Deadline)
+	r.timers.set(r.timer, r.deadline(now))
+}
+
+// deadline returns the end of a wait that begins now.
+func (r *recoveryBarrier) deadline(now Now) Now {
+	return max(now, r.discoverableAt) + r.cfg.Deadline
 }
 
 // endSession remembers the pods that may hold jobs of this session, and opens the barrier.
@@ -80,7 +78,7 @@ func (r *recoveryBarrier) arrived(podUID string) {
 // a full period. The wait never gets shorter, even if the period has been shortened.
 func (r *recoveryBarrier) prolong(now Now, pause time.Duration) {
 	if r.timer.armed() {
-		extended := min(r.timer.at+pause, now+r.cfg.Deadline)
+		extended := min(r.timer.at+pause, r.deadline(now))
 		r.timers.set(r.timer, max(r.timer.at, extended))
 	}
 }

@@ -194,9 +194,6 @@ func (s *settler) runNow(now Now, ev RunNowRequested) {
 		j.history.EndWait(now)
 	}
 	if j != nil && j.cancel == notCancelled && s.jobs.runNow(j) {
-		if s.barrier.mayBeClaimed(j) { // the previous producer may have started it on the same request
-			s.jobs.backlog.HoldIndexed()
-		}
 		u := j.pending()
 		u.notBefore, u.runNowAudit = s.wall(now), ev.Audit
 		s.writes.queueParts(j)

@@ -77,12 +77,13 @@ func (r *recovery) claim(now Now, b *binding, j *job, claim protocol.Claim) {
 
 // resumeClaimed gives a running job to the worker that runs it. An attempt older than the job's has
 // been counted as failed or lost. A newer one was dispatched before a crash that lost the count.
+// A worker also claims a try whose outcome was taken, if it has not heard so yet.
 func (r *recovery) resumeClaimed(b *binding, j *job, attempt int) {
 	switch {
 	case j.binding == b:
 	case !j.Queued():
 		r.drop("claim-moved")
-	case attempt < j.attempt():
+	case attempt < j.attempt(), j.answered && j.last == b.pod.number:
 		r.drop("claim-attempt")
 	case !b.roomToAdopt():
 		r.drop("claim-span")

@@ -96,7 +96,7 @@ func TestB238_TheLastWordOfAnAdoptedRunCounts(t *testing.T) {
 			if j := w.job("1"); j != nil {
 				w.equal("attempts, uncounted", []int32{j.Attempts, j.Uncounted}, []int{tc.attempts, tc.uncounted})
 			}
-			w.equal("kept", len(a.cons.lastWords), 0)
+			w.equal("kept", len(a.cons.unsuccessful), 0)
 		})
 	}
 }

@@ -28,11 +28,12 @@ type Consumer struct {
 	runs         int      // of them, those of this flow
 	detached     int      // of those, the ones that no delivery of the binding waits for
 	outbox       outbox
-	producer     *producer           // that the worker talks to, or talked to last
-	memoryLimit  int                 // how many finished jobs of a producer are remembered, by the largest window that was ever configured
-	lost         []protocol.Claim    // of an earlier process of this pod
-	lastWords    map[string]lastWord // by MessageID
-	checkpoints  map[uint64]*run     // unanswered, by CheckpointID
+	producer     *producer        // that the worker talks to, or talked to last
+	memoryLimit  int              // how many finished jobs of a producer are remembered, by the largest window that was ever configured
+	lost         []protocol.Claim // of an earlier process of this pod
+	checkpoints  map[uint64]*run  // unanswered, by CheckpointID
+
+	unsuccessful map[string]unsuccessfulTry // by MessageID
 
 	// moved is when bytes last moved on the stream. Messages may be on their way to the worker until
 	// incomingUntil, and a slow one holds up the stream until noRepeatUntil.
@@ -122,6 +123,9 @@ func (c *Consumer) unsettled() int {
 	untold := 0
 	if c.registration.untold {
 		untold = len(c.producer.confirmed.jobs)
+	}
+	if !c.bound() {
+		untold += len(c.unsuccessful)
 	}
 	return c.sub.held + c.detached + untold
 }

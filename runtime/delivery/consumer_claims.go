@@ -9,8 +9,8 @@ import (
 )
 
 // claims is everything that this worker was given and no controller has taken over, as far as it can prove it: what runs, in the
-// order of the starts, what was confirmed, and what an earlier process of the pod left behind. An abandoned run
-// is none: its outcome is told already, or lost with its binding.
+// order of the starts, what has ended, and what an earlier process of the pod left behind. A try that ended
+// without success is claimed as running, and settled once it is adopted.
 func (c *Consumer) claims() []protocol.Claim {
 	var list claimList
 	for _, r := range c.running.ordered() {
@@ -31,6 +31,9 @@ func (c *Consumer) claims() []protocol.Claim {
 			}
 			list.add(id, j.held, protocol.ClaimConfirmed, j.reason, j.output)
 		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(c.unsuccessful)) {
+		list.add(id, c.unsuccessful[id].held, protocol.ClaimRunning, "", nil)
 	}
 	c.registration.resultsLeft = list.resultsLeft
 	list.claims = append(list.claims, c.lost...)
@@ -134,33 +137,50 @@ func (c *Consumer) resume(now Now, e *entry) {
 		c.detached--
 		c.attach(e, r)
 	case r != nil && r.abandoned:
+		e.identity = r.identity
 		c.settle(now, e, protocol.Abandoned, "the handler ran past its timeout", 0)
 	case ok && done.identity.storeSeq == storeSeq:
 		delete(c.producer.confirmed.jobs, id)
 		e.identity = done.identity
 		c.settleWith(now, e, done.settlement())
 	default:
-		word, ok := c.lastWords[id]
-		if !ok || word.storeSeq != storeSeq {
-			word.settlement = protocol.Settlement{Outcome: protocol.Nacked, Reason: "the handler failed while nobody took its word"}
+		try, ok := c.unsuccessful[id]
+		if !ok || try.held.storeSeq != storeSeq {
+			try.settlement = protocol.Settlement{Outcome: protocol.Nacked, Reason: "the handler failed while nobody took its word"}
 		}
-		c.settleWith(now, e, word.settlement)
+		e.identity = identity{storeSeq: storeSeq}
+		c.settleWith(now, e, try.settlement)
 	}
 }
 
-// lastWord is what a handler said that ended without success while nobody could take it. Each registration begins anew with it, for it
-// claims what runs then.
-type lastWord struct {
-	storeSeq   int64
+// unsuccessfulTry is a failure, rejection or delay that no controller has taken over. It is kept until
+// a registration is answered. Without it the job would run again at once, and use no attempt.
+type unsuccessfulTry struct {
+	held       held
 	settlement protocol.Settlement
 }
 
-// keepWord keeps it for the case that the job is adopted: a delay must not count as a failure then, nor a rejection be forgotten.
-func (c *Consumer) keepWord(messageID string, word lastWord) {
-	if c.lastWords == nil {
-		c.lastWords = map[string]lastWord{}
+func (c *Consumer) keepUnsuccessful(messageID string, h held, s protocol.Settlement) {
+	if c.unsuccessful == nil {
+		c.unsuccessful = map[string]unsuccessfulTry{}
 	}
-	c.lastWords[messageID] = word
+	c.unsuccessful[messageID] = unsuccessfulTry{h, s}
+}
+
+// keepUnsuccessfulRun keeps the outcome of a run outside the binding, unless its claim was turned down.
+func (c *Consumer) keepUnsuccessfulRun(r *run, s protocol.Settlement) {
+	if !c.bound() || c.registration.nonce != "" {
+		c.keepUnsuccessful(r.messageID, r.held, s)
+	}
+}
+
+// keepUnsuccessfulEntries keeps such outcomes of the binding, which the controller may not know.
+func (c *Consumer) keepUnsuccessfulEntries() {
+	for n := c.sub.entries.First(); n < c.sub.entries.End(); n++ {
+		if e := c.sub.entries.At(n); e != nil && e.state == settledEntry && e.ran() && e.settlement.Outcome != protocol.Confirmed {
+			c.keepUnsuccessful(e.settlement.MessageID, e.held, e.settlement)
+		}
+	}
 }
 
 // claimsEnded forgets what there is no more to say about.

@@ -60,7 +60,11 @@ func (c *Consumer) register(now Now) {
 		c.timers.set(r.timer, r.notBefore)
 		return
 	}
-	r.nonce, r.unclaimed, c.lastWords = c.random.ID(), false, nil
+	r.nonce, r.unclaimed = c.random.ID(), false
+	if c.bound() {
+		clear(c.unsuccessful)
+		c.keepUnsuccessfulEntries()
+	}
 	epoch, queue := r.lineage.latest()
 	c.send(protocol.RegisterConsumer{
 		Version: protocol.Version, Nonce: r.nonce, Incarnation: c.inc, Window: c.cfg.Window, Claims: c.claims(), Epoch: epoch, Queue: queue,
@@ -104,7 +108,7 @@ func (c *Consumer) registered(now Now, m protocol.RegistrationAck) {
 	r.refusal, r.pause = "", c.cfg.ResendInterval
 	r.watermark, r.capabilities = m.Watermark, m.Capabilities
 	c.adopt(now, m.Adopted)
-	r.untold, c.lastWords = r.unclaimed, nil
+	r.untold, c.unsuccessful = r.unclaimed, nil
 	if !r.ever {
 		c.group.firstRegistration(now)
 		r.ever = true
@@ -171,7 +175,7 @@ func (c *Consumer) bindingEnded(now Now, m protocol.BindingEnded) {
 	c.armSilence(now)
 }
 
-// loseBinding forgets the sub-flow. Handlers go on, and what was confirmed and not taken over is remembered (B-238).
+// loseBinding forgets the sub-flow. Handlers go on, and outcomes that were not taken over are remembered (B-238).
 func (c *Consumer) loseBinding() {
 	for n := c.sub.entries.First(); n < c.sub.entries.End(); n++ {
 		e := c.sub.entries.At(n)
@@ -182,15 +186,9 @@ func (c *Consumer) loseBinding() {
 			c.detached++
 		case e.state == settledEntry && e.settlement.Outcome == protocol.Confirmed:
 			c.remember(c.producer, e.settlement.MessageID, rememberedJob{identity: e.identity, held: e.held, reason: e.settlement.Reason, output: e.settlement.Output})
-		case e.state == settledEntry:
-			said := e.settlement
-			c.keepWord(said.MessageID, lastWord{e.held.storeSeq, protocol.Settlement{
-				Outcome: said.Outcome, Reason: said.Reason, RetryAfter: said.RetryAfter, Duration: said.Duration, Output: said.Output,
-				Drained: said.Drained, AskedReplacement: said.AskedReplacement, Interrupted: said.AskedReplacement && said.Interrupted,
-				MaxAttempts: said.MaxAttempts,
-			}})
 		}
 	}
+	c.keepUnsuccessfulEntries()
 	c.outbox.forget(c)
 	c.registration.ref = protocol.BindingRef{}
 	c.timers.stop(c.beatTimer)

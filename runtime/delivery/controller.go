@@ -240,6 +240,7 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.ownership.answered(ev)
 	case Start:
 		c.ownership.shared = ev.Shared
+		c.barrier.discoverableAt = now + ev.DiscoverableIn
 		c.loader.start()
 	case Loaded:
 		c.loaded(now, ev)
@@ -255,6 +256,8 @@ func (c *Controller) handle(now Now, ev Event) {
 		c.streams.disconnect(now, ev.Conn)
 	case WorkerGone:
 		c.streams.workerGone(now, ev)
+	case WorkerTerminating:
+		c.streams.workerTerminating(now, ev.PodUID)
 	case Paused:
 		c.streams.extendDeadlines(now, ev.For)
 		c.barrier.prolong(now, ev.For)

@@ -145,11 +145,26 @@ func (g *ConsumerGroup) evict(now Now) {
 func (g *ConsumerGroup) sweepProducers(now Now) {
 	d := &g.dedup
 	for p := d.oldest; p != nil && now-p.touched >= d.idle; p = d.oldest {
+		if p.awaited(now) {
+			d.touch(now, p)
+			continue
+		}
 		d.remove(p)
 		d.swept++
 		p.consumer.forgotten(p)
 	}
 	g.armSweep(now)
+}
+
+// maxProducerAbsence is how long a worker that does not drain keeps outcomes for a silent producer.
+// It outlasts the move of a volume. Without a limit, a deleted flow would keep the worker busy.
+const maxProducerAbsence = time.Hour
+
+// awaited reports whether the worker has jobs or outcomes that the producer's successor will need.
+func (p *producer) awaited(now Now) bool {
+	c := p.consumer
+	mayReturn := c.group.draining || now-c.heard < maxProducerAbsence
+	return c.producer == p && c.unsettled() > 0 && mayReturn
 }
 
 // budget takes a changed budget.

@@ -158,6 +158,8 @@ func TestAHandlerOutlivesItsProducersEntry(t *testing.T) {
 	r.deliver("a", "long")
 	r.step(Disconnected{r.flows["a"].conn})
 	r.advance(3 * time.Minute)
+	r.equal("tracked while the producer may return", r.tracked(), []string{"a-data"})
+	r.advance(maxProducerAbsence)
 	r.equal("tracked while it runs", r.tracked(), []string(nil))
 	r.finish("long")
 	r.equal("tracked after its end", r.tracked(), []string{"a-data"})

@@ -30,6 +30,9 @@ type (
 		// Shared says that another process can load the queue. The Controller then starts jobs only
 		// while its ownership is confirmed, and the host must answer ConfirmOwnership.
 		Shared bool
+		// DiscoverableIn is how long workers may still get the address of an earlier producer from a
+		// DNS cache. The wait for them after a load is that much longer.
+		DiscoverableIn time.Duration
 	}
 	// Tick lets due timers run; hosts send it at or after Controller.NextDeadline.
 	Tick struct{}
@@ -101,6 +104,8 @@ type (
 		BootNonce string
 		Reason    string
 	}
+	// WorkerTerminating says that the deletion of a pod has begun; see protocol.WorkerIdentity.Terminating.
+	WorkerTerminating struct{ PodUID string }
 	// Paused tells the machine that its host noticed a pause of the process longer than a heartbeat; every silence deadline
 	// is extended by it.
 	Paused struct{ For time.Duration }
@@ -178,6 +183,7 @@ func (WorkerMessage) controllerEvent()      {}
 func (WorkerSending) controllerEvent()      {}
 func (WorkerDisconnected) controllerEvent() {}
 func (WorkerGone) controllerEvent()         {}
+func (WorkerTerminating) controllerEvent()  {}
 func (Paused) controllerEvent()             {}
 func (ClockSet) controllerEvent()           {}
 func (QueueAnswers) controllerEvent()       {}

@@ -40,6 +40,7 @@ type job struct {
 	forced      bool // its cancellation applies the worker's hang policy; not stored
 	dispatched  bool // by this process
 	mayHaveRun  bool // one of those deliveries may have started
+	answered    bool // the worker has settled the latest delivery
 	redelivered bool // the current delivery is not the first
 	dirty       bool // its counters or unwritten parts wait for a batch
 	recounted   bool // its counters have changed, and that is not durable yet

@@ -110,6 +110,7 @@ func (ws *workerStreams) reregister(now Now, w *workerConn, b *binding, m protoc
 
 // acknowledge takes the claims in and answers the registration.
 func (ws *workerStreams) acknowledge(now Now, b *binding, claims []protocol.Claim) {
+	b.draining = b.draining || b.conn.terminating
 	ws.bindings.ownership.recallFrom(now, b) // the answer lets the worker start what it has prefetched
 	adopted, ended := ws.recovery.claims(now, b, claims)
 	ws.bindings.refresh(now, b)

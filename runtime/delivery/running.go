@@ -173,10 +173,13 @@ func (c *Consumer) abandon(now Now, r *run) {
 			c.markOverdue(r)
 		}
 	}
+	said := protocol.Settlement{Outcome: protocol.Abandoned, Reason: reason, Duration: now - r.startedAt}
 	if e := r.entry; e != nil {
 		r.entry = nil
 		c.detached++
-		c.settleWith(now, e, protocol.Settlement{Outcome: protocol.Abandoned, Reason: reason, Duration: now - r.startedAt})
+		c.settleWith(now, e, said)
+	} else {
+		c.keepUnsuccessfulRun(r, said)
 	}
 }
 
@@ -205,16 +208,16 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 		said = drainedSettlement(said)
 	}
 	outcome = said.Outcome
+	// An app may react to a cancellation by closing its connection, which is no crash.
+	said.Interrupted = (said.Interrupted || ev.Interrupted) && outcome == protocol.Nacked && !r.cancelled
+	said.OutOfMemory = ev.OutOfMemory
 	if e := r.entry; e != nil {
-		// An app may react to a cancellation by closing its connection, which is no crash.
-		said.Interrupted = (said.Interrupted || ev.Interrupted) && outcome == protocol.Nacked && !r.cancelled
-		said.OutOfMemory = ev.OutOfMemory
 		c.settleWith(now, e, said)
 		return
 	}
 	c.detached--
 	if outcome != protocol.Confirmed {
-		c.keepWord(r.messageID, lastWord{r.identity.storeSeq, said})
+		c.keepUnsuccessfulRun(r, said)
 	} else {
 		p := r.producer
 		if !p.tracked { // it was forgotten meanwhile, and has this to be remembered for

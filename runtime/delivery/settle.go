@@ -61,6 +61,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		return
 	}
 	s.bindings.unassign(j)
+	j.answered = true
 	s.pacer.attemptEnded(now, b, j, &m)
 	s.fetcher.cancelResend(j)
 	if m.Outcome == protocol.Abandoned && j.cancel == notCancelled {

@@ -18,6 +18,8 @@ type workerConn struct {
 	waiting *protocol.RegisterConsumer
 	// gone says that the pod was deleted after the stream was verified.
 	gone bool
+	// terminating is Worker.Terminating, kept up to date.
+	terminating bool
 
 	malformed   int
 	malformedAt Now
@@ -56,7 +58,7 @@ func (ws *workerStreams) connect(now Now, ev WorkerConnected) {
 		return
 	}
 	ws.connections++
-	w := &workerConn{conn: ev.Conn, serial: ws.connections, worker: ev.Worker}
+	w := &workerConn{conn: ev.Conn, serial: ws.connections, worker: ev.Worker, terminating: ev.Worker.Terminating}
 	w.gone = ws.departed.has(now, protocol.Incarnation{PodUID: ev.Worker.PodUID})
 	ws.conns[ev.Conn] = w
 	ws.ordered = append(ws.ordered, w)
@@ -92,6 +94,20 @@ func (ws *workerStreams) workerGone(now Now, ev WorkerGone) {
 	p.supersede(ev.BootNonce)
 	if p.binding != nil && p.boot == ev.BootNonce {
 		ws.endBinding(now, p.binding, protocol.RefusedSuperseded, ev.Reason, 0, true)
+	}
+}
+
+// workerTerminating drains the pod's binding, and any that one of its open streams asks for.
+func (ws *workerStreams) workerTerminating(now Now, podUID string) {
+	for _, w := range ws.ordered {
+		if w.worker.PodUID != podUID {
+			continue
+		}
+		w.terminating = true
+		if b := w.binding; b != nil {
+			b.draining = true
+			ws.bindings.refresh(now, b)
+		}
 	}
 }
 

@@ -40,7 +40,7 @@ const (
 type entry struct {
 	state      entryState
 	delivery   protocol.Delivery // until it is settled
-	identity   identity          // while running and once confirmed
+	identity   identity          // once a handler has had the job
 	held       held              // once settled
 	run        *run              // while running
 	settlement protocol.Settlement
@@ -48,6 +48,9 @@ type entry struct {
 	sentAt     Now
 	sent       bool
 }
+
+// ran reports whether a handler has had the job.
+func (e *entry) ran() bool { return e.identity.storeSeq != 0 }
 
 // takenMark stands for every sequence that is taken over above the watermark: nothing else of them is kept (I-12).
 var takenMark = &entry{state: takenEntry}

@@ -28,6 +28,8 @@ type world struct {
 	ctl      *Controller
 	rnd      *testRandom
 
+	discoverableIn time.Duration // of the next Start
+
 	todo    []func() // events on their way
 	conns   map[ConnID]*testWorker
 	last    ConnID
@@ -93,7 +95,7 @@ func (w *world) boot(edit func(*ControllerConfig)) {
 	}
 	clear(w.prods)
 	w.step(ClockSet{Wall: time.Unix(0, 0).Add(w.now)})
-	w.step(Start{})
+	w.step(Start{DiscoverableIn: w.discoverableIn})
 	w.run()
 }
 
@@ -502,6 +504,8 @@ type testWorker struct {
 	conn  ConnID
 	dead  bool
 
+	terminating bool // as its next stream is verified
+
 	auto         func(d protocol.Delivery) protocol.Outcome
 	running      map[string]StartHandler
 	order        []string // MessageIDs in the order of their starts
@@ -556,6 +560,7 @@ func (tw *testWorker) connect() {
 	w.conns[conn] = tw
 	w.step(WorkerConnected{Conn: conn, Worker: Worker{
 		PodUID: tw.name, PodName: cmp.Or(tw.pod, tw.name), Pool: "pool", Revision: w.revisions[tw.name], Node: w.nodes[tw.name],
+		Terminating: tw.terminating,
 	}})
 	tw.step(Connected{Conn: conn})
 	w.run()

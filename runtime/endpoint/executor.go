@@ -97,6 +97,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 			p.wakeCallbacks()
 			p.lost, p.format = state.Lost, state.Format
 			p.ages = stored
+			p.reportDeletedWorkers(state.Workers)
 		}
 	})
 }

@@ -58,6 +58,9 @@ type ProducerOptions struct {
 	// Shared means that other processes can load Queue, which must then implement queue.Shared. Jobs
 	// start only while it has confirmed within the liveness deadline that this process owns it.
 	Shared bool
+	// ListeningSince is when this process got its address, if workers look that up in DNS. A load soon
+	// afterwards waits longer for them, because caches may still have the previous producer's address.
+	ListeningSince time.Time
 	// OnFailed is called once for each terminal failure, on a goroutine of its own.
 	OnFailed func(delivery.Failed)
 	// OnJobFailed receives failed attempts in place of the log, at a bounded rate. suppressed counts
@@ -277,6 +280,11 @@ func (p *Producer) SetStreamTimeout(d time.Duration) { p.streamTimeout.Store(int
 // WorkerGone reports proof that a pod has terminated, such as the deletion of its object.
 func (p *Producer) WorkerGone(podUID, reason string) {
 	p.loop.post(func() { p.step(delivery.WorkerGone{PodUID: podUID, Reason: reason}) })
+}
+
+// WorkerTerminating reports that the deletion of a pod has begun. The pod gets no further job.
+func (p *Producer) WorkerTerminating(podUID string) {
+	p.loop.post(func() { p.step(delivery.WorkerTerminating{PodUID: podUID}) })
 }
 
 // IncarnationOver reports proof that one process of a pod has ended, such as another process

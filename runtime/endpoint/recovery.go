@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/workpulling/workpulling/internal/runtime/settings"
 	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -58,12 +60,41 @@ func (p *Producer) startController() {
 		p.step(delivery.WatermarkSeen{Watermark: p.options.Watermark, Trusted: true})
 	}
 	p.setClock()
-	p.step(delivery.Start{Shared: p.options.Shared})
+	discoverableAt := p.options.ListeningSince.Add(settings.DiscoveryDelay)
+	p.step(delivery.Start{Shared: p.options.Shared, DiscoverableIn: max(0, discoverableAt.Sub(p.began))})
 	p.step(p.intake)
 	p.attachSubmitter()
 	for _, conn := range slices.Sorted(maps.Keys(p.producers)) {
 		p.step(delivery.ProducerAttached{Conn: conn, MaxCredits: p.producers[conn].credits, Notify: true})
 	}
+}
+
+// podChecker is an Authenticator that knows which pods exist, as fencing.Guard does.
+type podChecker interface {
+	DeletedPods(ctx context.Context, uids []string) ([]string, error)
+}
+
+// reportDeletedWorkers ends the wait for workers of a load that were deleted while no producer ran.
+func (p *Producer) reportDeletedWorkers(workers []protocol.Incarnation) {
+	pods, ok := p.options.Authenticator.(podChecker)
+	if !ok || len(workers) == 0 {
+		return
+	}
+	uids := make([]string, len(workers))
+	for i, w := range workers {
+		uids[i] = w.PodUID
+	}
+	p.executor.running.Go(func() {
+		ctx, cancel := context.WithTimeout(p.executor.base, settings.DiscoveryDelay)
+		defer cancel()
+		deleted, err := pods.DeletedPods(ctx, uids)
+		if err != nil && p.executor.base.Err() == nil {
+			p.log.Info("could not check whether the previous producer's workers exist", "cause", err.Error())
+		}
+		for _, uid := range deleted {
+			p.WorkerGone(uid, "the pod was deleted")
+		}
+	})
 }
 
 // halt restores the failure of an earlier process without reporting it again.

@@ -10,4 +10,6 @@ type WorkerIdentity struct {
 	Revision string
 	// Node is where the pod runs; empty if it is unknown. A pod inherits the failures of its predecessor there.
 	Node string
+	// Terminating says that the pod is being deleted. It may claim and settle its jobs, and gets no new one.
+	Terminating bool
 }

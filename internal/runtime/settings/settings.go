@@ -23,6 +23,10 @@ const (
 	DefaultCAKey = "ca.crt"
 )
 
+// DiscoveryDelay is how long after its start workers may fail to find a producer: managed clusters
+// cache DNS answers for 30 s, and a dial of the old address must then time out.
+const DiscoveryDelay = 35 * time.Second
+
 // PositiveOr returns value if it is positive, and otherwise fallback.
 func PositiveOr[T ~int | ~int64](value, fallback T) T {
 	if value > 0 {

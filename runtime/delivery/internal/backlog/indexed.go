@@ -19,7 +19,6 @@ type indexed[J any] struct {
 	overdrawn []*Entry[J]
 
 	indexFetching int  // residents that are Fetching
-	holding       bool // see Hold
 	expireRetries bool // see ExpireRetries
 
 	started int64         // the wall time at time 0
@@ -123,7 +122,7 @@ func (b *Backlog[J]) Expired(maxBytes int64) (jobs []J) {
 // PrefetchIndexed queues jobs with options for a payload read: the next one if a worker waits for it,
 // and up to maxBytes of those that are likely to follow. It looks further ahead the faster jobs go.
 func (b *Backlog[J]) PrefetchIndexed(demand int, maxBytes int64) {
-	if b.index.Runnable() == 0 || b.holding {
+	if b.index.Runnable() == 0 {
 		return
 	}
 	fetching := b.indexFetching
@@ -205,11 +204,8 @@ func (b *Backlog[J]) countIndexed(c *Counts) {
 	c.Delayed += n.Scheduled
 	c.Blocked = n.Blocked
 	c.Bytes += n.Bytes
-	if b.holding {
-		c.Held += n.Runnable
-	} else {
-		c.Runnable += n.Runnable
-	}
+	c.Held += n.Held
+	c.Runnable += n.Runnable
 }
 
 func (b *Backlog[J]) advanceIndex() {
@@ -218,17 +214,12 @@ func (b *Backlog[J]) advanceIndex() {
 			e.scheduled = false
 		}
 	}
-	if !b.holding {
-		b.index.Expire(b.wall(b.now), unschedule)
-	}
+	b.index.Expire(b.wall(b.now), unschedule)
 	b.index.Advance(b.wall(b.now), unschedule)
 }
 
 func (b *Backlog[J]) indexDeadline() time.Duration {
-	at := b.index.NextDeadline()
-	if !b.holding {
-		at = min(at, b.index.NextExpiry())
-	}
+	at := min(b.index.NextDeadline(), b.index.NextExpiry())
 	if at == math.MaxInt64 {
 		return math.MaxInt64
 	}

@@ -34,7 +34,7 @@ func (b *Backlog[J]) Describe(j J) Waiting {
 func (b *Backlog[J]) describeIndexed(id schedule.ID) Waiting {
 	j, status := b.index.Job(id), b.index.Status(id)
 	return Waiting{
-		Seq: j.Seq, Key: j.Key, Status: status, Held: b.holding && status == schedule.Runnable,
+		Seq: j.Seq, Key: j.Key, Status: status, Held: status == schedule.Runnable && !b.index.MayStart(id),
 		Due: time.Duration(j.NotBefore - b.started),
 	}
 }

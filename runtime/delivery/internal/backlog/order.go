@@ -19,7 +19,7 @@ const (
 
 // Next returns the job that should run next and leaves it in the backlog. Its payload is in memory.
 func (b *Backlog[J]) Next() J {
-	if b.index.Empty() || b.holding {
+	if b.index.Empty() {
 		return b.nextPlain().owner()
 	}
 	id, next := b.nextTurn()
@@ -60,7 +60,7 @@ func (b *Backlog[J]) nextPlain() *Entry[J] {
 }
 
 // Competing reports whether jobs of different keys may be waiting for the same turn.
-func (b *Backlog[J]) Competing() bool { return b.index.Runnable() > 0 && !b.holding }
+func (b *Backlog[J]) Competing() bool { return b.index.Runnable() > 0 }
 
 // Yield hands the turn of the job that Next returned to another key; see schedule.Index.Yield.
 func (b *Backlog[J]) Yield(j J, deserves func(protocol.KeyHash) bool) bool {

@@ -34,23 +34,19 @@ func (b *Backlog[J]) Restore(j J) {
 	b.newest = max(b.newest, e.Seq)
 }
 
-// Hold sets the restored jobs aside until Unhold, apart from the delayed ones. Held jobs can be
-// found and removed, but are neither offered nor prefetched. Jobs that enter later pass them.
-//
-// If a job with options may be running, all such jobs are held, also later ones, and none expires.
+// Hold sets the restored jobs aside until Unhold, apart from plain ones in a back-off. Held jobs can
+// be found and removed, but are neither offered nor prefetched, and do not expire. Jobs that enter
+// later pass them, as far as the limits of keys allow.
 func (b *Backlog[J]) Hold() {
-	n := b.index.Counts()
-	b.holding = n.Runnable+n.Blocked+n.Occupied > 0
+	b.index.Hold()
 	b.held, b.fresh, b.heldUpTo = b.fresh, fifo[J]{}, b.newest
 }
-
-// HoldIndexed follows Hold if the caller knows that a delayed job with options may be running.
-func (b *Backlog[J]) HoldIndexed() { b.holding = true }
 
 // Unhold makes the held jobs runnable, ahead of those that were added since.
 func (b *Backlog[J]) Unhold() {
 	held, since := b.held, b.fresh
-	b.held, b.heldUpTo, b.holding = fifo[J]{}, 0, false
+	b.held, b.heldUpTo = fifo[J]{}, 0
+	b.index.Unhold()
 	if held.len() == 0 {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 
 // RankedTurn reports whether a job with a key or a priority has the turn.
 func (b *Backlog[J]) RankedTurn() bool {
-	if b.index.Runnable() == 0 || b.holding {
+	if b.index.Runnable() == 0 {
 		return false
 	}
 	id, _ := b.nextTurn()
@@ -39,7 +39,7 @@ func (b *Backlog[J]) FirstUntried() (seq int64, ready bool) {
 	if e := b.firstUntried(); e != nil {
 		return e.Seq, true
 	}
-	if seq = b.fresh.packed.first(); seq != 0 || b.holding {
+	if seq = b.fresh.packed.first(); seq != 0 {
 		return seq, false
 	}
 	if id := b.index.FirstUntried(); id != 0 {
@@ -93,7 +93,7 @@ func (b *Backlog[J]) untriedUpTo(seq int64) *Entry[J] {
 			}
 		}
 	}
-	if id := b.index.UntriedUpTo(seq); id != 0 && !b.holding && (best == nil || b.index.Job(id).Seq > best.Seq) {
+	if id := b.index.UntriedUpTo(seq); id != 0 && (best == nil || b.index.Job(id).Seq > best.Seq) {
 		best = b.peekIndexed(id)
 	}
 	return best
@@ -106,10 +106,7 @@ func (b *Backlog[J]) LeastTried() J {
 	if best != nil {
 		return best.job
 	}
-	candidates := b.retries.Items()
-	if !b.holding {
-		candidates = append(slices.Clip(candidates), b.readyIndexed()...)
-	}
+	candidates := append(slices.Clip(b.retries.Items()), b.readyIndexed()...)
 	for _, e := range candidates {
 		if best == nil || e.Attempts < best.Attempts || e.Attempts == best.Attempts && e.Seq > best.Seq {
 			best = e

@@ -102,6 +102,8 @@ type Index struct {
 	// Trees by Expires.
 	expiring, expired ID
 
+	hold hold
+
 	inState  [states]int
 	bytes    int64
 	tried    int // jobs with Job.Tried; without any, no lane is searched for retries
@@ -116,9 +118,9 @@ func New(limits Limits) *Index {
 	return x
 }
 
-// Counts are the totals of an Index. Each job is scheduled, blocked or runnable.
+// Counts are the totals of an Index. Each job is scheduled, blocked, held or runnable.
 type Counts struct {
-	Scheduled, Blocked, Runnable int
+	Scheduled, Blocked, Held, Runnable int
 	// Wanted is how many jobs the keys would let start now or within WakeAhead. Successors is how many
 	// more they will let start when the jobs that occupy them have ended.
 	Wanted, Successors int
@@ -135,8 +137,8 @@ type Counts struct {
 // Counts returns the totals in O(1).
 func (x *Index) Counts() Counts {
 	return Counts{
-		Scheduled: x.inState[later] + x.inState[soon], Runnable: x.sums.runnable,
-		Blocked: x.inState[due] - x.sums.runnable + x.inState[expired],
+		Scheduled: x.inState[later] + x.inState[soon], Held: x.sums.held, Runnable: x.sums.runnable,
+		Blocked: x.inState[due] - x.sums.runnable - x.sums.held + x.inState[expired],
 		Wanted:  x.sums.wanted, Successors: x.sums.successors, BlockedKeys: x.sums.blocked, FullKeys: x.sums.full,
 		Occupied: x.occupied, Bytes: x.bytes,
 	}
@@ -170,7 +172,7 @@ func (x *Index) Add(j Job, now int64) ID {
 	}
 	x.nodes.insert(bySeq, x.seqTree(id), id)
 	if j.Expires != 0 {
-		x.nodes.insert(byExpires, &x.expiring, id)
+		x.nodes.insert(byExpires, x.expiringTree(x.nodes.at(id)), id)
 	}
 	x.setState(k, id, x.stateAt(j.NotBefore, now))
 	x.endEdit(k)
@@ -185,7 +187,7 @@ func (x *Index) Remove(id ID) {
 	case n.state == expired:
 		x.nodes.detach(byExpires, &x.expired, id)
 	case n.expires != 0:
-		x.nodes.detach(byExpires, &x.expiring, id)
+		x.nodes.detach(byExpires, x.expiringTree(n), id)
 	}
 	x.setState(k, id, unused)
 	x.occupy(k, 1)
@@ -226,10 +228,16 @@ func (x *Index) SetLimits(limits Limits) {
 		return
 	}
 	reorder := limits.Strict != x.limits.Strict
-	x.limits, x.sums = limits, keySums{}
+	x.limits = limits
 	if reorder {
 		x.rebuildLanes()
 	}
+	x.recount()
+}
+
+// recount computes the sums again, after a change that concerns every key.
+func (x *Index) recount() {
+	x.sums = keySums{}
 	for k := range x.keys.all {
 		x.endEdit(k)
 	}
@@ -273,6 +281,7 @@ func (x *Index) setState(k *key, id ID, to state) {
 	}
 	x.count(k, from, -1)
 	x.count(k, to, 1)
+	x.countPassing(n, to)
 	n.state = to
 }
 

@@ -11,7 +11,7 @@ import (
 type Status uint8
 
 const (
-	// Runnable waits only for its turn.
+	// Runnable waits only for its turn, or for Unhold.
 	Runnable Status = iota
 	// Scheduled waits for its NotBefore.
 	Scheduled
@@ -41,7 +41,8 @@ func (x *Index) Status(id ID) Status {
 	case x.blockingDeadLetter(k) != 0:
 		return KeyDead
 	}
-	room := x.sumsOf(k).runnable
+	sums := x.sumsOf(k)
+	room := sums.runnable + sums.held
 	if room == int(k.due) || room > scanLimit {
 		return Runnable
 	}
@@ -123,7 +124,7 @@ func (x *Index) Ranked(id ID) bool {
 func (x *Index) MayStart(id ID) bool {
 	n := x.nodes.at(id)
 	k := x.keys.at(n.key)
-	return n.state == due && x.sumsOf(k).runnable > 0 && (!x.strict(k) || x.nodes.first(byRank, k.lane) == id)
+	return n.state == due && !x.held(n) && x.sumsOf(k).runnable > 0 && (!x.strict(k) || x.nodes.first(byRank, k.lane) == id)
 }
 
 // KeyStats describes one key.

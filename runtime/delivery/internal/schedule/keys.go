@@ -10,7 +10,7 @@ import (
 type keySums struct {
 	runnable, wanted, successors, blocked int
 	full, failing, failingOccupied        int
-	hangingOccupied, active               int
+	hangingOccupied, active, held         int
 }
 
 func (s *keySums) add(t keySums, sign int) {
@@ -23,6 +23,7 @@ func (s *keySums) add(t keySums, sign int) {
 	s.failingOccupied += sign * t.failingOccupied
 	s.hangingOccupied += sign * t.hangingOccupied
 	s.active += sign * t.active
+	s.held += sign * t.held
 }
 
 // Occupy counts a job against the limit of its key that did not leave this Index.
@@ -124,6 +125,10 @@ func (x *Index) sumsOf(k *key) keySums {
 			sums.runnable = 0
 		}
 	}
+	if x.holding() {
+		sums.held = max(0, sums.runnable-x.passing(k))
+		sums.runnable -= sums.held
+	}
 	sums.active = min(1, sums.runnable+int(k.occupied))
 	return sums
 }
@@ -186,7 +191,7 @@ func rank(c class, h history) uint8 { return uint8(histories)*uint8(c) + uint8(h
 
 // firstOfRank returns the first job of a rank in the lane of a key that is not strict, or 0.
 func (x *Index) firstOfRank(k *key, r uint8) ID {
-	if _, id := x.nodes.around(byRank, k.lane, position{value: int64(r)}); id != 0 && x.nodes.at(id).rank == r {
+	if _, id := x.nodes.around(byRank, k.lane, x.rankStart(r)); id != 0 && x.nodes.at(id).rank == r {
 		return id
 	}
 	return 0

@@ -169,7 +169,7 @@ func (x *Index) upcomingOf(k *key, c class, n int, visit func(ID) bool) (more bo
 	more = true
 	for r := first; r <= last && more; r++ {
 		seen := 0
-		x.nodes.ascend(byRank, k.lane, position{value: int64(r)}, func(id ID) bool {
+		x.nodes.ascend(byRank, k.lane, x.rankStart(r), func(id ID) bool {
 			if j := x.nodes.at(id); j.rank != r || j.state != due {
 				return false
 			}
