@@ -17,6 +17,7 @@ type tokenAuthenticator struct {
 	keys          *keyCache
 	verified      *lru.Cache // of verifiedToken, by token digest
 	reviews       *tokenReviews
+	objects       *objectLookup // set for workers
 	offlineChecks atomic.Uint64 // tokens that passed verification by signature
 }
 
@@ -65,7 +66,7 @@ func (a *tokenAuthenticator) authenticateWithKeys(ctx context.Context, token str
 		a.offlineChecks.Add(1)
 		return who, a.checkRevocation(ctx, token, hash)
 	case tokenExpired:
-		if a.forWorkers && a.expiredDuringOutage(ctx, keys, expires) {
+		if a.forWorkers && a.couldNotBeRenewed(ctx, keys, who, expires) {
 			a.offlineChecks.Add(1)
 			return who, nil
 		}
@@ -142,6 +143,13 @@ func (a *tokenAuthenticator) checkRevocation(ctx context.Context, token string, 
 		return err
 	}
 	return nil
+}
+
+// couldNotBeRenewed reports whether an expired token is the newest that the kubelet can have given
+// a worker.
+func (a *tokenAuthenticator) couldNotBeRenewed(ctx context.Context, keys keyState, who identity, expires time.Time) bool {
+	pod := a.objects.knownPod(ctx, who.podName, who.podUID)
+	return expiredDuringDeletion(pod, expires) || a.expiredDuringOutage(ctx, keys, expires)
 }
 
 // expiredDuringOutage reports whether a token was valid when the keys were last fetched, and the

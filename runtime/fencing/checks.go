@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -14,7 +15,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/transport"
 )
 
-// AuthenticateWorker accepts the token of a live pod that a WorkerPool of this flow controls.
+// AuthenticateWorker accepts the token of a pod that a WorkerPool of this flow controls, until the
+// end of the pod's grace period.
 func (g *Guard) AuthenticateWorker(ctx context.Context, token string) (protocol.WorkerIdentity, error) {
 	who, err := g.workers.authenticate(ctx, token)
 	if err != nil {
@@ -27,7 +29,7 @@ func (g *Guard) AuthenticateWorker(ctx context.Context, token string) (protocol.
 	if err != nil {
 		return protocol.WorkerIdentity{}, err
 	}
-	owner, refusal := classifyPod(pod, who)
+	owner, refusal := classifyPod(pod, who, g.keys.current().serverTime(g.options.Clock.Now()))
 	if refusal != nil {
 		return protocol.WorkerIdentity{}, refusal
 	}
@@ -42,7 +44,7 @@ func (g *Guard) AuthenticateWorker(ctx context.Context, token string) (protocol.
 		return protocol.WorkerIdentity{}, refusal
 	}
 	return protocol.WorkerIdentity{
-		PodUID: who.podUID, PodName: who.podName, Pool: owner.Name,
+		PodUID: who.podUID, PodName: who.podName, Pool: owner.Name, Terminating: pod.DeletionTimestamp != nil,
 		Revision: pod.Labels[v1alpha1.LabelRevision], Node: singleValue(who.user.Extra[extraNode]),
 	}, nil
 }
@@ -102,19 +104,30 @@ func classifyToken(who identity, namespace string, allowedAccounts []string) *tr
 }
 
 // classifyPod returns the WorkerPool that controls the token's pod, or a refusal. pod is the object
-// under the pod name in the token, or nil.
-func classifyPod(pod *metav1.PartialObjectMetadata, who identity) (*metav1.OwnerReference, *transport.Refusal) {
+// under the pod name in the token, or nil. now is by the API server's clock.
+func classifyPod(pod *metav1.PartialObjectMetadata, who identity, now time.Time) (*metav1.OwnerReference, *transport.Refusal) {
 	switch {
 	case pod == nil || string(pod.UID) != who.podUID:
 		return nil, refuse(transport.LabelPodUnknown, retrySoon, "no pod "+who.podName+" with the UID of the token")
-	case pod.DeletionTimestamp != nil:
-		return nil, refuse(transport.LabelPodTerminating, retryLater, "the pod is being deleted")
+	case pod.DeletionTimestamp != nil && now.After(pod.DeletionTimestamp.Time):
+		return nil, refuse(transport.LabelPodTerminating, retryLater, "the pod is being deleted, and its grace period is over")
 	}
 	owner := metav1.GetControllerOf(pod)
 	if owner == nil || !isWorkerPool(owner) {
 		return nil, refuse(transport.LabelPodForeign, retryLater, "no WorkerPool controls the pod")
 	}
 	return owner, nil
+}
+
+// expiredDuringDeletion reports whether a token was still valid when the deletion of pod, which may
+// be nil, began. The kubelet refreshes no volume of a terminating pod, and so no token.
+func expiredDuringDeletion(pod *metav1.PartialObjectMetadata, expires time.Time) bool {
+	if pod == nil || pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil {
+		return false
+	}
+	// DeletionTimestamp is the end of the grace period.
+	began := pod.DeletionTimestamp.Add(-time.Duration(*pod.DeletionGracePeriodSeconds) * time.Second)
+	return expires.After(began)
 }
 
 // classifyPool refuses unless pool, which may be nil, is the owner and names the flow (B-083).

@@ -96,7 +96,8 @@ func TestClassifyPod(t *testing.T) {
 		"fine":        {podOf("uid", nil), ""},
 		"none":        {nil, transport.LabelPodUnknown},
 		"a successor": {podOf("other", nil), transport.LabelPodUnknown},
-		"terminating": {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.DeletionTimestamp = &metav1.Time{Time: time.Unix(1, 0)} }), transport.LabelPodTerminating},
+		"terminating": {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.DeletionTimestamp = &metav1.Time{Time: time.Unix(3, 0)} }), ""},
+		"past grace":  {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.DeletionTimestamp = &metav1.Time{Time: time.Unix(1, 0)} }), transport.LabelPodTerminating},
 		"nobody's":    {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.OwnerReferences = nil }), transport.LabelPodForeign},
 		"a job's":     {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.OwnerReferences[0].Kind = "Job" }), transport.LabelPodForeign},
 		"another group": {podOf("uid", func(p *metav1.PartialObjectMetadata) {
@@ -104,7 +105,7 @@ func TestClassifyPod(t *testing.T) {
 		}), transport.LabelPodForeign},
 		"not controlled": {podOf("uid", func(p *metav1.PartialObjectMetadata) { p.OwnerReferences[0].Controller = nil }), transport.LabelPodForeign},
 	} {
-		if _, refusal := classifyPod(c.pod, who); label(refusal) != c.want {
+		if _, refusal := classifyPod(c.pod, who, time.Unix(2, 0)); label(refusal) != c.want {
 			t.Errorf("%s: %q, want %q", name, label(refusal), c.want)
 		}
 	}

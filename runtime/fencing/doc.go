@@ -23,8 +23,8 @@
 //   - Issuer, audience, expiry (checkClaims): replay of an old token, or of one for another service.
 //   - Age of the keys (keyState.usable): lasting use of a key that was withdrawn during an outage.
 //   - Namespace and ServiceAccount (classifyToken): workers of another tenant.
-//   - Pod UID and owner (classifyPod, classifyPool): tokens of deleted pods, and of pods that no
-//     pool of this flow controls.
+//   - Pod UID and owner (classifyPod, classifyPool): tokens of pods that are deleted or past their
+//     grace period, and of pods that no pool of this flow controls.
 //   - The pod's Lease (classifyIncarnation): a hung process, or one with a copied token, binding
 //     beside the real worker. If the Lease cannot be read, only processes known to have ended fail.
 //   - Revocation (checkRevocation): a submitter whose pod or ServiceAccount was deleted.

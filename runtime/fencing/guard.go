@@ -36,6 +36,8 @@ type Options struct {
 	IsSource func(serviceAccount string) bool
 	// OnPodGone is called for every deleted pod of the namespace.
 	OnPodGone func(podUID string)
+	// OnPodTerminating is called when the deletion of a pod of the namespace begins.
+	OnPodTerminating func(podUID string)
 	// OnIncarnationOver is called when a process loses its pod's Lease to a newer one or to deletion.
 	OnIncarnationOver func(podUID, bootNonce, reason string)
 	// StateDir holds the keys and the snapshot for a process that starts during an API server outage.
@@ -75,6 +77,9 @@ func New(o Options, clients Clients) *Guard {
 	if o.OnPodGone == nil {
 		o.OnPodGone = func(string) {}
 	}
+	if o.OnPodTerminating == nil {
+		o.OnPodTerminating = func(string) {}
+	}
 	if o.OnIncarnationOver == nil {
 		o.OnIncarnationOver = func(string, string, string) {}
 	}
@@ -107,6 +112,7 @@ func New(o Options, clients Clients) *Guard {
 	submitterReviews := &tokenReviews{audience: o.Audience, client: clients.SubmitterTokens, cache: g.authorizer.cache, grants: g.authorizer.grants}
 	verified := lru.New(cacheEntries)
 	g.workers = &tokenAuthenticator{forWorkers: true, audience: o.Audience, keys: g.keys, verified: verified, reviews: workerReviews}
+	g.workers.objects = g.objects
 	g.submitters = &tokenAuthenticator{audience: o.Audience, keys: g.keys, verified: verified, reviews: submitterReviews}
 	return g
 }
@@ -197,6 +203,12 @@ func (g *Guard) reportMissedPodDeletions(ctx context.Context) {
 	g.snapshots.saveWithin(0)
 }
 
+// DeletedPods returns those of the pod UIDs that no longer exist in the namespace. It waits for the
+// watch of pods, which reports later deletions to Options.OnPodGone.
+func (g *Guard) DeletedPods(ctx context.Context, uids []string) ([]string, error) {
+	return g.objects.deletedPods(ctx, uids)
+}
+
 // addHandlers subscribes to the events of pods and pools.
 func (g *Guard) addHandlers() error {
 	transformErr := g.objects.pods.SetTransform(trimPodMetadata)
@@ -228,6 +240,9 @@ func (g *Guard) onPodUpdate(oldObject, newObject any) {
 		g.reportPodGone(before.UID)
 		g.snapshots.saveWithin(saveRemovalWithin)
 		return
+	}
+	if beforeOK && afterOK && before.DeletionTimestamp == nil && after.DeletionTimestamp != nil {
+		g.options.OnPodTerminating(string(after.UID))
 	}
 	g.snapshots.saveWithin(saveChangeWithin)
 }

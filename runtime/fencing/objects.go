@@ -3,6 +3,7 @@ package fencing
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 )
@@ -64,6 +66,47 @@ func (l *objectLookup) findPod(ctx context.Context, name, uid string) (*metav1.P
 		return nil, undecided("the API server did not answer about the pod: " + shortCause(err))
 	}
 	return pod, nil
+}
+
+// knownPod returns the pod with that name and UID without a request to the API server, or nil.
+func (l *objectLookup) knownPod(ctx context.Context, name, uid string) *metav1.PartialObjectMetadata {
+	if !l.awaitCache(ctx, l.pods) {
+		return l.saved.pod(name, uid)
+	}
+	if pod, ok := getCached[*metav1.PartialObjectMetadata](l.pods, l.namespace, name); ok && string(pod.UID) == uid {
+		return pod
+	}
+	return nil
+}
+
+// podPageSize bounds the memory of a list of pods.
+const podPageSize = 500
+
+// deletedPods implements Guard.DeletedPods. The cache can lack a new pod, so only a list from the
+// API server proves a deletion.
+func (l *objectLookup) deletedPods(ctx context.Context, uids []string) ([]string, error) {
+	if !waitForSync(ctx, l.pods) {
+		return nil, fmt.Errorf("waiting for the watch of pods: %w", ctx.Err())
+	}
+	missing := sets.New(uids...)
+	for _, pod := range listCached[*metav1.PartialObjectMetadata](l.pods) {
+		missing.Delete(string(pod.UID))
+	}
+	options := metav1.ListOptions{Limit: podPageSize}
+	for missing.Len() > 0 {
+		page, err := l.clients.Metadata.Resource(podResource).Namespace(l.namespace).List(ctx, options)
+		if err != nil {
+			return nil, fmt.Errorf("listing pods: %w", err)
+		}
+		for i := range page.Items {
+			missing.Delete(string(page.Items[i].UID))
+		}
+		if page.Continue == "" {
+			break
+		}
+		options.Continue = page.Continue
+	}
+	return sets.List(missing), nil
 }
 
 // findPool returns the pool with the owner's name, or nil if there is none. The cache can lag, so

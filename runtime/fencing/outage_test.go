@@ -266,6 +266,8 @@ type process struct {
 	gone  chan string
 	over  chan string
 	stop  func()
+
+	terminating chan string
 }
 
 // clients returns clients of the server with a producer's token.
@@ -289,10 +291,11 @@ func (s *server) start(dir string, clock *clocktesting.FakePassiveClock) *proces
 }
 
 func (s *server) startWith(clients fencing.Clients, dir string, clock *clocktesting.FakePassiveClock) *process {
-	p := &process{server: s, clock: clock, gone: make(chan string, 10), over: make(chan string, 10)}
+	p := &process{server: s, clock: clock, gone: make(chan string, 10), over: make(chan string, 10), terminating: make(chan string, 10)}
 	p.guard = fencing.New(fencing.Options{
 		Namespace: "shop", Flow: "orders", FlowUID: "flow-uid", StatefulSet: "orders-producer", Audience: audience, Clock: clock, StateDir: dir,
 		OnPodGone: func(uid string) { p.gone <- uid }, Log: logr.Discard(),
+		OnPodTerminating:  func(uid string) { p.terminating <- uid },
 		OnIncarnationOver: func(uid, boot, _ string) { p.over <- uid + "/" + boot },
 	}, clients)
 	ctx, cancel := context.WithCancel(context.Background())

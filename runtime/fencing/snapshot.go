@@ -32,6 +32,9 @@ type savedPod struct {
 	Revision    string     `json:"revision,omitempty"`
 	Terminating bool       `json:"terminating,omitempty"`
 	Owner       savedOwner `json:"owner"`
+	// GraceEnds, in Unix seconds, and GraceSeconds are set for a terminating pod, except by older releases.
+	GraceEnds    int64 `json:"graceEnds,omitempty"`
+	GraceSeconds int64 `json:"graceSeconds,omitempty"`
 }
 
 // savedOwner is a pod's controller.
@@ -63,10 +66,14 @@ func newSnapshot(pods []*metav1.PartialObjectMetadata, pools []*unstructured.Uns
 		if owner == nil || !(isWorkerPool(owner) && flowPools[owner.UID] || isStatefulSet(owner, statefulSet)) {
 			continue
 		}
-		s.Pods = append(s.Pods, savedPod{
+		saved := savedPod{
 			Name: pod.Name, UID: pod.UID, Revision: pod.Labels[v1alpha1.LabelRevision], Terminating: pod.DeletionTimestamp != nil,
 			Owner: savedOwner{APIVersion: owner.APIVersion, Kind: owner.Kind, Name: owner.Name, UID: owner.UID},
-		})
+		}
+		if saved.Terminating {
+			saved.GraceEnds, saved.GraceSeconds = pod.DeletionTimestamp.Unix(), ptr.Deref(pod.DeletionGracePeriodSeconds, 0)
+		}
+		s.Pods = append(s.Pods, saved)
 	}
 	slices.SortFunc(s.Pools, func(a, b savedPool) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(s.Pods, func(a, b savedPod) int { return cmp.Compare(a.Name, b.Name) })
@@ -74,7 +81,7 @@ func newSnapshot(pods []*metav1.PartialObjectMetadata, pools []*unstructured.Uns
 	return s
 }
 
-// object rebuilds as much of the pod as classifyPod and isProducerPod read.
+// object rebuilds as much of the pod as the functions of checks.go read.
 func (p savedPod) object() *metav1.PartialObjectMetadata {
 	out := &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
 		Name: p.Name, UID: p.UID, Labels: map[string]string{v1alpha1.LabelRevision: p.Revision},
@@ -83,7 +90,7 @@ func (p savedPod) object() *metav1.PartialObjectMetadata {
 		}},
 	}}
 	if p.Terminating {
-		out.DeletionTimestamp = &metav1.Time{}
+		out.DeletionTimestamp, out.DeletionGracePeriodSeconds = new(metav1.Unix(p.GraceEnds, 0)), &p.GraceSeconds
 	}
 	return out
 }

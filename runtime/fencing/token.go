@@ -75,7 +75,7 @@ type privateClaims struct {
 }
 
 // verifyToken checks a token's signature and claims offline. who and expires are set for tokenOK,
-// and also for tokenExpired, which a worker may use during an outage.
+// and also for tokenExpired, which a worker may use if the kubelet could not renew it.
 func verifyToken(token string, set *keySet, want expectedClaims) (who identity, expires time.Time, status tokenStatus) {
 	parsed, err := jwt.ParseSigned(token, algorithms)
 	if err != nil || len(parsed.Headers) != 1 {

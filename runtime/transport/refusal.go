@@ -27,7 +27,7 @@ const (
 	LabelTokenUnbound         Label = "token-unbound"                // not bound to a pod
 	LabelPodDeleted           Label = "pod-deleted"                  // bound to an object that is gone
 	LabelPodUnknown           Label = "pod-unknown"                  // no such pod UID in the namespace
-	LabelPodTerminating       Label = "pod-terminating"              // the pod is being deleted
+	LabelPodTerminating       Label = "pod-terminating"              // the pod is past its grace period
 	LabelPodForeign           Label = "pod-foreign"                  // no pool of this flow owns the pod (B-083)
 	LabelLeaseHeld            Label = "lease-held"                   // another process of the pod holds its Lease (B-087, B-089)
 	LabelLeaseDeleted         Label = "lease-deleted"                // the pod's Lease was deleted under the process

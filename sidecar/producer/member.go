@@ -369,6 +369,13 @@ func (m *member) podGone(uid string) {
 	}
 }
 
+// podTerminating reports to the producer that the deletion of a pod has begun.
+func (m *member) podTerminating(uid string) {
+	if term := m.term.Load(); term != nil {
+		term.producer.WorkerTerminating(uid)
+	}
+}
+
 // incarnationOver reports to the producer that a worker process has ended.
 func (m *member) incarnationOver(podUID, bootNonce, reason string) {
 	if term := m.term.Load(); term != nil {

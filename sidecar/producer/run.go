@@ -203,6 +203,7 @@ func (s *sidecar) authenticator(document runtimeconfig.Producer) (transport.Auth
 		TrustNamespace:         s.trustsNamespace,
 		IsSource:               s.isSourceAccount,
 		OnPodGone:              func(uid string) { s.member.podGone(uid) },
+		OnPodTerminating:       func(uid string) { s.member.podTerminating(uid) },
 		StateDir:               s.DataDir, FlowUID: document.FlowUID,
 		OnIncarnationOver: func(uid, boot, reason string) { s.member.incarnationOver(uid, boot, reason) },
 		Log:               s.Log.WithName("fencing"),

@@ -30,6 +30,10 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 	s.queue.isSource = func(name string) bool { return m.sources.configOf(name).Name != "" }
 	m.halt = func(f delivery.Failed) (haltRecord, bool) { return haltOf(s.wanted.Load().Value, f) }
 	m.nonce = func() int64 { return s.wanted.Load().Value.RecoverNonce }
+	var listeningSince time.Time
+	if s.guard != nil { // outside a cluster, workers are given the address
+		listeningSince = time.Now() //nolint:forbidigo // the endpoint runs on the real clock
+	}
 	m.newProducer = func(owner, annotation string, failed func(delivery.Failed)) (*endpoint.Producer, int64) {
 		document := s.wanted.Load().Value
 		halted, err := haltedBy(s.HaltFile, annotation, document)
@@ -46,6 +50,7 @@ func (s *sidecar) newMember(document runtimeconfig.Producer, authenticator trans
 			Results:          resultBounds(document),
 			HandOver:         m.shared,
 			Shared:           m.shared,
+			ListeningSince:   listeningSince,
 			Watermark:        m.watermark.latest,
 			Halted:           halted,
 			OnFailed: func(f delivery.Failed) {

@@ -293,7 +293,7 @@ func (s *site) withoutKeys() {
 	})
 }
 
-// endOfAPod: a terminating pod may not bind anew, a deleted one is refused and reported, and its successor of the same name is another.
+// endOfAPod: a pod past its grace period may not bind, a deleted one is refused and reported, and its successor of the same name is another.
 func (s *site) endOfAPod(pool *v1alpha1.WorkerPool) {
 	s.t.Helper()
 	ctx := s.t.Context()
