@@ -165,10 +165,14 @@ func producerService(flow *v1alpha1.WorkPullingFlow) *corev1.Service {
 	return service
 }
 
+// intakeService also has the workers' port; see runtimeconfig.StableProducerHost.
 func intakeService(flow *v1alpha1.WorkPullingFlow) *corev1.Service {
 	service := &corev1.Service{ObjectMeta: metadata(flow, runtimeconfig.IntakeName(flow.Name)), Spec: corev1.ServiceSpec{
 		Selector: podbuilder.ProducerLabels(flow),
-		Ports:    []corev1.ServicePort{servicePort("https", "https", 443, runtimeconfig.PortIntake)},
+		Ports: []corev1.ServicePort{
+			servicePort("https", "https", 443, runtimeconfig.PortIntake),
+			servicePort("transport", "tls", runtimeconfig.PortTransport, runtimeconfig.PortTransport),
+		},
 	}}
 	usermetadata.Set(service, flow.Spec.Intake.ServiceMetadata)
 	return service

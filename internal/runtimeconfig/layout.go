@@ -112,6 +112,18 @@ func ProducerHost(flow, namespace string) string {
 	return ProducerName(flow) + "." + namespace + ".svc"
 }
 
+// StableProducerHost returns the name of the intake Service for a ProducerHost, and false for other
+// hosts. Its address outlasts the producer's pod, but leads only to pods that are ready.
+func StableProducerHost(host string) (string, bool) {
+	service, domain, _ := strings.Cut(host, ".")
+	flow, isProducer := strings.CutSuffix(service, ProducerName(""))
+	_, zone, _ := strings.Cut(domain, ".")
+	if !isProducer || zone != "svc" {
+		return "", false
+	}
+	return IntakeName(flow) + "." + domain, true
+}
+
 // WorkerHost is the server name in the certificate of a pool's workers. The operator dials the pod's IP and verifies this name.
 func WorkerHost(pool, namespace string) string {
 	return WorkerName(pool) + "." + namespace + ".pool.workpulling.dev"

@@ -7,13 +7,15 @@ import (
 	"math/rand/v2"
 	"net"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // dialStagger is how long a dial may take before the next address is tried in parallel.
 const dialStagger = 200 * time.Millisecond
 
 // dialAny connects to the first address of a name that answers. A flow has one per producer, and a
-// dead one delays a worker by dialStagger at most. The order is random, to spread the workers.
+// dead one delays a worker by dialStagger at most.
 func dialAny(ctx context.Context, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -22,14 +24,24 @@ func dialAny(ctx context.Context, address string) (net.Conn, error) {
 	if net.ParseIP(host) != nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	hosts, err := net.DefaultResolver.LookupHost(ctx, host)
+	hosts, err := hostsToDial(ctx, host, net.DefaultResolver.LookupHost)
 	if err != nil {
 		return nil, fmt.Errorf("dialling %s: %w", address, err)
 	}
-	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	return dialFirst(ctx, hosts, func(ctx context.Context, host string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 	})
+}
+
+// hostsToDial returns the addresses of a name in random order, to spread the workers. A flow's stable
+// name comes last: after the producer has moved, DNS caches have its old address or none.
+func hostsToDial(ctx context.Context, name string, lookUp func(context.Context, string) ([]string, error)) ([]string, error) {
+	hosts, err := lookUp(ctx, name)
+	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	if stable, ok := runtimeconfig.StableProducerHost(name); ok {
+		return append(hosts, stable), nil
+	}
+	return hosts, err
 }
 
 // dialFirst returns the first connection to any of hosts. It starts the dials in order, each after

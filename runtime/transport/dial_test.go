@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/workpulling/workpulling/internal/testkit"
 )
 
@@ -84,5 +86,27 @@ func TestRouteForgetsAHint(t *testing.T) {
 	none.setHint("x")
 	if none.takeHint() != "" {
 		t.Error("a missing route knows something")
+	}
+}
+
+func TestAProducerIsAlsoDialledAtItsStableName(t *testing.T) {
+	for _, tc := range []struct {
+		name         string
+		cached, want []string
+	}{
+		{"a-producer.shop.svc", []string{"10.0.0.1"}, []string{"10.0.0.1", "a-intake.shop.svc"}},
+		{"a-producer.shop.svc", nil, []string{"a-intake.shop.svc"}},
+		{"a-producer.shop.invalid", []string{"10.0.0.1"}, []string{"10.0.0.1"}},
+		{"operator.shop.svc", nil, nil},
+	} {
+		got, err := hostsToDial(t.Context(), tc.name, func(context.Context, string) ([]string, error) {
+			if tc.cached == nil {
+				return nil, &net.DNSError{IsNotFound: true}
+			}
+			return tc.cached, nil
+		})
+		if diff := cmp.Diff(tc.want, got); diff != "" || (err != nil) != (tc.want == nil) {
+			t.Errorf("%s with %v: %s %v", tc.name, tc.cached, diff, err)
+		}
 	}
 }

@@ -1,6 +1,8 @@
 package children
 
 import (
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -10,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/workpulling/workpulling/internal/operator/usermetadata"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 )
 
 // Merge writes into observed what desired asks for, and says whether anything differed. Fields that the API server fills in are not
@@ -33,7 +36,7 @@ func Merge(observed, desired client.Object) bool {
 		return set(&observed.(*rbacv1.ClusterRoleBinding).Subjects, want.Subjects) || changed
 	case *corev1.Service:
 		got := observed.(*corev1.Service)
-		ports := set(&got.Spec.Ports, want.Spec.Ports)
+		ports := set(&got.Spec.Ports, portsFor(got, want.Spec.Ports))
 		selector := set(&got.Spec.Selector, want.Spec.Selector)
 		publish := set(&got.Spec.PublishNotReadyAddresses, want.Spec.PublishNotReadyAddresses)
 		return ports || selector || publish || changed
@@ -94,4 +97,14 @@ func overlay(observed, desired map[string]string) (map[string]string, bool) {
 		changed = true
 	}
 	return observed, changed
+}
+
+// portsFor leaves the workers' port out of a Service that its user has exposed outside the cluster.
+func portsFor(service *corev1.Service, ports []corev1.ServicePort) []corev1.ServicePort {
+	spec := &service.Spec
+	exposed := spec.Type == corev1.ServiceTypeLoadBalancer || spec.Type == corev1.ServiceTypeNodePort || len(spec.ExternalIPs) > 0
+	if !exposed || spec.ClusterIP == corev1.ClusterIPNone {
+		return ports
+	}
+	return slices.DeleteFunc(slices.Clone(ports), func(p corev1.ServicePort) bool { return p.Port == runtimeconfig.PortTransport })
 }
