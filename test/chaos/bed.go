@@ -212,7 +212,7 @@ func (b *Bed) books(ctx context.Context) error {
 			Jobs:   "https://" + b.intakeHost(f) + "/v1/flows/" + f.name + "/jobs",
 			Client: b.submitter(f),
 			Token:  b.bearer,
-			Seed:   2*b.Seed + uint64(i), Rate: b.Rate, Outstanding: 2000, Journal: journal, Features: true,
+			Seed:   2*b.Seed + uint64(i), Rate: b.Rate, Outstanding: 2000, Journal: journal, Features: true, LongEvery: longEvery,
 		}
 		f.load.Begin()
 		b.callbacks.HandleFunc("POST /"+f.name, f.load.ReceiveCallback)

@@ -38,6 +38,8 @@ type trait struct {
 	perFlow bool
 	// control: it takes something of the control plane away, which the data plane must not notice.
 	control bool
+	// planned: it is maintenance, which must start no running job again.
+	planned bool
 	// reason is what it explains about jobs that ran again; empty where it may make no job run again.
 	reason Reason
 }
@@ -52,15 +54,15 @@ var traits = []trait{
 	{kind: FenceProducer, lasts: true, reason: ReasonTakeover},
 	{kind: CutNode, perFlow: true, lasts: true, reason: ReasonNodeCutOff},
 	{kind: LoseNode, perFlow: true, reason: ReasonNodeLost},
-	{kind: DrainNode, perFlow: true},
+	{kind: DrainNode, perFlow: true, planned: true},
 	{kind: StopAPIServer, lasts: true, control: true},
 	{kind: FreezeAPIServer, lasts: true, control: true},
 	{kind: RemoveOperator, lasts: true, control: true},
 	{kind: KillOperator},
 	{kind: KillDatabase, lasts: true, reason: ReasonDatabaseAway},
 	{kind: RestoreEtcd, lasts: true, reason: ReasonPast},
-	{kind: RollPool, perFlow: true},
-	{kind: ScalePool, perFlow: true, lasts: true},
+	{kind: RollPool, perFlow: true, planned: true},
+	{kind: ScalePool, perFlow: true, planned: true, lasts: true},
 	{kind: RenewServing},
 	{kind: RotateAuthority},
 	{kind: RotateKey},

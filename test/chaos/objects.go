@@ -39,6 +39,9 @@ const appProgram = mountPath + "/app"
 // usuallyTakes is how long most jobs take, so that some are running at any moment.
 const usuallyTakes = 100 * time.Millisecond
 
+// longEvery gives each worker two or three long jobs at a time, at the default rate.
+const longEvery = 200
+
 // objects makes the volume, the rights of the submitter, the flows and the pools.
 func (b *Bed) objects(ctx context.Context) error {
 	b.flows = []*flow{{name: "local"}, {name: "postgresql", shared: true}}
@@ -159,9 +162,9 @@ func (b *Bed) flow(f *flow) client.Object {
 }
 
 func (b *Bed) pool(f *flow) client.Object {
-	pool := builders.MakePool(f.name, b.namespace, f.name).Replicas(workers).Concurrency(8).
+	pool := builders.MakePool(f.name, b.namespace, f.name).Replicas(workers).Concurrency(12).
 		Handler(prober.AppPort, "/jobs", int32(prober.HandlerTimeout/time.Second)).Obj()
-	pool.Spec.Drain.TimeoutSeconds = 60
+	pool.Spec.Drain.TimeoutSeconds = 120
 	pool.Spec.Template = corev1.PodTemplateSpec{Spec: corev1.PodSpec{
 		AutomountServiceAccountToken: ptr.To(false),
 		SecurityContext: &corev1.PodSecurityContext{

@@ -72,11 +72,7 @@ func (r Rerun) explain(acts []Act) Reason {
 	if status := r.Before.Status; status != 0 && !r.Before.Good() {
 		return ReasonFailed
 	}
-	until := r.Before.Ended
-	if until == 0 {
-		until = r.Run.Began
-	}
-	if slow := time.Duration(min(until, r.Run.Began) - r.Before.Began); r.Before.Status != 0 && slow >= prober.HandlerTimeout-timeoutSlack {
+	if r.timedOut() {
 		return ReasonSlow
 	}
 	hit := func(about func(Act) bool) Reason {
@@ -99,13 +95,27 @@ func (r Rerun) explain(acts []Act) Reason {
 	switch {
 	case byWorker != "":
 		return byWorker
-	case byProducer != "":
+	case byProducer != "" && !r.longAndPlanned(acts):
 		return byProducer
 	case r.Before.Good() && time.Duration(r.Run.Began-r.Before.Ended) > prober.DeduplicationWindow:
 		return ReasonAgain
 	default:
 		return Unexplained
 	}
+}
+
+// timedOut reports whether the run before ended, and had passed the handler timeout when the next began.
+func (r Rerun) timedOut() bool {
+	took := time.Duration(min(r.Before.Ended, r.Run.Began) - r.Before.Began)
+	return r.Before.Status != 0 && !prober.Long(r.ID) && took >= prober.HandlerTimeout-timeoutSlack
+}
+
+// longAndPlanned reports whether a long job started again during a planned change. Such a job spans
+// several faults, and an earlier one of its producer must not excuse the change.
+func (r Rerun) longAndPlanned(acts []Act) bool {
+	return prober.Long(r.ID) && slices.ContainsFunc(acts, func(a Act) bool {
+		return traitOf(a.Kind).planned && a.overlaps(r.Run.Began, r.Run.Began, 0)
+	})
 }
 
 // timeoutSlack is how much earlier than the ledger shows a sidecar may have begun to wait for the app.

@@ -86,3 +86,14 @@ func TestPastsKnowWhenSidecarsEnded(t *testing.T) {
 		t.Errorf("lives %v, want %v", got, want)
 	}
 }
+
+func TestNothingExcusesAPlannedChangeThatRepeatsALongJob(t *testing.T) {
+	runs := map[string][]prober.Run{"1+long": {ran("v", 100, 160, 200), ran("w", 150, 210, 200)}}
+	killed := Act{Kind: KillProducer, From: at(105), To: at(106), Flows: []string{"f"}}
+	for _, kind := range []Kind{DrainNode, RollPool, ScalePool} {
+		acts := []Act{killed, {Kind: kind, From: at(120), To: at(165), Flows: []string{"f"}}}
+		if got := Reruns("f", runs, acts)[0].Reason; got != Unexplained {
+			t.Errorf("%s: %s", kind, got)
+		}
+	}
+}

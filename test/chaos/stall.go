@@ -28,7 +28,7 @@ func (s Stall) String() string {
 }
 
 // Stalls finds the stalls of a flow. A job waits from its acceptance until it is done: its first run that ended well, or what the intake
-// said of it. Jobs that always fail are left out, for they wait on purpose.
+// said of it. Jobs that always fail or run long are left out, for they take time on purpose.
 func Stalls(flow string, records map[string]prober.Record, runs map[string][]prober.Run, acts []Act, end prober.Moment, grace time.Duration) []Stall {
 	var out []Stall
 	waiting, last := 0, prober.Moment(0)
@@ -63,7 +63,7 @@ type change struct {
 func changes(records map[string]prober.Record, runs map[string][]prober.Run, end prober.Moment) []change {
 	var out []change
 	for id, r := range records {
-		if !r.Accepted || prober.Poisoned(id) {
+		if !r.Accepted || prober.Poisoned(id) || prober.Long(id) {
 			continue
 		}
 		done := r.SettledAt

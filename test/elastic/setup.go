@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -25,9 +26,10 @@ import (
 
 const (
 	clusterName = "workpulling-elastic"
-	// drainedNode is the second of the cluster's two nodes. It runs only workers.
-	drainedNode = "node-2"
-	auditPolicy = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [
+	// drainedNode is the second of the cluster's two nodes. It runs workers and the producers.
+	drainedNode   = "node-2"
+	remainingNode = "node-1"
+	auditPolicy   = `{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [
 		{"level": "None", "verbs": ["get", "list", "watch"]}, {"level": "Metadata"}]}`
 )
 
@@ -149,7 +151,7 @@ func (b *bench) values(s system) manifestValues {
 	}
 }
 
-// installSystems keeps the operator, the scaler and the producer off the drained node, as the broker is.
+// installSystems keeps the operator and the scaler off the drained node, and puts the producers on it.
 func (b *bench) installSystems(ctx context.Context) error {
 	if err := b.kubectl.Do(ctx, "cordon", drainedNode); err != nil {
 		return err
@@ -159,6 +161,9 @@ func (b *bench) installSystems(ctx context.Context) error {
 			"scaler.enabled=true", "scaler.replicas=1", "scaler.keda.enabled=true", "scaler.externalMetrics=Disabled"); err != nil {
 			return err
 		}
+	}
+	if err := errors.Join(b.kubectl.Do(ctx, "uncordon", drainedNode), b.kubectl.Do(ctx, "cordon", remainingNode)); err != nil {
+		return err
 	}
 	for _, s := range b.systems {
 		say("installing: %s", s.Title)
@@ -174,7 +179,7 @@ func (b *bench) installSystems(ctx context.Context) error {
 			return fmt.Errorf("waiting for %s: %w", s.Name, err)
 		}
 	}
-	return b.kubectl.Do(ctx, "uncordon", drainedNode)
+	return b.kubectl.Do(ctx, "uncordon", remainingNode)
 }
 
 // awaitWorkload waits until a system can take jobs.

@@ -117,7 +117,7 @@ func (a *app) ServeHTTP(answer http.ResponseWriter, request *http.Request) {
 	// What has started goes on when the sidecar goes away, as apps do that are not told.
 	ctx := context.WithoutCancel(request.Context())
 	if !useFeature(ctx, request, &start, &conduct) {
-		http.Error(answer, "the sidecar does not tell the checkpoint", http.StatusServiceUnavailable)
+		http.Error(answer, "the sidecar does not answer", http.StatusServiceUnavailable)
 		return
 	}
 	if err := a.run(ctx, request, start, conduct); err != nil {

@@ -29,6 +29,7 @@ const (
 	resumed   feature = "resumed"   // it fails until it receives a checkpoint
 	orderedA  feature = "key-a"     // the flow must order its keys strictly
 	orderedB  feature = "key-b"
+	long      feature = "long" // it extends its timeout and takes longJob; see Load.LongEvery
 )
 
 var features = []feature{delayed, high, low, expired, cancelled, resumed, orderedA, orderedB}
@@ -42,6 +43,8 @@ const (
 	// and time for the request to reach the app.
 	startsAfterCancel = 10*time.Second + onTheWay
 	callbackLimit     = 2 * time.Minute
+	// longJob outlasts a producer's move, and the new producer's wait for its workers.
+	longJob = time.Minute
 )
 
 // UseFeatures prepares a flow for a Load with Features. callback must lead to Load.ReceiveCallback.
@@ -58,6 +61,17 @@ func (j Job) withFeature(n int) Job {
 	}
 	return j
 }
+
+// asLong makes a long job of one that has no other role.
+func (j Job) asLong() Job {
+	if featureOf(j.EventID) == "" && !Poisoned(j.EventID) {
+		j.EventID += featureMark + string(long)
+	}
+	return j
+}
+
+// Long reports whether a job runs past HandlerTimeout by right.
+func Long(messageID string) bool { return featureOf(messageID) == long }
 
 func featureOf(id string) feature {
 	_, name, _ := strings.Cut(id, featureMark)
@@ -167,6 +181,13 @@ func useFeature(ctx context.Context, delivery *http.Request, start *Entry, c *co
 		return true
 	case cancelled:
 		c.takes, c.status = time.Second, http.StatusServiceUnavailable
+	case long:
+		extension := fmt.Sprintf(`{"extendTimeoutSeconds": %d}`, 2*longJob/time.Second)
+		status, _, err := exchange(ctx, checkpointClient, http.MethodPost, delivery.Header.Get("Workpulling-Job-Url")+"/progress", "", extension)
+		if err != nil || !good(status) {
+			return false
+		}
+		c.takes, c.status = longJob, http.StatusOK
 	case resumed:
 		stored, ok := checkpoint(ctx, delivery, http.MethodGet, "")
 		if !ok {

@@ -55,6 +55,8 @@ type Load struct {
 	// Features gives some jobs options, cancels some and reads results; see JudgeFeatures. The flow needs
 	// UseFeatures.
 	Features bool
+	// LongEvery makes one job in so many run for a minute (0 = none). It needs Features.
+	LongEvery int
 
 	next                         atomic.Int64
 	accepted, settled, submitted atomic.Int64
@@ -152,6 +154,9 @@ func (l *Load) one(ctx context.Context) {
 	job := JobOf(l.Seed, n)
 	if l.Features {
 		job = job.withFeature(n)
+	}
+	if l.LongEvery > 0 && n%l.LongEvery == len(features) {
+		job = job.asLong()
 	}
 	l.submitted.Add(1)
 	l.note(job, Submitted)

@@ -154,7 +154,8 @@ func (c ControlPlane) CoreDNS() Component {
 	}
 }
 
-// Corefile is CoreDNS's configuration, to be written to the directory of the kubeconfigs.
+// Corefile is CoreDNS's configuration, to be written to the directory of the kubeconfigs. It keeps
+// answers for 30 s, as managed clusters do.
 func (c ControlPlane) Corefile() []byte {
 	return fmt.Appendf(nil, `cluster.local:53 in-addr.arpa:53 {
     errors
@@ -162,8 +163,9 @@ func (c ControlPlane) Corefile() []byte {
     kubernetes {
         kubeconfig %s
         pods insecure
-        ttl 5
+        ttl 30
     }
+    cache 30
 }
 .:53 {
     errors
