@@ -338,8 +338,8 @@ type DedupSpec struct {
 	MaxProducers *int32 `json:"maxProducers,omitempty"`
 
 	// producerIdleSeconds is how long a silent producer is remembered; removal can take up
-	// to twice as long. Set it above the longest producer outage after which finished jobs
-	// must not run again. 0 means no limit. Defaults to 300.
+	// to twice as long. A worker with unstored outcomes waits at least an hour, and for as long
+	// as it drains. 0 means no limit. Defaults to 300.
 	//
 	// +optional
 	// +kubebuilder:default=300
