@@ -190,9 +190,9 @@ func TestNewJobsPassTheBarrierUnlessALimitForbidsIt(t *testing.T) {
 func TestOnlyNewJobsExpireBehindTheBarrier(t *testing.T) {
 	w := newWorld(t, nil)
 	w.worker("a", nil).dead = true
-	w.producer(10).submit(optionJob("old", "expires=1970-01-01T00:00:02Z"))
+	w.producer(10).submit(optionJob("old", "expires=2s"))
 	w.restart()
-	w.producer(10).submit(optionJob("soon", "expires=1970-01-01T00:00:03Z"), optionJob("late", "expires=1970-01-01T00:00:20Z"))
+	w.producer(10).submit(optionJob("soon", "expires=3s"), optionJob("late", "expires=20s"))
 	for want := 1; want <= 3; want++ {
 		w.advance(8 * time.Second)
 		w.equal("dead letters", w.ctl.Stats().DeadLettered, want)
