@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/tools/go/analysis"
 	"golang.org/x/tools/go/analysis/checker"
+	"golang.org/x/tools/go/analysis/passes/scannererr"
 	"golang.org/x/tools/go/analysis/suite/vet"
 	"golang.org/x/tools/go/packages"
 )
@@ -36,7 +37,10 @@ func run(system string, patterns []string) error {
 	if err != nil {
 		return err
 	}
-	graph, err := checker.Analyze(slices.DeleteFunc(slices.Clone(vet.Suite), needsFacts), loaded, nil)
+	analyzers := slices.DeleteFunc(slices.Clone(vet.Suite), func(a *analysis.Analyzer) bool {
+		return needsFacts(a) || a == scannererr.Analyzer // which the vet of Go 1.26 lacks
+	})
+	graph, err := checker.Analyze(analyzers, loaded, nil)
 	if err != nil {
 		return err
 	}
