@@ -18,8 +18,8 @@ import (
 // After a timeout, context.Cause(ctx) matches context.DeadlineExceeded.
 //
 // ctx also ends when the job is cancelled, with the cause ErrCancelRequested. Then nil still confirms
-// the job, and any error ends it as cancelled. SetResult, ReportProgress, ExtendTimeout and
-// SaveCheckpoint take ctx, or a context derived from it.
+// the job, and any error ends it as cancelled. SetResult, ReportProgress, ExtendTimeout,
+// SaveCheckpoint and QueueCheckpoint take ctx, or a context derived from it.
 type Handler func(ctx context.Context, d Delivery) error
 
 // Delivery is a job in the hands of a worker.
@@ -34,7 +34,7 @@ type Delivery struct {
 	Redelivered bool
 	// Sequence is the place of the job in the queue of its flow, from 1: jobs with a lower one were stored earlier.
 	Sequence int64
-	// Checkpoint is what an earlier attempt gave to SaveCheckpoint last, or empty.
+	// Checkpoint is what an earlier attempt gave to SaveCheckpoint or QueueCheckpoint last, or empty.
 	Checkpoint []byte
 	// Expires is the time by which this attempt had to start, or zero. It does not end the attempt.
 	Expires time.Time
@@ -144,7 +144,19 @@ func SaveCheckpoint(ctx context.Context, data []byte) error {
 	if drain := endpoint.AttemptOf(ctx).Drain(); drain != nil && drain.Expired() {
 		wait = context.WithoutCancel(ctx) // the worker's stop ends the wait
 	}
-	err := endpoint.AttemptOf(ctx).SaveCheckpoint(wait, data)
+	return checkpointError(ctx, endpoint.AttemptOf(ctx).SaveCheckpoint(wait, data))
+}
+
+// QueueCheckpoint is like SaveCheckpoint, but does not wait: nil means that the worker has the
+// checkpoint, not that it is durable. The worker stores the newest one as soon as it can, also after
+// the handler has returned an error, and logs it if it has to give up.
+func QueueCheckpoint(ctx context.Context, data []byte) error {
+	_, err := endpoint.AttemptOf(ctx).QueueCheckpoint(context.WithoutCancel(ctx), data, 0)
+	return checkpointError(ctx, err)
+}
+
+// checkpointError translates an endpoint's error into those of this package.
+func checkpointError(ctx context.Context, err error) error {
 	refused, ok := errors.AsType[*endpoint.RefusedError](err)
 	switch {
 	case errors.Is(err, endpoint.ErrAbandoned):

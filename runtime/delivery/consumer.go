@@ -194,7 +194,7 @@ func (c *Consumer) fromController(now Now, message protocol.ToWorker) {
 		}
 	case protocol.CheckpointAck:
 		if r := c.checkpoints[m.CheckpointID]; c.ours(now, m.BindingID) && r != nil {
-			c.answerCheckpoint(r, m.Code)
+			c.checkpointAcknowledged(now, r, m.Code)
 		}
 	case protocol.Heartbeat:
 		if c.ours(now, m.BindingID) {

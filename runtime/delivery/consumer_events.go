@@ -77,6 +77,14 @@ type (
 		Run  RunID
 		Data []byte
 	}
+	// QueueCheckpoint is like SaveCheckpoint, but the Consumer keeps the checkpoint until it is stored.
+	// CheckpointPending answers it if there is no controller, or once the run's checkpoints have been
+	// unstored for Wait. An outage therefore delays a handler only once.
+	QueueCheckpoint struct {
+		Run  RunID
+		Data []byte
+		Wait time.Duration
+	}
 	// AppReady says whether the app answers its port. Until it does there is no demand, and when it stops, unstarted jobs go back.
 	AppReady struct{ Ready bool }
 	// AppRestarted says that the app process was replaced; every running handler ended with it, in failure, orphans included.
@@ -110,6 +118,7 @@ func (HandlerDone) consumerEvent()         {}
 func (HandlerProgress) consumerEvent()     {}
 func (ExtendTimeout) consumerEvent()       {}
 func (SaveCheckpoint) consumerEvent()      {}
+func (QueueCheckpoint) consumerEvent()     {}
 func (AppReady) consumerEvent()            {}
 func (AppRestarted) consumerEvent()        {}
 func (Cordon) consumerEvent()              {}
@@ -153,11 +162,18 @@ type (
 	// NotifyCancelled asks the host to tell a handler that its job is cancelled, once for each run. The
 	// handler's outcome still counts, and its timeout still applies.
 	NotifyCancelled struct{ Run RunID }
-	// CheckpointAnswered answers every SaveCheckpoint of a run so far. Code is empty if the latest is
-	// durable, and RefusedUnavailable if that is unknown.
+	// CheckpointAnswered answers every open SaveCheckpoint and QueueCheckpoint of a run. Code is
+	// empty if the latest is durable, and RefusedUnavailable if that is unknown.
 	CheckpointAnswered struct {
 		Run  RunID
 		Code protocol.RefusalCode
+	}
+	// CheckpointPending answers every open QueueCheckpoint of a run: the latest is not durable yet.
+	CheckpointPending struct{ Run RunID }
+	// CheckpointDropped warns that a pending checkpoint was given up before it was known to be durable.
+	CheckpointDropped struct {
+		Flow, MessageID string
+		Code            protocol.RefusalCode
 	}
 	// HandlerHung warns that an abandoned handler has not answered within HangGrace.
 	HandlerHung struct{ Flow, MessageID string }
@@ -185,6 +201,8 @@ func (StartHandler) consumerAction()       {}
 func (CancelHandler) consumerAction()      {}
 func (NotifyCancelled) consumerAction()    {}
 func (CheckpointAnswered) consumerAction() {}
+func (CheckpointPending) consumerAction()  {}
+func (CheckpointDropped) consumerAction()  {}
 func (HandlerHung) consumerAction()        {}
 func (OrphanEnded) consumerAction()        {}
 func (ProducersEvicted) consumerAction()   {}

@@ -6,13 +6,8 @@ import (
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-const (
-	// progressInterval is the least time between two progress reports of one job.
-	progressInterval = time.Second
-	// checkpointTimeout is how long a handler waits for the answer to a checkpoint at most. It covers
-	// a restart or takeover of the producer.
-	checkpointTimeout = 30 * time.Second
-)
+// progressInterval is the least time between two progress reports of one job.
+const progressInterval = time.Second
 
 // reports holds what a running handler has said and the controller may still need to hear.
 type reports struct {
@@ -22,10 +17,7 @@ type reports struct {
 	progressUnsent bool
 	nextProgress   Now
 
-	checkpoint     []byte
-	checkpointID   uint64 // 0 unless a checkpoint is unanswered
-	nextCheckpoint Now
-	giveUpAt       Now
+	checkpoint *unstoredCheckpoint
 }
 
 func (c *Consumer) reportsOf(r *run) *reports {
@@ -51,53 +43,43 @@ func (c *Consumer) noteProgress(now Now, r *run, ev HandlerProgress) {
 	c.sendReports(now, r)
 }
 
-func (c *Consumer) saveCheckpoint(now Now, r *run, data []byte) {
-	if r.abandoned {
-		c.emit(CheckpointAnswered{Run: r.id, Code: protocol.RefusedFenced})
+// repeatReports tells a controller that may be a new one what the handler has said so far.
+func (c *Consumer) repeatReports(now Now, r *run) {
+	p := r.reports
+	if p == nil {
 		return
 	}
-	p := c.reportsOf(r)
-	if p.checkpointID == 0 {
-		p.giveUpAt = now + checkpointTimeout
+	p.progressUnsent = p.progress != nil
+	if p.checkpoint != nil {
+		p.checkpoint.sendAt = now
 	}
-	delete(c.checkpoints, p.checkpointID)
-	c.group.lastCheckpoint++
-	p.checkpoint, p.checkpointID, p.nextCheckpoint = data, c.group.lastCheckpoint, now
-	c.checkpoints[p.checkpointID] = r
+	if r.outcome != nil {
+		r.outcome.offeredAt = now
+	}
 	c.sendReports(now, r)
 }
 
-// repeatReports tells a controller that may be a new one what the handler has said so far.
-func (c *Consumer) repeatReports(now Now, r *run) {
-	if p := r.reports; p != nil {
-		p.progressUnsent, p.nextCheckpoint = p.progress != nil, now
-		c.sendReports(now, r)
-	}
-}
+// canReport reports whether a controller has confirmed the binding on the open stream.
+func (c *Consumer) canReport() bool { return c.bound() && c.connected && !c.registration.unanswered }
 
 // sendReports sends what is due, answers a checkpoint that cannot be stored, and sets the timer.
 func (c *Consumer) sendReports(now Now, r *run) {
 	p, reg := r.reports, &c.registration
-	answered := c.bound() && c.connected && !reg.unanswered
-	switch {
-	case p.checkpointID == 0:
-	case !reg.capabilities.Has(protocol.CanCheckpoint):
-		c.answerCheckpoint(r, protocol.RefusedUnsupported)
-	case answered && r.entry == nil: // the controller has not adopted the job
-		c.answerCheckpoint(r, protocol.RefusedFenced)
-	case now >= p.giveUpAt:
-		c.answerCheckpoint(r, protocol.RefusedUnavailable)
-	}
+	c.reviewCheckpoint(now, r)
+	u := p.checkpoint
 	c.timers.stop(p.timer)
 	wakeBy := func(at Now) {
 		if !p.timer.armed() || at < p.timer.at {
 			c.timers.set(p.timer, at)
 		}
 	}
-	if p.checkpointID != 0 {
-		wakeBy(p.giveUpAt)
+	if u != nil && u.saveWait.open {
+		wakeBy(u.saveWait.until)
 	}
-	if !answered || r.entry == nil || reg.capabilities&(protocol.CanCheckpoint|protocol.CanInspect) == 0 {
+	if u != nil && u.queueWait.open {
+		wakeBy(u.queueWait.until)
+	}
+	if !c.canReport() || r.entry == nil || reg.capabilities&(protocol.CanCheckpoint|protocol.CanInspect) == 0 {
 		return // repeatReports follows the next registration
 	}
 	d := &r.entry.delivery
@@ -105,8 +87,8 @@ func (c *Consumer) sendReports(now Now, r *run) {
 	if p.progressUnsent && now >= p.nextProgress {
 		m.Progress, p.progressUnsent, p.nextProgress = p.progress, false, now+progressInterval
 	}
-	if p.checkpointID != 0 && now >= p.nextCheckpoint {
-		m.CheckpointID, m.Checkpoint, p.nextCheckpoint = p.checkpointID, p.checkpoint, now+c.cfg.ResendInterval
+	if u != nil && now >= u.sendAt {
+		c.addCheckpoint(now, r, &m)
 	}
 	if m.Progress != nil || m.CheckpointID != 0 {
 		c.send(m)
@@ -114,25 +96,18 @@ func (c *Consumer) sendReports(now Now, r *run) {
 	if p.progressUnsent {
 		wakeBy(p.nextProgress)
 	}
-	if p.checkpointID != 0 {
-		wakeBy(p.nextCheckpoint)
+	if u != nil {
+		wakeBy(u.sendAt)
 	}
-}
-
-func (c *Consumer) answerCheckpoint(r *run, code protocol.RefusalCode) {
-	p := r.reports
-	delete(c.checkpoints, p.checkpointID)
-	p.checkpoint, p.checkpointID = nil, 0
-	c.emit(CheckpointAnswered{Run: r.id, Code: code})
 }
 
 // endReports stops reporting for an attempt that has ended or is abandoned.
-func (c *Consumer) endReports(r *run) {
+func (c *Consumer) endReports(now Now, r *run) {
 	if r.reports == nil {
 		return
 	}
-	if r.reports.checkpointID != 0 {
-		c.answerCheckpoint(r, protocol.RefusedFenced)
+	if r.reports.checkpoint != nil {
+		c.endCheckpoint(now, r, protocol.RefusedFenced)
 	}
 	c.timers.stop(r.reports.timer)
 	r.reports = nil

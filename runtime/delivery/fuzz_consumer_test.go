@@ -265,7 +265,9 @@ func (w *fuzzedConsumer) registers(f *fuzzedFlow, m protocol.RegisterConsumer) {
 				w.t.Fatalf("I-8: %s is claimed as confirmed and no handler finished it", c.MessageID)
 			}
 		case protocol.ClaimRunning:
-			if w.runs[r].flow != f.name {
+			own := w.group.running.byID[c.MessageID]
+			held := own != nil && own.outcome != nil
+			if w.runs[r].flow != f.name && !held {
 				w.t.Fatalf("I-8: %s is claimed as running and does not run", c.MessageID)
 			}
 		default: // lost, which says nothing
@@ -286,7 +288,11 @@ func (w *fuzzedConsumer) flowOf(conn ConnID) *fuzzedFlow {
 // beyond that it only marks sequences, no more than may ever be in one window.
 func (w *fuzzedConsumer) check() {
 	s := w.group.Status(w.now)
-	if s.Buffered < 0 || s.Running != len(w.running) || s.Unsettled < s.Buffered {
+	held := 0 // outcomes that wait for a checkpoint
+	for _, r := range w.group.running.byRun {
+		held += oneIf(r.outcome != nil && r.queuedCheckpoint() != nil && r.timeout.armed())
+	}
+	if s.Buffered < 0 || s.Running != len(w.running)+held || s.Unsettled < s.Buffered {
 		w.t.Fatalf("I-12: it has lost count: %+v, %d run", s, len(w.running))
 	}
 	if limit := 3 * len(w.flows) * (w.window + w.slots + 1); s.Unsettled > limit {
@@ -361,7 +367,9 @@ func (w *fuzzedConsumer) act() {
 		w.hear(f, protocol.CancelJobs{BindingID: f.binding, WorkerSeqs: []int64{s.number(), f.next - 1 - int64(s.below(4))}})
 	case conReport:
 		run := RunID(1 + s.below(8))
-		w.step([]ConsumerEvent{HandlerProgress{Run: run}, ExtendTimeout{Run: run, By: s.pause()}, SaveCheckpoint{Run: run}}[s.below(3)])
+		w.step([]ConsumerEvent{
+			HandlerProgress{Run: run}, ExtendTimeout{Run: run, By: s.pause()}, SaveCheckpoint{Run: run}, QueueCheckpoint{Run: run, Wait: time.Second},
+		}[s.below(4)])
 	case conCheckpointAck:
 		w.hear(f, protocol.CheckpointAck{BindingID: f.binding, CheckpointID: uint64(s.below(4))})
 	default:

@@ -114,6 +114,12 @@ func (g *ConsumerGroup) handle(now Now, ev ConsumerEvent) {
 		} else {
 			g.todo.emit(CheckpointAnswered{Run: ev.Run, Code: protocol.RefusedFenced})
 		}
+	case QueueCheckpoint:
+		if r := g.run(ev.Run); r != nil {
+			r.consumer.queueCheckpoint(now, r, ev)
+		} else {
+			g.todo.emit(CheckpointAnswered{Run: ev.Run, Code: protocol.RefusedFenced})
+		}
 	case Connected:
 		if c := g.named(ev.Flow); c != nil {
 			c.connect(now, ev.Conn)
@@ -158,7 +164,7 @@ func (g *ConsumerGroup) drop(reason string) { g.drops[reason]++ }
 
 // run returns a running handler that this process has started, or nil.
 func (g *ConsumerGroup) run(id RunID) *run {
-	if r := g.running.byRun[id]; r != nil && !r.orphan {
+	if r := g.running.byRun[id]; r != nil && !r.orphan && r.outcome == nil {
 		return r
 	}
 	return nil

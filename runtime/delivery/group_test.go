@@ -116,6 +116,10 @@ func (r *groupRig) step(ev ConsumerEvent) {
 			r.cancels++
 		case NotifyCancelled:
 			r.notified = append(r.notified, a.Run)
+		case CheckpointPending:
+			r.answers = append(r.answers, "pending")
+		case CheckpointDropped:
+			r.answers = append(r.answers, "dropped: "+a.Code)
 		case CheckpointAnswered:
 			r.answers = append(r.answers, a.Code)
 		case Reconnect:

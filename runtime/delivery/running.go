@@ -40,7 +40,8 @@ type run struct {
 	cancelled      bool
 	forced         bool // timeout is that of a forced cancellation
 	extended       bool
-	reports        *reports // nil until the handler reports something
+	reports        *reports     // nil until the handler reports something
+	outcome        *heldOutcome // nil until the handler has ended
 }
 
 // identity tells two jobs apart that bear the same MessageID: one that was submitted anew after its id was forgotten, or to a
@@ -156,14 +157,19 @@ func (c *Consumer) attach(e *entry, r *run) {
 // abandon gives an attempt up that runs past its timeout, or whose cancellation is forced. Its slot
 // stays taken until the handler answers.
 func (c *Consumer) abandon(now Now, r *run) {
+	if r.outcome != nil {
+		c.releaseOutcome(now, r)
+		return
+	}
 	if r.abandoned {
 		c.markOverdue(r)
 		return
 	}
+	c.flushCheckpoint(now, r)
 	r.abandoned = true
 	c.running.abandoned++
 	reason := "the handler ran past its timeout of " + (r.timeout.at - r.startedAt).Round(time.Millisecond).String()
-	c.endReports(r)
+	c.endReports(now, r)
 	c.timers.set(r.timeout, now+HangGrace(r.limit))
 	c.emit(CancelHandler{Run: r.id, Forced: r.forced})
 	if r.forced {
@@ -184,9 +190,19 @@ func (c *Consumer) abandon(now Now, r *run) {
 }
 
 func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
+	if r.outcome != nil {
+		return // the app has restarted after its answer
+	}
+	c.group.usage.noteAnswer(&ev)
+	if !c.holdOutcome(now, r, &ev) {
+		c.settleRun(now, r, ev, now)
+	}
+}
+
+// settleRun ends a run with the answer that its handler gave at endedAt.
+func (c *Consumer) settleRun(now Now, r *run, ev HandlerDone, endedAt Now) {
 	c.finish(now, r)
 	defer c.running.give(r)
-	c.group.usage.noteAnswer(&ev)
 	if r.abandoned {
 		c.drop("late-answer")
 		return
@@ -197,7 +213,7 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 	}
 	said := protocol.Settlement{
 		Outcome: outcome, Reason: ev.Reason, RetryAfter: clampRetryAfter(ev.RetryAfter),
-		Duration: now - r.startedAt, MaxAttempts: ev.MaxAttempts,
+		Duration: endedAt - r.startedAt, MaxAttempts: ev.MaxAttempts,
 	}
 	if !ev.ResultOmitted {
 		said.Output = r.clipOutput(outcome, ev.Output)
@@ -261,7 +277,7 @@ func clampRetryAfter(wait time.Duration) time.Duration {
 }
 
 func (c *Consumer) finish(now Now, r *run) {
-	c.endReports(r)
+	c.endReports(now, r)
 	c.group.release(r)
 	c.runs--
 	if r.abandoned {

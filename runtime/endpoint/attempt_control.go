@@ -101,28 +101,65 @@ func (t Attempt) post(event delivery.ConsumerEvent) {
 // RefusedFenced, RefusedUnsupported, RefusedQueueFull, RefusedInvalid or RefusedUnavailable. After
 // the last, the checkpoint may have been stored.
 func (t Attempt) SaveCheckpoint(ctx context.Context, data []byte) error {
+	_, err := t.sendCheckpoint(ctx, data, false, 0)
+	return err
+}
+
+// QueueCheckpoint is like SaveCheckpoint, but the worker keeps the newest checkpoint and stores it
+// when it can. The call returns false and no error if there is no producer, or once the attempt's
+// checkpoints have been unstored for wait, at most 30 s. An outage therefore delays only one call.
+func (t Attempt) QueueCheckpoint(ctx context.Context, data []byte, wait time.Duration) (durable bool, err error) {
+	return t.sendCheckpoint(ctx, data, true, wait)
+}
+
+// checkpointPending stands for delivery.CheckpointPending among the answers to a checkpointCaller.
+const checkpointPending protocol.RefusalCode = "pending"
+
+// checkpointCaller waits in SaveCheckpoint or, if queued, in QueueCheckpoint.
+type checkpointCaller struct {
+	answer chan<- protocol.RefusalCode
+	queued bool
+}
+
+func (w *Worker) answerCheckpoints(run delivery.RunID, code protocol.RefusalCode) {
+	callers := w.checkpoints[run]
+	delete(w.checkpoints, run)
+	for _, caller := range callers {
+		if code == checkpointPending && !caller.queued {
+			w.checkpoints[run] = append(w.checkpoints[run], caller)
+		} else {
+			caller.answer <- code
+		}
+	}
+}
+
+func (t Attempt) sendCheckpoint(ctx context.Context, data []byte, queued bool, wait time.Duration) (durable bool, err error) {
 	switch {
 	case len(data) > protocol.MaxCheckpointBytes:
-		return checkpointError(protocol.RefusedInvalid)
+		return false, checkpointError(protocol.RefusedInvalid)
 	case t.a == nil:
-		return checkpointError(protocol.RefusedFenced)
+		return false, checkpointError(protocol.RefusedFenced)
 	}
 	w, run, answer := t.a.host, t.a.run, make(chan protocol.RefusalCode, 1)
-	data = bytes.Clone(data) // it may still be on its way when ctx ends
+	data = bytes.Clone(data) // it may still be on its way when the call returns
 	w.loop.post(func() {
-		w.checkpoints[run] = append(w.checkpoints[run], answer)
-		w.step(delivery.SaveCheckpoint{Run: run, Data: data})
+		w.checkpoints[run] = append(w.checkpoints[run], checkpointCaller{answer, queued})
+		if queued {
+			w.step(delivery.QueueCheckpoint{Run: run, Data: data, Wait: wait})
+		} else {
+			w.step(delivery.SaveCheckpoint{Run: run, Data: data})
+		}
 	})
 	select {
 	case code := <-answer:
-		return checkpointError(code)
+		return code == "", checkpointError(code)
 	case <-w.loop.done:
 	case <-ctx.Done():
 		if t.a.workerCtx.Err() == nil {
-			return context.Cause(ctx)
+			return false, context.Cause(ctx)
 		}
 	}
-	return errors.Join(context.Cause(ctx), &RefusedError{
+	return false, errors.Join(context.Cause(ctx), &RefusedError{
 		Code:   protocol.RefusedUnavailable,
 		Reason: "the worker has stopped; save checkpoints earlier, or raise its drain timeout",
 	})
@@ -131,7 +168,7 @@ func (t Attempt) SaveCheckpoint(ctx context.Context, data []byte) error {
 func checkpointError(code protocol.RefusalCode) error {
 	reason := "the producer has not stored the checkpoint in time; it may be restarting"
 	switch code {
-	case "":
+	case "", checkpointPending:
 		return nil
 	case protocol.RefusedFenced:
 		reason = "this attempt no longer holds its job; stop working on it"

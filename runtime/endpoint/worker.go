@@ -128,10 +128,10 @@ type Worker struct {
 	group       *delivery.ConsumerGroup
 	links       map[string]*link // by flow
 	runs        map[delivery.RunID]*attempt
-	checkpoints map[delivery.RunID][]chan<- protocol.RefusalCode // callers of SaveCheckpoint
-	pauseLimit  time.Duration                                    // the shortest pause threshold of all flows
-	appReady    bool                                             // as set by SetAppReady
-	queued      []delivery.ConsumerEvent                         // raised during a step, processed after it
+	checkpoints map[delivery.RunID][]checkpointCaller
+	pauseLimit  time.Duration            // the shortest pause threshold of all flows
+	appReady    bool                     // as set by SetAppReady
+	queued      []delivery.ConsumerEvent // raised during a step, processed after it
 	idle        []*runner
 	runCtx      context.Context
 	startCtx    context.Context // see StartJobsUntil
@@ -169,7 +169,7 @@ func NewWorker(options WorkerOptions) *Worker {
 		loop:        newLoop(options.Clock),
 		links:       map[string]*link{},
 		runs:        map[delivery.RunID]*attempt{},
-		checkpoints: map[delivery.RunID][]chan<- protocol.RefusalCode{},
+		checkpoints: map[delivery.RunID][]checkpointCaller{},
 		runCtx:      context.Background(),
 		startCtx:    context.Background(),
 		storedUsage: options.Usage,
@@ -380,10 +380,12 @@ func (w *Worker) execute(todo *delivery.ConsumerTodo) {
 				attempt.notify()
 			}
 		case delivery.CheckpointAnswered:
-			for _, answer := range w.checkpoints[a.Run] {
-				answer <- a.Code
-			}
-			delete(w.checkpoints, a.Run)
+			w.answerCheckpoints(a.Run, a.Code)
+		case delivery.CheckpointPending:
+			w.answerCheckpoints(a.Run, checkpointPending)
+		case delivery.CheckpointDropped:
+			w.log.Error(checkpointError(a.Code), "gave up a pending checkpoint: the job's next attempt may receive an older one",
+				"flow", a.Flow, "messageID", a.MessageID)
 		case delivery.Drained:
 			w.mu.Lock()
 			select {

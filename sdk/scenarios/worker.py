@@ -5,6 +5,7 @@ import itertools
 import os
 import sys
 import time
+from pathlib import Path
 from typing import Any
 
 from workpulling import Delay, Job, Reject, batched_worker, worker
@@ -59,6 +60,16 @@ def handle(payload: Any, job: Job) -> object:
                 time.sleep(0.02)
             job.save_checkpoint("drained")
             raise Delay(reason="draining")
+        case {"do": "outage", "marker": marker} if job.checkpoint is None:
+            while not job.save_checkpoint("before"):
+                time.sleep(0.02)
+            job.progress(40, "wörking")
+            while job.save_checkpoint("before"):
+                time.sleep(0.02)
+            durable = [job.save_checkpoint(step) for step in range(100)]
+            job.save_checkpoint({"last": job.checkpoint, "durable": any(durable)})
+            Path(marker).touch()
+            raise Delay(1)
         case {"do": _}:
             return describe(job)
         case _:

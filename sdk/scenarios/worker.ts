@@ -1,5 +1,6 @@
 // The workers of test/internal/sdksuite. The argument is the pool. worker.py is the same.
 
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import express from "express";
@@ -20,7 +21,7 @@ function describe({ id, key, attempt, checkpoint }: Job): object {
 }
 
 async function handle(payload: unknown, job: Job): Promise<unknown> {
-  const { do: action, message = "", gate = "" } = (payload ?? {}) as Partial<Record<string, string>>;
+  const { do: action, message = "", gate = "", marker = "" } = (payload ?? {}) as Partial<Record<string, string>>;
   switch (action) {
     case undefined:
       return payload ?? undefined;
@@ -49,6 +50,17 @@ async function handle(payload: unknown, job: Job): Promise<unknown> {
     case "spin":
       await job.progress(10, "starting");
       for (;;) await job.progress(40, "wörking");
+    case "outage": {
+      if (job.checkpoint !== undefined) break;
+      while (!(await job.saveCheckpoint("before"))) await sleep(20);
+      await job.progress(40, "wörking");
+      while (await job.saveCheckpoint("before")) await sleep(20);
+      const durable = [];
+      for (let step = 0; step < 100; step++) durable.push(await job.saveCheckpoint(step));
+      await job.saveCheckpoint({ last: job.checkpoint, durable: durable.includes(true) });
+      await writeFile(marker, "");
+      throw new Delay(1);
+    }
     case "resume":
       if (job.checkpoint !== undefined) break;
       await job.saveCheckpoint({ page: 7 });

@@ -28,6 +28,8 @@ const (
 	// cancellationWait ends a long poll before the default timeouts of common HTTP clients.
 	cancellationWait = 25 * time.Second
 	maxProgressBody  = 16 << 10
+
+	pendingText = "the checkpoint is not durable yet; the worker stores the newest one as soon as the queue answers"
 )
 
 // token names one request to the app in its job URL. Outside a pod every local user can reach the
@@ -215,14 +217,34 @@ func (s *reportServer) putCheckpoint(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the checkpoint broke off", http.StatusBadRequest)
 		return
 	}
-	err = endpoint.AttemptOf(request.ctx).SaveCheckpoint(r.Context(), data)
+	control, durable := endpoint.AttemptOf(request.ctx), true
+	if query := r.URL.Query(); query.Has("wait") {
+		wait, invalid := time.ParseDuration(query.Get("wait"))
+		if invalid != nil || wait < 0 {
+			http.Error(w, "wait must be 0 or a duration such as 2s", http.StatusBadRequest)
+			return
+		}
+		durable, err = control.QueueCheckpoint(r.Context(), data, wait)
+	} else {
+		err = control.SaveCheckpoint(r.Context(), data)
+	}
 	if refused, ok := errors.AsType[*endpoint.RefusedError](err); ok {
 		http.Error(w, refused.Reason, checkpointStatus(refused.Code))
 	} else if err != nil {
 		http.Error(w, "the request ended before the checkpoint was stored", http.StatusServiceUnavailable)
 	} else if _, ok := s.find(w, r, func(open *openRequest) { open.checkpoint = data }); ok {
-		w.WriteHeader(http.StatusNoContent)
+		answerSaved(w, durable)
 	}
+}
+
+// answerSaved gives only a pending checkpoint a body, which is how the SDKs tell the two apart.
+func answerSaved(w http.ResponseWriter, durable bool) {
+	if durable {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	w.WriteHeader(http.StatusAccepted)
+	_, _ = fmt.Fprintln(w, pendingText) // the app has gone away
 }
 
 func checkpointStatus(code protocol.RefusalCode) int {

@@ -128,6 +128,23 @@ func TestHTTPHandlerReportsProgressAndResumes(t *testing.T) {
 	}
 }
 
+func TestHTTPHandlerQueuesCheckpoints(t *testing.T) {
+	f, requests := httpFlow(t, 0, 0)
+	f.submit("a", nil)
+	first := <-requests
+	for _, bad := range []string{"", "soon", "-1s"} {
+		call(t, http.MethodPut, first.url("/checkpoint?wait="+bad), "bad", http.StatusBadRequest)
+	}
+	call(t, http.MethodPut, first.url("/checkpoint?wait=30s"), "durable", http.StatusNoContent)
+	if got := call(t, http.MethodPut, first.url("/checkpoint?wait=0"), "newest", http.StatusAccepted); !strings.Contains(got, "not durable yet") {
+		t.Errorf("a pending checkpoint was answered with %q", got)
+	}
+	first.answer <- respond(http.StatusInternalServerError, "")
+	if got := call(t, http.MethodGet, (<-requests).url("/checkpoint"), "", http.StatusOK); got != "newest" {
+		t.Errorf("the next attempt got the checkpoint %q", got)
+	}
+}
+
 func TestJobURLNeedsItsToken(t *testing.T) {
 	f, requests := httpFlow(t, 0, 0)
 	f.submit("a", nil)

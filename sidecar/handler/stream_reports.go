@@ -21,6 +21,8 @@ type checkpoints struct {
 	saved  sync.WaitGroup
 	saving bool
 	latest []byte
+	// wait says that one of them may be answered only when latest is durable.
+	wait bool
 	// refused has an entry for each of them: nil, or why it is refused whatever becomes of latest.
 	refused []error
 }
@@ -75,6 +77,7 @@ func (st *stream) acceptReport(report *appv1.Report) (control endpoint.Attempt, 
 		refusal = control.SaveCheckpoint(context.Background(), report.GetCheckpoint()) // refuses it at once
 	} else {
 		c.latest = report.GetCheckpoint()
+		c.wait = c.wait || !report.GetCheckpointNoWait()
 	}
 	c.refused = append(c.refused, refusal)
 	st.saving++
@@ -91,18 +94,25 @@ func (st *stream) saveCheckpoints(id uint64, control endpoint.Attempt, c *checkp
 	mu.Lock()
 	defer mu.Unlock()
 	for len(c.refused) > 0 {
-		data, refused := c.latest, c.refused
-		c.latest, c.refused = nil, nil
+		data, refused, wait := c.latest, c.refused, c.wait
+		c.latest, c.refused, c.wait = nil, nil, false
 		var err error
+		durable := true
 		if data != nil {
 			mu.Unlock()
-			err = control.SaveCheckpoint(context.Background(), data) // the worker bounds the wait
+			if wait {
+				err = control.SaveCheckpoint(context.Background(), data) // the worker bounds the wait
+			} else {
+				durable, err = control.QueueCheckpoint(context.Background(), data, 0)
+			}
 			mu.Lock()
 		}
 		for _, refusal := range refused {
 			reply := &appv1.CheckpointReply{DeliveryId: id}
 			if cause, ok := errors.AsType[*endpoint.RefusedError](errors.Join(refusal, err)); ok {
 				reply.Code, reply.Text = string(cause.Code), cause.Reason
+			} else if !durable {
+				reply.Code, reply.Text = "pending", pendingText
 			}
 			st.replies = append(st.replies, reply)
 		}

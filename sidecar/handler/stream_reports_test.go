@@ -57,6 +57,20 @@ func TestStreamAppResumesAndReturnsAResult(t *testing.T) {
 	f.wantResult(ref, protocol.Output{ContentType: "a/b", Body: []byte("ok"), Size: 2})
 }
 
+func TestStreamAppQueuesACheckpoint(t *testing.T) {
+	f, app := streamFlow(t, 0)
+	f.submit("a", nil)
+	id := app.Next(t).GetId()
+	app.Send(t, &appv1.AppFrame{Reports: []*appv1.Report{{DeliveryId: id, Checkpoint: []byte("one"), CheckpointNoWait: true}}})
+	if got := app.Receive(t).GetCheckpointReplies(); len(got) != 1 || got[0].GetCode() != "pending" {
+		t.Errorf("the replies are %v", got)
+	}
+	app.Answer(t, &appv1.Outcome{DeliveryId: id, Result: appv1.Result_RESULT_NACK})
+	if got := app.Next(t).GetCheckpoint(); string(got) != "one" {
+		t.Errorf("the next attempt got the checkpoint %q", got)
+	}
+}
+
 func TestStreamAppIsToldOfACancellation(t *testing.T) {
 	for name, c := range map[string]struct {
 		capabilities []string

@@ -49,6 +49,30 @@ func TestHandlerExtendsItsTimeoutAndTheNextAttemptResumes(t *testing.T) {
 	})
 }
 
+func TestNextAttemptReceivesTheNewestQueuedCheckpoint(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		p, _ := newProducer(t, quick(workpulling.Memory()))
+		resumed := make(chan string, 1)
+		newWorker(t, func(ctx context.Context, d workpulling.Delivery) error {
+			if d.Attempt > 1 {
+				resumed <- string(d.Checkpoint)
+				return nil
+			}
+			for step := byte('a'); step <= 'z'; step++ {
+				if err := workpulling.QueueCheckpoint(ctx, []byte{step}); err != nil {
+					t.Error(err)
+				}
+			}
+			return errors.New("failed")
+		}, workpulling.WorkerOptions{Flows: flowsOf(p)})
+		store(t, p, "a")
+		if got := <-resumed; got != "z" {
+			t.Errorf("the next attempt got the checkpoint %q", got)
+		}
+		wantError(t, workpulling.QueueCheckpoint(t.Context(), nil), workpulling.ErrFenced)
+	})
+}
+
 func TestACheckpointAfterTheDrainNamesTheStop(t *testing.T) {
 	testkit.Synctest(t, func(t *testing.T) {
 		p, _ := runProducer(t, workpulling.ProducerOptions{})

@@ -10,12 +10,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	. "github.com/onsi/gomega"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/internal/testkit/testpostgres"
 	"github.com/workpulling/workpulling/test/internal/sdksuite"
 )
 
@@ -26,7 +28,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestScenarios(t *testing.T) {
+// beds returns a bed for each SDK and style.
+func beds(t *testing.T) map[string]*bed {
+	t.Helper()
 	t.Setenv("PYTHONPATH", absolute(t, "../../sdk/python/src"))
 	python := func(program string) []string {
 		return []string{"python3", absolute(t, "../../sdk/scenarios/"+program+".py")}
@@ -35,11 +39,15 @@ func TestScenarios(t *testing.T) {
 		loader := absolute(t, "../../sdk/node_modules/tsx/dist/loader.mjs")
 		return []string{"node", "--import", loader, absolute(t, "../../sdk/scenarios/"+program+".ts")}
 	}
-	for name, b := range map[string]*bed{
+	return map[string]*bed{
 		"python":     {command: python, style: "plain"},
 		"asyncio":    {command: python, style: "async"},
 		"typescript": {command: typescript, style: "async"},
-	} {
+	}
+}
+
+func TestScenarios(t *testing.T) {
+	for name, b := range beds(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			callbacks := b.setUp(t)
@@ -49,6 +57,20 @@ func TestScenarios(t *testing.T) {
 					scenario.Run(sdksuite.Session{Gomega: NewWithT(t), Bed: b, Driver: driver, Callbacks: callbacks})
 				})
 			}
+		})
+	}
+}
+
+func TestCheckpointsInAnOutage(t *testing.T) {
+	all := beds(t)
+	for _, name := range []string{"python", "typescript"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, server := all[name], testpostgres.Start(t)
+			b.database = server.URL(server.Database(t))
+			b.setUp(t)
+			session := sdksuite.Session{Gomega: NewWithT(t), Bed: b, Driver: b.StartDriver()}
+			session.CheckpointsInAnOutage(filepath.Join(b.dir, "saved"), server.Kill, server.Run)
 		})
 	}
 }
@@ -67,6 +89,8 @@ type bed struct {
 	t       *testing.T
 	dir     string
 	run     *testkit.Process
+	// database is the URL of the queue of the flow main, or empty for a Local queue.
+	database string
 }
 
 // check does not stop the test, because scenarios call the bed from their own subtests.
@@ -93,6 +117,11 @@ func (b *bed) setUp(t *testing.T) <-chan sdksuite.Callback {
 	b.t, b.dir = t, t.TempDir()
 	manifests, err := sdksuite.Manifests("sdk.invalid/none", b.command("worker"), b.style, receiver.URL)
 	b.check(err)
+	if b.database != "" {
+		const queue = "  queue: {type: PostgreSQL, postgreSQL: {connectionSecretRef: {name: database}}}\n"
+		manifests = strings.Replace(manifests, "spec:\n", "spec:\n"+queue, 1) // main comes first
+		b.check(os.WriteFile(filepath.Join(b.dir, "database"), []byte(b.database), 0o600))
+	}
 	b.check(os.WriteFile(filepath.Join(b.dir, "flow.yaml"), []byte(manifests), 0o600))
 	b.start()
 	return callbacks
@@ -100,6 +129,9 @@ func (b *bed) setUp(t *testing.T) <-chan sdksuite.Callback {
 
 func (b *bed) start() {
 	cmd := exec.Command(absolute(b.t, *binary), "run", "-f", "flow.yaml", "--listen", "none", "--quiet")
+	if b.database != "" {
+		cmd.Args = append(cmd.Args, "--dsn", "main=file:database")
+	}
 	cmd.Dir = b.dir
 	b.run = testkit.Spawn(b.t, cmd)
 	awaitData(b.t, b.dir)

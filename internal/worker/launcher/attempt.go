@@ -45,18 +45,18 @@ func (a *attempt) report(report *appv1.Report) {
 	a.send(&appv1.AppFrame{Reports: []*appv1.Report{report}})
 }
 
-// saveCheckpoint returns nil once the checkpoint is durable.
-func (a *attempt) saveCheckpoint(data []byte) error {
+// saveCheckpoint returns nil once the checkpoint is durable or, with noWait, once the sidecar has it.
+func (a *attempt) saveCheckpoint(data []byte, noWait bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// A nil slice would mean no checkpoint, and get no reply.
-	a.report(&appv1.Report{Checkpoint: append([]byte{}, data...)})
+	a.report(&appv1.Report{Checkpoint: append([]byte{}, data...), CheckpointNoWait: noWait})
 	select {
 	case <-a.ended:
 		return errJobEnded
 	case reply := <-a.replies:
-		if reply.GetCode() != "" {
-			return fmt.Errorf("the checkpoint was refused (%s): %s", reply.GetCode(), reply.GetText())
+		if code := reply.GetCode(); code != "" && code != "pending" {
+			return fmt.Errorf("the checkpoint was refused (%s): %s", code, reply.GetText())
 		}
 	}
 	a.checkpoint = data

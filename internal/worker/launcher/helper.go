@@ -46,7 +46,7 @@ var errUsage = errors.New(`expected one of:
   retry-after DURATION         turn a failure into a later try; exits with 75
   replace-worker               ask for a new worker; this one starts no further job
   draining                     exit with 0 during a drain, and print the seconds left if known
-  save-checkpoint              store standard input for later attempts
+  save-checkpoint [--no-wait]  store standard input for later attempts
   load-checkpoint              print the latest checkpoint, if there is one`)
 
 type helperRequest struct {
@@ -56,6 +56,7 @@ type helperRequest struct {
 	Message    string
 	Duration   time.Duration
 	Checkpoint []byte
+	NoWait     bool
 }
 
 type helperResponse struct {
@@ -107,7 +108,11 @@ func parseHelperArgs(args []string, stdin io.Reader) (request helperRequest, err
 		if err != nil || request.Duration < 0 {
 			return request, fmt.Errorf("%q is not a duration such as 90 or 5m", args[0])
 		}
-	case request.Verb == verbSave && len(args) == 0:
+	case request.Verb == verbSave && len(args) <= 1:
+		request.NoWait = len(args) == 1
+		if request.NoWait && args[0] != "--no-wait" {
+			return request, errUsage
+		}
 		if request.Checkpoint, err = io.ReadAll(io.LimitReader(stdin, protocol.MaxCheckpointBytes+1)); err != nil {
 			return request, fmt.Errorf("reading the checkpoint: %w", err)
 		}

@@ -123,7 +123,7 @@ func (s *helperServer) apply(request helperRequest) (output []byte, err error) {
 	case verbReplace:
 		a.replaceWorker.Store(true)
 	case verbSave:
-		return nil, a.saveCheckpoint(request.Checkpoint)
+		return nil, a.saveCheckpoint(request.Checkpoint, request.NoWait)
 	case verbDraining:
 		return a.drain.secondsLeft()
 	case verbLoad:

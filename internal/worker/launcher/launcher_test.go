@@ -359,7 +359,8 @@ func TestHelperReportsAndKeepsCheckpoints(t *testing.T) {
 		workpulling-job load-checkpoint
 		workpulling-job progress 12.5 "$(printf 'a\377')" b
 		workpulling-job extend 2m
-		printf new | workpulling-job save-checkpoint
+		printf first | workpulling-job save-checkpoint
+		printf new | workpulling-job save-checkpoint --no-wait
 		workpulling-job save-checkpoint </dev/null 2>&1 || workpulling-job load-checkpoint
 		WORKPULLING_JOB_TOKEN=other workpulling-job load-checkpoint 2>&1 || true`)
 	st := s.accept()
@@ -370,8 +371,10 @@ func TestHelperReportsAndKeepsCheckpoints(t *testing.T) {
 	}
 	expect(&appv1.Report{Progress: &appv1.Progress{Percent: 12.5, Message: "a\uFFFD b"}})
 	expect(&appv1.Report{ExtendTimeoutMilliseconds: 120_000})
-	expect(&appv1.Report{Checkpoint: []byte("new")})
+	expect(&appv1.Report{Checkpoint: []byte("first")})
 	st.send(&appv1.SidecarFrame{CheckpointReplies: []*appv1.CheckpointReply{{DeliveryId: 1}}})
+	expect(&appv1.Report{Checkpoint: []byte("new"), CheckpointNoWait: true})
+	st.send(&appv1.SidecarFrame{CheckpointReplies: []*appv1.CheckpointReply{{DeliveryId: 1, Code: "pending"}}})
 	expect(&appv1.Report{Checkpoint: []byte{}})
 	st.send(&appv1.SidecarFrame{CheckpointReplies: []*appv1.CheckpointReply{{DeliveryId: 1, Code: "fenced", Text: "moved"}}})
 	st.expect(confirmed(1, "old"+"workpulling-job: the checkpoint was refused (fenced): moved\n"+"new"+"workpulling-job: the job has ended\n"))

@@ -36,7 +36,10 @@ export interface Job {
   readonly drainDeadline: number | undefined;
   /** Reports progress, and makes the timeout at least extendTimeout seconds from now. Rejects with Cancelled. */
   readonly progress: (percent?: number, message?: string, options?: { extendTimeout?: number }) => Promise<void>;
-  /** Stores a JSON value for the next attempt, and returns whether it is durable. Rejects with Cancelled. */
+  /**
+   * Stores a JSON value for the next attempt, and returns whether it is durable. Rejects with Cancelled.
+   * While the queue is away it returns false without waiting, and the worker stores the newest value later.
+   */
   readonly saveCheckpoint: (value: unknown) => Promise<boolean>;
   /** Asks for a fresh worker in place of this one, once the handler has returned or thrown. */
   readonly replaceWorker: () => void;
@@ -59,6 +62,8 @@ interface State {
 // Jobs that end sooner than this need no long poll for their cancellation.
 const WATCH_AFTER_MS = 100;
 const GONE = 410;
+// The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
+const SAVE_ROUTE = "checkpoint?wait=2s";
 
 /** Keeps a rejection that nobody awaits from ending the process. */
 export function optional<T>(promise: Promise<T>): Promise<T> {
@@ -83,12 +88,13 @@ export class Attempt implements Job {
   #stop?: AbortController; // made on first use, because it costs more than an empty job
   #poll?: AbortController;
   #ended = false;
+  #checkpointPending = false;
   #watchTimer?: NodeJS.Timeout;
   #reportTimer?: NodeJS.Timeout;
   #unsent: Report = {};
   #nextReport = 0;
   #extension = 0;
-  // Each chain keeps its requests in order. A checkpoint can wait for 30 s, and must not hold reports back.
+  // Each chain keeps its requests in order. A checkpoint waits for the queue, and must not hold reports back.
   #reports?: Promise<void>;
   #saves?: Promise<boolean>;
 
@@ -133,9 +139,12 @@ export class Attempt implements Job {
   readonly saveCheckpoint: Job["saveCheckpoint"] = (value) => {
     const body = toJson(value);
     this.#saves = Promise.resolve(this.#saves).then(async () => {
-      const saved = (await this.send("PUT", "checkpoint", body)) !== undefined;
-      if (saved) this.checkpoint = JSON.parse(body);
-      return saved;
+      const notice = (await this.send("PUT", SAVE_ROUTE, body))?.toString().trim(); // empty if it is durable
+      if (notice === undefined) return false;
+      this.checkpoint = JSON.parse(body);
+      if (notice && !this.#checkpointPending) console.warn("workpulling: job %j: %s", this.id, notice);
+      this.#checkpointPending = notice !== "";
+      return !this.#checkpointPending;
     });
     return optional(this.#saves.finally(() => this.#throwIfCancelled()));
   };
@@ -243,6 +252,6 @@ export class Attempt implements Job {
   }
 
   #warn(request: string, failure: string): void {
-    if (!this.#ended) console.warn("workpulling: job %j: %s failed: %s", this.id, request, failure);
+    if (!this.#ended) console.warn("workpulling: job %j: %s failed: %s", this.id, request.split("?")[0], failure);
   }
 }

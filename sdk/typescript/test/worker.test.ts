@@ -150,7 +150,7 @@ test("a hook runs around each job, and cannot lose its outcome", async () => {
 });
 
 test("a job's reports do not use the app's HTTP settings", async (t) => {
-  const { url, requests } = await intake(t);
+  const { url, requests } = await intake(t, [[204, {}, ""]]);
   const post = await serve(
     t,
     worker((_, job) => job.saveCheckpoint(7)),
@@ -161,7 +161,7 @@ test("a job's reports do not use the app's HTTP settings", async (t) => {
   t.mock.method(http, "request", refuse);
   t.mock.method(http.globalAgent, "createConnection" as never, refuse);
   assert.equal(await (await answer).json(), true);
-  assert.ok(requests.some((request) => request.path === "/checkpoint"));
+  assert.ok(requests.some((request) => request.path === "/checkpoint?wait=2s"));
 });
 
 test("a job names its batches as the Python SDK does", async () => {

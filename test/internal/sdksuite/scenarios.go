@@ -293,3 +293,13 @@ var Scenarios = []Scenario{
 		s.Expect(stored).To(Equal(41))
 	}},
 }
+
+// CheckpointsInAnOutage checks that a job goes on saving while the database of the flow main is
+// away, and resumes from its newest checkpoint. The job creates the file marker after its last save.
+func (s Session) CheckpointsInAnOutage(marker string, stopDatabase, startDatabase func() error) {
+	id := s.working(object{"do": "outage", "marker": marker})
+	s.Expect(stopDatabase()).To(Succeed())
+	s.Eventually(func() string { return marker }, timeout).Should(BeAnExistingFile())
+	s.Expect(startDatabase()).To(Succeed())
+	s.Expect(s.call("main", "result", id)).To(has(object{"attempt": 1, "checkpoint": has(object{"last": 99, "durable": false})}))
+}

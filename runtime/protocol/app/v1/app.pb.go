@@ -973,9 +973,11 @@ type Report struct {
 	// extend_timeout_milliseconds moves the handler's deadline to at least that long from now.
 	ExtendTimeoutMilliseconds int64 `protobuf:"varint,3,opt,name=extend_timeout_milliseconds,json=extendTimeoutMilliseconds,proto3" json:"extend_timeout_milliseconds,omitempty"`
 	// checkpoint has at most 64 KiB, and replaces the job's checkpoint. An empty one removes it.
-	Checkpoint    []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3,oneof" json:"checkpoint,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Checkpoint []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3,oneof" json:"checkpoint,omitempty"`
+	// checkpoint_no_wait asks for the reply pending at once. The sidecar then stores the newest checkpoint as soon as it can.
+	CheckpointNoWait bool `protobuf:"varint,5,opt,name=checkpoint_no_wait,json=checkpointNoWait,proto3" json:"checkpoint_no_wait,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -1034,6 +1036,13 @@ func (x *Report) GetCheckpoint() []byte {
 		return x.Checkpoint
 	}
 	return nil
+}
+
+func (x *Report) GetCheckpointNoWait() bool {
+	if x != nil {
+		return x.CheckpointNoWait
+	}
+	return false
 }
 
 // Progress is shown when somebody looks the job up. A percent of 0 and an empty message keep the earlier values.
@@ -1104,7 +1113,8 @@ func (x *Progress) GetResetPercent() bool {
 type CheckpointReply struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	DeliveryId uint64                 `protobuf:"varint,1,opt,name=delivery_id,json=deliveryId,proto3" json:"delivery_id,omitempty"`
-	// code is empty if the checkpoint is durable. Otherwise it is fenced, unsupported, queue-full, unavailable or invalid.
+	// code is empty if the checkpoint is durable. Otherwise it is fenced, unsupported, queue-full, unavailable or invalid,
+	// or pending after checkpoint_no_wait.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	// text is for people.
 	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
@@ -1297,7 +1307,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\voutput_size\x18\a \x01(\x03R\n" +
 	"outputSize\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12%\n" +
-	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\xd7\x01\n" +
+	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\x85\x02\n" +
 	"\x06Report\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
@@ -1305,7 +1315,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x1bextend_timeout_milliseconds\x18\x03 \x01(\x03R\x19extendTimeoutMilliseconds\x12#\n" +
 	"\n" +
 	"checkpoint\x18\x04 \x01(\fH\x00R\n" +
-	"checkpoint\x88\x01\x01B\r\n" +
+	"checkpoint\x88\x01\x01\x12,\n" +
+	"\x12checkpoint_no_wait\x18\x05 \x01(\bR\x10checkpointNoWaitB\r\n" +
 	"\v_checkpoint\"c\n" +
 	"\bProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +

@@ -728,6 +728,16 @@ func (m *Report) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.CheckpointNoWait {
+		i--
+		if m.CheckpointNoWait {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.Checkpoint != nil {
 		i -= len(m.Checkpoint)
 		copy(dAtA[i:], m.Checkpoint)
@@ -1216,6 +1226,9 @@ func (m *Report) SizeVT() (n int) {
 	if m.Checkpoint != nil {
 		l = len(m.Checkpoint)
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.CheckpointNoWait {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3186,6 +3199,26 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 				m.Checkpoint = []byte{}
 			}
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CheckpointNoWait", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.CheckpointNoWait = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

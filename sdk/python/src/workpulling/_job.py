@@ -24,6 +24,8 @@ log = logging.getLogger("workpulling")
 DEFAULT_TYPE = "dev.workpulling.job"
 _REPORT_INTERVAL = 0.5
 _GONE = 410
+# The sidecar waits this long once in an outage, and then answers at once. An older one ignores the parameter.
+_SAVE_ROUTE = "checkpoint?wait=2s"
 
 
 @functools.cache
@@ -49,6 +51,7 @@ class Job:
         """The value that was saved last, in this or an earlier attempt."""
 
         self._cancelled = self._draining = self._watched = self._ended = self._replaces_worker = False
+        self._checkpoint_pending = False
         self._drain_ends: float | None = None
         self._on_cancel: Callable[[], object] | None = None
         self._call_jobs: list[Job] = []
@@ -104,13 +107,19 @@ class Job:
         self.raise_if_cancelled()
 
     def save_checkpoint(self, value: object) -> bool:
-        """Stores a JSON value for the next attempt, and returns whether it is durable. Raises Cancelled."""
+        """Stores a JSON value for the next attempt, and returns whether it is durable. Raises Cancelled.
+
+        While the queue is away it returns False without waiting, and the worker stores the newest value later.
+        """
         body = to_json(value)
-        saved = self._send("PUT", "checkpoint", body) is not None
-        if saved:
+        notice = self._send("PUT", _SAVE_ROUTE, body)  # empty if the checkpoint is durable
+        if notice is not None:
             self.checkpoint = json.loads(body)
+            if notice and not self._checkpoint_pending:
+                log.warning("job %r: %s", self.id, notice.decode().strip())
+            self._checkpoint_pending = bool(notice)
         self.raise_if_cancelled()
-        return saved
+        return notice == b""
 
     async def asave_checkpoint(self, value: object) -> bool:
         """Is save_checkpoint for async handlers."""
@@ -192,7 +201,7 @@ class Job:
             failure = response.text.strip()
         if not self._ended:
             outer = running.set(self)  # a report's own thread belongs to no job
-            log.warning("job %r: %s /%s failed: %s", self.id, method, route, failure)
+            log.warning("job %r: %s /%s failed: %s", self.id, method, route.partition("?")[0], failure)
             running.reset(outer)
         return None
 
