@@ -39,6 +39,9 @@ func comparisons() (all []report.Comparison) {
 		flood("source-"+broker, "sidecars-grpc-local")
 	}
 	add("full, 4 KiB", "/flood/4096B/4w", "direct-memory", "jetstream-memory", report.Throughput)
+	for _, r := range largeRivals {
+		add("full, 100 KiB", "/flood/102400B/4w", r.ours, r.peer, report.Throughput)
+	}
 	pace("sidecars-http-local", "rabbitmq-quorum")
 	pace("direct-memory", "jetstream-memory")
 	pace("sidecars-grpc-memory", "relay-hops")

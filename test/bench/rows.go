@@ -9,11 +9,12 @@ import (
 
 // The loads that are measured.
 const (
-	smallJob = 256
-	largeJob = 4096
-	workers  = 4
-	window   = 50
-	paceRate = 2000
+	smallJob  = 256
+	mediumJob = 4096
+	largeJob  = 100 << 10
+	workers   = 4
+	window    = 50
+	paceRate  = 2000
 	// peerPrefetch is what the workers of JetStream, RabbitMQ and River hold.
 	peerPrefetch = 500
 )
@@ -33,6 +34,14 @@ var rivals = []struct{ ours, peer string }{
 
 // breadth are the systems that are also measured with other sizes and numbers of workers.
 var breadth = []string{"inprocess-memory", "direct-memory", "direct-local", "sidecars-grpc-memory", "sidecars-http-local", "jetstream-memory", "relay", "relay-hops"}
+
+// largeRivals are the pairs that are also compared with large jobs.
+var largeRivals = []struct{ ours, peer string }{
+	{"direct-local", "rabbitmq-quorum"},
+	{"sidecars-http-local", "rabbitmq-quorum"},
+	{"sidecars-grpc-local", "rabbitmq-quorum"},
+	{"direct-postgres", "river"},
+}
 
 // crowded are the systems that are also measured with many workers.
 var crowded = []string{"direct-memory", "direct-local", "direct-memory-batched", "direct-local-batched"}
@@ -61,7 +70,7 @@ func rows(all []trial.System) (rows []report.Row) {
 		if !slices.Contains(breadth, s.Name()) {
 			continue
 		}
-		for _, size := range []int{smallJob, largeJob} {
+		for _, size := range []int{smallJob, mediumJob} {
 			for _, n := range []int{1, 4, 16} {
 				if size != smallJob || n != workers { // measured above
 					rows = append(rows, report.Row{System: s.Name(), Mode: trial.Flood, PayloadBytes: size, Workers: n})
@@ -77,6 +86,14 @@ func rows(all []trial.System) (rows []report.Row) {
 	}
 	for _, name := range single {
 		rows = append(rows, report.Row{System: name, Mode: trial.Single, PayloadBytes: smallJob, Workers: workers})
+	}
+	for _, r := range largeRivals {
+		for _, name := range []string{r.ours, r.peer} {
+			row := report.Row{System: name, Mode: trial.Flood, PayloadBytes: largeJob, Workers: workers}
+			if !slices.Contains(rows, row) {
+				rows = append(rows, row)
+			}
+		}
 	}
 	return rows
 }

@@ -43,7 +43,7 @@ func parse(arguments []string) (options, error) {
 	flags.StringVar(&o.format, "o", "markdown", "markdown or json")
 	flags.StringVar(&o.file, "write", "", "also replace the section for this measurement in a page, such as docs/reference/performance.md")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "directory on the disk to measure; a short path, for the sockets below it")
-	flags.StringVar(&o.profiles, "profiles", "", "write a CPU profile of each process into this directory")
+	flags.StringVar(&o.profiles, "profiles", "", "write CPU and allocation profiles of each process into this directory")
 	flags.BoolVar(&o.explain, "explain", false, "run the compared rows of this project once more with CPU profiles, and report the largest shares")
 	flags.BoolVar(&o.list, "list", false, "print the keys of the rows and end")
 	flags.StringVar(&o.backlogs, "backlogs", "", "instead of the rows, measure over backlogs of these sizes, such as 1000,100000,10000000, in the systems that -only names")
@@ -172,20 +172,32 @@ func trialOf(o options, row report.Row) trial.Trial {
 
 // publish prints the results and writes them where they are asked for.
 func publish(o options, arguments []string, machine report.Machine, results []report.Result) error {
-	document := report.Document{
-		Command: command(arguments), Machine: machine,
-		Results: results, Ratios: report.Compare(comparisons(), results), Settings: settings(results),
+	documentOf := func(results []report.Result) report.Document {
+		return report.Document{
+			Command: command(arguments), Machine: machine,
+			Results: results, Ratios: report.Compare(comparisons(), results), Settings: settings(results),
+		}
 	}
+	// Large jobs have their own section, so that either can be measured again without the other.
+	var small, large []report.Result
+	for _, r := range results {
+		if r.Row.PayloadBytes == largeJob {
+			large = append(large, r)
+		} else {
+			small = append(small, r)
+		}
+	}
+	smallText, largeText := documentOf(small).Markdown(), documentOf(large).Figures()
 	if o.format == "json" {
 		encoder := json.NewEncoder(os.Stdout)
 		encoder.SetIndent("", "  ")
-		if err := encoder.Encode(document); err != nil {
+		if err := encoder.Encode(documentOf(results)); err != nil {
 			return err
 		}
 	} else {
-		fmt.Print(document.Markdown())
+		fmt.Println(strings.TrimSpace(smallText + "\n" + largeText))
 	}
-	return o.record("benchmark", document.Markdown())
+	return errors.Join(o.record("benchmark", smallText), o.record("large", largeText))
 }
 
 // command is how to repeat an invocation. Make would swallow a single $, and its shell would

@@ -35,7 +35,7 @@ func runProducer(ctx context.Context, options workpulling.ProducerOptions) (*pro
 }
 
 // Pace implements trial.Submitter: more at once brings nothing, and a commit of a durable queue takes what has come meanwhile.
-func (*program) Pace() trial.Pace { return trial.Pace{Callers: 4, Batch: 256} }
+func (*program) Pace() trial.Pace { return trial.Pace{Callers: 4, Batch: 256, BatchBytes: 1 << 20} }
 
 // Close implements trial.Submitter; the producer ends with its role.
 func (*program) Close() error { return nil }

@@ -58,15 +58,21 @@ func (s *Sidecars) Produce(_ context.Context, stage *trial.Stage) (trial.Submitt
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", stage.Path("intake.sock"))
 	}
+	pace := trial.Pace{Callers: 8, Batch: 128}
+	if stage.PayloadBytes > maxBatchedPayload {
+		pace = trial.Pace{Callers: remoteCallers, Batch: 1}
+	}
 	return &httpSubmitter{
 		client: &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64, DisableCompression: true}},
-		url:    "http://intake" + jobsPath, pace: trial.Pace{Callers: 8, Batch: 128},
+		url:    "http://intake" + jobsPath, pace: pace,
 	}, nil
 }
 
 const (
 	jobsPath      = "/v1/flows/" + flowName + "/jobs"
 	remoteCallers = 64
+	// maxBatchedPayload keeps large jobs out of batches, whose base64 costs more than a request each.
+	maxBatchedPayload = 16 << 10
 )
 
 // newRemoteSubmitter returns callers that keep one HTTPS connection each.

@@ -52,7 +52,9 @@ func openProduceStreams(stage *trial.Stage) (trial.Submitter, error) {
 }
 
 // Pace implements trial.Submitter.
-func (*streamSubmitter) Pace() trial.Pace { return trial.Pace{Callers: produceStreams, Batch: 128} }
+func (*streamSubmitter) Pace() trial.Pace {
+	return trial.Pace{Callers: produceStreams, Batch: 128, BatchBytes: 512 << 10}
+}
 
 // Close implements trial.Submitter.
 func (s *streamSubmitter) Close() error {

@@ -29,8 +29,21 @@ type Setting struct {
 // minShare is the smallest share of a CPU profile that the document names.
 const minShare = 0.10
 
-// Markdown returns the benchmark's section of the performance page.
+// Markdown returns the benchmark's section of the performance page, or "" without results.
 func (d Document) Markdown() string {
+	out := new(strings.Builder)
+	out.WriteString(d.Figures())
+	if out.Len() > 0 {
+		d.settings(out)
+	}
+	return out.String()
+}
+
+// Figures is Markdown without the descriptions of the systems.
+func (d Document) Figures() string {
+	if len(d.Results) == 0 {
+		return ""
+	}
 	out := new(strings.Builder)
 	out.WriteString(d.Machine.provenance(d.Command))
 	d.ratios(out)
@@ -39,7 +52,6 @@ func (d Document) Markdown() string {
 	d.timed(out, trial.Single, "Serial submissions", "One caller waits until each job is stored before it submits the next. Times are those of the call.")
 	d.spent(out)
 	d.skipped(out)
-	d.settings(out)
 	return out.String()
 }
 

@@ -124,7 +124,11 @@ func (c *child) run() (err error) {
 	go func() { driven <- produce(ctx) }()
 	_, _ = io.Copy(io.Discard, os.Stdin) // until the parent closes it, or dies
 	cancel()
-	return <-driven
+	err = <-driven
+	if err != nil || c.Stage.Profiles == "" {
+		return err
+	}
+	return c.writeMemoryProfile("allocs")
 }
 
 // start starts everything that this process hosts; produce is what makes the load, nothing in most of them.
@@ -240,12 +244,16 @@ func (c *child) heapProfile(ctx context.Context) error {
 	if c.Stage.Profiles == "" || !c.Stage.Fill || !c.full(ctx) {
 		return nil
 	}
-	file, err := os.Create(c.profileName("heap"))
+	return c.writeMemoryProfile("heap")
+}
+
+func (c *child) writeMemoryProfile(kind string) error {
+	file, err := os.Create(c.profileName(kind))
 	if err != nil {
 		return err
 	}
 	runtime.GC()
-	return errors.Join(pprof.WriteHeapProfile(file), file.Close())
+	return errors.Join(pprof.Lookup(kind).WriteTo(file, 0), file.Close())
 }
 
 // profile writes a CPU profile until stop is called, where one is asked for.

@@ -90,7 +90,7 @@ func (d *driver) flood(ctx context.Context) error {
 					backoff.Sleep(ctx, fullPause)
 					continue
 				}
-				if err := d.submit(ctx, max(pace.Batch, 1), 0, 0); err != nil {
+				if err := d.submit(ctx, d.stage.batch(pace), 0, 0); err != nil {
 					cancel(err)
 				}
 			}
@@ -106,7 +106,7 @@ func (d *driver) flood(ctx context.Context) error {
 // paced submits what is due, each time in a call of its own that nothing waits for, so that a slow call delays no other.
 func (d *driver) paced(ctx context.Context) error {
 	interval := int64(time.Second) / int64(max(d.stage.Rate, 1))
-	batch := max(d.to.Pace().Batch, 1)
+	batch := d.stage.batch(d.to.Pace())
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var calls sync.WaitGroup

@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,13 @@ const (
 
 // Backlog is how many jobs may be accepted and not handled while a system is flooded, the same for every system that is compared.
 const Backlog = 10_000
+
+// backlogBytes and batchBytes bound the payloads of that backlog and of one call. Neither affects
+// jobs of up to 4 KiB.
+const (
+	backlogBytes = 256 << 20
+	batchBytes   = 4 << 20
+)
 
 // Stage is where a trial happens. All processes of it get the same one.
 type Stage struct {
@@ -60,8 +68,16 @@ func (s *Stage) backlog() uint64 {
 	if s.Backlog > 0 {
 		return uint64(s.Backlog)
 	}
-	return Backlog
+	return uint64(min(Backlog, s.jobsIn(backlogBytes)))
 }
+
+// batch returns how many jobs one call submits at most.
+func (s *Stage) batch(pace Pace) int {
+	return min(max(pace.Batch, 1), s.jobsIn(cmp.Or(pace.BatchBytes, batchBytes)))
+}
+
+// jobsIn returns how many payloads fit into that many bytes, and at least 1.
+func (s *Stage) jobsIn(bytes int) int { return max(1, bytes/max(s.PayloadBytes, MinPayload)) }
 
 // Path is a file in the directory of the trial.
 func (s *Stage) Path(name string) string { return filepath.Join(s.Dir, name) }

@@ -41,7 +41,11 @@ type Submitter interface {
 }
 
 // Pace says how many callers submit at once, and how many jobs each submits in a call, at most.
-type Pace struct{ Callers, Batch int }
+type Pace struct {
+	Callers, Batch int
+	// BatchBytes bounds the payloads of one call; 0 means 4 MiB.
+	BatchBytes int
+}
 
 // TwoProcesses is the usual layout: a producer that also hosts serve, and the workers, in WorkerProcesses of the stage.
 func TwoProcesses(s *Stage, serve ...string) []Process {
