@@ -281,3 +281,11 @@ func TestJournalFile(t *testing.T) {
 		t.Errorf("missing: error %v, want conflict", err)
 	}
 }
+
+func TestALargeRecordIsNotCopiedAsItGrows(t *testing.T) {
+	group := &changes{rows: slices.Repeat([]row{{job: make([]byte, 100<<10)}}, 50)}
+	// The race detector adds an allocation to slices.Grow.
+	if n := testing.AllocsPerRun(5, func() { appendChanges(nil, group) }); n > 2 {
+		t.Errorf("the record took %v allocations", n)
+	}
+}

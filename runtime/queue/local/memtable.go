@@ -151,6 +151,7 @@ const (
 // each list starts with its count.
 func appendChanges(b []byte, c *changes) []byte {
 	c = c.withMetadataRow()
+	b = slices.Grow(b, c.recordBytes())
 	b = appendState(b, c.state)
 	b = binary.AppendUvarint(b, uint64(c.cost))
 	count := len(c.rows)
@@ -181,6 +182,20 @@ func appendChanges(b []byte, c *changes) []byte {
 		b = append(b, workerKey(w)...)
 	}
 	return b
+}
+
+// recordBytes estimates the size of the group's journal record with its padding. A large record that
+// grew with each job would be copied about five times.
+func (c *changes) recordBytes() int {
+	const framing = 32
+	size := 2 * journalBlock
+	for i := range c.rows {
+		size += framing + entryBytes(&c.rows[i].Entry) + len(c.rows[i].job)
+	}
+	for i := range c.attachments {
+		size += framing + len(c.attachments[i].value)
+	}
+	return size
 }
 
 func appendRow(b []byte, r *row) []byte {
