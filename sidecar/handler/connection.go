@@ -146,14 +146,11 @@ func (c *connection) exchange(d *protocol.Delivery) (result endpoint.Result, reu
 		written <- err
 	}()
 	result, reusable, err = c.answer(d.MaxResultBytes)
-	select {
-	case failed := <-written:
-		return result, reusable && failed == nil, err
-	default: // the app does not read the rest
-		c.Close()
-		<-written //nolint:errcheck // it was cut off
-		return result, false, err
-	}
+	// The deadline ends a write that the app does not read. One that is complete, but has not said so
+	// yet, still succeeds, and the connection is kept.
+	_ = c.SetWriteDeadline(time.Unix(1, 0)) // if the connection is closed, the write fails too
+	complete := <-written == nil
+	return result, reusable && complete && c.SetWriteDeadline(time.Time{}) == nil, err
 }
 
 // posted is what every answer answers.

@@ -185,6 +185,25 @@ func TestAnAppAnswersBeforeItHasReadAll(t *testing.T) {
 	}
 }
 
+// The answer to a large job can arrive before the goroutine that wrote it has said so.
+func TestLargeJobsKeepTheirConnection(t *testing.T) {
+	h, connections := speak(t, func(conn net.Conn, in *bufio.Reader) {
+		for take(in) {
+			_, _ = io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n")
+		}
+	})
+	large := delivery()
+	large.Job.Payload = make([]byte, 20<<10)
+	for range 2000 {
+		if result := h.Handle(t.Context(), large); result.Outcome != protocol.Confirmed {
+			t.Fatalf("result %+v", result)
+		}
+	}
+	if n := connections.Load(); n != 1 {
+		t.Errorf("the jobs used %d connections", n)
+	}
+}
+
 // Jobs of any size arrive whole, many at once, on connections that are used again and again.
 func TestPayloadsArriveWhole(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
