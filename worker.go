@@ -1,6 +1,7 @@
 package workpulling
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -178,7 +179,7 @@ func (w *Worker) sources() ([]endpoint.Source, error) {
 			return nil, fmt.Errorf("workpulling: the flow %q is there twice", flow.Name)
 		}
 		names[flow.Name] = true
-		source := endpoint.Source{Flow: flow.Name, Handler: w.handlerOf(flow.Name)}
+		source := endpoint.Source{Flow: flow.Name, Handler: w.handlerOf(flow.Name, flow.Producer != nil)}
 		check := &nameCheck{named: flow.Name, log: w.options.Logger}
 		w.names = append(w.names, check)
 		switch {
@@ -309,8 +310,9 @@ func (w *Worker) Stats() WorkerStats {
 	}
 }
 
-// handlerOf is the handler for one flow's deliveries.
-func (w *Worker) handlerOf(flow string) endpoint.Handler {
+// handlerOf is the handler for one flow's deliveries. Those of a producer in this process share
+// their payload with it, so it is copied: a handler must not change what a later attempt receives.
+func (w *Worker) handlerOf(flow string, inProcess bool) endpoint.Handler {
 	return endpoint.HandlerFunc(func(ctx context.Context, d protocol.Delivery) endpoint.Result {
 		outcome := protocol.Nacked // stands if the handler ends its goroutine
 		if w.options.Observe != nil {
@@ -321,6 +323,9 @@ func (w *Worker) handlerOf(flow string) endpoint.Handler {
 					Took: time.Since(began), //nolint:forbidigo // a measurement, no decision
 				})
 			}()
+		}
+		if inProcess {
+			d.Job.Payload = bytes.Clone(d.Job.Payload)
 		}
 		result := w.handle(ctx, flow, d)
 		if ctx.Err() != nil && endpoint.AfterCancel(ctx).Err() != nil { // past its timeout or the drain
