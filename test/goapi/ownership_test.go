@@ -91,3 +91,21 @@ func TestHandlersAndLookUpsOwnTheirBuffers(t *testing.T) {
 		})
 	}
 }
+
+// The payload of a remote worker is not copied, so no later frame may reuse its memory.
+func TestRemoteHandlerOwnsItsPayload(t *testing.T) {
+	l := listen(t, workpulling.ProducerOptions{BackoffMax: time.Millisecond})
+	payloads := make(chan []byte, 3)
+	newWorker(t, func(_ context.Context, d workpulling.Delivery) error {
+		d.Payload[d.Attempt] = '-'
+		payloads <- d.Payload
+		if d.Attempt < 3 {
+			return errors.New("again")
+		}
+		return nil
+	}, workpulling.WorkerOptions{Flows: []workpulling.Flow{l.flow}, Identity: l.identity})
+	awaitConfirmed(t, l.Producer, submitOne(t, l.Producer, jobWithHeaders()))
+	for _, want := range []string{"p-yload", "pa-load", "pay-oad"} {
+		equal(t, "payload", string(<-payloads), want)
+	}
+}
