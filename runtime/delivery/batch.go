@@ -36,6 +36,44 @@ type settleOp struct {
 func (b batch) handshake() bool { return len(b.stores)+len(b.accepts) > 0 }
 func (b batch) empty() bool     { return !b.handshake() && len(b.settles) == 0 }
 
+func (h *handshake) jobBytes() int { return len(h.job.Payload) + h.job.HeaderBytes(0) }
+
+// size counts the bytes of the stores or of the settlements, whichever are more, because a limit
+// applies to each kind separately.
+func (b batch) size() operationSize {
+	stores, settles := 0, 0
+	for _, h := range b.stores {
+		stores += h.jobBytes()
+	}
+	for _, op := range b.settles {
+		if u := op.job.unwritten; u != nil {
+			settles += u.bytes + u.historyBytes
+		}
+	}
+	return operationSize{rows: len(b.stores) + len(b.accepts) + len(b.settles), bytes: max(stores, settles)}
+}
+
+// head returns the first handshake operations that fit into limit; one store always fits. If the
+// whole batch was written, the queue knows all their ids, and so ignores the outdated cursor.
+func (b batch) head(limit operationSize) batch {
+	n := 0
+	for bytes := 0; n < min(len(b.stores), limit.rows); n++ {
+		bytes += b.stores[n].jobBytes()
+		if bytes > limit.bytes && n > 0 {
+			break
+		}
+	}
+	return batch{stores: b.stores[:n], accepts: b.accepts[:min(len(b.accepts), limit.rows-n)]}
+}
+
+// after returns what follows a head of b, or nil if nothing does or b is nil.
+func (b *batch) after(head batch) *batch {
+	if b == nil || len(b.stores)+len(b.accepts) == len(head.stores)+len(head.accepts) {
+		return nil
+	}
+	return &batch{cursor: b.cursor, stores: b.stores[len(head.stores):], accepts: b.accepts[len(head.accepts):]}
+}
+
 // stage names the step that a failing batch failed at.
 func (b batch) stage() Stage {
 	switch {

@@ -21,6 +21,7 @@ type writeBatcher struct {
 
 	op   OpID // in flight, 0 if none
 	sent batch
+	size sizeLimit
 
 	stores  container.Deque[*handshake]
 	accepts container.Deque[queue.JobRef]
@@ -29,8 +30,8 @@ type writeBatcher struct {
 	acceptTimer *timer // ends the wait of accepts for other operations
 	acceptsWait bool   // the queued accepts have begun that wait
 
-	// again is the handshake batch that failed. It is repeated unchanged, because it may have been
-	// written after all, and its cursor refers to exactly these stores.
+	// again is what remains of the handshake batch that failed. It may have been written after all, so
+	// it is repeated in order, and no other store joins it.
 	again        *batch
 	tries        int
 	handshakeErr error
@@ -85,6 +86,11 @@ func (w *writeBatcher) queueParts(j *job) {
 	}
 }
 
+// limit returns the largest size of the next batch.
+func (w *writeBatcher) limit() operationSize {
+	return w.size.within(operationSize{rows: w.cfg.MaxBatch, bytes: maxBatchBytes})
+}
+
 func (w *writeBatcher) busy() bool { return w.op != 0 }
 
 // repeating reports whether a handshake batch has failed and not been written since.
@@ -121,6 +127,7 @@ func (w *writeBatcher) next() batch {
 func (w *writeBatcher) send(b batch) {
 	b.cursor = w.cursor
 	w.op, w.sent = w.nextOp(), b
+	w.size.started(w.now, b.size())
 	write := b.write()
 	write.Callbacks = w.keepsCallbacks() && slices.ContainsFunc(b.settles, settleOp.isEnd)
 	w.emit(ApplyBatch{Op: w.op, Epoch: w.epoch, Batch: write})
@@ -134,10 +141,19 @@ func (w *writeBatcher) answered(op OpID) (b batch, ok bool) {
 	return b, ok
 }
 
+// firstCursor returns the cursor at the first try of b's stores. The jobs above it are theirs.
+func (w *writeBatcher) firstCursor(b batch) int64 {
+	if w.repeating() {
+		return w.again.cursor
+	}
+	return b.cursor
+}
+
 // written notes that a batch is durable.
 func (w *writeBatcher) written(b batch, result queue.Result) {
+	w.size.finished(w.now, nil)
 	if b.handshake() {
-		w.again, w.tries, w.handshakeErr = nil, 0, nil
+		w.again, w.tries, w.handshakeErr = w.again.after(b), 0, nil
 	}
 	w.noteRoom(result.Stores)
 	if len(b.settles) > 0 {
@@ -156,6 +172,7 @@ type writeFailure struct {
 // failed schedules the retry of a batch. A mixed batch is split first, so that neither kind of
 // operation suffers for the other.
 func (w *writeBatcher) failed(now Now, b batch, err error) writeFailure {
+	w.size.finished(now, err)
 	for _, op := range b.settles {
 		op.job.returnCancelAudit()
 	}
@@ -175,7 +192,9 @@ func (w *writeBatcher) failed(now Now, b batch, err error) writeFailure {
 	}
 	w.tries++
 	w.handshakeErr = err
-	w.again = &batch{stores: b.stores, accepts: b.accepts}
+	if !w.repeating() {
+		w.again = &batch{cursor: b.cursor, stores: b.stores, accepts: b.accepts}
+	}
 	switch {
 	case len(b.settles) > 0: // the split is not a retry: it follows at once
 		w.putBack(b.settles)
@@ -236,7 +255,7 @@ func (w *writeBatcher) choose() batch {
 	switch {
 	case w.again != nil:
 		if !w.retryAt.armed() {
-			return *w.again
+			return w.again.head(w.limit())
 		}
 	case w.settlement.healthy() && w.full != nil:
 		return w.gatherApart()
@@ -258,7 +277,7 @@ func (w *writeBatcher) choose() batch {
 // gather takes the next operations off the queues. Handshake operations go first, but leave a
 // quarter of the batch to settlements that wait (B-230).
 func (w *writeBatcher) gather(settles bool) batch {
-	limit := w.cfg.MaxBatch
+	limit := w.limit().rows
 	room := limit
 	if settles && w.settles.Len() > 0 {
 		room -= min(w.settles.Len(), max(1, limit/4))
@@ -303,10 +322,10 @@ func (w *writeBatcher) takeStores(b *batch, room int) {
 	if stores > 0 {
 		b.stores = make([]*handshake, 0, stores)
 	}
+	limit := w.limit().bytes
 	for bytes := 0; stores > 0; stores-- {
-		job := &w.stores.Front().job
-		bytes += len(job.Payload) + job.HeaderBytes(0)
-		if bytes > maxBatchBytes && len(b.stores) > 0 {
+		bytes += w.stores.Front().jobBytes()
+		if bytes > limit && len(b.stores) > 0 {
 			break
 		}
 		b.stores = append(b.stores, w.stores.Pop())
@@ -333,13 +352,14 @@ func (w *writeBatcher) takeSettles(room int) []settleOp {
 		return nil
 	}
 	ops := make([]settleOp, 0, n)
+	limit := min(w.limit().bytes, maxSettleBytes)
 	for bytes := 0; w.settles.Len() > 0 && len(ops) < n; w.settles.Pop() {
 		op := w.settles.Front()
 		if !op.current() {
 			continue
 		}
 		if u := op.job.unwritten; u != nil {
-			if bytes += u.bytes + u.historyBytes; bytes > maxSettleBytes && len(ops) > 0 {
+			if bytes += u.bytes + u.historyBytes; bytes > limit && len(ops) > 0 {
 				break
 			}
 		}

@@ -48,5 +48,6 @@
 //     period to do so. A running job goes on in its worker's new binding, beyond the window if need be.
 //   - Open credit of an endpoint that had to be reminded of it does not count against others: it has nothing to submit.
 //     Nothing is taken back, so the backlog may exceed its bound by such credit.
-//   - The handshake batch that failed is repeated unchanged, for its cursor speaks of exactly these stores.
+//   - The handshake batch that failed is repeated in order and without other stores, for it may have been written.
+//     After a timeout it is repeated in parts, and the answer to each part gives the cursor for the next.
 package delivery

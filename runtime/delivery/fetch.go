@@ -24,6 +24,7 @@ type fetcher struct {
 	reading []*job               // in the read in flight
 	bytes   int64                // of their payloads
 	resends container.Heap[*job] // bound jobs that wait for a read
+	size    sizeLimit
 	tries   int
 	err     error
 	retryAt *timer
@@ -72,7 +73,8 @@ func (f *fetcher) prefetch(workers, demand int) {
 	if f.op != 0 || f.retryAt.armed() {
 		return
 	}
-	for len(f.reading) < backlog.ReadBatch && f.addRead(demand) {
+	limit := f.size.within(operationSize{rows: backlog.ReadBatch, bytes: fetchBytes})
+	for len(f.reading) < limit.rows && f.addRead(demand, int64(limit.bytes)) {
 	}
 	if len(f.reading) == 0 {
 		return
@@ -81,13 +83,14 @@ func (f *fetcher) prefetch(workers, demand int) {
 	for i, j := range f.reading {
 		seqs[i] = j.Seq
 	}
+	f.size.started(f.now, operationSize{rows: len(seqs), bytes: int(f.bytes)})
 	f.op = f.nextOp()
 	f.emit(ReadJobs{Op: f.op, Seqs: seqs})
 }
 
 // addRead adds one job to the next read, if there is room for it in memory or it is needed now. So
 // the memory does not fill up even if many jobs come back at once, as when many workers are lost.
-func (f *fetcher) addRead(demand int) bool {
+func (f *fetcher) addRead(demand int, maxBytes int64) bool {
 	j, needed := f.jobs.backlog.NextRead(len(f.reading), demand)
 	if f.resends.Len() > 0 {
 		j, needed = f.resends.Peek(), true
@@ -95,7 +98,7 @@ func (f *fetcher) addRead(demand int) bool {
 	switch {
 	case j == nil, !needed && int64(j.Size) > f.freeMemory():
 		return false
-	case len(f.reading) > 0 && f.bytes+int64(j.Size) > fetchBytes:
+	case len(f.reading) > 0 && f.bytes+int64(j.Size) > maxBytes:
 		return false
 	case !f.mayOverdraw(j):
 		return false
@@ -115,6 +118,7 @@ func (f *fetcher) answered(now Now, ev JobsRead) (*job, *queue.DamagedError) {
 	if !f.finishOp(&f.op, ev.Op) {
 		return nil, nil
 	}
+	f.size.finished(now, ev.Err)
 	reading := f.reading
 	f.reading, f.bytes = nil, 0
 	if ev.Err == nil && len(ev.Jobs) != len(reading) {

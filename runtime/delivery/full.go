@@ -32,10 +32,10 @@ func (w *writeBatcher) gatherApart() batch {
 	for range 2 {
 		var b batch
 		if w.turn = !w.turn; w.turn {
-			w.takeStores(&b, w.cfg.MaxBatch)
+			w.takeStores(&b, w.limit().rows)
 		} else {
-			w.takeAccepts(&b, w.cfg.MaxBatch/2)
-			b.settles = w.takeSettles(w.cfg.MaxBatch - len(b.accepts))
+			w.takeAccepts(&b, (w.limit().rows+1)/2)
+			b.settles = w.takeSettles(w.limit().rows - len(b.accepts))
 		}
 		if !b.empty() {
 			return b

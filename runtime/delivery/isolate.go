@@ -76,7 +76,7 @@ func (w *writeBatcher) nextSettlements() batch {
 		}
 		s.isolated--
 	}
-	return batch{settles: w.takeSettles(w.cfg.MaxBatch)}
+	return batch{settles: w.takeSettles(w.limit().rows)}
 }
 
 func (w *writeBatcher) settlementsWritten(b batch) {

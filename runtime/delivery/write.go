@@ -60,7 +60,7 @@ func (c *Controller) written(now Now, b batch, result queue.Result) {
 	}
 	for i, h := range b.stores {
 		r := h.replacement
-		c.stored(now, h, result.Stores[i], b.cursor)
+		c.stored(now, h, result.Stores[i], c.writes.firstCursor(b))
 		c.settler.endReplacement(r)
 	}
 	for _, op := range b.settles {
@@ -100,7 +100,7 @@ func (c *Controller) notWritten(now Now, b batch, err error) {
 	}
 }
 
-// stored adds a job to the backlog, whatever becomes of its endpoint. cursor is the batch's.
+// stored adds a job to the backlog, whatever becomes of its endpoint. cursor is that of its first try.
 func (c *Controller) stored(now Now, h *handshake, result queue.StoreResult, cursor int64) {
 	body, options := h.job, h.schedule
 	c.intake.finishStore(now, h, result)
