@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
@@ -18,6 +19,16 @@ const AllowFsyncOff = "allow_fsync_off"
 const (
 	connectTimeout = 10 * time.Second
 	pingTimeout    = 5 * time.Second
+)
+
+// Defaults of a pool. Many flows share a server, and pgxpool would give each a connection for every
+// CPU of its node, and keep them for half an hour.
+const (
+	maxConnections = 4
+	// idleTimeout is below idleCheckPeriod, because each check reverses the order in which the pool
+	// hands out connections. A regular poll would otherwise keep twice as many open as it needs.
+	idleTimeout     = 10 * time.Second
+	idleCheckPeriod = 15 * time.Second
 )
 
 // Parse returns a pool's configuration and the value of AllowFsyncOff. An error is or wraps invalid,
@@ -39,5 +50,23 @@ func Parse(connString string, invalid error) (config *pgxpool.Config, allowFsync
 	// A pool connects without the caller's context, and each attempt takes one of its few places.
 	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, connectTimeout)
 	config.PingTimeout = pingTimeout
+	given, err := pgconn.ParseConfig(connString) // pgxpool has removed its own parameters
+	if err != nil {
+		return nil, false, invalid
+	}
+	setPoolDefaults(config, given.RuntimeParams)
 	return config, allowFsyncOff, nil
+}
+
+// setPoolDefaults sets what the connection string's parameters leave open.
+func setPoolDefaults(config *pgxpool.Config, given map[string]string) {
+	if given["pool_max_conns"] == "" {
+		config.MaxConns = max(maxConnections, config.MinConns, config.MinIdleConns)
+	}
+	if given["pool_max_conn_idle_time"] == "" {
+		config.MaxConnIdleTime = idleTimeout
+	}
+	if given["pool_health_check_period"] == "" {
+		config.HealthCheckPeriod = idleCheckPeriod
+	}
 }
