@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -20,6 +21,8 @@ type queueExecutor struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	writes  atomic.Int64
+	// loadProgress is nil unless a load is under way and has reported.
+	loadProgress atomic.Pointer[string]
 }
 
 func newQueueExecutor() *queueExecutor {
@@ -74,14 +77,19 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		stall := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer stall.Stop()
 		defer cancel(nil)
+		advance := func(progress string) {
+			stall.Reset(timeout)
+			p.executor.loadProgress.Store(&progress)
+		}
+		defer p.executor.loadProgress.Store(nil)
 		var stored ages
 		visited := 0
-		state, epoch, err := p.queue.Load(ctx, p.options.Owner, func(row queue.Row) error {
+		state, epoch, err := p.queue.Load(loadprogress.With(ctx, advance), p.options.Owner, func(row queue.Row) error {
 			rows.Add(row)
 			stored.add(row.StoreSeq, row.StoredAt)
 			visited++
 			if visited%rowsPerLoadTimeout == 0 {
-				stall.Reset(timeout)
+				advance(fmt.Sprintf("%d jobs read", visited))
 			}
 			return ctx.Err()
 		})

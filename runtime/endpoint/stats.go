@@ -26,6 +26,8 @@ type ProducerStats struct {
 	// QueueAvailable is false while queue operations fail; QueueMessage says how.
 	QueueAvailable bool
 	QueueMessage   string
+	// LoadProgress tells people how far a load has come. It is empty at other times.
+	LoadProgress string
 	// RecentlyFull is why the queue refuses new jobs, or did within the last minute; otherwise nil.
 	// On a Local queue it lasts until the largest refused job would fit.
 	// It keeps conditions and alerts steady. Admission goes by QueueFull.
@@ -106,6 +108,9 @@ func (p *Producer) snapshot() ProducerStats {
 	stats.OldestBacklogAge = max(p.ages.of(stats.OldestBacklogStoreSeq, now), stats.LongestOverdue)
 	stats.QueueAvailable = stats.QueueError == "" && !stats.LoadFailing
 	stats.QueueMessage = stats.QueueError
+	if progress := p.executor.loadProgress.Load(); progress != nil {
+		stats.LoadProgress = *progress
+	}
 	stats.BacklogFull = backlogFull(p.config, stats.Stats)
 	return stats
 }

@@ -56,7 +56,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 	m.view.Load().addFailedLoad(out)
 	if out.QueueAvailable {
 		out.ConnectionMessage, out.OldSnapshot = m.queue.connectionWarning(), m.queue.oldSnapshot.Load()
-		notes := append([]string{out.ConnectionMessage}, m.lowered().list()...)
+		notes := append([]string{out.QueueMessage, out.ConnectionMessage}, m.lowered().list()...)
 		out.QueueMessage = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 	}
 	if !out.QueueAvailable && m.queue.locked() {

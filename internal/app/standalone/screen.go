@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -183,7 +184,7 @@ func line(s Status) string {
 	if s.Counted {
 		text += ", " + counts(s)
 	}
-	parts := []string{text, printable(s.Message), printable(s.Stall), printable(s.CallbackFailure)}
+	parts := []string{text, printable(cmp.Or(s.Message, s.loadProgress)), printable(s.Stall), printable(s.CallbackFailure)}
 	for _, source := range s.Sources {
 		parts = append(parts, source.String())
 	}

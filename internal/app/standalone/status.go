@@ -66,7 +66,8 @@ type Status struct {
 	cursor int64 // of the store: it moves with each new job
 	quiet  bool  // nothing is on its way to the queue
 	// wantedSlots is above 0 while a job runs, or could start when the limits next allow it.
-	wantedSlots int
+	wantedSlots  int
+	loadProgress string
 }
 
 const (
@@ -100,7 +101,7 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		Confirmed: stats.Confirmed, DeadLetters: stats.DeadLetters, Lost: stats.LostVolatile, Redelivered: stats.Redelivered,
 		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
-		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots,
+		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots, loadProgress: stats.LoadProgress,
 	}
 	if s.State == runtimeconfig.StateStandby {
 		s.State = stateLoading

@@ -42,8 +42,19 @@ func MapWritable(file *os.File, bytes int) ([]byte, error) {
 func Unmap(memory []byte) error { return unix.Munmap(memory) }
 
 // ReleasePages takes the pages of a file mapping out of the process's resident memory.
-func ReleasePages(address, bytes uintptr) {
-	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, address, bytes, unix.MADV_DONTNEED)
+func ReleasePages(address, bytes uintptr) { advise(address, bytes, unix.MADV_DONTNEED) }
+
+// PrefetchPages starts to read the pages of a file mapping into the page cache.
+func PrefetchPages(address, bytes uintptr) { advise(address, bytes, unix.MADV_WILLNEED) }
+
+// EnableReadAhead lets a fault in a file mapping read the neighbouring pages too.
+func EnableReadAhead(address, bytes uintptr) { advise(address, bytes, unix.MADV_NORMAL) }
+
+// DisableReadAhead lets a fault in a file mapping read only its own page.
+func DisableReadAhead(address, bytes uintptr) { advise(address, bytes, unix.MADV_RANDOM) }
+
+func advise(address, bytes, advice uintptr) {
+	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, address, bytes, advice) // only speed and memory depend on it
 }
 
 // UnlimitedAddressSpace reports whether the process may map any amount of memory.

@@ -14,6 +14,9 @@ func Map(*os.File, int) ([]byte, error)         { return nil, errors.ErrUnsuppor
 func MapWritable(*os.File, int) ([]byte, error) { return nil, errors.ErrUnsupported }
 func Unmap([]byte) error                        { return errors.ErrUnsupported }
 func ReleasePages(_, _ uintptr)                 {}
+func PrefetchPages(_, _ uintptr)                {}
+func EnableReadAhead(_, _ uintptr)              {}
+func DisableReadAhead(_, _ uintptr)             {}
 func UnlimitedAddressSpace() bool               { return false }
 func DiskSpace(string) (_, _ uint64, _ error)   { return 0, 0, errors.ErrUnsupported }
 func DiskUsage(string) int64                    { return 0 }

@@ -35,7 +35,7 @@ func (f Flow) QueueProblem(s *protocolv1.FlowStats) Problem {
 	what := "operations of the queue fail: "
 	switch state := s.GetState(); {
 	case works && state == runtimeconfig.StateLoading:
-		return New(v1alpha1.ReasonQueueLoading, "the producer loads the queue", "")
+		return New(v1alpha1.ReasonQueueLoading, strings.TrimSuffix("the producer loads the queue: "+s.GetQueueMessage(), ": "), "")
 	case works:
 		return Problem{}
 	case state == runtimeconfig.StateStandby:

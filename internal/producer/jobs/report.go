@@ -73,6 +73,11 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 			FailingKeys: int64(s.FailingKeys), FullKeys: int64(s.FullKeys),
 		},
 	}
+	if s.LoadProgress != "" && s.QueueAvailable {
+		out.QueueMessage = s.LoadProgress
+	} else if s.LoadProgress != "" {
+		out.QueueMessage += " (loading again: " + s.LoadProgress + ")"
+	}
 	if k := s.TroubledKeys; k != (delivery.TroubledKeys{}) {
 		out.TroubledKeys = &protocolv1.TroubledKeys{Failing: k.Failing, Full: k.Full, Blocked: k.Blocked, Hung: k.Hung, HungWorker: k.HungWorker}
 	}

@@ -146,7 +146,7 @@ func (t *table) attachment(key attachmentKey) ([]byte, error) {
 	if b == nil {
 		return nil, nil
 	}
-	return decodeParts(key.prefix(), b.Get)
+	return t.getParts(b, key.prefix())
 }
 
 func (t *table) writeAttachments(attachments []attachment) error {

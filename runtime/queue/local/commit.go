@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -208,7 +209,7 @@ func (q *Queue) writeThrough(c *changes) error {
 	}
 	q.treeInDoubt = true
 	if _, err := q.transact(func(t *table) error {
-		if err := t.write(l.pendingChanges(), l.state.cursor); err != nil {
+		if _, err := t.write(l.pendingChanges(), l.state.cursor, math.MaxInt); err != nil {
 			return err
 		}
 		return t.writeState(l)

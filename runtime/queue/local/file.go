@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -17,7 +18,7 @@ import (
 
 // openFile opens the tree. It creates the tree and the journal for a new queue, and the journal for
 // a queue of format 1. The caller holds the directory's lock.
-func openFile(path string, options Options, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
+func openFile(ctx context.Context, path string, options Options, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && info.Size() == 0: // create never leaves one behind
@@ -32,14 +33,14 @@ func openFile(path string, options Options, makeJournal func() (journalLayout, e
 	case err != nil:
 		return nil, err
 	}
-	format, err := verifyFile(path, options)
+	format, err := verifyFile(ctx, path, options)
 	if err != nil {
 		return nil, err
 	}
 	if format >= Format {
-		return openTree(path)
+		return openTree(ctx, path)
 	}
-	return openAndUpgrade(path, makeJournal)
+	return openAndUpgrade(ctx, path, makeJournal)
 }
 
 // create makes the journal and then an empty tree. The tree is renamed into place, so a crash
@@ -67,14 +68,14 @@ func create(path, flow string, makeJournal func() (journalLayout, error)) error 
 }
 
 // verifyFile checks, read-only, that the tree is safe to open, and returns its format.
-func verifyFile(path string, options Options) (format uint64, err error) {
+func verifyFile(ctx context.Context, path string, options Options) (format uint64, err error) {
 	db, err := openBolt(path, bolt.Options{ReadOnly: true})
 	if err != nil {
 		return 0, err
 	}
 	err = catchCorruption(func() error {
 		return db.View(func(tx *bolt.Tx) (err error) {
-			if err := verifyPages(tx, path); err != nil {
+			if err := verifyPages(ctx, tx, path); err != nil {
 				return err
 			}
 			format, err = checkFiles(tx, options)

@@ -83,6 +83,9 @@ const (
 	// maxBatchChanges also bounds a batch. bbolt splits pages only at the commit, and appending to a
 	// page that has outgrown the processor's caches is slow.
 	maxBatchChanges = 4096
+	// maxDeletedBytes ends a batch early. Its commit reads each deleted page again, in random order,
+	// so they must all still be cached.
+	maxDeletedBytes = 16 << 20
 	// heapPerPageByte is the heap that a transaction needs for each byte of its pages.
 	heapPerPageByte = 3
 	// initialRowBytes is the first estimate of the page bytes written per change.
@@ -99,11 +102,12 @@ func (q *Queue) writeBatches(work *flushTask) error {
 	q.repacker.urgent = repackUrgent
 	q.repack()
 	for {
-		n, expected := q.sizeBatch(&work.rest, min(limit, maxBatchChanges), q.batchBytes(work.memtable))
-		head, rest := work.rest.cut(n)
-		last := rest.len() == 0
-		bytes, err := q.transact(func(t *table) error {
-			if err := t.write(head, work.memtable.state.cursor); err != nil || !last {
+		budget := q.batchBytes(work.memtable)
+		n, _ := q.sizeBatch(&work.rest, min(limit, maxBatchChanges), budget)
+		planned, _ := work.rest.cut(n)
+		bytes, err := q.transact(func(t *table) (err error) {
+			n, err = t.write(planned, work.memtable.state.cursor, maxDeletedBytes)
+			if err != nil || n < work.rest.len() {
 				return err
 			}
 			return t.finishFlush(work.memtable, q.journal.journalLayout, work.mark)
@@ -115,6 +119,9 @@ func (q *Queue) writeBatches(work *flushTask) error {
 		case err != nil:
 			return err
 		}
+		head, rest := work.rest.cut(n)
+		last := rest.len() == 0
+		_, expected := q.sizeBatch(&head, n, budget)
 		limit = max(limit, 2*n)
 		q.repacker.pause -= bytes
 		q.repack()

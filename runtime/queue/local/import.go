@@ -32,7 +32,7 @@ func (q *Queue) Import(ctx context.Context, s queue.Snapshot, beforeCommit func(
 	}
 	path := filepath.Join(filepath.Dir(q.lock.file.Name()), stagedName)
 	staged := &stagedTree{}
-	if staged.db, err = openTree(path); errors.Is(err, ErrLocked) {
+	if staged.db, err = openTree(ctx, path); errors.Is(err, ErrLocked) {
 		return errors.New("another import is running")
 	}
 	defer func() { // after a commit, staged holds the replaced tree

@@ -100,7 +100,7 @@ func (v *view) checkIndex(changed []row, e ledger.Entry) error {
 	if err != nil {
 		return err
 	}
-	if seq := keySeq(t.ids.Get([]byte(e.MessageID))); seq != e.StoreSeq {
+	if seq := keySeq(t.get(t.ids, t.idKey(e.MessageID))); seq != e.StoreSeq {
 		return fmt.Errorf("%w: message %q is at sequence %d, but its index says %d", queue.ErrConflict, e.MessageID, e.StoreSeq, seq)
 	}
 	return nil

@@ -181,7 +181,7 @@ func (q *Queue) open(ctx context.Context, options Options) (err error) {
 	}
 	path, journal := filepath.Join(options.Dir, fileName), filepath.Join(options.Dir, journalName)
 	makeJournal := func() (journalLayout, error) { return createJournal(journal, options.journalHalf, q.random) }
-	if q.db, err = openFile(path, options, makeJournal); err != nil {
+	if q.db, err = openFile(ctx, path, options, makeJournal); err != nil {
 		return errors.Join(err, q.lock.release())
 	}
 	_ = os.Remove(filepath.Join(options.Dir, stagedName)) // of an import that was killed

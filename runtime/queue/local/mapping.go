@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"math/bits"
 	"sync"
 
@@ -19,8 +20,8 @@ var mappedBytes = sync.OnceValue(func() int64 {
 })
 
 // openTree opens the tree that a Queue works on.
-func openTree(path string) (*bolt.DB, error) {
-	db, err := openBolt(path, bolt.Options{InitialMmapSize: int(mappedBytes())})
+func openTree(ctx context.Context, path string) (*bolt.DB, error) {
+	db, err := openWithReadAhead(ctx, path, bolt.Options{InitialMmapSize: int(mappedBytes())})
 	if err == nil {
 		db.AllocSize = 0 // space takes blocks ahead; with a large mapping bbolt would add a hole
 	}

@@ -48,7 +48,7 @@ func Export(ctx context.Context, options Options, read func(queue.Snapshot) erro
 }
 
 func (q *Queue) recoverReadOnly(ctx context.Context, tx *bolt.Tx, options Options) error {
-	if err := verifyPages(tx, q.db.Path()); err != nil {
+	if err := verifyPages(ctx, tx, q.db.Path()); err != nil {
 		return err
 	}
 	if meta := tx.Bucket(bucketMeta); meta != nil {

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,12 +16,12 @@ import (
 const oldestFormat = 1
 
 // openAndUpgrade opens a tree of oldestFormat and gives it a journal.
-func openAndUpgrade(path string, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
+func openAndUpgrade(ctx context.Context, path string, makeJournal func() (journalLayout, error)) (*bolt.DB, error) {
 	layout, err := makeJournal()
 	if err != nil {
 		return nil, fmt.Errorf("creating the journal: %w", err)
 	}
-	db, err := openTree(path)
+	db, err := openTree(ctx, path)
 	if err != nil {
 		return nil, err
 	}

@@ -117,9 +117,11 @@ type table struct {
 	}
 	details detailsBlock
 
-	cursors map[*bolt.Bucket]*bolt.Cursor // for get
-	key     []byte                        // used again for each key; bbolt copies those that it keeps
-	values  []byte                        // the rest of a block for values, which bbolt does not copy
+	readers map[*bolt.Bucket]*bucketReader // for get
+	key     []byte                         // used again for each key; bbolt copies those that it keeps
+	values  []byte                         // the rest of a block for values, which bbolt does not copy
+
+	deletedBytes int // of parts
 
 	format  uint64
 	state   state
@@ -127,7 +129,7 @@ type table struct {
 }
 
 func openTable(tx *bolt.Tx) (*table, error) {
-	t := &table{cursors: map[*bolt.Bucket]*bolt.Cursor{}}
+	t := &table{readers: map[*bolt.Bucket]*bucketReader{}}
 	for i, b := range [...]**bolt.Bucket{&t.meta, &t.ids, &t.rows, &t.dead, &t.tombs, &t.jobs, &t.aging, &t.audit} {
 		*b = tx.Bucket(buckets[i])
 		if *b == nil {
@@ -202,7 +204,7 @@ func (t *table) bucket(b bucket) *bolt.Bucket {
 
 // job reads the job with a sequence. It returns an empty job if that is settled or unknown.
 func (t *table) job(seq int64) (protocol.Job, error) {
-	fields, err := decodeParts(seqKey(seq), t.jobs.Get)
+	fields, err := t.getParts(t.jobs, seqKey(seq))
 	if err == nil && fields == nil {
 		if key := seqKey(seq); t.rows.Get(key) == nil && t.dead.Get(key) == nil {
 			return protocol.Job{}, nil
@@ -248,8 +250,9 @@ func (p *flushBatch) cut(n int) (head, rest flushBatch) {
 	return flushBatch{p.ids[:ids], p.rows[:rows], p.attachments[:n]}, flushBatch{p.ids[ids:], p.rows[rows:], p.attachments[n:]}
 }
 
-// write applies a batch to the tree, replacing earlier versions of its rows.
-func (t *table) write(p flushBatch, cursor int64) error {
+// write applies a batch to the tree, replacing earlier versions of its rows. It stops early once it
+// has deleted maxDeleted bytes, and returns how many changes it has applied.
+func (t *table) write(p flushBatch, cursor int64, maxDeleted int) (n int, err error) {
 	t.state.cursor = max(t.state.cursor, cursor) // the counters follow with the rest of the memtable
 	t.put(t.meta, keyState, encodeState(keyState, t.state))
 	for _, r := range p.ids {
@@ -260,13 +263,17 @@ func (t *table) write(p flushBatch, cursor int64) error {
 			t.put(t.ids, id, t.seqKey(r.StoreSeq))
 		}
 	}
-	for _, r := range p.rows {
-		if err := t.writeEntry(r); err != nil {
-			return err
+	firstAttachment := len(p.ids) + len(p.rows)
+	for n = len(p.ids); n < firstAttachment && t.deletedBytes < maxDeleted; n++ {
+		if err := t.writeEntry(p.rows[n-len(p.ids)]); err != nil {
+			return 0, err
 		}
 	}
 	t.flushDetails()
-	return t.writeAttachments(p.attachments)
+	for ; n < p.len() && t.deletedBytes < maxDeleted; n++ {
+		t.putAttachment(p.attachments[n-firstAttachment])
+	}
+	return n, t.failure
 }
 
 // writeEntry writes one row, without updating the id index.
@@ -321,6 +328,10 @@ func (t *table) putEntry(key []byte, r *row, attached bool) {
 	}
 }
 
+func (t *table) getParts(b *bolt.Bucket, prefix []byte) ([]byte, error) {
+	return decodeParts(prefix, func(key []byte) []byte { return t.get(b, key) })
+}
+
 func (t *table) putParts(b *bolt.Bucket, prefix, fields []byte) {
 	for part, record := range encodeParts(prefix, fields) {
 		t.put(b, partKey(prefix, part), record)
@@ -337,6 +348,7 @@ func (t *table) deleteParts(b *bolt.Bucket, prefix []byte, minBytes int) {
 			return
 		}
 		t.delete(b, key)
+		t.deletedBytes += len(record)
 		if record != nil && len(record) < partBytes && (part+1)*partBytes >= minBytes { // only the last part is short
 			return
 		}
@@ -399,14 +411,15 @@ func (t *table) idKey(id string) []byte {
 	return t.key
 }
 
-// get is b.Get without the allocations of a new cursor.
+// get is b.Get with read-ahead, and without the allocations of a new cursor.
 func (t *table) get(b *bolt.Bucket, key []byte) []byte {
-	cursor := t.cursors[b]
-	if cursor == nil {
-		cursor = b.Cursor()
-		t.cursors[b] = cursor
+	reader := t.readers[b]
+	if reader == nil {
+		reader = &bucketReader{cursor: b.Cursor(), ahead: newPrefetcher(b.Tx())}
+		t.readers[b] = reader
 	}
-	if found, value := cursor.Seek(key); bytes.Equal(found, key) {
+	if found, value := reader.cursor.Seek(key); bytes.Equal(found, key) {
+		reader.ahead.follow(found)
 		return value
 	}
 	return nil

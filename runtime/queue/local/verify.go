@@ -2,6 +2,7 @@ package local
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/workpulling/workpulling/internal/base/posix"
+	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -18,7 +20,7 @@ import (
 // length makes it read outside the file. Its own check, when it opens a file for writing, runs in a
 // goroutine whose panic cannot be recovered, so this must find everything that bbolt would reject.
 // Call it within catchCorruption.
-func verifyPages(tx *bolt.Tx, path string) error {
+func verifyPages(ctx context.Context, tx *bolt.Tx, path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -38,6 +40,9 @@ func verifyPages(tx *bolt.Tx, path string) error {
 	defer func() { _ = posix.Unmap(data) }()
 	pageBytes := tx.DB().Info().PageSize
 	s := pageVerifier{data: data, pageBytes: uint64(pageBytes), seen: make([]bool, len(data)/pageBytes)}
+	s.report = func(pages int) {
+		loadprogress.Report(ctx, fmt.Sprintf("%d of at most %d MiB checked", pages*pageBytes>>20, len(data)>>20))
+	}
 	if _, err := s.tree(uint64(tx.Cursor().Bucket().Root()), nil); err != nil {
 		return fmt.Errorf("%w: damaged queue.db: %w", queue.ErrConflict, err)
 	}
@@ -50,6 +55,7 @@ type pageVerifier struct {
 	pageBytes uint64
 	seen      []bool // by page number; detects shared pages and cycles
 	visited   int
+	report    func(visited int)
 }
 
 // tree checks a subtree and returns its last key. first is its key in the parent, or nil for a root.
@@ -73,6 +79,7 @@ func (v *pageVerifier) visit(number uint64) (page, error) {
 	v.visited++
 	if v.visited%256 == 0 { // see releaseTreePages
 		posix.ReleasePages(uintptr(unsafe.Pointer(&v.data[0])), uintptr(len(v.data)))
+		v.report(v.visited)
 	}
 	p := page(v.data[number*v.pageBytes:])
 	if p.number() != number {

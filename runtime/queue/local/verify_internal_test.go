@@ -59,7 +59,7 @@ func TestEveryBitOfEachKindOfPage(t *testing.T) {
 					continue // values have checksums
 				}
 				turn(t, path, 8*page*pageBytes+bit)
-				switch _, err := verifyFile(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
+				switch _, err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); {
 				case errors.Is(err, queue.ErrConflict), errors.Is(err, queue.ErrUnsupportedFormat), errors.Is(err, ErrOtherFlow):
 					refused++
 				case err != nil:
@@ -101,7 +101,7 @@ func TestWhatTheEngineWritesIsWhole(t *testing.T) {
 			}
 			return err
 		})
-		if _, err := verifyFile(path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
+		if _, err := verifyFile(t.Context(), path, Options{Dir: filepath.Dir(path), FlowUID: "uid-1"}); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}

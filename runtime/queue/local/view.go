@@ -149,7 +149,9 @@ func (v *view) scan(b bucket, changed []row, after int64, visit func(ledger.Entr
 	if after > 0 {
 		key, record = cursor.Seek(seqKey(after + 1))
 	}
+	ahead := newPrefetcher(t.meta.Tx())
 	for key != nil || len(changed) > 0 {
+		ahead.follow(key)
 		var e ledger.Entry
 		if len(changed) > 0 && (key == nil || changed[0].StoreSeq <= keySeq(key)) {
 			r := &changed[0]

@@ -1,0 +1,48 @@
+package endpoint_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
+	"github.com/workpulling/workpulling/internal/testkit"
+	"github.com/workpulling/workpulling/runtime/queue"
+	"github.com/workpulling/workpulling/runtime/queue/memory"
+)
+
+// slowlyOpenedQueue reports progress for two seconds before its first row.
+type slowlyOpenedQueue struct{ longQueue }
+
+func (q slowlyOpenedQueue) Load(ctx context.Context, owner string, visit func(queue.Row) error) (queue.State, queue.Epoch, error) {
+	for range 10 {
+		loadprogress.Report(ctx, "opening")
+		backoff.Sleep(ctx, 200*time.Millisecond)
+	}
+	return q.longQueue.Load(ctx, owner, visit)
+}
+
+func TestTheProgressOfALoadIsShownAndRenewsItsDeadline(t *testing.T) {
+	back, err := memory.New(memory.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer back.Close()
+	testkit.Synctest(t, func(t *testing.T) {
+		f := newPipedFlow(t, slowlyOpenedQueue{longQueue{back, 3, 300 * time.Millisecond}})
+		f.options.OperationTimeout = 100 * time.Millisecond
+		f.start(t)
+		for _, want := range []string{"opening", "1000 jobs read", "2000 jobs read"} {
+			eventually(t, want, func() bool {
+				return flowstate.Flow{}.QueueProblem(jobs.Report(f.stats(t))).Cause == "the producer loads the queue: "+want
+			})
+		}
+		eventually(t, "the load has ended", func() bool { return f.stats(t).BacklogJobs == 3000 })
+		if message := jobs.Report(f.stats(t)).GetQueueMessage(); message != "" {
+			t.Errorf("message %q after the load", message)
+		}
+	})
+}
