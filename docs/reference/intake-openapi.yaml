@@ -264,6 +264,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Job'}
+        '429':
+          description: Other requests use up the intake's memory, or too many callers wait.
+          content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -333,7 +336,7 @@ paths:
             Workpulling-Sequence: {description: 'Tells the job from others that had its id.', schema: {type: integer}}
           content: {'*/*': {}}
         '429':
-          description: Other requests use up the intake's memory.
+          description: Other requests use up the intake's memory, or too many callers wait.
           content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1012,7 +1015,7 @@ components:
     Wait:
       name: wait
       in: query
-      description: Answer when the job is over.
+      description: Answer when the job is over. If too many callers wait, the answer comes at once.
       schema: {const: confirmed}
     Timeout:
       name: timeout

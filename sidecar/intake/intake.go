@@ -75,6 +75,9 @@ type Options struct {
 	OnMemoryFull func()
 	// Reserve, if set, admits a request that takes that much memory besides its body.
 	Reserve func(bytes int64) (release func(), ok bool)
+	// ReserveWait, if set, also has to admit a request that waits for a job. It should have less room
+	// than Reserve. A request that it refuses is answered without the wait.
+	ReserveWait func(bytes int64) (release func(), ok bool)
 	// OnAnswer is told every status, for metrics.
 	OnAnswer func(status int)
 	// OnRefusal is told every refused identity.
@@ -90,6 +93,7 @@ type Intake struct {
 	tracer  *tracing.Tracer // nil without tracing
 
 	backingUp *semaphore.Weighted
+	polls     pollPacer
 }
 
 // New fills in the defaults of options that are left out.
@@ -105,8 +109,12 @@ func New(options Options) *Intake {
 	options.LineTimeout = settings.PositiveOr(options.LineTimeout, time.Minute)
 	options.StreamTime = settings.PositiveOr(options.StreamTime, time.Hour)
 	options.MemoryBytes = settings.PositiveOr(options.MemoryBytes, 64<<20)
+	unbounded := func(int64) (func(), bool) { return func() {}, true }
 	if options.Reserve == nil {
-		options.Reserve = func(int64) (func(), bool) { return func() {}, true }
+		options.Reserve = unbounded
+	}
+	if options.ReserveWait == nil {
+		options.ReserveWait = unbounded
 	}
 	if options.OnAnswer == nil {
 		options.OnAnswer = func(int) {}
@@ -192,6 +200,13 @@ func (i *Intake) serve(w http.ResponseWriter, r *http.Request, policy accessPoli
 	if flow := r.PathValue("flow"); flow != i.options.Name {
 		kindUnknownFlow.because("this intake serves the flow " + i.options.Name).write(w)
 		return
+	}
+	if release, ok := i.admitWait(r); ok {
+		defer release()
+	} else if i.polls.pause(w, r) {
+		return
+	} else {
+		r = withoutWait(w, r)
 	}
 	release, ok := i.options.Reserve(requestBytes)
 	if !ok {

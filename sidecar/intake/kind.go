@@ -64,6 +64,8 @@ var (
 		"The first body stands and nothing was stored. Use a new id for a new job.")
 	kindNoCredit = kind(http.StatusTooManyRequests, "no-credit", "The flow takes no more jobs right now",
 		"The backlog is full, or nobody has demand. Nothing was stored: repeat the request after the time in Retry-After.")
+	kindTooManyWaits = kind(http.StatusTooManyRequests, "too-many-waits", "Too many callers wait for jobs",
+		"The job is not affected. Ask again after the time in Retry-After. For many jobs, read a batch's results or use a callback.")
 	kindKeyFull = kind(http.StatusTooManyRequests, "key-full", "The job's key takes no more jobs right now",
 		"The key has as many unfinished jobs as spec.keys.maxJobs allows, or an earlier job of the key in this request was refused for that. "+
 			"Other keys are not affected. Nothing was stored: repeat the job after the time in Retry-After.")

@@ -101,6 +101,7 @@ func newServer(listener net.Listener, handler http.Handler) *Server {
 			ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 			HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrameBytes},
 			ConnState:   heap.NoteIdle,
+			ConnContext: heap.WithConn,
 			BaseContext: func(net.Listener) context.Context { return base },
 		},
 	}

@@ -51,6 +51,8 @@ const (
 	// under the same limit stays below that.
 	loadPercent   = 90
 	loadCheckRows = 4096
+	// Callers that wait for a job get waitsPercent of the submitters' share.
+	waitsPercent = 75
 	// recordBytes is about what a new job adds to the heap besides its payload, streamBytes what an
 	// idle gRPC stream with its connection takes.
 	recordBytes = 256
@@ -65,6 +67,7 @@ type memoryBounds struct {
 	*heap.Budget
 	workers, submitters callers
 	responses           *heap.Responses
+	waits               *heap.Pool // these count among the submitters too
 }
 
 // callers bounds the streams of one kind, and the frames that they send.
@@ -82,6 +85,7 @@ func newMemoryBounds(o Options) memoryBounds {
 		Budget:     b,
 		workers:    callers{b.Pool("workers", b.Share(workersShare)), b.Frames("result-frames", b.Share(resultsShare))},
 		submitters: callers{b.Pool("submitters", b.Share(submittersShare)), b.Frames("submission-frames", b.Share(submissionsShare))},
+		waits:      b.Pool("waits", b.Share(submittersShare)*waitsPercent/100),
 		responses:  b.Responses("responses", b.Share(responsesShare)),
 	}
 }
@@ -165,6 +169,17 @@ func (m memoryBounds) reserveRequest() func(bytes int64) (release func(), ok boo
 	}
 	return m.submitters.pool.Reserve
 }
+
+// reserveWait is intake.Options.ReserveWait.
+func (m memoryBounds) reserveWait(bytes int64) (release func(), ok bool) {
+	if m.Budget == nil {
+		return func() {}, true
+	}
+	return m.waits.Reserve(bytes)
+}
+
+// admitWaitingCall is jobs.Server.AdmitWait.
+func (m memoryBounds) admitWaitingCall() (release func(), ok bool) { return m.reserveWait(callBytes) }
 
 // loweredSizes explains each size limit that is below the flow's spec. The others are "".
 type loweredSizes struct{ payload, result string }

@@ -255,6 +255,7 @@ func (s *sidecar) openIntake(
 		Log:            s.Log.WithName("intake"), OnAnswer: answers.Count, OnRefusal: s.member.noteRefusal,
 
 		MemoryBytes: s.memory.bodyBytes(), OnMemoryFull: s.memory.bodiesFull, Reserve: s.memory.reserveRequest(),
+		ReserveWait: s.memory.reserveWait,
 
 		TracerProvider: s.TracerProvider,
 	})

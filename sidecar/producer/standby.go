@@ -47,7 +47,7 @@ func (s *services) registerForApp(server grpc.ServiceRegistrar) {
 	protocolv1.RegisterWorkPullingServer(server, s)
 	operations := &jobs.Server{
 		Producer: s.member.producer, Active: func() transport.Peer { return s.peer(s.active()) },
-		Access: s.access, Log: s.member.log.WithName("jobs"), Bound: s.memory.boundCall,
+		Access: s.access, Log: s.member.log.WithName("jobs"), Bound: s.memory.boundCall, AdmitWait: s.memory.admitWaitingCall,
 	}
 	operations.Register(server)
 }

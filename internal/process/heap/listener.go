@@ -33,6 +33,9 @@ type Listener struct {
 	mu    sync.Mutex
 	open  map[string]int            // by address without port; "" for a Unix socket, which has no share
 	conns map[net.Conn]*limitedConn // by the connection that they wrap
+	// waiting counts the connections with a wait, and waitingFrom does so by address.
+	waiting     int
+	waitingFrom map[string]int
 }
 
 // NewListener returns a listener with at most most connections for each address.
@@ -41,7 +44,7 @@ func NewListener(listener net.Listener, most int) *Listener {
 	return &Listener{
 		Listener: listener, most: most, onFull: func() {}, began: time.Now(), //nolint:forbidigo // as the deadlines of connections
 		freed: make(chan struct{}, 1), closed: closed, close: sync.OnceFunc(func() { close(closed) }),
-		open: map[string]int{}, conns: map[net.Conn]*limitedConn{},
+		open: map[string]int{}, conns: map[net.Conn]*limitedConn{}, waitingFrom: map[string]int{},
 	}
 }
 
@@ -149,6 +152,7 @@ type limitedConn struct {
 	inHeaders atomic.Bool
 	// Guarded by the owner's mutex.
 	calls  int // of gRPC
+	waits  int // of HTTP
 	closed bool
 }
 
@@ -172,12 +176,17 @@ func (c *limitedConn) Close() error {
 	return err
 }
 
-// NoteIdle is the ConnState of an http.Server that serves a Listener.
-func NoteIdle(conn net.Conn, state http.ConnState) {
+// limitedOf unwraps a connection of an http.Server.
+func limitedOf(conn net.Conn) *limitedConn {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
-	c, since := conn.(*limitedConn), time.Duration(0)
+	return conn.(*limitedConn)
+}
+
+// NoteIdle is the ConnState of an http.Server that serves a Listener.
+func NoteIdle(conn net.Conn, state http.ConnState) {
+	c, since := limitedOf(conn), time.Duration(0)
 	if state == http.StateIdle {
 		since = max(1, c.owner.age())
 	}

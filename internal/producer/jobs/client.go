@@ -105,7 +105,12 @@ func Dial(peer transport.Peer) Client {
 		if err := checkRequest(request.(proto.Message)); err != nil {
 			return err
 		}
-		return errorOf(invoke(ctx, peer, method, request, response))
+		for {
+			err := invoke(ctx, peer, method, request, response)
+			if pause := retryDelay(err); pause <= 0 || !backoff.Sleep(ctx, pause) {
+				return errorOf(err)
+			}
+		}
 	})
 }
 

@@ -72,7 +72,7 @@ func (s *Server) Register(registrar grpc.ServiceRegistrar) {
 		service.Methods = slices.Clone(service.Methods)
 		for i, method := range service.Methods {
 			service.Methods[i].Handler = func(server any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-				return method.Handler(server, ctx, decode, s.intercept)
+				return method.Handler(server, ctx, decode, s.limitWaits)
 			}
 		}
 		registrar.RegisterService(&service, s)

@@ -34,6 +34,8 @@ type Server struct {
 	InProcess bool
 	// Bound, if set, runs each call that arrives over gRPC, or refuses it with a gRPC status.
 	Bound func(ctx context.Context, call func() (any, error)) (any, error)
+	// AdmitWait, if set, decides whether a call that arrives over gRPC may wait for its job.
+	AdmitWait func() (release func(), ok bool)
 }
 
 // admit returns the Service for a caller that has one of the rights.
