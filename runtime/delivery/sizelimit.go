@@ -21,8 +21,9 @@ type sizeLimit struct {
 }
 
 const (
-	// shrinkFactor is above 2, because each timeout wastes a whole deadline.
-	shrinkFactor = 4
+	// shrinkFactor is large, because each timeout wastes a whole deadline, and the next write may
+	// have to wait for what the network has buffered of the last.
+	shrinkFactor = 8
 	// Smaller operations than these shares of the largest would hardly be faster.
 	minRowsShare  = 64
 	minBytesShare = 256

@@ -28,7 +28,7 @@ func TestSizeLimitFollowsTheQueuesSpeed(t *testing.T) {
 		}
 		got = append(got, limit.within(largest).bytes/(64<<10))
 	}
-	want := []int{64, 106, 106, 26, 6, 1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 256}
+	want := []int{32, 64, 106, 13, 1, 1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 256}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("limits in 64 KiB (-want +got):\n%s", diff)
 	}
@@ -125,7 +125,7 @@ func TestReadsShrinkAfterATimeout(t *testing.T) {
 	}
 	w.worker("a", nil).serve(confirmAll)
 	w.advance(5 * time.Second)
-	w.equal("jobs in each read", sizes[:4], []int{40, 10, 2, 1})
+	w.equal("jobs in each read", sizes[:3], []int{40, 5, 1})
 	w.readErr = nil
 	w.advance(time.Minute)
 	w.equal("confirmed", w.ctl.Stats().Confirmed, 40)
