@@ -193,6 +193,12 @@ func TestOpenAPIDescribesTheHandler(t *testing.T) {
 	if got := g.send("POST", letters+"/1/redrive", ""); got.status != 410 {
 		t.Errorf("redrive of a damaged job: %d %s", got.status, got.body)
 	}
+	crowded := g.options
+	crowded.ReserveWait = func(int64) (func(), bool) { return nil, false }
+	g.server.Config.Handler = d.watch(t, intake.New(crowded).Handler())
+	for range 2 { // the second gets 429
+		g.send("GET", jobs+"/k?wait=confirmed", "")
+	}
 	g.server.Config.Handler = d.watch(t, intake.New(g.options).Handler())
 	d.lookAround(g)
 	d.submitEverything(t, g)
