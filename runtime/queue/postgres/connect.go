@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"sync/atomic"
 
@@ -64,6 +65,20 @@ func connect(ctx context.Context, options Options) (*Queue, error) {
 		pool: pool, redactor: secrets, name: options.Flow, sql: statementsOf(schema, false), featureSQL: statementsOf(schema, true),
 		features: features, metadata: newMetadata(features),
 	}, nil
+}
+
+// closeIfAbandoned closes the socket of a connection that the driver has given up. The driver would
+// wait 15 s for the server to do so, while the server waits for the rest of an interrupted write, and
+// holds the flow's lock.
+func closeIfAbandoned(conn *pgconn.PgConn) {
+	if !conn.IsClosed() {
+		return
+	}
+	socket := conn.Conn()
+	if secure, ok := socket.(*tls.Conn); ok {
+		socket = secure.NetConn() // closing TLS writes, and so can block
+	}
+	_ = socket.Close() // the driver may have been first
 }
 
 // keepaliveSettings make the server detect a dead client sooner. Some platforms lack them.

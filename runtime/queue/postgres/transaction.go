@@ -76,6 +76,7 @@ func (q *Queue) transact(ctx context.Context, group []*operation) ([]error, erro
 		return nil, fmt.Errorf("connecting: %w", err)
 	}
 	defer conn.Release() // a connection with an open transaction is closed by this, which ends the transaction
+	defer closeIfAbandoned(conn.Conn().PgConn())
 	if errs, err := q.commitFromCache(ctx, conn, group); !errors.Is(err, errCacheMiss) {
 		return errs, err
 	}
