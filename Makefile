@@ -180,6 +180,7 @@ build-sdk: sdk/node_modules
 
 .PHONY: test-sdk
 test-sdk: workpulling build-sdk $(GOTESTSUM) ## Test both SDKs against a real run, and install their packages (FOCUS=regexp; needs Node.js and micromamba or conda)
+	@hack/setup.sh postgres
 	$(if $(FOCUS),,@$(SDK_PATH) PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests)
 	$(if $(FOCUS),,@npm test --silent --prefix sdk)
 	@$(SDK_PATH) $(PROGRESS) "SDK scenarios" $(call GO_TEST_IN,.) -tags sdk -count=1 -parallel 8 -run '$(FOCUS)' ./test/sdk $(ARGS)

@@ -14,12 +14,14 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
+	"github.com/workpulling/workpulling/internal/testkit"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
 )
 
 func TestWaitsLeaveMemoryForOtherRequests(t *testing.T) {
+	testkit.Long(t)
 	const connections, callsEach, room = 16, 64, 768 // all requests together have room for 1,024
 	p := newPod(t)
 	p.options.MemoryLimit = (12 + 128) << 20

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/workpulling/workpulling/internal/runtime/loadprogress"
+	"github.com/workpulling/workpulling/internal/testkit"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -99,6 +100,8 @@ func (b *coldBacklog) confirm(ctx context.Context) {
 
 // A major fault is a wait for the disk, and there are 278 pages for each MB of jobs.
 func TestColdBacklogIsNotReadPageByPage(t *testing.T) {
+	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	const megabytes = 40
 	b := newColdBacklog(t, megabytes, 1e6)
 	check := func(what string, perMegabyte int, do func(context.Context)) {
