@@ -183,9 +183,9 @@ spec:
                   producerIdleSeconds:
                     default: 300
                     description: producerIdleSeconds is how long a silent producer
-                      is remembered; removal can take up to twice as long. Set it
-                      above the longest producer outage after which finished jobs
-                      must not run again. 0 means no limit. Defaults to 300.
+                      is remembered; removal can take up to twice as long. A worker
+                      with unstored outcomes waits at least an hour, and for as long
+                      as it drains. 0 means no limit. Defaults to 300.
                     format: int32
                     maximum: 31536000
                     minimum: 0
