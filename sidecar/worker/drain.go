@@ -66,11 +66,13 @@ const finalOutcomeTimeout = 2 * time.Second
 const drainPollInterval = 100 * time.Millisecond
 
 // drainAndWait starts a drain, and waits until the producers have stored every outcome. It returns
-// earlier after StopTimeout, when giveUp returns true, or when ctx ends.
+// earlier after its timeout, when giveUp returns true, or when ctx ends.
 func (s *Sidecar) drainAndWait(ctx context.Context, giveUp func() bool) {
-	s.options.Log.Info("Draining before exit", "timeout", s.options.StopTimeout.String())
+	// An app that exits during a drain ends its preStop hook, which would have waited for a producer.
+	timeout := max(s.options.StopTimeout, s.drainTracker.TimeToStop())
+	s.options.Log.Info("Draining before exit", "timeout", timeout.Round(time.Millisecond).String())
 	s.worker.StartDrain()
-	timer, ticker := time.NewTimer(s.options.StopTimeout), time.NewTicker(drainPollInterval)
+	timer, ticker := time.NewTimer(timeout), time.NewTicker(drainPollInterval)
 	defer timer.Stop()
 	defer ticker.Stop()
 	for done := false; !done; {

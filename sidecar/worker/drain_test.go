@@ -113,6 +113,21 @@ func beginHook(t *testing.T, socket string) {
 	}
 }
 
+// The kubelet signals the sidecar as soon as the app has exited, even if the hook had time left.
+func TestAnEarlySignalLeavesTheDrainItsTime(t *testing.T) {
+	r := start(t, func(r *rig, _ *transporttest.Authority) {
+		r.app.hold, r.StopTimeout = make(chan struct{}), time.Millisecond
+	})
+	answer := sync.OnceFunc(func() { close(r.app.hold) })
+	defer answer()
+	r.flow.submit(t, "a")
+	testkit.Eventually(t, "a runs", func() bool { return r.app.started("a") == 1 })
+	beginHook(t, r.DrainSocket)
+	r.stop()
+	time.AfterFunc(200*r.StopTimeout, answer)
+	testkit.Eventually(t, "the outcome is stored", func() bool { return r.flow.stats(t).Confirmed == 1 })
+}
+
 type supervisedApp func()
 
 func (stop supervisedApp) Stop() { stop() }

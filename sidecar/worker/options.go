@@ -47,7 +47,7 @@ type Options struct {
 	// Producers may be nil. While they are down, no flow can record an outcome, and the drain after
 	// SIGTERM ends with the last running job.
 	Producers interface{ Down() bool }
-	// StopTimeout bounds the drain after SIGTERM (20 s), as does the pod's grace period.
+	// StopTimeout bounds the drain after SIGTERM (20 s), unless the pod's drain has more time left.
 	StopTimeout time.Duration
 	// App is set by a caller that supervises the app. StopTimeout is then the deadline of its jobs,
 	// after which the sidecar calls Stop. It serves the app until Stop returns.

@@ -103,6 +103,14 @@ func (t *Tracker) HookEndsIn(d time.Duration) {
 	t.update(func() { t.hookEnd = t.clock.Now().Add(d) })
 }
 
+// TimeToStop returns how much longer the drain of a deleted pod may take, or 0 if that is unknown.
+// Unlike a Notice, it needs no report from the operator, which the same node drain may have evicted.
+func (t *Tracker) TimeToStop() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(0, earliest(t.stopAt, t.hookEnd).Sub(t.clock.Now()))
+}
+
 // StopIn records that the worker stops for a reason other than its jobs. The earliest time stands.
 func (t *Tracker) StopIn(d time.Duration) {
 	t.update(func() { t.stopAt = earliest(t.stopAt, t.clock.Now().Add(d)) })
