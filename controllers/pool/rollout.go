@@ -149,10 +149,15 @@ func lacksRoom(p flowstate.Problem) bool {
 	return p.Reason == v1alpha1.ReasonUnschedulable || p.Reason == v1alpha1.ReasonQuotaExceeded
 }
 
-// ignoresTermination reports whether a deleted worker without jobs has had the time to exit.
+// ignoresTermination reports whether a deleted worker without jobs has had the time to exit. One that
+// no producer reports may be holding outcomes for it.
 func (o *observation) ignoresTermination(w Worker) bool {
 	left, exiting := o.timeToExit(w)
-	return exiting && left <= 0
+	if !exiting || left > 0 {
+		return false
+	}
+	bound, _ := o.bindings()
+	return bound[w.UID]
 }
 
 // timeToExit returns how much longer a deleted worker without jobs may take to exit.

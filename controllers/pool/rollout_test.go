@@ -412,8 +412,10 @@ func TestALackOfRoomNamesItsHolderAndTheFallback(t *testing.T) {
 		at         int64
 		jobs       int
 		preference int32
+		away       bool // the producer
 		want       string
 	}{
+		{at: 31, away: true, want: "add a node"},
 		{at: 29, want: "add a node"},
 		{at: 31, jobs: 1, want: "add a node"},
 		{at: 31, want: "make the app exit on SIGTERM, because deleted pod a has no job and keeps its resources until its grace period ends; or add a node"},
@@ -421,7 +423,10 @@ func TestALackOfRoomNamesItsHolderAndTheFallback(t *testing.T) {
 	} {
 		o := observation{now: time.Unix(tc.at, 0), pool: packers(), peers: make([]v1alpha1.WorkerPool, 1)}
 		o.pool.Spec.Autoscaling.Preference = &tc.preference
-		o.snapshot.Workers = []Worker{{Name: "a", Terminating: true, pod: deleted, reported: Work{InFlight: tc.jobs}}}
+		o.flows = []observedFlow{{flow: &v1alpha1.WorkPullingFlow{}}}
+		o.flows[0].stats.Connected = !tc.away
+		o.flows[0].stats.Stats = &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{{PodUid: "a"}}}
+		o.snapshot.Workers = []Worker{{Name: "a", UID: "a", Terminating: true, pod: deleted, reported: Work{InFlight: tc.jobs}}}
 		if diff := cmp.Diff(tc.want, o.explainRoom(flowstate.New(v1alpha1.ReasonUnschedulable, "no GPU", "add a node")).Remedy); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
