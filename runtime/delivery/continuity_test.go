@@ -198,3 +198,18 @@ func TestOnlyNewJobsExpireBehindTheBarrier(t *testing.T) {
 		w.equal("dead letters", w.ctl.Stats().DeadLettered, want)
 	}
 }
+
+func TestARejectionThatIsClaimedAgainDoesNotUndoARedrive(t *testing.T) {
+	w := newWorld(t, nil)
+	a := w.worker("a", nil)
+	w.submit(w.producer(10), "", 1)
+	w.toWorker = func(*testWorker, protocol.ToWorker) bool { return false }
+	a.finish("1", protocol.Rejected)
+	w.toWorker = nil
+	w.restart()
+	row, err := w.queue.Redrive(t.Context(), w.ctl.epoch, w.settled[0].Ref, "test")
+	w.equal("error", err, nil)
+	w.step(Redriven{Epoch: w.ctl.epoch, Row: row})
+	a.connect()
+	w.equal("starts and dead letters", []int{len(a.starts), int(w.ctl.Stats().DeadLetters)}, []int{2, 0})
+}

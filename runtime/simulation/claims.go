@@ -217,7 +217,11 @@ func (v *claimView) adopted(conn delivery.ConnID, b *bindingView, a protocol.Ado
 	v.w.ledger.gave(b.incarnation.PodUID, ref, a.Attempt, a.Ticket)
 	v.dispatch.adopt(d)
 	delete(v.guards, a.StoreSeq)
-	if f := v.w.ledger.bySeq[a.StoreSeq]; v.newest() && (f == nil || f.ref != ref || f.settled) {
+	f := v.w.ledger.bySeq[a.StoreSeq]
+	if f != nil && f.redrives > 0 && f.dispatches == 0 && f.redrivenIn != v.session {
+		f.earlierTry = true
+	}
+	if v.newest() && (f == nil || f.ref != ref || f.settled) {
 		v.w.violate("I-2", "%s adopts %v, which is not stored any more", v.p.name, ref)
 	}
 }

@@ -35,6 +35,9 @@ type life struct {
 	lost       int  // runs of it that were claimed lost, perhaps of a time before a redrive
 	released   bool // its worker was told to forget it before its end was durable
 
+	redrivenIn string // the session that was told of its latest redrive
+	earlierTry bool   // a session that cannot know of that redrive has adopted a try from before it
+
 	featureLife
 }
 
@@ -296,7 +299,7 @@ func (l *ledger) deadLettered(p *producer, d queue.DeadLetterRequest) {
 		}
 	case d.Reason == "":
 		l.w.violate("I-10", "%v became a dead letter without a reason", d.JobRef)
-	case f.rejects == 0 && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
+	case f.rejects == 0 && !f.earlierTry && !l.isDamaged(f) && (l.maxAttempts == 0 || f.dispatches+f.lost < l.maxAttempts):
 		l.w.violate("I-10", "%v became a dead letter (%s) after %d dispatches, at least %d are allowed and nobody rejected it",
 			d.JobRef, d.Reason, f.dispatches, l.maxAttempts)
 	}
@@ -322,7 +325,7 @@ func (l *ledger) redriven(f *life) {
 	l.writes++
 	l.effects++
 	f.dead, f.settled, f.dispatches, f.rejects = false, false, 0, 0
-	f.uncounted = 0
+	f.uncounted, f.redrivenIn, f.earlierTry = 0, "", false
 	f.schedule.NotBefore, f.schedule.Expires, f.retryAt = time.Time{}, time.Time{}, time.Time{}
 	f.redrives++
 	f.untold = true
