@@ -105,7 +105,7 @@ func (s *bindingSet) assign(b *binding, j *job, sentAt Now) {
 	s.charge(b, j)
 	j.place, j.binding, j.workerSeq = bound, b, b.current
 	j.dispatched, j.sentAt, j.startedAt, j.trial = true, sentAt, sentAt, failures.NoTrial
-	j.answered, j.unclaimable = false, false
+	j.answered = false
 	s.pacer.shares.Add(s.now, j.Key, sentAt, 1)
 }
 

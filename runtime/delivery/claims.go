@@ -69,10 +69,6 @@ func (r *recovery) claim(now Now, b *binding, j *job, claim protocol.Claim) {
 		}
 		r.finishClaimed(now, b, j, claim.Reason, claim.Output)
 	case protocol.ClaimRunning:
-		if j.unclaimable {
-			r.drop("claim-attempt")
-			return
-		}
 		r.resumeClaimed(b, j, claim.Attempt)
 	case protocol.ClaimLost:
 		r.countLost(now, b, j, claim.Attempt)

@@ -211,5 +211,6 @@ func TestARejectionThatIsClaimedAgainDoesNotUndoARedrive(t *testing.T) {
 	w.equal("error", err, nil)
 	w.step(Redriven{Epoch: w.ctl.epoch, Row: row})
 	a.connect()
+	w.advance(5 * time.Second)
 	w.equal("starts and dead letters", []int{len(a.starts), int(w.ctl.Stats().DeadLetters)}, []int{2, 0})
 }

@@ -115,7 +115,7 @@ func (d *dispatcher) give(now Now, b *binding, j *job, kind failures.Trial) {
 	}
 	d.bindings.assign(b, j, now)
 	d.countStart(now)
-	j.trial = kind
+	j.trial, j.earlierTry = kind, false
 	d.breakers.policy.Started(now, b.health(), j.try())
 	d.bindings.frame(j, j.Body)
 	d.bindings.unloadWhenSent(b, j)

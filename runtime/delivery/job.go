@@ -41,7 +41,7 @@ type job struct {
 	dispatched  bool // by this process
 	mayHaveRun  bool // one of those deliveries may have started
 	answered    bool // the worker has settled the latest delivery
-	unclaimable bool // redriven and not dispatched since, so any claimed try is from before
+	earlierTry  bool // redriven and not dispatched since, so any claimed try is from before
 	redelivered bool // the current delivery is not the first
 	dirty       bool // its counters or unwritten parts wait for a batch
 	recounted   bool // its counters have changed, and that is not durable yet

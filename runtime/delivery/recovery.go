@@ -148,7 +148,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	}
 	r.settler.uncountDeadLetter(row.StoreSeq)
 	j := newJobOf(backlog.MetaOfRow(row), protocol.Job{MessageID: row.MessageID})
-	j.unclaimable = true
+	j.earlierTry = true
 	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)
 	r.jobs.requeue(j)

@@ -62,6 +62,9 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	}
 	s.bindings.unassign(j)
 	j.answered = true
+	if j.earlierTry && isFailure(m.Outcome) { // it must not undo the redrive
+		m.Outcome = protocol.HandedBack
+	}
 	s.pacer.attemptEnded(now, b, j, &m)
 	s.fetcher.cancelResend(j)
 	if m.Outcome == protocol.Abandoned && j.cancel == notCancelled {
