@@ -3,6 +3,7 @@ package fencing_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -19,8 +20,12 @@ func TestATerminatingWorkerRegistersUntilItsGracePeriodEnds(t *testing.T) {
 		p, dir := newProcess(t), t.TempDir()
 		p.stop()
 		p = p.start(dir, p.clock)
+		advance := func(d time.Duration) {
+			synctest.Wait() // a jump during a fetch of the keys would look like clock skew
+			p.advance(d)
+		}
 		stale := p.token("worker")
-		p.advance(61 * time.Minute)
+		advance(61 * time.Minute)
 		last, ofLivePod := p.token("worker"), p.token("second")
 		claims := func(uid string) tokentest.Claims {
 			return tokentest.Bound(issuer, "shop", "app", "worker", uid, p.clock.Now(), time.Hour, audience)
@@ -43,7 +48,7 @@ func TestATerminatingWorkerRegistersUntilItsGracePeriodEnds(t *testing.T) {
 		}
 		expect(last, true)
 
-		p.advance(3 * time.Hour)
+		advance(3 * time.Hour)
 		expect(last, true)
 		_, asSubmitter := p.submit(last)
 		got := []transport.Label{p.label(stale), p.label(ofLivePod), p.label(ofPredecessor), asSubmitter, p.label(forged)}
@@ -53,7 +58,7 @@ func TestATerminatingWorkerRegistersUntilItsGracePeriodEnds(t *testing.T) {
 		}
 
 		p.eventually("the deletion is saved", func() bool {
-			p.advance(time.Second)
+			advance(time.Second)
 			return strings.Contains(p.savedSnapshot(dir), "graceEnds")
 		})
 		p.set(func(s *server) { s.cut = true })
@@ -61,7 +66,7 @@ func TestATerminatingWorkerRegistersUntilItsGracePeriodEnds(t *testing.T) {
 		p = p.start(dir, p.clock)
 		expect(last, true)
 
-		p.advance(time.Hour + time.Second)
+		advance(time.Hour + time.Second)
 		if got := p.label(last); got != transport.LabelPodTerminating {
 			t.Errorf("after the grace period: %q", got)
 		}

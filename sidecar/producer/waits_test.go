@@ -22,6 +22,7 @@ import (
 
 func TestWaitsLeaveMemoryForOtherRequests(t *testing.T) {
 	testkit.Long(t)
+	testkit.LongUnderRace(t)
 	const connections, callsEach, room = 16, 64, 768 // all requests together have room for 1,024
 	p := newPod(t)
 	p.options.MemoryLimit = (12 + 128) << 20
@@ -36,6 +37,7 @@ func TestWaitsLeaveMemoryForOtherRequests(t *testing.T) {
 	submit("a", "", http.StatusCreated)
 	peer := transport.Peer{
 		Address: p.options.TransportAddress, TLS: transport.ClientTLS(p.authority.CAFile(), host), TokenFile: transporttest.TokenFile(t, "user:alice"),
+		Timeout: testkit.Timeout, // the handshakes compete with a thousand calls
 	}
 	request := &protocolv1.GetResultRequest{MessageId: "|alice|a", Wait: durationpb.New(jobs.MaxWait)}
 	var waiting sync.WaitGroup
