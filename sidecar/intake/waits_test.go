@@ -19,8 +19,8 @@ import (
 )
 
 func TestWaitsLeaveConnectionsForOtherRequests(t *testing.T) {
-	// Of 16 connections, one address gets 8.
-	for network, room := range map[string]int64{"tcp": 6, "unix": 12} {
+	// Of 64 connections, one address gets 32. That leaves room for those that the server is still closing.
+	for network, room := range map[string]int64{"tcp": 24, "unix": 48} {
 		t.Run(network, func(t *testing.T) {
 			var admitted atomic.Int64
 			w := newWorld(t, func(p *endpoint.ProducerOptions, o *intake.Options) {
@@ -30,7 +30,7 @@ func TestWaitsLeaveConnectionsForOtherRequests(t *testing.T) {
 					return func() {}, true
 				}
 			})
-			w.listenWith(network, 16)
+			w.listenWith(network, 64)
 			w.send("POST", jobs, "x", "Idempotency-Key", "a")
 			const wait = "?wait=confirmed&timeout=1m"
 			var waiting sync.WaitGroup
