@@ -16,14 +16,14 @@ type dispatchView struct {
 	dispatches   []*deliveryView          // of this step
 	finished     map[queue.JobRef]bool    // heard as confirmed, on the stream that counts, by this process
 	returned     map[queue.JobRef]int     // came back untouched and wait for another worker; the attempt that they wait for
-	postponed    map[queue.JobRef]bool    // their handlers have delayed them, which makes them retries
+	retried      map[queue.JobRef]bool    // they have failed or were delayed, which need not have used an attempt
 	reconfigured bool                     // the memory budget has changed since it booted
 }
 
 func newDispatchView(v *controllerView) *dispatchView {
 	return &dispatchView{
 		controllerView: v, latest: map[string]*deliveryView{},
-		finished: map[queue.JobRef]bool{}, returned: map[queue.JobRef]int{}, postponed: map[queue.JobRef]bool{},
+		finished: map[queue.JobRef]bool{}, returned: map[queue.JobRef]int{}, retried: map[queue.JobRef]bool{},
 	}
 }
 
@@ -54,13 +54,14 @@ func (v *dispatchView) learned(d *deliveryView, s protocol.Settlement) {
 	case protocol.Confirmed:
 		v.finished[d.ref] = true
 	case protocol.Nacked, protocol.Abandoned:
+		v.retried[d.ref] = true
 		if len(v.p.machine.Stats().Paused) == 0 { // a success in the same message may end the pause
 			v.writes.expectAttempt(d.ref)
 		}
 	case protocol.Delayed:
-		v.postponed[d.ref] = v.postponed[d.ref] || !s.Drained
+		v.retried[d.ref] = v.retried[d.ref] || !s.Drained
 	case protocol.HandedBack:
-		if s.WorkerSeq > d.binding.started && !v.postponed[d.ref] {
+		if s.WorkerSeq > d.binding.started && !v.retried[d.ref] {
 			v.returned[d.ref] = d.attempt
 		}
 	default: // neither
