@@ -57,7 +57,8 @@ func (b *bed) takenOver(ctx context.Context, former string) {
 
 // post submits a job at one producer, whoever has the queue, and returns the status of the answer.
 func (b *bed) post(ctx context.Context, pod, key string) (int, error) {
-	address, err := b.get(ctx, "get", "pod", pod, "-o", "jsonpath={.status.podIP}")
+	// A standby can report to the flow before the kubelet has written the pod's address.
+	address, err := b.get(ctx, "wait", "pod", pod, "--for=jsonpath={.status.podIP}", "-o", "jsonpath={.status.podIP}")
 	if err != nil {
 		return 0, err
 	}
