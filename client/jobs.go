@@ -186,7 +186,7 @@ func (f *Flow) CancelJobs(ctx context.Context, filter JobFilter, reason string) 
 	}
 }
 
-// RunNow ends a job's delay or back-off. Keys and limits still apply.
+// RunNow ends a job's delay or back-off, and its wait in a pause. Keys and limits still apply.
 func (f *Flow) RunNow(ctx context.Context, id, reason string) error {
 	_, err := f.onJob(ctx, id, request{role: access.Admin, method: http.MethodPost, path: "/run", reason: &reason})
 	return err

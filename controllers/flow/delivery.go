@@ -31,7 +31,7 @@ func (o *observation) workersBound(producer conditions.Condition) conditions.Con
 	}
 	switch {
 	case o.stats.Connected && o.allPaused():
-		return conditions.False(kind, v1alpha1.ReasonRevisionPaused, "every bound worker is of a revision whose every job fails: "+pausedNote(o.stats.Stats.PausedRevisions))
+		return conditions.False(kind, v1alpha1.ReasonRevisionPaused, "every bound worker is of a revision whose latest jobs have all failed: "+pausedNote(o.stats.Stats.PausedRevisions))
 	case o.stats.Connected && len(o.stats.Stats.Workers) > 0:
 		return conditions.True(kind, v1alpha1.ReasonWorkersBound, "")
 	case len(o.pools) == 0:

@@ -15,13 +15,13 @@ func (o *observation) failingRevisionMessage() string {
 	for _, s := range o.flows {
 		if !s.stats.Connected {
 			if s.flow != nil && o.statusShowsRevisionPaused() {
-				return fmt.Sprintf("every job failed with revision %s, and the producer of flow %q does not report", o.snapshot.Revision, s.name)
+				return fmt.Sprintf("the latest jobs all failed with revision %s, and the producer of flow %q does not report", o.snapshot.Revision, s.name)
 			}
 			continue
 		}
 		for _, p := range s.stats.Stats.GetPausedRevisions() {
 			if p.Pool == o.pool.Name && p.Revision == o.snapshot.targetRevision() {
-				return fmt.Sprintf("every job of flow %q fails with revision %s, so it gets only trial jobs until one succeeds (last failure: %s)", s.name, p.Revision, p.Reason)
+				return fmt.Sprintf("the latest jobs of flow %q have all failed with revision %s, so it gets only trial jobs until one succeeds (last failure: %s)", s.name, p.Revision, p.Reason)
 			}
 		}
 	}

@@ -153,7 +153,7 @@ func TestGoodJobThatMetAnOutageIsRetriedDuringAPause(t *testing.T) {
 		limit  time.Duration
 	}{
 		"early in the pause":  {time.Second, 0, 30 * time.Second},
-		"after a sweep":       {sweepAfter + 5*time.Second, 0, probeLast},
+		"after a sweep":       {sweepAfter + 5*time.Second, 0, sweepEvery},
 		"followed by failing": {sweepAfter + 5*time.Second, 20, sweepEvery},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -209,7 +209,7 @@ func TestOutageCostsFewCallsAndNoDeadLetter(t *testing.T) {
 			if p.calls > 250 {
 				t.Errorf("%d calls during the outage", p.calls)
 			}
-			p.equal("stall", p.ctl.Stats().Stall, "pool pool is paused until a trial job succeeds, because every job fails: nacked")
+			p.equal("stall", p.ctl.Stats().Stall, "pool pool is paused until a trial job succeeds, because its latest jobs have all failed: nacked")
 			p.outage = false
 			p.confirms(uint64(50+tc.backlog+20*tc.perSecond), 20*time.Second)
 			p.equal("stall", p.ctl.Stats().Stall, "")
@@ -284,6 +284,39 @@ func TestHungJobLeavesWorkersForOthers(t *testing.T) {
 			p.equal("stall "+st.Stall, strings.Contains(st.Stall, "abandoned handler on w0"), !tc.restart)
 		})
 	}
+}
+
+func TestHungJobLeavesAWorkerBesideLongJobs(t *testing.T) {
+	for _, workers := range []int{2, 3} {
+		for _, slots := range []int{2, 8} {
+			t.Run(fmt.Sprint(workers, " workers of ", slots), func(t *testing.T) {
+				t.Parallel()
+				p := newAppPool(t, workers, nil, func(c *ConsumerConfig) {
+					c.Concurrency = slots
+					c.HandlerTimeout = time.Second
+					c.HangPolicy = protocol.HangRestart
+					c.RestartHung = true
+				})
+				p.restartTakes = time.Hour // as when it waits for a long job
+				p.add("hang", 1)
+				p.runFor(20 * time.Second)
+				p.equal("tries of the hung job", p.calls, workers-1)
+				p.add("good", 10)
+				p.confirms(10, time.Second)
+			})
+		}
+	}
+}
+
+func TestHungJobWaitsUntilItsWorkerIsReadyAgain(t *testing.T) {
+	d := startScenario(t, scenario{attempts: 5, size: 2, slots: 4, length: time.Second})
+	d.add("hangs", "")
+	d.runUntil(time.Hour, func() bool { return d.unfinished == 0 }, func(Stats) {
+		if !slices.ContainsFunc(d.pool, func(w *plannedWorker) bool { return w.readySince >= 0 }) {
+			t.Fatalf("no worker takes jobs at %v: %v", d.now, d.jobs[0])
+		}
+	})
+	d.equal("dead letters", d.ctl.Stats().DeadLetters, 1)
 }
 
 func TestWorkerFinishesOtherJobsBeforeItAsksForARestart(t *testing.T) {

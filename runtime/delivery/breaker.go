@@ -95,21 +95,22 @@ func (br *breakers) leave(now Now, b *binding, f fate) {
 	br.apply(now)
 }
 
-// judge reports how a try of j on b has ended, and returns whether a failure uses no attempt.
-func (br *breakers) judge(now Now, b *binding, j *job, outcome protocol.Outcome) (excused bool) {
+// judge reports how a try of j on b has ended, and returns what a failure costs the job.
+func (br *breakers) judge(now Now, b *binding, j *job, outcome protocol.Outcome) (charge failures.Charge) {
 	switch w := b.health(); {
 	case outcome == protocol.Confirmed:
 		resumed := br.policy.Succeeded(now, w, j.try())
+		br.jobs.resume(br.jobs.spared)
 		if resumed && !j.Ranked() && br.jobs.backlog.HasUntried() {
 			br.policy.Follow(w.Revision(), j.Seq)
 		}
 	case isFailure(outcome):
-		excused = br.policy.Failed(now, w, j.try(), outcome, protocol.WithoutResponse(j.reason))
+		charge = br.policy.Failed(now, w, j.try(), outcome, protocol.WithoutResponse(j.reason))
 	default:
 		br.policy.Ended(now, w, j.try())
 	}
 	br.apply(now)
-	return excused
+	return charge
 }
 
 // armTimer must end each step that may have changed when a trial job is due.

@@ -28,9 +28,12 @@ func (w *world) revised(name, revision string, edit func(*ConsumerConfig)) *test
 
 func nackAll(protocol.Delivery) protocol.Outcome { return protocol.Nacked }
 
+// sparedCalls bounds the calls of one job in a pause: its back-off doubles, up to 45 s without jitter.
+func sparedCalls(pause time.Duration) int { return 7 + int(pause/(45*time.Second)) }
+
 func paused(w *world) []RevisionStats { return w.ctl.Stats().Paused }
 
-// A revision whose every job fails gets one probe at a time and burns nobody's attempts, the others go on.
+// A revision whose every job fails is slowed and leaves each job its last attempts. The others go on.
 func TestBreakerPausesARevisionWhoseEveryJobFails(t *testing.T) {
 	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 5 })
 	bad := w.revised("bad", "r2", nil)
@@ -46,16 +49,10 @@ func TestBreakerPausesARevisionWhoseEveryJobFails(t *testing.T) {
 
 	w.advance(10 * time.Minute)
 	w.equal("dead letters", w.ctl.Stats().DeadLetters, 0)
-	probes := -breakerFailures // only they cost attempts during the pause
 	for i := range 40 {
-		probes += int(w.job(fmt.Sprint(i + 1)).Attempts)
+		w.equal("attempts used", w.job(fmt.Sprint(i+1)).Attempts, 2)
 	}
-	if probes < 8 || probes > 25 {
-		t.Fatalf("%d probes in ten minutes", probes)
-	}
-	if n := len(bad.starts); n < 5*40 || n > 5*40+probes {
-		t.Fatalf("%d calls in ten minutes, want each job tried once and again in each of four sweeps", n)
-	}
+	atMost(t, "calls in ten minutes", len(bad.starts), 40*sparedCalls(10*time.Minute))
 
 	good := w.revised("good", "r1", nil).serve(confirmAll)
 	w.advance(10 * time.Minute)
@@ -161,7 +158,7 @@ func TestBreakerProbesWithAFreshJob(t *testing.T) {
 	_ = a
 }
 
-// A probe whose worker is lost or hands it back leads to another probe, on whoever has demand.
+// A trial whose worker is lost or hands it back leads to another one, on whoever has demand.
 func TestBreakerProbesOn(t *testing.T) {
 	for _, end := range []string{"killed", "silent", "drained", "handed back"} {
 		t.Run(end, func(t *testing.T) {
@@ -173,10 +170,10 @@ func TestBreakerProbesOn(t *testing.T) {
 			}
 			w.equal("paused", len(paused(w)), 1)
 			w.advance(time.Second)
-			w.equal("probes", len(a.running), 1)
+			w.equal("trials since the back-offs ended", len(a.running), 3)
+			w.advance(3 * time.Second)
+			w.equal("a running trial blocks no other", len(a.running), 30)
 			b := w.revised("b", "r1", nil)
-			w.advance(time.Second)
-			w.equal("one probe at a time", len(b.running), 0)
 			switch end {
 			case "killed":
 				a.kill()
@@ -233,7 +230,5 @@ func TestBreakerSurvivesAReload(t *testing.T) {
 	w.equal("paused", len(paused(w)), 1)
 	w.equal("loads", w.loads, 2)
 	w.advance(30 * time.Minute)
-	if n := w.ctl.Stats().Nacked - 10*30; n > 90 { // without the ten sweeps
-		t.Fatalf("%d failures in half an hour of pause", n)
-	}
+	atMost(t, "failures in half an hour", int(w.ctl.Stats().Nacked), 30*sparedCalls(30*time.Minute))
 }

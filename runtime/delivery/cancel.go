@@ -184,12 +184,15 @@ func (s *bindingSet) sendCancels(b *binding) {
 	}
 }
 
-// runNow ends the delay of a job, and its wait for a second sound worker.
+// runNow ends the delay of a job, its wait for a second sound worker, and its wait for a turn in a pause.
 func (s *settler) runNow(now Now, ev RunNowRequested) {
 	if s.phase != PhaseRunning || !s.capabilities.Has(protocol.CanSchedule) {
 		return
 	}
 	j := s.jobs.find(ev.Ref)
+	if j != nil && j.Queued() {
+		s.jobs.request(ev.Ref)
+	}
 	if j != nil && j.history != nil {
 		j.history.EndWait(now)
 	}

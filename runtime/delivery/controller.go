@@ -188,10 +188,12 @@ func (c *Controller) pump(now Now) {
 			c.settler.endUnclaimed()
 			c.pacer.releaseHung()
 		}
+		c.dispatcher.releaseWithheld(now)
 		c.jobs.releaseDelayed(now)
 		c.expire()
 		c.pacer.detectLongJobs(now, c.roster)
 		c.breakers.policy.Advance(now)
+		c.dispatcher.dispatchRequested(now)
 		c.dispatcher.dispatchProbes(now)
 		c.dispatcher.dispatch(now)
 		c.dispatcher.dispatchSamples(now)

@@ -57,6 +57,10 @@ func (d *dispatcher) dispatch(now Now) {
 		if b.admission == failures.FreeSlots && b.health().Revision().Following() > 0 && !j.Ranked() && d.followSample(now, b) {
 			continue
 		}
+		if r := b.health().Revision(); d.withholdsKeyTrial(now, r, j) {
+			d.withhold(now, r, j)
+			continue
+		}
 		d.give(now, b, j, failures.NoTrial)
 	}
 }
@@ -109,6 +113,8 @@ func (d *dispatcher) turnLength() int {
 // give takes a job from the backlog, assigns it to a binding, and sends it.
 func (d *dispatcher) give(now Now, b *binding, j *job, kind failures.Trial) {
 	d.jobs.backlog.Take(j)
+	d.jobs.unpause(j)
+	j.task = j.taskOfBody()
 	j.redelivered = j.dispatched || j.Reloaded
 	if j.dispatched || j.Attempts+j.Uncounted > 0 {
 		d.redelivered++

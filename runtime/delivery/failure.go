@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"hash/fnv"
+
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -35,9 +37,16 @@ func (j *job) Failures() int {
 
 func (j *job) isSuspect() bool { return j.history != nil && j.history.Suspect() }
 
+// taskOfBody returns the task of a job whose payload is in memory.
+func (j *job) taskOfBody() failures.Task {
+	hash := fnv.New32a()
+	hash.Write([]byte(j.Body.Headers[protocol.HeaderCloudEvent+"type"]))
+	return failures.Task(hash.Sum32())
+}
+
 // try describes the job's latest delivery to the failure policy.
 func (j *job) try() failures.Try {
-	t := failures.Try{Seq: j.Seq, Key: j.Key, Size: j.Size, Attempts: j.Attempts, SentAt: j.sentAt, Trial: j.trial}
+	t := failures.Try{Seq: j.Seq, Key: j.Key, Task: j.task, Size: j.Size, Attempts: j.Attempts, SentAt: j.sentAt, Trial: j.trial}
 	if j.history != nil {
 		t.Job = &j.history.Job
 	}

@@ -32,7 +32,8 @@ type job struct {
 	headerBytes  int32 // while it is loaded, if memory is bounded
 	chargedBytes int32 // its part of binding.bytes
 
-	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
+	resendIndex int32         // 1 + its index in fetcher.resends, 0 outside
+	task        failures.Task // set by a dispatch, because the headers may leave memory
 	place       place
 	cancel      cancelState
 	trial       failures.Trial // of the current delivery

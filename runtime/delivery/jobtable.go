@@ -27,6 +27,7 @@ type jobTable struct {
 	sweepTimer   *timer
 
 	optionsSeen
+	pausedJobs
 }
 
 // optionsSeen says which options the flow's jobs have had.
@@ -45,7 +46,7 @@ const (
 )
 
 func newJobTable(e *env) *jobTable {
-	t := &jobTable{env: e, releaseTimer: newDeadline()}
+	t := &jobTable{env: e, releaseTimer: newDeadline(), pausedJobs: pausedJobs{spared: jobSet{}, withheld: jobSet{}}}
 	t.sweepTimer = newTimer(func(Now) { t.sweep() })
 	t.reset(0)
 	return t
@@ -135,12 +136,14 @@ func (t *jobTable) forget(j *job) {
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
 	j.place = nowhere
+	t.unpause(j)
 	t.backedOff -= oneIf(j.backedOff)
 }
 
 // withdraw takes a job that find returned out of the backlog.
 func (t *jobTable) withdraw(j *job) {
 	t.backlog.Remove(j)
+	t.unpause(j)
 	t.byID[j.Body.MessageID] = j // a packed job was not there yet
 }
 
@@ -154,6 +157,13 @@ func (t *jobTable) requeue(j *job) {
 func (t *jobTable) delay(j *job, due Now) {
 	j.place = nowhere
 	t.backlog.Delay(j, due)
+}
+
+// backOff is delay for a job that has been tried.
+func (t *jobTable) backOff(j *job, due Now) {
+	t.delay(j, due)
+	t.backedOff += oneIf(!j.backedOff)
+	j.backedOff = true
 }
 
 // runNow makes a delayed job due, and reports whether it was delayed.

@@ -16,11 +16,11 @@ const inOrderEvery = 4
 // accepts, or that has just been a trial, or it would never reach them.
 func (d *dispatcher) dispatchProbes(now Now) {
 	for _, r := range d.breakers.policy.OnTrial() {
-		if !r.WantsProbe(now) || d.jobs.backlog.Counts().Runnable == 0 || d.trialWorker(now, r, failures.Probe, nil) == nil {
+		if !d.breakers.policy.WantsProbe(now, r) || d.jobs.backlog.Counts().Runnable == 0 || d.trialWorker(now, r, failures.Probe, nil) == nil {
 			continue
 		}
 		j := d.probeJob(now, r)
-		if j == nil {
+		if j == nil || !j.Loaded() {
 			continue
 		}
 		if d.roster.free == 0 || j.trial == failures.NoTrial && d.trialWorker(now, r, failures.Probe, j) != nil {
@@ -29,11 +29,13 @@ func (d *dispatcher) dispatchProbes(now Now) {
 	}
 }
 
-// probeJob returns the job that is most likely to succeed. While the other workers succeed, it is the
-// next one instead, so that they soon show whether it was good.
+// probeJob returns the newest untried job, which is most likely to succeed. While r's other workers
+// succeed, it is the next one instead, so that they soon show whether it was good.
 func (d *dispatcher) probeJob(now Now, r *failures.Revision) *job {
 	if r.Failing() {
-		return d.jobs.backlog.LeastTried()
+		if j := d.jobs.backlog.Sample(d.cursor); j != nil {
+			return j
+		}
 	}
 	return d.nextJob(now)
 }
@@ -46,7 +48,14 @@ func (d *dispatcher) dispatchSamples(now Now) {
 			if j == nil || !j.Loaded() {
 				break
 			}
-			d.giveTrial(now, r, failures.Sample, j)
+			switch policy := d.breakers.policy; {
+			case !policy.Withholds(now, r, j.taskOfBody()):
+				d.giveTrial(now, r, failures.Sample, j)
+			case policy.Outage(now):
+				d.withhold(now, r, j)
+			default: // another worker will run it
+				r.SkipSample(now)
+			}
 		}
 	}
 }
@@ -63,7 +72,7 @@ func (d *dispatcher) sampler(now Now, r *failures.Revision) *binding {
 // that succeed, if r has any.
 func (d *dispatcher) nextSample(now Now, r *failures.Revision) *job {
 	j := d.searchSample(now, r)
-	if j != nil && j.Loaded() && j.history != nil && !r.Failing() {
+	if j != nil && j.Loaded() && j.history != nil && !r.SamplesRetries() {
 		r.SkipSample(now)
 		return nil
 	}
@@ -71,15 +80,20 @@ func (d *dispatcher) nextSample(now Now, r *failures.Revision) *job {
 }
 
 // searchSample leaves the choice to the scheduler if a job with a key or priority has the turn. The
-// other jobs share one turn. Samples search them from the newest, and sweeps from the oldest.
+// other jobs share one turn. Samples alternate between the newest untried job and a retry, and sweeps
+// search from the oldest.
 func (d *dispatcher) searchSample(now Now, r *failures.Revision) *job {
 	backlog := d.jobs.backlog
 	if backlog.RankedTurn() {
 		return d.nextJob(now)
 	}
 	newest := r.SamplesNewest(now) && backlog.HasUntried()
+	retryFirst := r.RetryTurn() || !newest
 	var j *job
-	if newest {
+	if r.SamplesRetries() && r.SamplesNewest(now) && retryFirst {
+		j = backlog.NextRetry()
+	}
+	if j == nil && newest {
 		j = backlog.Sample(d.cursor)
 	}
 	if j == nil && r.Sweep() > 0 {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -82,15 +83,16 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	}
 	if isFailure(m.Outcome) {
 		s.recordFailure(now, j, b.pod)
-		s.breakers.policy.Observe(&j.history.Job, &m)
+		s.breakers.policy.Observe(j.try(), &m)
 		s.countTimeout(j, b, m.Outcome)
 		defer s.reportFailure(j)
 	} else if m.Outcome == protocol.Confirmed && (j.history != nil || j.Postponed) {
 		s.jobs.backlog.RetrySucceeded()
 	}
-	excused := s.breakers.judge(now, b, j, m.Outcome)
-	if m.AskedReplacement { // a job must not cost workers without end, so only a fault of the worker excuses it
-		excused = excused && s.breakers.policy.BlamesWorker(now, b.health())
+	charge := s.breakers.judge(now, b, j, m.Outcome)
+	// A job must not cost workers without end, so only a fault of the worker excuses it.
+	if m.AskedReplacement && !s.breakers.policy.BlamesWorker(now, b.health()) {
+		charge = failures.Counted
 	}
 	switch m.Outcome {
 	case protocol.Confirmed:
@@ -102,8 +104,8 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 	case protocol.Nacked, protocol.Abandoned, protocol.Inadmissible:
 		s.nacked++
 		s.bindings.release(b, j)
-		if excused {
-			s.retryExcused(now, j)
+		if charge != failures.Counted {
+			s.retryExcused(now, j, charge)
 			return
 		}
 		s.failed(now, j)
@@ -189,13 +191,16 @@ func (s *settler) failed(now Now, j *job) {
 
 // retryExcused retries a job whose failure used no attempt. The scheduler chooses the samples
 // with a key or priority, and only a growing back-off keeps it from choosing the same ones again.
-func (s *settler) retryExcused(now Now, j *job) {
+func (s *settler) retryExcused(now Now, j *job, charge failures.Charge) {
 	s.excused++
-	failures := 1
-	if j.Ranked() {
-		failures = j.history.Count()
+	switch {
+	case charge == failures.Spared:
+		s.retrySpared(now, j)
+	case j.Ranked():
+		s.retryAfter(now, j, s.jobBackoff(j.history.Count()))
+	default:
+		s.retryAfter(now, j, s.jobBackoff(1))
 	}
-	s.retryAfter(now, j, s.jobBackoff(failures))
 }
 
 // postpone grants the wait that a handler asked for; it costs no attempt.

@@ -80,7 +80,7 @@ func (d *dispatcher) workerStall() string {
 
 func pauseStall(b *binding) string {
 	if pause, ok := b.health().Revision().Paused(); ok {
-		return fmt.Sprintf("pool %s is paused until a trial job succeeds, because every job fails: %s", b.worker.Pool, pause.FirstReason)
+		return fmt.Sprintf("pool %s is paused until a trial job succeeds, because its latest jobs have all failed: %s", b.worker.Pool, pause.FirstReason)
 	}
 	return fmt.Sprintf("no worker takes jobs: %s keeps failing and gets only trial jobs, and no other is ready", b.worker.PodName)
 }
@@ -108,7 +108,7 @@ func (d *dispatcher) retryStall() string {
 	}
 	var holder *binding
 	for _, b := range d.roster.ring {
-		if b.open() && d.breakers.policy.MayHang(b.health(), &j.history.Job, d.idleTime()) {
+		if b.open() && d.breakers.policy.MayHang(d.now, b.health(), &j.history.Job, d.idleTime()) {
 			return ""
 		}
 		if b.health() == j.history.HungOn() {

@@ -168,11 +168,13 @@ func (s *settler) partsWritten(j *job) {
 
 // retryAfter returns a job to the backlog for a wait that survives a restart.
 func (s *settler) retryAfter(now Now, j *job, wait time.Duration) {
+	s.storeNotBefore(j, now+wait)
+	s.jobs.backOff(j, now+wait)
+}
+
+func (s *settler) storeNotBefore(j *job, at Now) {
 	if s.capabilities.Has(protocol.CanSchedule) {
-		j.pending().notBefore = s.wall(now + wait)
+		j.pending().notBefore = s.wall(at)
 		s.writes.queueParts(j)
 	}
-	s.jobs.delay(j, now+wait)
-	s.jobs.backedOff += oneIf(!j.backedOff)
-	j.backedOff = true
 }

@@ -61,10 +61,19 @@ type world struct {
 	closed  []CloseWorker
 }
 
-type testRandom struct{ n int }
+type testRandom struct {
+	n      int
+	jitter func() float64 // nil for none
+}
 
-func (r *testRandom) ID() string       { r.n++; return "id-" + strconv.Itoa(r.n) }
-func (r *testRandom) Float64() float64 { return 0.5 }
+func (r *testRandom) ID() string { r.n++; return "id-" + strconv.Itoa(r.n) }
+
+func (r *testRandom) Float64() float64 {
+	if r.jitter != nil {
+		return r.jitter()
+	}
+	return 0.5
+}
 
 func newWorld(t testing.TB, edit func(*ControllerConfig)) *world {
 	t.Helper()

@@ -288,7 +288,7 @@ func retryCommand(target *targetFlags) *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use: "retry FLOW ID...", Short: "Run jobs now that are delayed, backing off or dead letters", Args: usageArgs(cobra.MinimumNArgs(2)),
-		Long:    "Retry ends a job's delay or back-off, or redrives a dead letter. Keys and limits still apply.",
+		Long:    "Retry ends a job's delay or back-off, or redrives a dead letter. In a paused pool, the job takes the next free slot. Keys and limits still apply.",
 		Example: "  workpulling jobs retry orders order-17 order-18",
 	}
 	out.add(cmd)
@@ -322,8 +322,14 @@ func retryJob(ctx context.Context, flow *client.Flow, id, note string) (retried,
 			how = "under a new id"
 		}
 		return retried{}, fmt.Errorf("job %q has finished (%s), and its payload is gone; submit it again %s", job.ID, jobjson.Word(job.State), how)
-	case job.Phase != "scheduled":
-		return retried{job.ID, "already " + job.Phase}, nil
+	case job.Phase == "running":
+		return retried{job.ID, "already running"}, nil
+	case job.Phase != "scheduled": // it may be waiting for its turn in a pause
+		err = flow.RunNow(ctx, job.ID, note)
+		if errors.Is(err, client.ErrConflict) { // it has run meanwhile
+			err = nil
+		}
+		return retried{job.ID, "already " + job.Phase}, err
 	}
 	return retried{job.ID, "due now"}, flow.RunNow(ctx, job.ID, note)
 }

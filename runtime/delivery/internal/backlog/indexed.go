@@ -295,13 +295,3 @@ func (b *Backlog[J]) wantIndexed(id schedule.ID) *Entry[J] {
 	}
 	return e
 }
-
-// readyIndexed returns the jobs of the index that could be dispatched at once, in no particular order.
-func (b *Backlog[J]) readyIndexed() (ready []*Entry[J]) {
-	for id, e := range b.resident {
-		if e.Loaded() && !b.expired(e) && b.index.MayStart(id) {
-			ready = append(ready, e)
-		}
-	}
-	return ready
-}

@@ -68,7 +68,7 @@ func (b *Backlog[J]) Yield(j J, deserves func(protocol.KeyHash) bool) bool {
 	return b.index.Yield(e.Key, e.Priority, b.plainRunnable() > 0, deserves)
 }
 
-// Take removes a job that Next, Sample or LeastTried returned, and counts its turn.
+// Take removes a job that is about to start, and counts its turn.
 func (b *Backlog[J]) Take(j J) {
 	e := j.entry()
 	if !e.tried() && b.yield > 0 {

@@ -1,8 +1,6 @@
 package backlog
 
 import (
-	"slices"
-
 	"github.com/workpulling/workpulling/runtime/delivery/internal/schedule"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -60,6 +58,17 @@ func (b *Backlog[J]) Sample(seq int64) J {
 	if e == nil || !b.index.MayStart(e.id) {
 		e = b.untriedUpTo(seq)
 	}
+	return b.setSample(e)
+}
+
+// ReadFirst makes a runnable job the sample, so that its payload is read before any other.
+func (b *Backlog[J]) ReadFirst(j J) {
+	if e := j.entry(); e.location != inReading {
+		b.setSample(e)
+	}
+}
+
+func (b *Backlog[J]) setSample(e *Entry[J]) J {
 	switch {
 	case e == nil:
 	case b.expired(e):
@@ -99,18 +108,23 @@ func (b *Backlog[J]) untriedUpTo(seq int64) *Entry[J] {
 	return best
 }
 
-// LeastTried returns the ready job that is most likely to succeed: an untried one, or else the
-// newest of those with the fewest attempts. It scans the retries, so it is for probes only.
-func (b *Backlog[J]) LeastTried() J {
-	best := b.firstUntried()
-	if best != nil {
-		return best.job
+// NextRetry returns a ready retry with the fewest failures. Those in the index wait for their turn.
+func (b *Backlog[J]) NextRetry() (none J) {
+	if b.retries.Len() > 0 {
+		return b.retries.Peek().job
 	}
-	candidates := append(slices.Clip(b.retries.Items()), b.readyIndexed()...)
-	for _, e := range candidates {
-		if best == nil || e.Attempts < best.Attempts || e.Attempts == best.Attempts && e.Seq > best.Seq {
-			best = e
-		}
+	if j := b.Next(); j != none && j.entry().tried() {
+		return j
 	}
-	return best.owner()
+	return none
+}
+
+// MayPass reports whether a job is due and could start out of turn, even if its key is failing.
+// Call it only without a Hold.
+func (b *Backlog[J]) MayPass(j J) bool {
+	e := j.entry()
+	if e.Indexed() {
+		return !b.expired(e) && b.index.MayPass(e.id)
+	}
+	return e.Queued() && !e.Delayed()
 }

@@ -11,6 +11,8 @@
 //   - key.go and share.go: when a key is slowed, and how many slots it may hold;
 //   - revision.go: when the workers of a revision are paused together.
 //
+// state.go names the verdicts on workers and revisions. blame.go says which jobs a success shows to be
+// bad, and attempts.go which failures use an attempt.
 // trial.go paces the trial jobs, which are all that a paused worker or a slowed key gets.
 //
 // Invariants:

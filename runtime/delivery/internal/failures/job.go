@@ -18,12 +18,19 @@ const NotIdle time.Duration = -1
 type Job struct {
 	count             int
 	firstAt, failedAt Now
-	maxAttempts       int32 // the limit that its handler has given last, or 0
+	streak            streakID // the latest one that it has failed in
+	maxAttempts       int32    // the limit that its handler has given last, or 0
 	// The latest try was dispatched to failedOn at failedSentAt.
 	failedOn     *Worker
 	failedSentAt Now
 	elsewhere    bool      // an earlier try failed on another worker
 	hungOn       []*Worker // where abandoned tries may still run
+
+	// These are for blame.fail.
+	firstSentAt, previousSentAt Now
+	firstTook, longestRetry     time.Duration // in the handler
+	cohort                      *cohort
+	restored, metOutage         bool
 
 	suspicion suspicion
 	crashedOn *Worker // where the suspicion was last raised
@@ -31,22 +38,31 @@ type Job struct {
 }
 
 // RestoredJob returns a Job of which only the number of failures is known.
-func RestoredJob(failures int) Job { return Job{count: failures} }
+func RestoredJob(failures int) Job { return Job{count: failures, restored: true} }
 
 // Failed records a try that was dispatched to w at sentAt. Observe or Policy.Lost must follow.
 func (j *Job) Failed(now Now, w *Worker, sentAt Now) {
 	if j.count == 0 {
 		j.firstAt = now
+		j.firstSentAt = sentAt
 	}
 	j.count++
+	j.previousSentAt = j.failedSentAt
 	j.elsewhere = j.elsewhere || j.failedOn != nil && j.failedOn != w
 	j.failedAt, j.failedOn, j.failedSentAt = now, w, sentAt
 }
 
 // Observe notes how the worker has settled the try that Failed has recorded.
-func (p *Policy) Observe(j *Job, s *protocol.Settlement) {
+func (p *Policy) Observe(t Try, s *protocol.Settlement) {
+	j := t.Job
 	if s.MaxAttempts > 0 || s.Outcome == protocol.Nacked && !s.Interrupted { // a timeout or crash says nothing
 		j.maxAttempts = s.MaxAttempts
+		p.single.learn(t.Task, s.MaxAttempts)
+	}
+	if j.count == 1 {
+		j.firstTook = s.Duration
+	} else {
+		j.longestRetry = max(j.longestRetry, s.Duration)
 	}
 	w := j.failedOn
 	switch {
@@ -54,7 +70,7 @@ func (p *Policy) Observe(j *Job, s *protocol.Settlement) {
 		p.suspect(j, suspected)
 		w.doubtedUntil = j.failedAt + probeLag
 	case s.Outcome == protocol.Abandoned:
-		j.hungOn = slices.DeleteFunc(j.hungOn, func(other *Worker) bool { return other == w || !other.hasHungHandler() })
+		j.hungOn = slices.DeleteFunc(j.hungOn, func(other *Worker) bool { return other == w || !other.hungOrRestarting(j.failedAt) })
 		j.hungOn = append(j.hungOn, w)
 	default:
 		j.Survived()
@@ -91,7 +107,7 @@ func (p *Policy) Restricts(j *Job, attempts int32) bool {
 // dispatched, or NotIdle.
 func (p *Policy) Accepts(now Now, w *Worker, t Try, idle time.Duration) bool {
 	j := t.Job
-	return w.hasRoomForSuspect(j) && p.MayHang(w, j, idle) && p.mayCrash(now, w, j, idle) && !p.AvoidsOnLastAttempt(now, w, t)
+	return w.hasRoomForSuspect(j) && p.MayHang(now, w, j, idle) && p.mayCrash(now, w, j, idle) && !p.AvoidsOnLastAttempt(now, w, t)
 }
 
 // blamesWorker reports whether a job may have lost all its attempts to a broken worker: it has failed
@@ -117,7 +133,7 @@ func (p *Policy) AvoidsOnLastAttempt(now Now, w *Worker, t Try) bool {
 	}
 	risk := w.risk(j)
 	return int(t.Attempts) == p.MaxAttempts(j)-1 && risk > 0 && p.anyAvailable(now, func(other *Worker) bool {
-		return other.risk(j) < risk && !other.broken() && int(t.Size) <= other.status().MaxPayload
+		return other.risk(j) < risk && !other.pausedAlone() && int(t.Size) <= other.status().MaxPayload
 	})
 }
 
@@ -135,14 +151,15 @@ func (j *Job) HungOn() *Worker {
 }
 
 // MayHang reports whether the flow can afford another abandoned try of j on w.
-func (p *Policy) MayHang(w *Worker, j *Job, idle time.Duration) bool {
+// A worker stays held until it is ready again after the restart that the job has caused.
+func (p *Policy) MayHang(now Now, w *Worker, j *Job, idle time.Duration) bool {
+	holds := func(x *Worker) bool { return slices.Contains(j.hungOn, x) && x.hungOrRestarting(now) }
 	held := 0
 	for _, other := range j.hungOn {
-		if other.hasHungHandler() {
+		if holds(other) {
 			held++
 		}
 	}
-	holds := func(x *Worker) bool { return x.hasHungHandler() && slices.Contains(j.hungOn, x) }
 	if held == 0 || holds(w) {
 		return true // a worker never starts a job beside an earlier try of it
 	}
@@ -151,9 +168,15 @@ func (p *Policy) MayHang(w *Worker, j *Job, idle time.Duration) bool {
 	}
 	slots := w.binding.Status().Slots
 	sparesLastSlot := p.cfg.LastSlotAfter > 0 && idle >= p.cfg.LastSlotAfter
-	return slots.Total-slots.Hung > 1 || sparesLastSlot || slices.ContainsFunc(p.workers, func(other *Worker) bool {
-		return other != w && other.ready() && !holds(other)
+	keepsASlot := slots.Total-slots.Hung > 1 && slots.HangPolicy != protocol.HangRestart // a restart takes them all
+	return keepsASlot || sparesLastSlot || slices.ContainsFunc(p.workers, func(other *Worker) bool {
+		return other != w && other.ready() && !other.pausedAlone() && !holds(other)
 	})
 }
 
 func (w *Worker) hasHungHandler() bool { return w.binding != nil && w.binding.Status().Slots.Hung > 0 }
+
+func (w *Worker) hungOrRestarting(now Now) bool {
+	restarting := !w.ready() && now < w.awaitedUntil
+	return w.hasHungHandler() || restarting
+}

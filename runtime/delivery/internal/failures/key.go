@@ -83,6 +83,15 @@ func (p *Policy) grantKeyTrial(now Now) {
 	}
 }
 
+// useKeyTrial spends the trial that a key was granted, and reports whether it had one.
+func (p *Policy) useKeyTrial(now Now, key protocol.KeyHash) bool {
+	used := key != 0 && p.flow.Keys().UseTrial(key)
+	if used {
+		p.keys.pace.spend(now)
+	}
+	return used
+}
+
 func (p *Policy) abandonedOfFailingKeys() (n int) {
 	for key := range p.flow.AbandonedKeys() {
 		if p.flow.Keys().Failing(key) {
@@ -115,7 +124,7 @@ func (p *Policy) FailingKey() (protocol.KeyHash, string) { return p.keys.example
 // paused for it. They have too few jobs to be slowed.
 func (p *Policy) UnslowedKeys() (keys []protocol.KeyHash, reason string) {
 	for _, w := range p.workers {
-		if r := w.revision; r.limited && len(r.pausedWorkers) == 0 && len(r.keys) > len(keys) {
+		if r := w.revision; r.spares() && len(r.pausedWorkers) == 0 && len(r.keys) > len(keys) {
 			keys, reason = r.keys, r.reason
 		}
 	}

@@ -36,6 +36,7 @@ type Try struct {
 	Job      *Job
 	Seq      int64
 	Key      protocol.KeyHash
+	Task     Task
 	Size     int32
 	Attempts int32 // that the job has used
 	SentAt   Now
@@ -57,6 +58,7 @@ type Policy struct {
 
 	keys    keyTrials
 	crashes crashes
+	single  singleAttempts
 }
 
 // New returns a Policy that knows of no failure.
@@ -68,7 +70,7 @@ func New(cfg Config, flow Flow) *Policy {
 func (p *Policy) Configure(now Now, cfg Config) {
 	p.cfg = cfg
 	for _, r := range slices.SortedFunc(p.Revisions(), byName) {
-		p.review(now, r, false)
+		p.review(now, r, revisionWorking)
 	}
 }
 
@@ -85,8 +87,9 @@ func (p *Policy) Started(now Now, w *Worker, t Try) {
 	if t.Job.Suspect() {
 		w.suspects = append(w.suspects, suspect{t.Job, now})
 	}
-	if t.Key != 0 && p.flow.Keys().UseTrial(t.Key) {
-		p.keys.pace.spend(now)
+	keyTrial := p.useKeyTrial(now, t.Key)
+	if paced := keyTrial || t.Trial == Sample; paced && w.revision.spares() && p.hasOneAttempt(t.Task) {
+		p.CountSingleStart(now)
 	}
 	switch r := w.revision; t.Trial {
 	case NoTrial:
@@ -111,58 +114,68 @@ func (p *Policy) Succeeded(now Now, w *Worker, t Try) (resumed bool) {
 	if w.Paused() && !w.recovers() {
 		t.Trial = NoTrial
 	}
-	resumed = r.failing && t.Trial != NoTrial
+	resumed = r.Failing() && t.Trial != NoTrial
 	if t.Key != 0 {
 		p.keySucceeded(t.Key)
 	}
+	p.single.starts = probeSchedule{}
 	changed := w.succeed(t)
 	r.succeed(now, t, p.flow)
 	if t.Trial == NoTrial {
 		p.Follow(r, 0)
 	}
-	if changed || r.limited {
-		p.review(now, r, false)
+	if changed || r.spares() {
+		p.review(now, r, revisionWorking)
 	}
 	return resumed
 }
 
-// Failed learns from a try that failed on w, after Job.Failed. It reports whether the failure is
-// excused, so that it uses no attempt.
-func (p *Policy) Failed(now Now, w *Worker, t Try, outcome protocol.Outcome, reason string) (excused bool) {
+// Failed learns from a try that failed on w, after Job.Failed. It returns what the failure costs the job.
+func (p *Policy) Failed(now Now, w *Worker, t Try, outcome protocol.Outcome, reason string) Charge {
 	r := w.revision
 	rejected := outcome == protocol.Rejected
-	excused = !rejected && p.excuses(now, w, t)
+	charge := Counted
 	w.endProbe(now, t.Seq, true)
 	r.reason, w.reason = reason, reason
 	if rejected {
 		r.rejects++
 	} else {
 		p.countFailure(now, w, t)
+		charge = p.charge(now, w, t)
 	}
 	if r.streak.long() || w.streak.long() || r.rejects >= failureRun && r.successes == 0 {
-		trusted := now < r.trustedUntil && t.Seq <= r.trustedSeq
-		p.review(now, r, !trusted)
+		worst := revisionPaused
+		if trusted := now < r.trustedUntil && t.Seq <= r.trustedSeq; trusted && !p.hasOneAttempt(t.Task) {
+			worst = revisionSparing
+		}
+		p.review(now, r, worst)
 	}
 	for _, other := range slices.Clone(p.onTrial) { // r may have been the reason for its pause
 		if other != r {
-			p.review(now, other, false)
+			p.review(now, other, revisionWorking)
 		}
 	}
 	if !rejected && !w.pausedAlone() {
 		p.keyFailed(now, w, t, outcome, reason)
 	}
-	return excused
+	return charge
 }
 
-// countFailure counts a failure against the worker and its revision. Each is spared if it has succeeded
-// with a newer delivery since the job first failed, because the job is to blame then.
+// countFailure counts a failure against the worker and its revision, unless their successes show that
+// the job is to blame.
 func (p *Policy) countFailure(now Now, w *Worker, t Try) {
+	r := w.revision
 	keyIsFailing := p.flow.Keys().Failing(t.Key)
-	if r := w.revision; t.Job.firstAt >= r.provenAt && !w.pausedAlone() {
+	againstRevision := false
+	if !w.pausedAlone() {
+		p.extendSparing(now, r, t)
+		againstRevision = !r.blame.fail(t)
+	}
+	if againstRevision {
 		r.countFailure(t, keyIsFailing)
 	}
-	if t.Job.firstAt >= w.provenAt {
-		w.countFailure(now, t, keyIsFailing)
+	if againstWorker := t.Job.firstAt >= w.provenAt; againstWorker || againstRevision {
+		w.countFailure(now, t, againstWorker && !keyIsFailing)
 	}
 }
 
@@ -195,7 +208,7 @@ func (p *Policy) NextDeadline(now Now) (Now, bool) {
 		if r.pace.running {
 			see(r.pace.next, r.pace.sweepAt)
 		}
-		if r.failing {
+		if r.Failing() {
 			see(r.probes.next)
 			continue
 		}
@@ -203,6 +216,7 @@ func (p *Policy) NextDeadline(now Now) (Now, bool) {
 			see(w.probes.next)
 		}
 	}
+	see(p.single.starts.next)
 	if p.keys.pace.running {
 		see(p.keys.pace.next, p.keys.pace.sweepAt, p.keys.searchAt)
 	}

@@ -36,7 +36,7 @@ type Revision struct {
 	idleAt  Now // when the last worker left
 
 	successes uint64
-	provenAt  Now    // when the newest job that succeeded was dispatched
+	blame     blame
 	reason    string // of the latest failure
 	record
 	verdict
@@ -48,6 +48,7 @@ type Revision struct {
 type record struct {
 	streak  streak
 	rejects int
+	sparing sparing
 
 	// These say whether keys explain the streak.
 	keyless         int                // failures of jobs without a key
@@ -57,9 +58,7 @@ type record struct {
 
 // verdict is what Policy.review has concluded.
 type verdict struct {
-	limited bool // few failures use an attempt
-	failing bool // each worker that has failed is paused
-	paused  bool // so are the others
+	state revisionState
 	// allFail says that the streak is long and every ready worker has failed, whatever explains that.
 	allFail bool
 	// awaitsSuccess says that a worker has a long streak, and no peer has succeeded since.
@@ -69,7 +68,7 @@ type verdict struct {
 
 // recovery speeds up the search for good jobs after a trial has found one among bad ones.
 type recovery struct {
-	// Until trustedUntil, failures of jobs up to trustedSeq are blamed on the jobs.
+	// Until trustedUntil, failures of jobs up to trustedSeq pause no worker.
 	trustedUntil Now
 	trustedSeq   int64
 	following    int64 // see Following
@@ -84,8 +83,8 @@ func (p *Policy) Join(now Now, w *Worker, pool, name string) {
 		p.revisions[key] = r
 	}
 	r.workers, w.revision = append(r.workers, w), r
-	if w.failed || w.admission != AllJobs || r.failing || r.following > 0 {
-		p.review(now, r, false)
+	if w.failed || w.state != workerActive || r.Failing() || r.following > 0 {
+		p.review(now, r, revisionWorking)
 	}
 }
 
@@ -95,7 +94,7 @@ func (p *Policy) Leave(now Now, w *Worker, lost bool) {
 	r.workers = without(r.workers, w)
 	w.endProbe(now, 0, lost)
 	if slices.Contains(p.onTrial, r) {
-		p.review(now, r, false)
+		p.review(now, r, revisionWorking)
 	}
 	if len(r.workers) == 0 {
 		r.idleAt = now
@@ -124,7 +123,7 @@ func byName(a, b *Revision) int {
 func (p *Policy) Revisions() iter.Seq[*Revision] { return maps.Values(p.revisions) }
 
 // Failing reports whether every job of the revision fails, and keys do not explain that.
-func (r *Revision) Failing() bool { return r.failing }
+func (r *Revision) Failing() bool { return r.state >= revisionFailing }
 
 // Pause describes a paused revision.
 type Pause struct {
@@ -135,7 +134,7 @@ type Pause struct {
 
 // Paused reports whether the revision has workers and all of them are paused.
 func (r *Revision) Paused() (Pause, bool) {
-	return Pause{r.streak.failures + r.rejects, r.reason, r.pauseReason}, r.paused && len(r.workers) > 0
+	return Pause{r.streak.failures + r.rejects, r.reason, r.pauseReason}, r.state == revisionPaused && len(r.workers) > 0
 }
 
 func (r *Revision) countFailure(t Try, keyIsFailing bool) {
@@ -155,26 +154,23 @@ func (r *Revision) succeed(now Now, t Try, flow Flow) {
 		r.trustedUntil, r.trustedSeq = now+trustFor, flow.NewestJob()
 	}
 	r.successes++
-	r.provenAt = max(r.provenAt, t.SentAt)
+	r.blame.succeed(now, t)
 	r.record, r.allFail = record{}, false
 }
 
-// review decides from the evidence which of r's workers are paused. mayBegin is set after a failure
-// that can make the verdict on the revision worse.
-func (p *Policy) review(now Now, r *Revision, mayBegin bool) {
+// review decides from the evidence the states of r and its workers. worst is revisionWorking, except
+// after a failure; see nextState.
+func (p *Policy) review(now Now, r *Revision, worst revisionState) {
 	peers := p.takeCensus(now, r)
-	failing := (r.failing || mayBegin) && p.blames(r)
-	limited := failing || (r.limited || mayBegin) && r.streak.long() && !p.cfg.NeverPause
-	widespread := peers.clean == 0 || !r.failing && peers.failed >= failedWorkers || r.rejects >= failureRun
-	paused := failing && (r.paused || widespread)
-	if paused && !r.paused {
+	state := p.nextState(r, peers, worst)
+	if state == revisionPaused && r.state != revisionPaused {
 		r.pauseReason = r.reason
 		p.pauses++
 	}
-	if failing && !r.failing {
+	if state >= revisionFailing && !r.Failing() {
 		r.following = 0
 	}
-	r.limited, r.failing, r.paused = limited, failing, paused
+	r.state = state
 	r.allFail = r.streak.long() && peers.clean == 0
 
 	r.awaitsSuccess = false
@@ -187,15 +183,9 @@ func (p *Policy) review(now Now, r *Revision, mayBegin bool) {
 }
 
 func (p *Policy) admit(w *Worker) {
-	r, admission := w.revision, AllJobs
-	switch {
-	case w.pausedAlone() || r.paused || r.failing && w.hasFailed():
-		admission = TrialsOnly
-	case r.failing || r.following > 0: // a prefetched job would start before the next verdict reaches it
-		admission = FreeSlots
-	}
-	p.changed = p.changed || admission != w.admission
-	w.admission = admission
+	before := w.Admission()
+	w.state = w.nextState()
+	p.changed = p.changed || w.Admission() != before
 }
 
 // blames reports whether the evidence is against r. Rejects count only against a revision that has
@@ -240,7 +230,7 @@ func (p *Policy) hasSoundPeer(r *Revision, scope peerScope) bool {
 // isSound reports whether a revision has workers and is known to finish jobs. Under NeverPause it need
 // only not fail, because its peer would use up all attempts while it runs its first long jobs.
 func (p *Policy) isSound(r *Revision) bool {
-	if len(r.workers) == 0 || r.failing || r.rejects >= failureRun {
+	if len(r.workers) == 0 || r.Failing() || r.rejects >= failureRun {
 		return false
 	}
 	if p.cfg.NeverPause {

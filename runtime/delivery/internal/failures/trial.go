@@ -1,9 +1,10 @@
 package failures
 
 import (
-	"math"
 	"slices"
 	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
 // Trial says why a job was given to its worker.
@@ -42,6 +43,7 @@ type pace struct {
 	next, sweepAt Now
 	sweeps        int
 	sweepLeft     int
+	retryTurn     bool // untried jobs and retries alternate
 }
 
 func startPace(now Now, withSweeps bool) pace {
@@ -71,18 +73,15 @@ func (p *pace) spend(now Now) {
 	p.sweepLeft = max(0, p.sweepLeft-1)
 	if now >= p.next {
 		p.next = now + p.interval()
+		p.retryTurn = !p.retryTurn
 	}
 }
 
 // probeSchedule times probes, one at a time. The workers of a failing revision share one. Otherwise
 // each paused worker has its own.
-//
-// While every job of a revision fails, only one failure at each of its times uses an attempt. An outage
-// therefore makes no dead letter, and a hopeless job still ends.
 type probeSchedule struct {
-	wait   time.Duration // 0 while it is not in use
-	next   Now
-	fewest int32 // attempts of the jobs that have failed during the wait
+	wait time.Duration // 0 while it is not in use
+	next Now
 	// The probe that is out has the store sequence seq, and is at the worker at.
 	seq int64
 	at  *Worker
@@ -90,7 +89,7 @@ type probeSchedule struct {
 
 func (s *probeSchedule) waitFor(now Now, wait time.Duration) {
 	wait = min(wait, probeLast)
-	*s = probeSchedule{wait: wait, next: now + wait, fewest: math.MaxInt32}
+	*s = probeSchedule{wait: wait, next: now + wait}
 }
 
 // use starts the schedule unless it runs, or ends it.
@@ -105,7 +104,7 @@ func (s *probeSchedule) use(now Now, inUse bool) {
 func (s *probeSchedule) due(now Now) bool { return s.at == nil && now >= s.next }
 
 func (w *Worker) probeSchedule() *probeSchedule {
-	if w.revision.failing {
+	if w.revision.Failing() {
 		return &w.revision.probes
 	}
 	return &w.probes
@@ -124,18 +123,6 @@ func (w *Worker) endProbe(now Now, seq int64, failed bool) {
 	}
 }
 
-// countsAsProbe reports whether the failure of a job with that many attempts takes the place of a
-// probe that no worker has received. To spread the attempts, it waits up to twice as long for a job
-// that has the fewest.
-func (s *probeSchedule) countsAsProbe(now Now, attempts int32) bool {
-	s.fewest = min(s.fewest, attempts)
-	if now < s.next || attempts > s.fewest && now < s.next+s.wait {
-		return false
-	}
-	s.waitFor(now, 2*s.wait)
-	return true
-}
-
 // trials is the state of the trial jobs of a revision's workers.
 type trials struct {
 	pace          pace // of the samples; it has sweeps while the revision is failing
@@ -145,15 +132,15 @@ type trials struct {
 
 // scheduleTrials starts or ends the trials of r and its workers, after a review.
 func (p *Policy) scheduleTrials(now Now, r *Revision) {
-	sampled := r.failing || slices.ContainsFunc(r.workers, func(w *Worker) bool { return w.alone && !w.broken() })
-	if r.failing != r.pace.withSweeps {
+	sampled := r.Failing() || slices.ContainsFunc(r.workers, func(w *Worker) bool { return w.alone && !w.broken() })
+	if r.Failing() != r.pace.withSweeps {
 		r.pace, r.probes = pace{}, probeSchedule{}
 	}
 	if sampled != r.pace.running {
-		r.pace = startPace(now, r.failing)
+		r.pace = startPace(now, r.Failing())
 		r.pace.running = sampled
 	}
-	r.probes.use(now, r.limited)
+	r.probes.use(now, r.Failing())
 	r.pausedWorkers = r.pausedWorkers[:0]
 	for _, w := range r.workers {
 		w.probes.use(now, w.pausedAlone())
@@ -161,23 +148,12 @@ func (p *Policy) scheduleTrials(now Now, r *Revision) {
 			r.pausedWorkers = append(r.pausedWorkers, w)
 		}
 	}
-	switch onTrial := r.failing || len(r.pausedWorkers) > 0; {
+	switch onTrial := r.Failing() || len(r.pausedWorkers) > 0; {
 	case !onTrial:
 		p.onTrial = without(p.onTrial, r)
 	case !slices.Contains(p.onTrial, r):
 		p.onTrial = append(p.onTrial, r)
 	}
-}
-
-// excuses reports whether a failure uses no attempt. That of a paused worker uses none while another
-// worker is left to judge the job.
-func (p *Policy) excuses(now Now, w *Worker, t Try) bool {
-	r := w.revision
-	counts := !r.limited || r.probes.seq == t.Seq || r.probes.at == nil && r.probes.countsAsProbe(now, t.Attempts)
-	if !counts || w.broken() {
-		return true
-	}
-	return w.Paused() && p.anyUnpaused(now)
 }
 
 // BlamesWorker reports whether w is paused for its own failures, and another worker can judge its jobs.
@@ -190,18 +166,46 @@ func (p *Policy) anyUnpaused(now Now) bool {
 // OnTrial returns the revisions that have a paused worker.
 func (p *Policy) OnTrial() []*Revision { return p.onTrial }
 
+// RateLimited reports whether r is failing while no other revision works. Its pause then only limits
+// the rate of starts: it gets samples instead of probes, and they include the retries.
+func (p *Policy) RateLimited(r *Revision) bool { return r.Failing() && !p.hasSoundPeer(r, anyPool) }
+
 // WantsProbe reports whether a probe is due.
-func (r *Revision) WantsProbe(now Now) bool {
-	return slices.ContainsFunc(r.pausedWorkers, func(w *Worker) bool { return w.probeSchedule().due(now) })
+func (p *Policy) WantsProbe(now Now, r *Revision) bool {
+	return !p.RateLimited(r) && slices.ContainsFunc(r.pausedWorkers, func(w *Worker) bool { return w.probeSchedule().due(now) })
 }
 
 // WantsSample reports whether a sample is due. A failing revision gets none while another one works.
 func (p *Policy) WantsSample(now Now, r *Revision) bool {
-	return r.pace.running && r.pace.due(now) && (!r.failing || !p.hasSoundPeer(r, anyPool))
+	if p.cfg.MaxAttempts == 1 && p.Withholds(now, r, 0) { // whichever job it would be
+		return false
+	}
+	return r.pace.running && r.pace.due(now) && (!r.Failing() || p.RateLimited(r))
 }
 
-// SamplesNewest reports whether the sample that is due is one at the ordinary rate, which takes the
-// newest untried job.
+// TakesRequests reports whether w may get a job that someone wants to run now.
+func (p *Policy) TakesRequests(w *Worker) bool {
+	if !w.Paused() {
+		return true
+	}
+	return !w.broken() && p.RateLimited(w.revision)
+}
+
+// SamplesRetries reports whether samples include retries. Those are left to the peers of a paused
+// worker once one has succeeded beside it.
+func (r *Revision) SamplesRetries() bool { return r.Failing() || r.awaitsSuccess }
+
+// RetryTurn reports whether a retry goes before the untried jobs as the next sample.
+func (r *Revision) RetryTurn() bool { return r.pace.retryTurn }
+
+// SkipTrial counts a sample of r, or the trial of a key, whose job was withheld.
+func (p *Policy) SkipTrial(now Now, r *Revision, key protocol.KeyHash) {
+	p.useKeyTrial(now, key)
+	r.SkipSample(now)
+}
+
+// SamplesNewest reports whether the sample that is due is one at the ordinary rate. Of the untried
+// jobs, it takes the newest.
 func (r *Revision) SamplesNewest(now Now) bool { return now >= r.pace.next }
 
 // SkipSample counts a sample for which no job was found.

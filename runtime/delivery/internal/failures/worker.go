@@ -38,7 +38,7 @@ type Worker struct {
 	node      string
 	binding   Binding // nil while it has none
 	revision  *Revision
-	admission Admission
+	state     workerState
 	lastTrial uint64 // the value of Policy.trials after its latest trial job
 	provenAt  Now    // when the newest job that it has finished was dispatched
 	reason    string // of its latest failure
@@ -94,11 +94,8 @@ func without[T comparable](list []T, item T) []T {
 // Revision returns the revision that w has last joined.
 func (w *Worker) Revision() *Revision { return w.revision }
 
-// Admission says which jobs w gets.
-func (w *Worker) Admission() Admission { return w.admission }
-
 // Paused reports whether w gets only trial jobs.
-func (w *Worker) Paused() bool { return w.admission == TrialsOnly }
+func (w *Worker) Paused() bool { return w.state >= workerPaused }
 
 // BrokenReason returns the reason of the failure that showed w to be broken, or "" if it is not.
 func (w *Worker) BrokenReason() string { return w.brokenReason }
@@ -106,7 +103,7 @@ func (w *Worker) BrokenReason() string { return w.brokenReason }
 // PauseReason returns the reason of w's latest failure if w is paused, but neither broken nor part of
 // a paused revision.
 func (w *Worker) PauseReason() string {
-	if !w.Paused() || w.broken() || w.revision.paused {
+	if !w.Paused() || w.broken() || w.revision.state == revisionPaused {
 		return ""
 	}
 	return w.reason
@@ -119,9 +116,9 @@ func (w *Worker) pausedAlone() bool { return w.alone || w.broken() }
 
 func (w *Worker) ready() bool { return w.binding != nil && w.binding.Status().Ready }
 
-func (w *Worker) countFailure(now Now, t Try, keyIsFailing bool) {
+func (w *Worker) countFailure(now Now, t Try, inStreak bool) {
 	w.failed, w.failedAfter = true, w.revision.successes
-	if keyIsFailing {
+	if !inStreak {
 		return
 	}
 	if !w.streak.long() {

@@ -124,7 +124,14 @@ func (x *Index) Ranked(id ID) bool {
 func (x *Index) MayStart(id ID) bool {
 	n := x.nodes.at(id)
 	k := x.keys.at(n.key)
-	return n.state == due && !x.held(n) && x.sumsOf(k).runnable > 0 && (!x.strict(k) || x.nodes.first(byRank, k.lane) == id)
+	return x.sumsOf(k).runnable > 0 && x.MayPass(id)
+}
+
+// MayPass is MayStart without regard to the failures of the job's key.
+func (x *Index) MayPass(id ID) bool {
+	n := x.nodes.at(id)
+	k := x.keys.at(n.key)
+	return n.state == due && !x.held(n) && x.startable(k).runnable > 0 && (!x.strict(k) || x.nodes.first(byRank, k.lane) == id)
 }
 
 // KeyStats describes one key.

@@ -1,0 +1,158 @@
+package delivery
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// This file has the jobs that wait for the end of a pause, and those that pass its rate limit.
+
+const (
+	// maxSparedBackoff bounds the back-off of a spared job without a key or priority, so that a repair
+	// is noticed soon.
+	maxSparedBackoff = time.Minute
+	// withholdFor is how long a withheld job stays out of the trials' way. Beyond withholdAtOnce jobs,
+	// each takes the place of a trial. Together these bound their memory.
+	withholdFor    = 10 * time.Minute
+	withholdAtOnce = 2000
+	// maxRequested bounds the jobs that wait to pass the rate limit. Further ones wait for their turn.
+	maxRequested = 2000
+)
+
+// pausedJobs is the part of a jobTable that this file uses.
+type pausedJobs struct {
+	// spared jobs are in a back-off that any success ends.
+	spared jobSet
+	// withheld jobs have one attempt. They are delayed in an outage, so that trials reach other jobs.
+	withheld jobSet
+	// requested jobs start as soon as a slot is free.
+	requested []queue.JobRef
+}
+
+type jobSet map[*job]bool
+
+func bySequence(a, b *job) int { return cmp.Compare(a.Seq, b.Seq) }
+
+// unpause takes a job that starts or ends out of the sets.
+func (p *pausedJobs) unpause(j *job) {
+	delete(p.spared, j)
+	delete(p.withheld, j)
+}
+
+func (p *pausedJobs) request(ref queue.JobRef) {
+	if len(p.requested) < maxRequested {
+		p.requested = append(p.requested, ref)
+	}
+}
+
+// resume makes the jobs of a set due.
+func (t *jobTable) resume(jobs jobSet) {
+	if len(jobs) == 0 {
+		return
+	}
+	for _, j := range slices.SortedFunc(maps.Keys(jobs), bySequence) {
+		t.resumeJob(j)
+	}
+}
+
+func (t *jobTable) resumeJob(j *job) {
+	t.unpause(j)
+	if t.live(j) && j.cancel == notCancelled {
+		t.runNow(j)
+	}
+}
+
+// retrySpared stores the job as due, whatever its back-off. A restarted producer then sees many jobs
+// fail together, and pauses before one of them has used up its attempts.
+func (s *settler) retrySpared(now Now, j *job) {
+	longest := s.cfg.BackoffMax
+	if !j.Ranked() {
+		longest = min(longest, max(s.cfg.BackoffInitial, maxSparedBackoff))
+	}
+	s.storeNotBefore(j, now)
+	s.jobs.backOff(j, now+backoff(s.random, s.cfg.BackoffInitial, longest, j.history.Count()))
+	s.jobs.spared[j] = true
+}
+
+// withhold delays a job that must not be r's next trial.
+func (d *dispatcher) withhold(now Now, r *failures.Revision, j *job) {
+	if len(d.jobs.withheld) >= withholdAtOnce {
+		d.breakers.policy.SkipTrial(now, r, j.Key)
+	}
+	d.jobs.backlog.Take(j)
+	d.jobs.unload(j)
+	d.jobs.delay(j, now+withholdFor)
+	d.jobs.withheld[j] = true
+}
+
+// withholdsKeyTrial reports whether j would be the trial of a failing key in an outage, and must not.
+func (d *dispatcher) withholdsKeyTrial(now Now, r *failures.Revision, j *job) bool {
+	policy := d.breakers.policy
+	return j.Key != 0 && d.jobs.backlog.Failing(j.Key) && policy.Withholds(now, r, j.taskOfBody()) && policy.Outage(now)
+}
+
+// releaseWithheld makes all withheld jobs due after an outage. Until then it requests the newest one
+// whenever such a job may start.
+func (d *dispatcher) releaseWithheld(now Now) {
+	if len(d.jobs.withheld) == 0 {
+		return
+	}
+	policy := d.breakers.policy
+	if !policy.Outage(now) {
+		d.jobs.resume(d.jobs.withheld)
+		return
+	}
+	if len(d.jobs.requested) == 0 && policy.SingleStartDue(now) {
+		policy.CountSingleStart(now)
+		j := slices.MaxFunc(slices.Collect(maps.Keys(d.jobs.withheld)), bySequence)
+		d.jobs.resumeJob(j)
+		d.jobs.request(j.Ref())
+	}
+}
+
+// dispatchRequested starts the requested jobs that a pause or the failures of their key would hold back.
+func (d *dispatcher) dispatchRequested(now Now) {
+	for len(d.jobs.requested) > 0 && d.enabled && len(d.barrier.awaited) == 0 {
+		j := d.jobs.find(d.jobs.requested[0])
+		if j != nil && d.slowed(j) && d.jobs.backlog.MayPass(j) {
+			if waits := d.startRequested(now, j); waits {
+				return
+			}
+		}
+		d.jobs.requested = d.jobs.requested[1:]
+	}
+}
+
+func (d *dispatcher) slowed(j *job) bool {
+	policy := d.breakers.policy
+	return slices.ContainsFunc(policy.OnTrial(), policy.RateLimited) || d.jobs.backlog.Failing(j.Key)
+}
+
+// startRequested reports whether j waits for a slot or for its payload. A job that no free worker
+// accepts is left to its turn.
+func (d *dispatcher) startRequested(now Now, j *job) (waits bool) {
+	free := slices.DeleteFunc(slices.Clone(d.roster.ring), func(b *binding) bool {
+		return !d.breakers.policy.TakesRequests(b.health()) || !b.canProbe(now, d.cfg.MaxWindow)
+	})
+	if len(free) == 0 || !d.mayStart(now) {
+		return true
+	}
+	if j.Packed() {
+		d.jobs.withdraw(j)
+		d.jobs.requeue(j)
+	}
+	if !j.Loaded() {
+		d.jobs.backlog.ReadFirst(j)
+		return true
+	}
+	if i := slices.IndexFunc(free, func(b *binding) bool { return d.accepts(b, j) }); i >= 0 {
+		d.give(now, free[i], j, failures.NoTrial)
+		d.bindings.refresh(now, free[i])
+	}
+	return false
+}
