@@ -204,6 +204,9 @@ func (p *poolPlan) environment(set *manifest.Set, inherited []string, replica, p
 
 // note collects what a run leaves out.
 func (p *plan) note() {
+	if note := p.set.SkippedFilesNote(); note != "" {
+		p.notes = append(p.notes, note)
+	}
 	for _, skipped := range p.set.Skipped {
 		p.notes = append(p.notes, skipped.String()+" is not needed here: skipped")
 	}

@@ -45,8 +45,17 @@ func (d document) empty() bool {
 	return true
 }
 
-// object decodes the document as kubectl does. The node is the same document with its lines; it is empty where those are not known.
-func (d document) object() (object map[string]any, node yaml.Node, err error) {
+// node returns the document with its lines and unexpanded aliases, or an empty node for bad syntax.
+func (d document) node() *yaml.Node {
+	var root yaml.Node
+	if yaml.Unmarshal(d.text, &root) != nil || len(root.Content) == 0 {
+		return &yaml.Node{}
+	}
+	return root.Content[0]
+}
+
+// object decodes the document as kubectl does.
+func (d document) object() (object map[string]any, err error) {
 	raw, err := sigsyaml.YAMLToJSONStrict(d.text)
 	if err != nil {
 		if strings.Contains(err.Error(), "cannot start any token") && bytes.Contains(d.text, []byte("\n\t")) {
@@ -54,15 +63,12 @@ func (d document) object() (object map[string]any, node yaml.Node, err error) {
 		}
 		if before, _, found := bytes.Cut(d.text, []byte("\u00a0")); found {
 			at := d.at.at(bytes.Count(before, []byte("\n")) + 1)
-			return nil, node, fmt.Errorf("%w; %s has a no-break space (U+00A0), which YAML does not read as a space", d.at.blame(err), at)
+			return nil, fmt.Errorf("%w; %s has a no-break space (U+00A0), which YAML does not read as a space", d.at.blame(err), at)
 		}
-		return nil, node, d.at.blame(err)
+		return nil, d.at.blame(err)
 	}
 	if err := utiljson.Unmarshal(raw, &object); err != nil {
-		return nil, node, d.at.blame(err)
+		return nil, d.at.blame(err)
 	}
-	if yaml.Unmarshal(d.text, &node) != nil {
-		node = yaml.Node{}
-	}
-	return object, node, nil
+	return object, nil
 }

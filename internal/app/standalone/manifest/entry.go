@@ -3,7 +3,6 @@ package manifest
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -16,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/kube/decoding"
 )
 
@@ -30,16 +30,11 @@ type entry struct {
 	object   map[string]any
 	node     *yaml.Node
 	document Position
-	// prefix is the path of the object in its document, for an item of a List.
-	prefix string
 }
 
 // at is where a field of the entry stands.
 func (e entry) at(path string) Position {
-	if e.node.Kind == 0 {
-		return e.document
-	}
-	return e.document.at(lineOf(e.node, e.prefix+path))
+	return e.document.at(lineOf(e.node, path))
 }
 
 func (e entry) errorf(path, format string, args ...any) []error {
@@ -48,8 +43,8 @@ func (e entry) errorf(path, format string, args ...any) []error {
 
 // refuse turns what the API server says into errors at their lines.
 func (e entry) refuse(id identity, list field.ErrorList) (errs []error) {
-	for _, err := range list {
-		errs = append(errs, fmt.Errorf("%s: %s %s: %w", e.at(err.Field), id.kind, id.name, err))
+	for _, err := range list[:min(len(list), maxErrors+1)] {
+		errs = append(errs, fmt.Errorf("%s: %s %s: %w", e.at(err.Field), id.kind, textenc.Shorten(id.name), err))
 	}
 	return errs
 }
@@ -57,16 +52,19 @@ func (e entry) refuse(id identity, list field.ErrorList) (errs []error) {
 // plainTypeErrors rewords the API server's errors about a value's type, which quote the type as if it
 // were the value. It leaves one out if another error lists the values that the field takes.
 func plainTypeErrors(list field.ErrorList) (plain field.ErrorList) {
+	listsValues := map[string]bool{}
+	for _, err := range list {
+		if err.Type == field.ErrorTypeNotSupported {
+			listsValues[err.Field] = true
+		}
+	}
 	for _, err := range list {
 		_, types, isType := strings.Cut(err.Detail, " in body must be of type ")
 		wanted, got, _ := strings.Cut(types, ": ")
-		listsValues := func(other *field.Error) bool {
-			return other.Field == err.Field && other.Type == field.ErrorTypeNotSupported
-		}
 		switch {
 		case !isType:
 			plain = append(plain, err)
-		case !slices.ContainsFunc(list, listsValues):
+		case !listsValues[err.Field]:
 			plain = append(plain, &field.Error{
 				Type: err.Type, Field: err.Field, BadValue: field.OmitValueType{},
 				Detail: fmt.Sprintf("must be of type %s, not %s", wanted, strings.Trim(got, `"`)),
@@ -117,20 +115,23 @@ func (l *loader) take(ctx context.Context, e entry) []error {
 // items takes the objects of a List, as `kubectl get -o yaml` prints it.
 func (l *loader) items(ctx context.Context, e entry) (errs []error) {
 	items, _ := e.object["items"].([]any)
-	for i, item := range items {
-		object, ok := item.(map[string]any)
-		path := fmt.Sprintf("%sitems[%d]", e.prefix, i)
-		if !ok {
-			errs = append(errs, e.errorf(path, "this item is no Kubernetes object")...)
-			continue
+	nodes, _ := step(e.node, "items")
+	for i := 0; i < len(items) && len(errs) <= maxErrors; i++ {
+		item := entry{node: &yaml.Node{Line: e.node.Line}, document: e.document}
+		if nodes != nil && i < len(nodes.Content) { // an alias or a merge has no nodes for the items
+			item.node = nodes.Content[i]
 		}
-		errs = append(errs, l.take(ctx, entry{object: object, node: e.node, document: e.document, prefix: path + "."})...)
+		item.object, _ = items[i].(map[string]any)
+		errs = append(errs, l.take(ctx, item)...)
 	}
 	return errs
 }
 
 // ours takes an object of this API.
 func (l *loader) ours(ctx context.Context, e entry, kind string) []error {
+	if countValues(e.object) > maxValues {
+		return e.errorf("kind", "this %s has more than %d values; move long lists to a ConfigMap or a file", kind, maxValues)
+	}
 	var meta metav1.ObjectMeta
 	raw, _ := e.object["metadata"].(map[string]any)
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(raw, &meta, true); err != nil {

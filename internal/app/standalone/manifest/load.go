@@ -7,9 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/workpulling/workpulling/config/crd"
 	"github.com/workpulling/workpulling/internal/app/standalone/manifest/admission"
@@ -34,35 +35,42 @@ func lazyValidator(definition []byte) func() (*admission.Validator, error) {
 }
 
 // Load reads the manifests at paths: files, directories, whose files *.yaml, *.yml and *.json are read but not their subdirectories, and
-// Stdin, which is read from stdin. The error joins all that is wrong in all of them.
+// Stdin, which is read from stdin. The error joins what is wrong in all of them, up to maxErrors.
 func Load(ctx context.Context, paths []string, stdin io.Reader) (Set, error) {
 	l := &loader{seen: map[identity]Position{}}
 	files, err := expand(paths)
 	if err != nil {
 		return Set{}, err
 	}
+	named := sets.New(paths...)
 	var errs []error
 	for _, file := range files {
-		errs = append(errs, l.file(ctx, file, stdin)...)
-		if file != Stdin {
-			l.set.Files = append(l.set.Files, file)
+		errs = append(errs, l.file(ctx, file, named.Has(file), stdin)...)
+		if len(errs) > maxErrors {
+			break
 		}
 	}
 	if len(errs) == 0 && len(l.set.Flows) == 0 && len(l.set.Pools) == 0 && len(l.set.Sources) == 0 {
 		errs = append(errs, errEmpty)
+		if note := l.set.SkippedFilesNote(); note != "" {
+			errs = append(errs, errors.New(note))
+		}
 	}
-	return l.set, errors.Join(errs...)
+	return l.set, joinBriefly(errs)
 }
 
 // loader collects what the files hold.
 type loader struct {
 	set  Set
 	seen map[identity]Position
+	// aliasBytes is how much YAML aliases have repeated so far.
+	aliasBytes int
 }
 
 // expand replaces directories by their files. A file that is named twice is read once.
 func expand(paths []string) (files []string, err error) {
 	var errs []error
+	seen := map[string]bool{}
 	for _, path := range paths {
 		names := []string{path}
 		if info, err := os.Stat(path); path != Stdin && err != nil {
@@ -74,7 +82,8 @@ func expand(paths []string) (files []string, err error) {
 			}
 		}
 		for _, name := range names {
-			if !slices.Contains(files, name) {
+			if !seen[name] {
+				seen[name] = true
 				files = append(files, name)
 			}
 		}
@@ -101,33 +110,63 @@ func manifestsIn(dir string) (names []string, err error) {
 	return names, nil
 }
 
-func (l *loader) file(ctx context.Context, path string, stdin io.Reader) (errs []error) {
+// readStart reads one byte more than a manifest may have.
+func readStart(path string, in io.Reader) ([]byte, error) {
+	if path != Stdin {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		in = file
+	}
+	return io.ReadAll(io.LimitReader(in, maxFileBytes+1))
+}
+
+// file loads a file that the user has named, or one that was found in a directory.
+func (l *loader) file(ctx context.Context, path string, named bool, stdin io.Reader) (errs []error) {
 	at := Position{File: path, Line: 1, Dir: filepath.Dir(path)}
-	var text []byte
-	var err error
 	if path == Stdin {
 		at.File, at.Dir = "stdin", ""
-		text, err = io.ReadAll(stdin)
-	} else {
-		text, err = os.ReadFile(path)
 	}
-	if err == nil {
-		text = textenc.ToUTF8(text)
+	raw, err := readStart(path, stdin)
+	text := textenc.ToUTF8(raw)
+	isData := !looksLikeManifest(text)
+	switch {
+	case err != nil:
+	case isData && !named:
+		l.set.SkippedFiles = append(l.set.SkippedFiles, path)
+		return nil
+	case isData && len(raw) > maxDataBytes && !(document{text: text}).empty():
+		err = errors.New("it has no apiVersion or no kind; name only manifests with -f")
+	case len(raw) > maxFileBytes:
+		err = fmt.Errorf("it is larger than %d MiB; split it, or move it elsewhere if it is data", maxFileBytes>>20)
+	default:
 		err = textenc.Check(text)
 	}
 	if err != nil {
 		return []error{fmt.Errorf("reading %s: %w", at.File, err)}
 	}
+	if path != Stdin {
+		l.set.Files = append(l.set.Files, path)
+	}
 	for _, d := range split(at, text) {
+		if len(errs) > maxErrors {
+			break
+		}
 		if d.empty() {
 			continue
 		}
-		object, node, err := d.object()
+		node := d.node()
+		if err := l.checkShape(node, 1, false); err != nil {
+			return append(errs, d.at.blame(err))
+		}
+		object, err := d.object()
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		errs = append(errs, l.take(ctx, entry{object: object, node: &node, document: d.at})...)
+		errs = append(errs, l.take(ctx, entry{object: object, node: node, document: d.at})...)
 	}
 	return errs
 }

@@ -47,11 +47,7 @@ func (p Position) blame(err error) error {
 var pathParts = regexp.MustCompile(`[^.\[\]]+`)
 
 // lineOf is the line of the field at path, such as spec.flows[1], or of the deepest part of the path that is there.
-func lineOf(root *yaml.Node, path string) int {
-	node := root
-	if node.Kind == yaml.DocumentNode && len(node.Content) > 0 {
-		node = node.Content[0]
-	}
+func lineOf(node *yaml.Node, path string) int {
 	line := node.Line
 	for _, part := range pathParts.FindAllString(path, -1) {
 		next, at := step(node, part)
@@ -73,7 +69,7 @@ func step(node *yaml.Node, part string) (*yaml.Node, int) {
 			}
 		}
 	case yaml.SequenceNode:
-		if i, err := strconv.Atoi(part); err == nil && i < len(node.Content) {
+		if i, err := strconv.Atoi(part); err == nil && i >= 0 && i < len(node.Content) {
 			return node.Content[i], node.Content[i].Line
 		}
 	default: // a scalar has no members; an alias is not followed

@@ -21,6 +21,21 @@ type Set struct {
 	Secrets    []*corev1.Secret
 	// Skipped are the objects of other kinds.
 	Skipped []Skipped
+	// SkippedFiles are the files of directories that are not manifests. They are not in Files.
+	SkippedFiles []string
+}
+
+// SkippedFilesNote names SkippedFiles in one line, or is empty.
+func (s *Set) SkippedFilesNote() string {
+	const maxNames = 10
+	if len(s.SkippedFiles) == 0 {
+		return ""
+	}
+	note := fmt.Sprintf("skipped files without apiVersion or kind: %q", s.SkippedFiles[:min(len(s.SkippedFiles), maxNames)])
+	if more := len(s.SkippedFiles) - maxNames; more > 0 {
+		note += fmt.Sprintf(" and %d more", more)
+	}
+	return note
 }
 
 // Flow is a valid WorkPullingFlow with all defaults.
@@ -47,7 +62,7 @@ type Skipped struct {
 	At         Position
 }
 
-func (s Skipped) String() string { return fmt.Sprintf("%s: %s %s", s.At, s.Kind, s.Name) }
+func (s Skipped) String() string { return fmt.Sprintf("%s: %.253s %.253s", s.At, s.Kind, s.Name) }
 
 // ConfigMap returns the ConfigMap of that name, or nil.
 func (s *Set) ConfigMap(namespace, name string) *corev1.ConfigMap {
