@@ -49,6 +49,9 @@ func (e *environment) pairs() []string {
 	return pairs
 }
 
+// maxInsertedBytes bounds what $(NAME) adds to a container's variables, each of which can double the last.
+const maxInsertedBytes = 16 << 20
+
 // pod is what a container can ask about the pod that it would be in.
 type pod struct {
 	name, namespace     string
@@ -57,6 +60,7 @@ type pod struct {
 	limits, requests    corev1.ResourceList
 	set                 *manifest.Set
 	whose, envFlag, at  string // for messages, as in appPlan
+	inserted            int    // bytes that $(NAME) has added
 }
 
 // fill adds the variables of a container in the order that Kubernetes has: envFrom, then env, whose values may use earlier ones.
@@ -129,7 +133,15 @@ func (p *pod) value(variable corev1.EnvVar, known *environment) (string, bool, e
 	from := variable.ValueFrom
 	switch {
 	case from == nil:
-		return expand(variable.Value, known.lookup), true, nil
+		value := expand(variable.Value, func(name string) (string, bool) {
+			value, ok := known.lookup(name)
+			p.inserted += len(value)
+			return value, ok && p.inserted <= maxInsertedBytes
+		})
+		if p.inserted > maxInsertedBytes {
+			return "", false, fmt.Errorf("$(NAME) inserts more than %d MiB; pass large values in a file", maxInsertedBytes>>20)
+		}
+		return value, true, nil
 	case from.ConfigMapKeyRef != nil:
 		ref := from.ConfigMapKeyRef
 		if object := p.set.ConfigMap(p.namespace, ref.Name); object != nil {

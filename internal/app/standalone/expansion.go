@@ -20,9 +20,7 @@ func expand(text string, lookup func(name string) (string, bool)) string {
 		case '(':
 			name, after, closed := strings.Cut(rest[1:], ")")
 			if !closed {
-				out.WriteString("$(")
-				text = rest[1:]
-				continue
+				return out.String() + "$" + strings.ReplaceAll(rest, "$$", "$")
 			}
 			if value, ok := lookup(name); ok {
 				out.WriteString(value)

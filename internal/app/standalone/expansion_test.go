@@ -1,6 +1,20 @@
 package standalone
 
-import "testing"
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+func TestVariablesThatDoubleAreRefused(t *testing.T) {
+	container := corev1.Container{Env: slices.Repeat([]corev1.EnvVar{{Name: "A", Value: "$(A)$(A)"}}, 24)}
+	err := new(pod).fill(newEnvironment(nil), container, nil)
+	if err == nil || !strings.Contains(err.Error(), "more than 16 MiB") {
+		t.Errorf("got %v, want the limit", err)
+	}
+}
 
 // The cases are those of Kubernetes' own expansion.
 func TestExpand(t *testing.T) {
@@ -25,6 +39,7 @@ func TestExpand(t *testing.T) {
 		"a$":             "a$",
 		"$(A":            "$(A",
 		"$($(A))":        "$($(A))",
+		"$(A$$$(B$":      "$(A$$(B$",
 		"$()":            "$()",
 		"--port=$(A)$$x": "--port=a$x",
 	} {
