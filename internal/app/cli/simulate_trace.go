@@ -47,6 +47,7 @@ func readTrace(content io.Reader, options rows.Options) ([]sizing.Job, error) {
 	if options.Encoding == nil {
 		options.Encoding = charmap.ISO8859_1 // the two columns are ASCII, and this accepts any bytes in the others
 	}
+	options.OnlyColumns = []string{"arrival", "duration", "column1", "column2"}
 	for row := range rows.CSV(content, options) {
 		if row.Err != nil {
 			return nil, fmt.Errorf("%s%w", unlessZero("line %d: ", row.Line), row.Err)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
+	"github.com/workpulling/workpulling/internal/base/textenc"
 	"github.com/workpulling/workpulling/internal/runtime/batches"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
@@ -358,7 +359,7 @@ func (r *inputReader) split(in *input, content io.Reader, notef func(string, ...
 	case r.flags.csv:
 		options = r.csvOptions(in)
 		options.OnHeader = func(line int, names []string) {
-			notef("%s: the header in line %d has the columns %q.", in.name(), line, names)
+			notef("%s: the header in line %d has the columns %s.", in.name(), line, textenc.Shorten(fmt.Sprintf("%q", names)))
 		}
 		return rows.CSV(content, options)
 	case r.flags.lines:

@@ -13,6 +13,8 @@ var outcomeColumns = []string{"state", "result", "error"}
 // sheet lays out the rows of -o csv. Its columns are those of all inputs, matched by name.
 type sheet struct {
 	columns []string
+	// index has the position of each name in columns.
+	index map[string]int
 	// positions has the column for each cell of the current input, or -1.
 	positions []int
 }
@@ -20,11 +22,15 @@ type sheet struct {
 // useColumns announces the columns of the next rows. New ones must precede the first row.
 func (s *sheet) useColumns(names []string) {
 	s.positions = nil
+	if s.index == nil {
+		s.index = map[string]int{"": -1}
+	}
 	for _, name := range names {
-		if name != "" && !slices.Contains(s.columns, name) {
+		if _, known := s.index[name]; !known {
+			s.index[name] = len(s.columns)
 			s.columns = append(s.columns, name)
 		}
-		s.positions = append(s.positions, slices.Index(s.columns, name))
+		s.positions = append(s.positions, s.index[name])
 	}
 }
 

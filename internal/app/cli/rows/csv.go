@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/workpulling/workpulling/internal/base/textenc"
 )
 
 // CSV returns each row below the header as a JSON object of strings, in the order of the columns.
@@ -56,7 +58,7 @@ func CSV(r io.Reader, options Options) iter.Seq[Row] {
 				row.Err = fmt.Errorf("%w. The rest of the file was not read, because it may be a part of this row", row.Err)
 			}
 			if row.Err == nil {
-				row.Payload, row.Err = columns.object(found)
+				row.Payload, row.Err = columns.object(found, options.OnlyColumns)
 			}
 			if row.Err == nil {
 				row.Err = row.takeFields(options, func(name string) string { return found.cells[slices.Index(columns.names, name)] })
@@ -97,13 +99,15 @@ func headerOf(first record, options Options) (header, error) {
 		return header{}, errors.New(`the cells are separated by spaces; add --delimiter " "`)
 	case first.err != nil:
 		return header{}, first.err
+	case !options.NoHeader && first.hasLongName():
+		return header{}, fmt.Errorf("a column's name is longer than %d KiB; shorten it, or add --delimiter, --header-line or --no-header", maxNameBytes>>10)
 	}
 	h, seen := header{names: make([]string, len(first.cells))}, map[string]int{}
 	if !options.NoHeader {
 		for i, name := range first.cells[:first.width()] {
 			name = strings.TrimSpace(name)
 			if earlier := seen[name]; earlier > 0 && name != "" {
-				return h, fmt.Errorf("columns %d and %d of the header are both named %q; rename one", earlier, i+1, name)
+				return h, fmt.Errorf("columns %d and %d of the header are both named %.100q; rename one", earlier, i+1, name)
 			}
 			h.cells, seen[name] = append(h.cells, name), i+1
 		}
@@ -116,14 +120,14 @@ func headerOf(first record, options Options) (header, error) {
 	}
 	for _, field := range []string{options.IDField, options.KeyField} {
 		if field != "" && !slices.Contains(h.names, field) {
-			return h, fmt.Errorf("the header has no column %q, only %q", field, h.names)
+			return h, fmt.Errorf("the header has no column %q, only %s", field, textenc.Shorten(fmt.Sprintf("%q", h.names)))
 		}
 	}
 	return h, nil
 }
 
 // object encodes a record. An empty cell that the header does not name is left out.
-func (h header) object(r record) ([]byte, error) {
+func (h header) object(r record, only []string) ([]byte, error) {
 	switch {
 	case len(r.cells) < len(h.names):
 		return nil, fmt.Errorf("the row has only %d of the table's %d cells", len(r.cells), len(h.names))
@@ -142,11 +146,13 @@ func (h header) object(r record) ([]byte, error) {
 		switch {
 		case i < len(h.cells) && h.cells[i] == "" && isBlank(cell):
 		case i < len(h.names) && h.names[i] != "":
-			write(h.names[i], ':')
-			write(cell, ',')
+			if only == nil || slices.ContainsFunc(only, func(name string) bool { return strings.EqualFold(name, h.names[i]) }) {
+				write(h.names[i], ':')
+				write(cell, ',')
+			}
 		case !isBlank(cell):
 			return nil, fmt.Errorf("column %d has a value and no name; name it in the header, or quote a cell that has the delimiter", i+1)
 		}
 	}
-	return append(out.Bytes()[:out.Len()-1], '}'), nil
+	return append(bytes.TrimSuffix(out.Bytes(), []byte(",")), '}'), nil
 }

@@ -15,6 +15,9 @@ import (
 // maxRecordLines bounds how far a quote that is never closed makes the parser read ahead.
 const maxRecordLines = 200_000
 
+// maxNameBytes bounds the name of a column, which each payload repeats.
+const maxNameBytes = 64 << 10
+
 var (
 	errOpenQuote = errors.New(`a quoted cell does not end with a quote before the delimiter; write a quote within a cell as "", or add --quotes none`)
 	errBareQuote = errors.New(`a cell has a quote and does not start with one; put the cell in quotes and write its own quotes as "", or add --quotes none`)
@@ -54,6 +57,10 @@ func (r record) isMisquoted() bool {
 func (r record) hasQuote() bool { return strings.Contains(r.text, `"`) }
 
 func (r record) hasEscapedQuote() bool { return strings.Contains(strings.Join(r.cells, ""), `"`) }
+
+func (r record) hasLongName() bool {
+	return slices.ContainsFunc(r.cells, func(cell string) bool { return len(cell) > maxNameBytes })
+}
 
 // width is the number of cells without the empty ones at the end.
 func (r record) width() int {

@@ -50,6 +50,8 @@ type Options struct {
 	HeaderLine int
 	NoHeader   bool
 	Quotes     Quotes
+	// OnlyColumns, unless nil, limits Row.Payload to these columns, ignoring case.
+	OnlyColumns []string
 	// TSV is set if the file's name ends in .tsv.
 	TSV bool
 	// OnHeader, which may be nil, receives the line and the names of a CSV file's header.

@@ -138,7 +138,7 @@ func (t table) countTitles(records []record) int {
 func (t table) isHeaderClear(options Options) bool {
 	width := t.header.width()
 	switch {
-	case width == 0: // its error is reported
+	case width == 0, t.header.hasLongName(): // its error is reported
 		return true
 	case plainValue.MatchString(t.header.cells[0]), t.hasValueInHeader(), width > 1 && width < commonWidth(t.records()):
 		return false
