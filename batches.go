@@ -33,7 +33,8 @@ type Batch struct {
 	// Total counts the jobs, and the other numbers those in each State.
 	Total, Stored, Confirmed, DeadLettered, Dropped, Cancelled, Unknown int64
 	// JobsPerSecond is how fast jobs have ended lately, and TimeLeft how long the stored ones take at
-	// that rate. Both are 0 until a job has ended, and when none is stored.
+	// that rate. Both are 0 until a job has ended, and when none is stored. TimeLeft is also 0 while
+	// a block, retries or a delay rule that time out.
 	JobsPerSecond          float64
 	TimeLeft               time.Duration
 	CreatedAt, CompletedAt time.Time

@@ -1216,12 +1216,13 @@ components:
           required: [stored, confirmed, deadLettered, dropped, cancelled]
           additionalProperties: {type: integer, minimum: 0}
         jobsPerSecond: {type: number, description: 'How fast jobs have ended lately. Absent until one has, and when none is stored.'}
-        secondsLeft: {type: number, description: 'How long the stored jobs take at that rate. Absent while the batch is blocked.'}
+        secondsLeft: {type: number, description: 'How long the stored jobs take at that rate. Absent while the batch is blocked, its jobs keep failing, or one of them is due only after that time.'}
         createdAt: {type: string, format: date-time}
         completedAt: {type: string, format: date-time}
         hasFiles: {type: boolean, description: 'Some of its results have a `file`.'}
         resumable: {type: boolean, description: 'The batch is unfinished, and has a stored job or has changed within the deduplication window.'}
         cancellations: {type: integer, minimum: 1, description: 'Grows when the whole batch is cancelled. Absent if it never was.'}
+        overwrites: {type: integer, minimum: 1, description: 'How many of its jobs have discarded a result of another batch by reusing its id. A job that joins after a crash is not counted.'}
         warning: {type: string, description: 'Says that the jobs keep failing, with a reason and the remedy. A list leaves it out.'}
         blocked: {type: string, description: 'What keeps the batch from ending by itself, with the remedy.'}
         results:

@@ -3,8 +3,10 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/onsi/gomega"
 
@@ -79,4 +81,19 @@ func TestJobsThatFailInAPauseAreBeingRetriedToo(t *testing.T) {
 		page, err := s.flow.Jobs(t.Context(), client.JobFilter{State: "retrying"}, 0, 0)
 		return page.Items, err
 	}).Should(gomega.ContainElement(gomega.HaveField("Attempts", 0)))
+}
+
+func TestOnlyItsOwnDelaysTakeABatchsTimeLeft(t *testing.T) {
+	s := startSteered(t)
+	s.prints("submit jobs --batch-id may --wait "+s.file("a", "ok"), 0)
+	add := func(batch string, jobs ...client.Submission) {
+		_, err := s.flow.Submit(t.Context(), slices.Values(jobs), client.SubmitOptions{Batch: batch})
+		must(err)
+	}
+	add("other", client.Submission{ID: "other", Payload: []byte("ok"), Delay: time.Hour})
+	add("may", client.Submission{ID: "slow", Payload: []byte("hold")}, client.Submission{ID: "quick", Payload: []byte("ok")})
+	s.Eventually(func() float64 { return s.batch("may").SecondsLeft }).Should(gomega.BeNumerically(">", 0))
+	add("may", client.Submission{ID: "late", Payload: []byte("ok"), Delay: time.Hour})
+	s.Expect(s.batch("may").SecondsLeft).To(gomega.BeZero())
+	s.prints("batches cancel jobs --yes may", 0)
 }

@@ -17,7 +17,7 @@ type Batch struct {
 	Counts BatchCounts `json:"counts"`
 	// JobsPerSecond is how fast jobs have ended lately, and SecondsLeft how long the stored ones take at
 	// that rate. Both are 0 until a job has ended, and when none is stored. SecondsLeft is also 0 while
-	// the batch is Blocked.
+	// the batch is Blocked, its jobs keep failing, or one of them is due only after that time.
 	JobsPerSecond float64   `json:"jobsPerSecond,omitempty"`
 	SecondsLeft   float64   `json:"secondsLeft,omitempty"`
 	CreatedAt     time.Time `json:"createdAt"`
@@ -30,6 +30,8 @@ type Batch struct {
 	// Cancellations grows when the whole batch is cancelled. A submitter that sends the value that it
 	// began with is refused from then on.
 	Cancellations int64 `json:"cancellations,omitzero"`
+	// Overwrites counts the jobs that have discarded a result of another batch by reusing its id.
+	Overwrites int64 `json:"overwrites,omitzero"`
 	// Warning says, with a reason and the remedy, that the jobs keep failing. A list leaves it out.
 	Warning string `json:"warning,omitempty"`
 	// Blocked says, with the remedy, what keeps the batch from ending by itself.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
@@ -20,9 +21,9 @@ import (
 const (
 	// edgeMembers is how many members at each end of a batch are read for its lowest sequence.
 	edgeMembers = 64
-	// blockedSample is how many blocked jobs are listed, and maxMemberChecks how many of them are
+	// phaseSample is how many jobs of a phase are listed, and maxMemberChecks how many of them are
 	// looked up in the batch.
-	blockedSample   = 500
+	phaseSample     = 500
 	maxMemberChecks = 32
 	// countTime bounds the count of lost results, which does read every member.
 	countTime = 5 * time.Second
@@ -35,33 +36,64 @@ const workerWait = time.Minute
 // behindDeadLetter is the BlockedBy of a job whose strict key a dead letter holds.
 const behindDeadLetter = "a dead letter of its key"
 
-// batchView describes a batch. One that is blocked has no time left, because it will not end by itself.
+// batchView describes a batch. It has a time left only if nothing is known to rule that time out.
 func (s Service) batchView(ctx context.Context, b *batches.Batch) jobjson.Batch {
 	view := jobjson.Batch{
 		ID: b.ID(), Name: b.Name, State: b.State(), Total: b.Size, Counts: jobjson.BatchCounts(b.Counts),
 		CreatedAt: b.CreatedAt.Round(time.Millisecond), CompletedAt: b.CompletedAt.Round(time.Millisecond),
 		Resumable: s.Producer.Batches().Resumable(b), Cancellations: b.Cancellations, HasFiles: b.HasFiles,
-		JobsPerSecond: s.Producer.Batches().Rate(b), Blocked: s.blocker(ctx, b),
+		JobsPerSecond: s.Producer.Batches().Rate(b), Overwrites: b.Overwrites,
 	}
-	if view.JobsPerSecond > 0 && view.Blocked == "" {
-		view.SecondsLeft = math.Ceil(float64(b.Counts.Stored) / view.JobsPerSecond)
+	if b.Counts.Stored == 0 {
+		return view
+	}
+	stats, err := s.Producer.Stats(ctx)
+	if err != nil {
+		return view
+	}
+	view.Blocked = s.blocker(ctx, b, stats)
+	if view.JobsPerSecond == 0 || view.Blocked != "" || keepsFailing(b, stats) {
+		return view
+	}
+	seconds := math.Ceil(float64(b.Counts.Stored) / view.JobsPerSecond)
+	if stats.Jobs.Scheduled == 0 || !s.hasMemberDueAfter(ctx, b, seconds) {
+		view.SecondsLeft = seconds
 	}
 	return view
 }
 
+// keepsFailing reports whether retries decide when a batch ends, so that its rate so far says nothing.
+func keepsFailing(b *batches.Batch, stats endpoint.ProducerStats) bool {
+	if b.Failures.Job != "" && b.Failures.Count >= min(b.Counts.Stored, minGroupFailures) {
+		return true
+	}
+	// The jobs of another batch can have paused every worker.
+	for _, worker := range stats.Bindings {
+		isOwn := func(r delivery.RevisionStats) bool {
+			return r.Pool == worker.Worker.Pool && r.Revision == worker.Worker.Revision
+		}
+		if worker.PauseReason == "" && !slices.ContainsFunc(stats.Paused, isOwn) {
+			return false
+		}
+	}
+	return len(stats.Bindings) > 0
+}
+
+// hasMemberDueAfter reports whether a back-off or a delay holds a job for more than that many seconds.
+func (s Service) hasMemberDueAfter(ctx context.Context, b *batches.Batch, seconds float64) bool {
+	now := s.Producer.Batches().Now()
+	_, found := s.findMember(ctx, b, delivery.JobScheduled, func(job endpoint.JobSummary) bool {
+		return job.Schedule.NotBefore.Sub(now).Seconds() > seconds
+	})
+	return found
+}
+
 // blocker says what keeps a batch from ending, and the remedy. It returns "" if it finds nothing.
-func (s Service) blocker(ctx context.Context, b *batches.Batch) string {
-	if b.Counts.Stored == 0 {
-		return ""
-	}
-	stats, err := s.Producer.Stats(ctx)
-	if err != nil {
-		return ""
-	}
+func (s Service) blocker(ctx context.Context, b *batches.Batch, stats endpoint.ProducerStats) string {
 	if cause := flowBlocker(stats); cause != "" || stats.BlockedKeys == 0 {
 		return cause
 	}
-	job, found := s.memberBehindDeadLetter(ctx, b)
+	job, found := s.findMember(ctx, b, delivery.JobBlocked, func(job endpoint.JobSummary) bool { return job.BlockedBy == behindDeadLetter })
 	if !found {
 		return ""
 	}
@@ -91,9 +123,9 @@ func flowBlocker(stats endpoint.ProducerStats) string {
 	return ""
 }
 
-// memberBehindDeadLetter searches the oldest blocked jobs since the batch began. Jobs behind a dead
-// letter come to be those, because all others move on.
-func (s Service) memberBehindDeadLetter(ctx context.Context, b *batches.Batch) (endpoint.JobSummary, bool) {
+// findMember searches the oldest jobs in a phase since the batch began. Jobs that are held for long
+// come to be those, because all others move on.
+func (s Service) findMember(ctx context.Context, b *batches.Batch, phase delivery.JobPhase, matches func(endpoint.JobSummary) bool) (endpoint.JobSummary, bool) {
 	lowest := b.Sequence
 	for _, after := range []int64{0, max(b.Size-edgeMembers, 0)} {
 		members, _ := s.Producer.Batches().Members(ctx, b, after, edgeMembers) // an error only narrows the search
@@ -103,10 +135,10 @@ func (s Service) memberBehindDeadLetter(ctx context.Context, b *batches.Batch) (
 			}
 		}
 	}
-	page, _ := s.Producer.ListJobs(ctx, endpoint.JobQuery{State: string(delivery.JobBlocked), After: lowest - 1, Limit: blockedSample})
+	page, _ := s.Producer.ListJobs(ctx, endpoint.JobQuery{State: string(phase), After: lowest - 1, Limit: phaseSample})
 	var held []endpoint.JobSummary
 	for _, job := range page.Jobs {
-		if job.BlockedBy == behindDeadLetter && job.StoreSeq <= b.Sequence {
+		if matches(job) && job.StoreSeq <= b.Sequence {
 			held = append(held, job)
 		}
 	}

@@ -87,6 +87,8 @@ type Batch struct {
 	Reclose bool `json:"reclose,omitzero"`
 	// HasFiles is set once a member has the name of a file.
 	HasFiles bool `json:"hasFiles,omitzero"`
+	// Overwrites counts the members that have discarded a result of another batch by reusing its id.
+	Overwrites int64 `json:"overwrites,omitzero"`
 	// Cancellations counts the requests to cancel the whole batch.
 	Cancellations int64     `json:"cancellations,omitzero"`
 	CreatedAt     time.Time `json:"createdAt"`

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -38,6 +39,9 @@ type Submission struct {
 	AnyBatch bool `json:"-"`
 	// Cancellations, unless nil, is the batch's count when the submitter began.
 	Cancellations *int64 `json:"-"`
+
+	// Overwrites has the ids under which other batches keep results. Announce sets it.
+	Overwrites map[string]bool `json:"-"`
 }
 
 // Intent is the durable record of a Submission that has not reached its batches yet. They cannot
@@ -62,6 +66,9 @@ func (t *Tracker) Announce(ctx context.Context, s Submission) (*Intent, error) {
 	if len(s.Jobs) == 0 || s.Name == "" && !t.mayBeMember(s.Jobs[0].StoreSeq) {
 		return in, nil
 	}
+	if s.Name != "" && !s.Replace {
+		in.submission.Overwrites = t.resultsOfOtherBatches(ctx, s)
+	}
 	var refusal error
 	_, err := t.update(ctx, len(s.Jobs), func(x *transaction) *Batch {
 		refusal = x.announce(in)
@@ -79,6 +86,26 @@ func (t *Tracker) Announce(ctx context.Context, s Submission) (*Intent, error) {
 		return &Intent{}, nil
 	}
 	return nil, err
+}
+
+// resultsOfOtherBatches returns the ids whose results a submission would discard. It serves only a
+// warning, so it ignores errors, and stays out of the transactions that all submitters wait for.
+func (t *Tracker) resultsOfOtherBatches(ctx context.Context, s Submission) map[string]bool {
+	x, own, ids := t.begin(ctx), ID(s.Owner, s.Name), idsOf(s.Jobs)
+	x.prefetchJobs(ids)
+	ids = slices.DeleteFunc(ids, func(id string) bool {
+		m := x.locate(id)
+		return m.Member == nil || m.batch.ID() == own
+	})
+	if len(ids) == 0 {
+		return nil
+	}
+	results, _ := t.options.Queue.ReadResults(ctx, ids, store.WithoutBodies)
+	kept := map[string]bool{}
+	for i, result := range results {
+		kept[ids[i]] = result.StoreSeq == x.locate(ids[i]).Sequence && result.Omitted == ""
+	}
+	return kept
 }
 
 // mayBeMember is false if no member has so high a sequence. An unknown sequence is 0.

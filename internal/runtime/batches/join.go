@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -68,6 +69,9 @@ func (x *transaction) add(s Submission, jobs []Job) {
 			}
 			if m.batch != b {
 				m = x.appendMember(b, job.MessageID)
+				if s.Overwrites[job.MessageID] {
+					b.Overwrites++
+				}
 			}
 			b.Closed, b.Reclose = false, false
 		case m.batch == b:
@@ -76,7 +80,10 @@ func (x *transaction) add(s Submission, jobs []Job) {
 			x.hold(m.batch, id)
 		}
 		x.assign(m, job.StoreSeq, s.Owner)
-		m.Digest, m.File = job.Digest, cmp.Or(job.File, m.File)
+		m.Digest = job.Digest
+		if !strings.HasSuffix(m.File, "/"+job.File) { // a file that is corrected alone keeps its folders
+			m.File = cmp.Or(job.File, m.File)
+		}
 		m.batch.HasFiles = m.batch.HasFiles || m.File != ""
 		joined = append(joined, m)
 	}

@@ -207,6 +207,9 @@ func (t *Tracker) edit(ctx context.Context, id string, edit func(*Batch)) error 
 // Rate is Batch.Rate at this moment.
 func (t *Tracker) Rate(b *Batch) float64 { return b.Rate(t.options.Clock.Now()) }
 
+// Now is the time by the producer's clock.
+func (t *Tracker) Now() time.Time { return t.options.Clock.Now() }
+
 // Resumable reports whether a batch is unfinished and in use, so that a submission of its rows
 // continues it, and is not its next run.
 func (t *Tracker) Resumable(b *Batch) bool {

@@ -581,3 +581,27 @@ func TestBatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) { withFlow(t, test) })
 	}
 }
+
+func TestOverwritesCountOnlyKeptResultsOfOtherBatches(t *testing.T) {
+	for name, c := range map[string]struct {
+		between func(*flow)
+		batch   string
+		want    int64
+	}{
+		"another batch":      {(*flow).forget, "june", 1},
+		"the same batch":     {(*flow).forget, "may", 0},
+		"a known job":        {func(*flow) {}, "june", 0},
+		"the result is gone": {func(f *flow) { f.forget(); f.trimResults() }, "june", 0},
+	} {
+		withFlow(t, func(f *flow) {
+			f.submit("may", false, "a", "b")
+			f.move(queue.StatusConfirmed, "a")
+			f.move(queue.StatusCancelled, "b")
+			c.between(f)
+			f.submit(c.batch, false, "a", "b", "c")
+			if got := f.get(ID("ann", c.batch)).Overwrites; got != c.want {
+				f.t.Errorf("%s: got %d overwrites, want %d", name, got, c.want)
+			}
+		})
+	}
+}
