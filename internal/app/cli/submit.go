@@ -52,7 +52,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
   workpulling submit orders --csv orders.csv --wait -o csv > results.csv
   workpulling submit orders --csv corrected.csv --batch-id may --replace
   workpulling submit thumbnails photos/*.jpg --priority low --wait --output-dir small
-  workpulling submit llm --lines batch.jsonl --id-field custom_id --payload-field body --wait -o json
+  workpulling submit llm --lines batch.jsonl --batch-id may --id-field custom_id --payload-field body --wait -o json
   echo '{"to": "ana@example.com"}' | workpulling submit shop --type send --wait
   echo hello | workpulling submit words --wait --data workpulling-data`,
 		Args: usageArgs(cobra.MinimumNArgs(1)),
@@ -75,6 +75,9 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 			}
 			if f.resume && f.batchID == "" && hasStream(inputs) {
 				return usagef("--resume needs the --batch-id of the first run, because a pipe gets a new batch each time")
+			}
+			if f.replacesByDigest() && (f.noBatch || hasStream(inputs)) {
+				return nothingToReplace(cmd)
 			}
 			return f.submit(cmd, flow, inputs)
 		}),
@@ -124,9 +127,6 @@ func (f *submitFlags) parse(cmd *cobra.Command) error {
 	switch {
 	case f.lines && f.csv:
 		return usagef("--lines and --csv exclude each other")
-	case f.replace && !given("batch-id") && !given("id-field"):
-		return usagef("--replace needs the --batch-id or --id-field of the jobs to replace, because a changed file gets new ids; "+
-			"the first run printed its batch id, and `workpulling batches list %s` shows it too", cmd.Flags().Arg(0))
 	case f.resume && f.noBatch:
 		return usagef("--resume and --no-batch exclude each other")
 	case given("output-dir") && !f.wait:
@@ -199,24 +199,36 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 		report.notef("--expires %s has passed, so each new job becomes a dead letter.", f.expires)
 	}
 	reader := newInputReader(f, cmd.InOrStdin(), inputs, report)
+	batch := reader.batchName(ctx)
+	report.batch = batch
+	if f.replacesByDigest() {
+		if err := reader.checkUnchanged(ctx, flow, batch); err != nil {
+			return err
+		}
+	}
 	stopProgress := report.showProgress(ctx, flow)
 
 	onStored, finishWaiting := report.printJob, func() {}
 	if f.wait {
 		onStored, finishWaiting = waitForJobs(ctx, flow, report)
 	}
-	batch := reader.batchName(ctx)
-	report.locked(func() { report.batch = batch })
 	jobs := reader.jobs(ctx)
 	if f.checksPositions() {
 		jobs = reader.checkedJobs(ctx, flow)
 	}
 	_, err = flow.Submit(ctx, jobs, client.SubmitOptions{
 		Source: f.source, Type: f.eventType, Batch: batch, Replace: f.replace, Resume: f.resume,
-		StopAtChange: f.checksPositions() && hasStream(inputs), OnStart: report.started, OnWait: report.waiting,
+		StopAtChange: f.checksPositions() && hasStream(inputs), OnWait: report.waiting,
+		OnStart: func(before client.Batch, resumes bool) {
+			report.started(before, resumes)
+			if before.HasFiles {
+				keepResultNames(ctx, flow, before, inputs)
+			}
+		},
 		OnReceipt: func(receipt client.Receipt) {
 			if receipt.Index == longSubmission && batch != "" {
 				report.notef("Submitting batch %s.", batch)
+				checkOverwrites(ctx, flow, batch, report) // while an interruption can save the other results
 			}
 			if job, stored := report.received(receipt); stored {
 				onStored(job)
@@ -225,6 +237,8 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 	})
 	if err == nil && batch != "" && !report.leavesBatchOpen() {
 		err = closeBatch(ctx, flow, batch, report)
+	} else if err == nil && batch != "" {
+		checkOverwrites(ctx, flow, batch, report)
 	}
 	if err != nil {
 		stop(err)
@@ -241,6 +255,7 @@ func (f *submitFlags) submit(cmd *cobra.Command, flow *client.Flow, inputs []*in
 func closeBatch(ctx context.Context, flow *client.Flow, name string, report *submitReport) error {
 	switch batch, err := flow.CloseBatch(ctx, name); {
 	case err == nil, errors.Is(err, client.ErrNotFound):
+		report.warnOfOverwrites(batch)
 		return report.closed(name, batch)
 	case !errors.Is(err, client.ErrUnsupported):
 		return fmt.Errorf("closing the batch: %w", err)
@@ -248,19 +263,38 @@ func closeBatch(ctx context.Context, flow *client.Flow, name string, report *sub
 	return nil
 }
 
-// checkBatchID refuses the displayed name of a batch in a cluster, which has its user's name in front.
-// As a batch id it would give every row a new id, and run it again.
+// checkOverwrites leaves errors to the requests that submit.
+func checkOverwrites(ctx context.Context, flow *client.Flow, name string, report *submitReport) {
+	if batch, err := flow.Batch(ctx, name); err == nil {
+		report.warnOfOverwrites(batch)
+	}
+}
+
+// checkBatchID refuses a batch's full id, and its displayed name in a cluster, which has its user's
+// name in front. As a batch id, either would give every row a new id, and run it again.
 func (f *submitFlags) checkBatchID(cmd *cobra.Command, flow *client.Flow) error {
-	_, afterOwner, _ := strings.Cut(f.batchID, "|")
+	_, afterOwner, full := strings.Cut(f.batchID, "|")
 	shown := cmp.Or(afterOwner, f.batchID)
 	user, name, scoped := strings.Cut(shown, "/")
-	if !scoped || cmd.Flag("data").Changed {
+	scoped = scoped && !cmd.Flag("data").Changed
+	if !full && !scoped {
 		return nil
 	}
-	if batch, err := flow.Batch(cmd.Context(), f.batchID); err == nil && batch.Name == shown {
-		return usagef("--batch-id takes a batch's name without its user; give --batch-id %s, and for another person's batch also --source %s", name, user)
+	batch, err := flow.Batch(cmd.Context(), f.batchID)
+	exists := err == nil && batch.Name == shown
+	unanswered := errors.Is(err, client.ErrForbidden) || errors.Is(err, client.ErrUnavailable)
+	if full && unanswered { // this request needs only an owner's rights, and outlasts a restart
+		_, err = flow.BatchResults(cmd.Context(), f.batchID, 0, 1)
+		exists = err == nil
 	}
-	return nil
+	switch {
+	case !exists:
+		return nil
+	case scoped:
+		return usagef("--batch-id takes a batch's name without its user; give --batch-id %s, and for another person's batch also --source %s",
+			quoteIfNeeded(name), quoteIfNeeded(user))
+	}
+	return usagef("--batch-id takes a batch's name; under its full id, every row would run again. Give --batch-id %s", quoteIfNeeded(shown))
 }
 
 // checkBatchNamesItsJobs refuses the digest that named a batch of several files, or one with
@@ -280,7 +314,8 @@ func (f *submitFlags) checkBatchNamesItsJobs(ctx context.Context, flow *client.F
 	}
 	first, remedy := page.Items[0].ID, "If the first run had --id-field, leave out --batch-id"
 	if match := fileBatchID.FindStringSubmatch(first); match != nil {
-		remedy = fmt.Sprintf("To correct a file, submit it alone with its own batch id: --batch-id %s for the file of that job", match[1])
+		remedy = fmt.Sprintf("To correct a file, submit it alone with its own batch id: --batch-id %s for the file of that job. "+
+			"If no file has changed, leave out --batch-id", match[1])
 	}
 	return usagef("the ids of the jobs in batch %s, such as %q, do not start with its name, so every row would run again. %s", f.batchID, first, remedy)
 }

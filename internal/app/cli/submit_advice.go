@@ -26,6 +26,7 @@ func (r *submitReport) started(batch client.Batch, resumes bool) {
 		case batch.ID == "" && resumes:
 			r.say(fmt.Sprintf("The flow has no batch %s to resume. It is new, or was removed with its results. "+
 				"Only rows that have succeeded in another batch are skipped.", r.batch))
+			r.say(r.correctionAdvice())
 		case batch.Counts.Confirmed == 0:
 		case resumes:
 			r.say(fmt.Sprintf("Resuming batch %s: rows that have succeeded are skipped.", r.batch))
@@ -34,6 +35,33 @@ func (r *submitReport) started(batch client.Batch, resumes bool) {
 				"--resume skips those that have succeeded.", r.batch))
 		}
 	})
+}
+
+// correctionAdvice is for a user who expects --resume to recognise an edited file.
+func (r *submitReport) correctionAdvice() string {
+	const advice = "To correct rows of an earlier batch instead, cancel this one, and submit the file with --replace"
+	if r.flags.read.IDField != "" {
+		return advice + ", and with --batch-id only if the first run had one."
+	}
+	return fmt.Sprintf("%s --batch-id NAME. The first run printed the name, and `workpulling batches list %s` shows it after the |.", advice, r.cmd.Flags().Arg(0))
+}
+
+// warnOfOverwrites says once that jobs have discarded results of other batches since the command began.
+func (r *submitReport) warnOfOverwrites(batch client.Batch) {
+	r.locked(func() {
+		if r.began != nil && isBatchNamed(batch, r.batch) && batch.Overwrites > r.began.Overwrites {
+			r.sayOnce("Warning: some rows have the ids of jobs in an earlier batch, and have overwritten the results that it kept. " +
+				"To keep the results of both, give each submission its own --batch-id.")
+		}
+	})
+}
+
+// quoteIfNeeded quotes text if a command that is pasted needs that.
+func quoteIfNeeded(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return shell.Quote(text)
 }
 
 // leavesBatchOpen reports whether an input was not read to its end, and then says how to go on.
@@ -47,13 +75,9 @@ func (r *submitReport) leavesBatchOpen() (open bool) {
 		if r.flags.read.IDField == "" && r.unread.batch != "" {
 			rerun = rerunAdvice(*r.unread)
 		}
-		name := r.batch
-		if !plainWord.MatchString(name) {
-			name = shell.Quote(name)
-		}
 		r.advise(fmt.Sprintf("%s was not read to its end, so batch %s stays open. To go on, correct the file, and %s. "+
 			"If the batch is still open then, or to do without the rest, run `workpulling batches close %s %s`.",
-			r.unread.File, r.batch, rerun, r.cmd.Flags().Arg(0), name))
+			r.unread.File, r.batch, rerun, r.cmd.Flags().Arg(0), quoteIfNeeded(r.batch)))
 	})
 	return open
 }
@@ -85,7 +109,7 @@ func (r *submitReport) stoppedEarly(err error) error {
 	refusal, _ := errors.AsType[*client.Error](err)
 	switch {
 	case refusal != nil && refusal.Problem == batchCancelled:
-		r.advise("To run the cancelled and the remaining rows after all, " + r.repeatWithReplace())
+		r.advise("To run the cancelled and the remaining rows after all, repeat the command with --replace" + r.rerunFlags)
 		return fmt.Errorf("batch %s was cancelled while this command ran, so it submits no more rows", r.batch)
 	case refusal != nil && refusal.Problem == idReused:
 		return errors.New("stopped at a row that differs from the job that has succeeded at its position; the rows before it were submitted. " + explainIDField)
@@ -97,18 +121,6 @@ func (r *submitReport) stoppedEarly(err error) error {
 	}
 	return err
 }
-
-func (r *submitReport) repeatWithReplace() string {
-	switch {
-	case r.flags.read.IDField != "" || r.flags.batchID != "":
-		return "repeat the command with --replace"
-	case r.severalDigests:
-		return "submit each file alone with --replace and its own --batch-id, which starts the ids of its jobs."
-	}
-	return "repeat the command with --replace --batch-id " + r.batch
-}
-
-// The remaining methods need r.mu.
 
 func (r *submitReport) say(text string) {
 	r.clearProgress()
@@ -152,6 +164,8 @@ func (r *submitReport) adviseReplace(job submittedJob) {
 	case job.Reason == reasonReplaced:
 	case r.flags.read.IDField != "":
 		r.advise("To run only the failed and cancelled rows again, correct them, and repeat the command with --replace.")
+	case job.State == queue.StatusCancelled && r.began != nil && r.began.ID != "":
+		r.advise("To run the cancelled jobs, repeat the command with --replace.")
 	case job.Line > 0:
 		r.advise(fmt.Sprintf("To run only the failed and cancelled rows of %s again, correct them without adding or removing a row, and %s",
 			job.File, rerunAdvice(job)))

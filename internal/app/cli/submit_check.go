@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
+
+	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/app/cli/rows"
@@ -22,6 +25,46 @@ const explainIDField = "Without --id-field, a row stands for the job at its posi
 // id proves that by itself.
 func (f *submitFlags) checksPositions() bool {
 	return (f.replace || f.resume) && f.batchID != "" && f.read.IDField == ""
+}
+
+// replacesByDigest reports whether only the inputs' content can name the jobs to replace.
+func (f *submitFlags) replacesByDigest() bool {
+	return f.replace && f.batchID == "" && f.read.IDField == ""
+}
+
+func nothingToReplace(cmd *cobra.Command) error {
+	return usagef("no batch matches these inputs and flags, so --replace needs the --batch-id or --id-field of the jobs to replace. "+
+		"A changed file gets new ids; the first run printed its batch id, and `workpulling batches list %s` shows it after the |", cmd.Flags().Arg(0))
+}
+
+// checkUnchanged returns an error unless the caller has a batch of these inputs, and the flow knows
+// their ids. The batch alone proves too little, because its name covers neither --id-field nor --source.
+func (r *inputReader) checkUnchanged(ctx context.Context, flow *client.Flow, batch string) error {
+	// Unlike a look-up, an empty submission needs no other rights, and outlasts a restart.
+	var exists bool
+	_, err := flow.Submit(ctx, func(func(client.Submission) bool) {}, client.SubmitOptions{
+		Batch: batch, OnWait: r.report.waiting, OnStart: func(b client.Batch, _ bool) { exists = b.ID != "" },
+	})
+	if err != nil || !exists {
+		return cmp.Or(err, nothingToReplace(r.report.cmd))
+	}
+	positions := 1
+	if r.flags.lines || r.flags.csv {
+		positions = probedPositions
+	}
+	known, err := r.firstMatch(ctx, flow, isKnown, func(yield func(client.Submission) bool) {
+		for _, in := range r.inputs {
+			for n := range positions {
+				if in.digest != "" && !yield(client.Submission{ID: fmt.Sprint(in.digest, "-", n+1)}) {
+					return
+				}
+			}
+		}
+	})
+	if known == "" {
+		return cmp.Or(err, nothingToReplace(r.report.cmd))
+	}
+	return nil
 }
 
 // checkedJobs is jobs, but stops the command before the first job if the rows of a file have moved.
@@ -110,7 +153,6 @@ func (r *inputReader) jobBehind(ctx context.Context, flow *client.Flow, in *inpu
 	if !r.flags.lines && !r.flags.csv {
 		return "", nil
 	}
-	isKnown := func(receipt client.Receipt) bool { return receipt.Sequence != 0 }
 	return r.firstMatch(ctx, flow, isKnown, func(yield func(client.Submission) bool) {
 		for n := range probedPositions {
 			if !yield(r.submission(in, batch, rows.Row{Position: last + n + 1})) {
@@ -119,6 +161,8 @@ func (r *inputReader) jobBehind(ctx context.Context, flow *client.Flow, in *inpu
 		}
 	})
 }
+
+func isKnown(receipt client.Receipt) bool { return receipt.Sequence != 0 }
 
 func isMismatch(receipt client.Receipt) bool {
 	return receipt.Error != nil && receipt.Error.Problem == idReused

@@ -44,6 +44,8 @@ type input struct {
 	digest string
 	// positions is the position of the last row that was submitted or refused.
 	positions int
+	// longName replaces the name of its result, if another input has the same.
+	longName string
 }
 
 func (in *input) name() string {
@@ -89,6 +91,7 @@ func findInputs(paths []string) (inputs []*input, err error) {
 		}
 		inputs = append(inputs, in)
 	}
+	distinguishResults(inputs)
 	return inputs, nil
 }
 
@@ -254,7 +257,7 @@ func (r *inputReader) submission(in *input, batch string, row rows.Row) client.S
 	job.Payload, job.Key = row.Payload, cmp.Or(row.Key, job.Key)
 	job.ContentType = cmp.Or(r.flags.read.ContentType, row.ContentType)
 	if !r.flags.lines && !r.flags.csv {
-		job.File = in.resultName()
+		job.File = cmp.Or(in.longName, in.resultName())
 	}
 	return job
 }

@@ -72,9 +72,7 @@ type submitReport struct {
 	rerunFlags string
 	// unrepeatable is set if no flag gives a rerun both the same ids and the same batch.
 	unrepeatable bool
-	// severalDigests is set if the inputs have their own batch ids, unless a flag gives the ids.
-	severalDigests bool
-	bytesRead      byteCounter
+	bytesRead    byteCounter
 	// bytesTotal is 0 if it is unknown.
 	bytesTotal int64
 
@@ -119,7 +117,7 @@ type submitReport struct {
 
 func newSubmitReport(cmd *cobra.Command, flags *submitFlags, inputs []*input, files *resultFiles, stop context.CancelCauseFunc) *submitReport {
 	r := &submitReport{
-		cmd: cmd, flags: flags, stop: stop, files: files, severalDigests: len(inputs) > 1 && !hasStream(inputs),
+		cmd: cmd, flags: flags, stop: stop, files: files,
 		printer: newRowPrinter(cmd.OutOrStdout(), flags, len(inputs)),
 		pending: map[int]submittedJob{}, unfinished: map[int]submittedJob{}, noted: map[string]bool{},
 	}

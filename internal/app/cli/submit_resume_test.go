@@ -28,15 +28,22 @@ func TestSubmitResumesABatch(t *testing.T) {
 	}
 	unfinished, complete := "submit jobs --lines "+s.file("unfinished", "a\nb\nhold\n"), "submit jobs --wait --lines "+s.file("complete", "c\nd\n")
 	s.prints(complete, 0, `2 new`)
+	const byField = "submit jobs --wait --id-field n --csv "
+	s.prints(byField+s.file("monday", "n,day\n1,monday\n"), 0)
 	shows, stop := s.background(unfinished + " --wait")
 	shows("a\nb\n")
 	s.Expect(stop()).To(gomega.Equal(exitSignal))
 	shows(`repeat the command with --resume`)
 	forget("witness")
 
+	tuesday := byField + s.file("tuesday", "n,day\n1,tuesday\n")
+	s.Expect(s.prints(tuesday+" --batch-id tuesday", 0)).NotTo(gomega.ContainSubstring("Warning"))
+	s.prints(tuesday, 0, `Warning: .* overwritten .* --batch-id`)
+	s.Expect(s.prints(tuesday+" --resume", 0)).NotTo(gomega.ContainSubstring("Warning"))
+
 	s.prints(unfinished, 0, `Resuming batch`, `Skipped 2 rows`, `0 new, 3 known`)
 	s.prints(complete+" --resume", 0, `Skipped 2 rows`, `(?ms)^c$.*^d$`, `0 new, 2 known`)
-	s.prints(complete+" --resume "+s.file("added", "e\n"), 0, `no batch \w+ to resume`, `Skipped 2 rows`, `1 new, 2 known`)
+	s.prints(complete+" --resume "+s.file("added", "e\n"), 0, `no batch \w+ to resume.*\n.*--replace --batch-id NAME`, `Skipped 2 rows`, `1 new, 2 known`)
 	s.prints(complete, 0, `(?s)will run again.*2 new, 0 known`)
 	s.prints("batches cancel jobs --yes "+regexp.MustCompile(`Resuming batch (\w+)`).FindStringSubmatch(s.prints(unfinished, 0))[1], 0)
 }
@@ -80,6 +87,33 @@ func TestReplacingByPositionRefusesRowsThatHaveMoved(t *testing.T) {
 	s.prints(submit+"--replace", 0, `Warning: standard input had fewer rows`)
 }
 
+func TestReplacingFindsTheFirstRunOrRefuses(t *testing.T) {
+	s := startSteered(t)
+	const submit = "submit jobs --wait "
+	first := s.file("a", "one")
+	files := first + " " + s.file("b", "bad")
+	s.prints(submit+files, exitDeadLetters)
+	rows := "--csv " + s.file("rows", "n\nx\n")
+	s.prints(submit+"--id-field n "+rows, 0)
+	for _, other := range []string{first, first + " " + s.file("edited", "good"), "--source other " + files, "--no-batch " + files, rows} {
+		s.prints(submit+"--replace "+other, exitUsage, `no batch matches`)
+	}
+	must(os.WriteFile(filepath.Join(s.results, "fixed"), nil, 0o600))
+	s.prints(submit+"--replace "+files, 0, `1 new, 1 known; 2 succeeded`)
+
+	later := "--lines " + s.file("later", "x\ny\n")
+	name := regexp.MustCompile(`Batch (\w+)`).FindStringSubmatch(s.prints("submit jobs --delay 1h "+later, 0))[1]
+	s.prints("batches cancel jobs --yes "+name, 0)
+	s.prints(submit+later, exitDeadLetters, `cancelled jobs, repeat the command with --replace\.`)
+	s.prints(submit+"--replace "+later, 0, `2 new, 0 known; 2 succeeded`)
+
+	for name, advice := range map[string]string{"may": `may`, "2030/may": `2030/may`, "a;b": `'a;b'`} {
+		s.prints(submit+first+" --batch-id "+name, 0)
+		s.prints(submit+first+" --batch-id local|"+name, exitUsage, `Give --batch-id `+advice)
+	}
+	s.prints(submit+first+" --batch-id local|unused", 0, `1 new`)
+}
+
 func TestAFileReplacesOnlyItsOwnJob(t *testing.T) {
 	s := startSteered(t)
 	const submit = "submit jobs --wait --batch-id may "
@@ -119,6 +153,11 @@ func TestResultsAreNamedAfterTheirFiles(t *testing.T) {
 		}
 		return found
 	}
+	// A batch that has equal names without folders keeps them.
+	_, err := s.flow.Submit(t.Context(), slices.Values([]client.Submission{
+		{ID: "may-1", File: "a.txt", Payload: []byte("one"), ContentType: "text/plain; charset=utf-8"},
+	}), client.SubmitOptions{Batch: "may"})
+	must(err)
 	for _, command := range []string{"submit jobs --wait --batch-id may " + files, "batches results jobs may"} {
 		dir := filepath.Join(t.TempDir(), "out")
 		for range 2 {
@@ -127,6 +166,17 @@ func TestResultsAreNamedAfterTheirFiles(t *testing.T) {
 		}
 	}
 	s.prints("batches results jobs may -o csv", exitDeadLetters, `id,state,result,error,file\n"local\|may-1",confirmed,one,,a\.txt\n`)
+
+	june := "submit jobs --wait --batch-id june " + files
+	for _, command := range []string{june, june, "batches results jobs june"} {
+		dir := t.TempDir()
+		s.prints(command+" --output-dir "+dir, exitDeadLetters)
+		s.Expect(contents(filepath.Join(dir, filepath.Base(s.dir)))).To(gomega.Equal(map[string]string{"a.txt": "one"}))
+		s.Expect(contents(filepath.Join(dir, "sub"))).To(gomega.Equal(map[string]string{"a.txt": "two"}))
+	}
+	s.prints("submit jobs --wait --batch-id july "+s.file("sub/a.txt", "bad")+" "+s.file("a.txt", "one"), exitDeadLetters)
+	s.prints("submit jobs --wait --batch-id july --replace "+s.file("sub/a.txt", "fixed"), 0)
+	s.prints("batches results jobs july -o csv", 0, `fixed,,sub/a\.txt`)
 
 	dir := t.TempDir()
 	must(os.WriteFile(filepath.Join(dir, "rows-1"), []byte("mine"), 0o600))

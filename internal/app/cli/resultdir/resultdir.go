@@ -61,9 +61,13 @@ func (d *Dir) Reserve(file, id string) (name string, numbered bool) {
 	return name, numbered
 }
 
-// use returns how often a name was used before. Some file systems ignore case and Unicode forms.
+// Fold returns one text for all names that can be the same file. Some file systems ignore case and
+// Unicode forms.
+func Fold(name string) string { return strings.ToLower(strings.ToUpper(norm.NFD.String(name))) }
+
+// use returns how often a name was used before.
 func (d *Dir) use(name string) int32 {
-	key := maphash.String(d.seed, strings.ToLower(strings.ToUpper(norm.NFD.String(name))))
+	key := maphash.String(d.seed, Fold(name))
 	d.uses[key]++
 	return d.uses[key] - 1
 }
