@@ -146,14 +146,30 @@ func (r *retryRun) expectRecovery(t *testing.T) {
 
 func TestRetriesSaveALargeBacklogForEightHours(t *testing.T) {
 	testkit.Long(t)
-	const callsOfSweepsAlone = 21_000 // a try of each job, and another in each of 20 sweeps
 	forSeeds(t, []retrySetup{{}}, func(t *testing.T, s retrySetup) {
 		t.Helper()
 		s.attempts = []int{3, 5, 20}[s.seed%3]
-		r := outageOver(t, s, 1000, time.Hour)
-		atMost(t, "calls in an hour", r.calls, callsOfSweepsAlone*105/100)
-		r.wait(7 * time.Hour)
-		r.expectRecovery(t)
+		outageOver(t, s, 1000, 8*time.Hour).expectRecovery(t)
+	})
+}
+
+func TestRetriesAddFewCallsToAnOutage(t *testing.T) {
+	testkit.Long(t)
+	// These are the calls of release 83b9bf36, in which only sweeps retried jobs.
+	for jobs, released := range map[int]int{500: 10_503, 1000: 21_003, 3000: 40_681} {
+		r := outageOver(t, retrySetup{attempts: 5}, jobs, time.Hour)
+		atMost(t, fmt.Sprint("calls in an hour for ", jobs), r.calls, released*105/100)
+	}
+}
+
+func TestRetriesFindGoodJobsBetweenBadOnesWithOneAttempt(t *testing.T) {
+	forSeeds(t, []retrySetup{{attempts: 1}}, func(t *testing.T, s retrySetup) {
+		t.Helper()
+		r := startRetryRun(t, s)
+		r.store("bad", 500)
+		r.store("good", 200)
+		r.store("bad", 200)
+		atMost(t, "time", r.until(9*time.Hour, func() bool { return r.succeeded > 100 }), 90*time.Minute)
 	})
 }
 

@@ -94,7 +94,7 @@ func (d *dispatcher) searchSample(now Now, r *failures.Revision) *job {
 		j = backlog.NextRetry()
 	}
 	if j == nil && newest {
-		j = backlog.Sample(d.cursor)
+		j = backlog.Sample(d.samplePosition(r))
 	}
 	if j == nil && r.Sweep() > 0 {
 		j = d.sweepJob(r.Sweep())
@@ -108,6 +108,16 @@ func (d *dispatcher) searchSample(now Now, r *failures.Revision) *job {
 		r.SkipSample(now)
 	}
 	return nil
+}
+
+// samplePosition returns the store sequence at which to look for an untried job. A flow with one
+// attempt has neither retries nor sweeps, so every other sample looks at random for good jobs.
+func (d *dispatcher) samplePosition(r *failures.Revision) int64 {
+	first, _ := d.jobs.backlog.FirstUntried()
+	if d.cfg.MaxAttempts != 1 || !r.RetryTurn() || first == 0 {
+		return d.cursor
+	}
+	return first + int64(d.random.Float64()*float64(d.cursor-first))
 }
 
 // sweepJob returns the untried jobs in store order. After those, each sweep gives failed jobs one more

@@ -98,7 +98,7 @@ func (p *Policy) Started(now Now, w *Worker, t Try) {
 		s := w.probeSchedule()
 		s.seq, s.at = t.Seq, w
 	case Sample:
-		r.pace.spend(now)
+		r.pace.spendOn(now, t)
 	case Follow:
 		r.following = t.Seq
 	}

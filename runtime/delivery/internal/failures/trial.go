@@ -44,6 +44,7 @@ type pace struct {
 	sweeps        int
 	sweepLeft     int
 	retryTurn     bool // untried jobs and retries alternate
+	retries       int  // at the ordinary rate since the latest sweep; they are taken off the next one
 }
 
 func startPace(now Now, withSweeps bool) pace {
@@ -56,7 +57,8 @@ func (p *pace) advance(now Now) {
 	}
 	p.sweeps, p.sweepAt = p.sweeps+1, now+sweepEvery
 	if p.withSweeps {
-		p.sweepLeft = sweepSamples
+		p.sweepLeft = sweepSamples - p.retries
+		p.retries = 0
 	}
 }
 
@@ -75,6 +77,13 @@ func (p *pace) spend(now Now) {
 		p.next = now + p.interval()
 		p.retryTurn = !p.retryTurn
 	}
+}
+
+func (p *pace) spendOn(now Now, t Try) {
+	if t.Job != nil && p.sweeps > 0 && now >= p.next {
+		p.retries++
+	}
+	p.spend(now)
 }
 
 // probeSchedule times probes, one at a time. The workers of a failing revision share one. Otherwise
