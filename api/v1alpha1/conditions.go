@@ -355,7 +355,7 @@ const (
 	ReasonPoolsAtZero = "PoolsAtZero"
 	// ReasonWorkersStarting: workers exist and none is bound yet.
 	ReasonWorkersStarting = "WorkersStarting"
-	// ReasonRevisionPaused: every job of a revision of a pool fails, so its workers
+	// ReasonRevisionPaused: the latest jobs of a pool's revision have all failed, so its workers
 	// get only trial jobs until one succeeds. Repair the handler, or
 	// go back to the template before. Also a reason of Ready and Progressing of
 	// the pool.

@@ -122,6 +122,8 @@ func (r *submitReport) stoppedEarly(err error) error {
 	return err
 }
 
+// The remaining methods need r.mu.
+
 func (r *submitReport) say(text string) {
 	r.clearProgress()
 	fmt.Fprintln(r.cmd.ErrOrStderr(), r.flags.target.hint(r.cmd, text))
