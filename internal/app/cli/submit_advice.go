@@ -22,6 +22,8 @@ func (r *submitReport) started(batch client.Batch, resumes bool) {
 	r.locked(func() {
 		r.began, r.resumes = &batch, resumes
 		switch {
+		case batch.ID == "" && r.flags.replace && r.flags.batchID != "":
+			r.say(fmt.Sprintf("The flow has no batch %s, so rows whose ids it does not know run as new jobs.", r.batch))
 		case r.flags.replace: // which never runs a success again
 		case batch.ID == "" && resumes:
 			r.say(fmt.Sprintf("The flow has no batch %s to resume. It is new, or was removed with its results. "+

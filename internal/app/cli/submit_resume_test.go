@@ -112,6 +112,7 @@ func TestReplacingFindsTheFirstRunOrRefuses(t *testing.T) {
 		s.prints(submit+first+" --batch-id local|"+name, exitUsage, `Give --batch-id `+advice)
 	}
 	s.prints(submit+first+" --batch-id local|unused", 0, `1 new`)
+	s.prints(submit+first+" --batch-id typo --replace", 0, `no batch typo, so rows .* run as new jobs`)
 }
 
 func TestAFileReplacesOnlyItsOwnJob(t *testing.T) {
