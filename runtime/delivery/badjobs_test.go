@@ -310,13 +310,41 @@ func TestHungJobLeavesAWorkerBesideLongJobs(t *testing.T) {
 
 func TestHungJobWaitsUntilItsWorkerIsReadyAgain(t *testing.T) {
 	d := startScenario(t, scenario{attempts: 5, size: 2, slots: 4, length: time.Second})
+	dispatches := 0
+	d.onDispatch = func(*plannedWorker, *plannedJob) { dispatches++ }
 	d.add("hangs", "")
 	d.runUntil(time.Hour, func() bool { return d.unfinished == 0 }, func(Stats) {
 		if !slices.ContainsFunc(d.pool, func(w *plannedWorker) bool { return w.readySince >= 0 }) {
 			t.Fatalf("no worker takes jobs at %v: %v", d.now, d.jobs[0])
 		}
 	})
-	d.equal("dead letters", d.ctl.Stats().DeadLetters, 1)
+	d.equal("dead letters and dispatches", []any{d.ctl.Stats().DeadLetters, dispatches}, []any{1, 5})
+}
+
+func TestCrashingJobTakesNoLastAttempt(t *testing.T) {
+	for _, first := range []string{"crash1", "flaky1"} {
+		w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts, c.BackoffInitial, c.BackoffMax = 4, time.Hour, time.Hour })
+		a := w.worker("a", concurrency(4))
+		source := w.producer(10)
+		retry := func(id string) {
+			w.step(RunNowRequested{Ref: w.job(id).Ref()})
+			w.advance(5 * time.Second)
+		}
+		for _, name := range []string{"flaky", "crash"} {
+			w.submit(source, name, 1)
+			for range 3 {
+				retry(name + "1")
+				a.answer(name+"1", HandlerDone{Outcome: protocol.Nacked, Interrupted: name == "crash"})
+			}
+		}
+		for _, id := range []string{first, "crash1", "flaky1"} {
+			retry(id)
+		}
+		w.equal("running", slices.Collect(maps.Keys(a.running)), []string{first})
+		a.finish(first, protocol.Confirmed)
+		w.advance(5 * time.Second)
+		w.equal("running afterwards", len(a.running), 1)
+	}
 }
 
 func TestWorkerFinishesOtherJobsBeforeItAsksForARestart(t *testing.T) {

@@ -118,7 +118,7 @@ func (d *dispatcher) retryStall() string {
 	if holder == nil {
 		return ""
 	}
-	return fmt.Sprintf("job %d is not retried until its abandoned handler on %s answers or that app restarts", j.Seq, holder.worker.PodName)
+	return fmt.Sprintf("job %q is not retried until its abandoned handler on %s answers or that app restarts", j.Body.MessageID, holder.worker.PodName)
 }
 
 // backoffStall explains untried jobs that wait because those in back-off fill their memory.

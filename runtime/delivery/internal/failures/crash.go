@@ -46,6 +46,7 @@ type crashes struct {
 type restarts struct {
 	hadJob            bool
 	suspects          []suspect
+	lastAttempts      []*Job // the jobs that a crash would end
 	readyAt, closedAt Now
 	loadTime          time.Duration // how long it was closed before readyAt
 	doubtedUntil      Now           // its app may have crashed, although it still reports open slots
@@ -106,6 +107,16 @@ func (w *Worker) SetClosed(now Now, closed bool) {
 // Release notes that a job, which need not be a suspect, no longer runs on w.
 func (w *Worker) Release(j *Job) {
 	w.suspects = slices.DeleteFunc(w.suspects, func(s suspect) bool { return s.job == j })
+	w.lastAttempts = without(w.lastAttempts, j)
+}
+
+// risksLastAttempt reports whether starting a job on w would put a last attempt beside a job that
+// keeps crashing its app.
+func (p *Policy) risksLastAttempt(w *Worker, t Try) bool {
+	if t.Job.suspicion == repeated {
+		return len(w.lastAttempts) > 0
+	}
+	return p.isLastAttempt(t.Job, t.Attempts) && len(w.suspects) > 0 && w.suspects[0].job.suspicion == repeated
 }
 
 func (w *Worker) hasRoomForSuspect(j *Job) bool {

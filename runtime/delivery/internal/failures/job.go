@@ -11,6 +11,9 @@ import (
 // maxHungWorkers is how many workers the abandoned tries of one job may hold.
 const maxHungWorkers = 2
 
+// hangGrace is the longest time that a worker waits for an abandoned handler before it wants a restart.
+const hangGrace = time.Minute
+
 // NotIdle is the idle time of a flow in which other jobs run or need a worker.
 const NotIdle time.Duration = -1
 
@@ -86,6 +89,8 @@ func (p *Policy) MaxAttempts(j *Job) int {
 	return p.cfg.MaxAttempts
 }
 
+func (p *Policy) isLastAttempt(j *Job, used int32) bool { return int(used) == p.MaxAttempts(j)-1 }
+
 // Count returns how often the job has failed.
 func (j *Job) Count() int { return j.count }
 
@@ -100,14 +105,15 @@ func (j *Job) OwnFailures() int {
 
 // Restricts reports whether the history may keep a job with that many attempts off some worker.
 func (p *Policy) Restricts(j *Job, attempts int32) bool {
-	return j.Suspect() || j.HungOn() != nil || int(attempts) == p.MaxAttempts(j)-1 && j.blamesWorker()
+	return j.Suspect() || j.HungOn() != nil || p.isLastAttempt(j, attempts) && j.blamesWorker()
 }
 
 // Accepts reports whether a job that has failed may run on w. idle is how long no other job has been
 // dispatched, or NotIdle.
 func (p *Policy) Accepts(now Now, w *Worker, t Try, idle time.Duration) bool {
 	j := t.Job
-	return w.hasRoomForSuspect(j) && p.MayHang(now, w, j, idle) && p.mayCrash(now, w, j, idle) && !p.AvoidsOnLastAttempt(now, w, t)
+	return w.hasRoomForSuspect(j) && p.MayHang(now, w, j, idle) && p.mayCrash(now, w, j, idle) &&
+		!p.risksLastAttempt(w, t) && !p.AvoidsOnLastAttempt(now, w, t)
 }
 
 // blamesWorker reports whether a job may have lost all its attempts to a broken worker: it has failed
@@ -132,7 +138,7 @@ func (p *Policy) AvoidsOnLastAttempt(now Now, w *Worker, t Try) bool {
 		j = &Job{}
 	}
 	risk := w.risk(j)
-	return int(t.Attempts) == p.MaxAttempts(j)-1 && risk > 0 && p.anyAvailable(now, func(other *Worker) bool {
+	return p.isLastAttempt(j, t.Attempts) && risk > 0 && p.anyAvailable(now, func(other *Worker) bool {
 		return other.risk(j) < risk && !other.pausedAlone() && int(t.Size) <= other.status().MaxPayload
 	})
 }
@@ -160,13 +166,16 @@ func (p *Policy) MayHang(now Now, w *Worker, j *Job, idle time.Duration) bool {
 			held++
 		}
 	}
+	slots := w.binding.Status().Slots
+	if holds(w) && slots.HangPolicy == protocol.HangRestart && now-j.failedAt < hangGrace {
+		return false // w would only delay it, which looks like a delay by the handler
+	}
 	if held == 0 || holds(w) {
 		return true // a worker never starts a job beside an earlier try of it
 	}
 	if held >= maxHungWorkers {
 		return false
 	}
-	slots := w.binding.Status().Slots
 	sparesLastSlot := p.cfg.LastSlotAfter > 0 && idle >= p.cfg.LastSlotAfter
 	keepsASlot := slots.Total-slots.Hung > 1 && slots.HangPolicy != protocol.HangRestart // a restart takes them all
 	return keepsASlot || sparesLastSlot || slices.ContainsFunc(p.workers, func(other *Worker) bool {

@@ -87,6 +87,9 @@ func (p *Policy) Started(now Now, w *Worker, t Try) {
 	if t.Job.Suspect() {
 		w.suspects = append(w.suspects, suspect{t.Job, now})
 	}
+	if t.Job != nil && p.isLastAttempt(t.Job, t.Attempts) {
+		w.lastAttempts = append(w.lastAttempts, t.Job)
+	}
 	keyTrial := p.useKeyTrial(now, t.Key)
 	if paced := keyTrial || t.Trial == Sample; paced && w.revision.spares() && p.hasOneAttempt(t.Task) {
 		p.CountSingleStart(now)
