@@ -269,7 +269,9 @@ func TestRetriesNeverRepeatAJobWithOneAttempt(t *testing.T) {
 					r.store(task, 1)
 				}
 			}
-			r.wait(10 * time.Minute)
+			r.wait(5 * time.Minute)
+			r.equal("keeps a worker", r.ctl.Stats().WantedSlots > 0, true)
+			r.wait(5 * time.Minute)
 			atMost(t, "time to finish", r.finish(time.Hour), 2*time.Minute)
 			for id, runs := range r.runs {
 				if strings.HasPrefix(id, "good") {
