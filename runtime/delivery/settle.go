@@ -37,6 +37,7 @@ type settler struct {
 	timingOut     *job
 	timingOutPool string
 	delays        delayMonitor
+	failedCalls   failedCalls
 
 	confirmed, deadLettered, nacked, abandoned, handedBack uint64 // see Stats
 	cancelled, expired, resultsOmitted, excused            uint64 // likewise
@@ -81,6 +82,7 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.settleCancelled(now, b, j)
 		return
 	}
+	s.failedCalls.add(now, s.jobs, j, &m)
 	if isFailure(m.Outcome) {
 		s.recordFailure(now, j, b.pod)
 		s.breakers.policy.Observe(j.try(), &m)
@@ -291,6 +293,7 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 		}
 	}
 	j.reason = reason
+	s.failedCalls = failedCalls{}
 	if by != nil {
 		s.breakers.judge(now, by, j, protocol.Confirmed)
 		s.recordAttempt(now, j, by.pod, protocol.Settlement{Outcome: protocol.Confirmed})

@@ -70,6 +70,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		OldestBacklogStoreSeq: c.jobs.backlog.Oldest(),
 		LongestOverdue:        c.jobs.backlog.LongestOverdue(c.now),
 		WantedSlots:           c.wantedSlots(),
+		Outage:                c.outage(),
 		Slots:                 c.roster.slots(),
 		SlotLimit:             c.dispatcher.slotLimit(),
 		Startable:             waiting.Runnable + waiting.Held,

@@ -47,6 +47,8 @@ type Stats struct {
 	// WantedSlots is how many handler slots the flow could use: for the running jobs, and for those
 	// that the keys and limits would let start now or within WakeAhead.
 	WantedSlots int
+	// Outage is set while calls fail or are delayed and none succeeds, so that more workers would not help.
+	Outage bool
 	// Slots counts the handler slots that the workers offer this flow. SlotLimit is the most that the
 	// flow's limits can keep busy.
 	Slots, SlotLimit int

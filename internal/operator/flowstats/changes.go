@@ -16,6 +16,7 @@ func idle(s *protocolv1.FlowStats) bool { return flowstate.Startable(s) == 0 && 
 // sameDemand reports whether two reports ask every pool for the same number of workers.
 func sameDemand(a, b *protocolv1.FlowStats) bool {
 	return flowstate.Startable(a) == flowstate.Startable(b) && a.InFlight == b.InFlight && a.Jobs.GetWantedSlots() == b.Jobs.GetWantedSlots() &&
+		a.Jobs.GetOutage() == b.Jobs.GetOutage() &&
 		slices.EqualFunc(a.Workers, b.Workers, func(x, y *protocolv1.BoundWorker) bool {
 			return x.InFlight == y.InFlight && x.Draining == y.Draining
 		})

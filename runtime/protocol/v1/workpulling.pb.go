@@ -5150,7 +5150,9 @@ type JobCounts struct {
 	// failing_keys are slowed, because their jobs keep failing.
 	FailingKeys int64 `protobuf:"varint,7,opt,name=failing_keys,json=failingKeys,proto3" json:"failing_keys,omitempty"`
 	// full_keys have as many unfinished jobs as a key may have.
-	FullKeys      int64 `protobuf:"varint,8,opt,name=full_keys,json=fullKeys,proto3" json:"full_keys,omitempty"`
+	FullKeys int64 `protobuf:"varint,8,opt,name=full_keys,json=fullKeys,proto3" json:"full_keys,omitempty"`
+	// outage is set while calls fail or are delayed and none succeeds, so that more workers would not help.
+	Outage        bool `protobuf:"varint,9,opt,name=outage,proto3" json:"outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5239,6 +5241,13 @@ func (x *JobCounts) GetFullKeys() int64 {
 		return x.FullKeys
 	}
 	return 0
+}
+
+func (x *JobCounts) GetOutage() bool {
+	if x != nil {
+		return x.Outage
+	}
+	return false
 }
 
 // StrandedQueue is a queue with unfinished jobs that its flow does not use.
@@ -6609,7 +6618,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0eSourceConsumer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x10initial_messages\x18\x02 \x01(\x03H\x00R\x0finitialMessages\x88\x01\x01B\x13\n" +
-	"\x11_initial_messages\"\xff\x01\n" +
+	"\x11_initial_messages\"\x97\x02\n" +
 	"\tJobCounts\x12\x1c\n" +
 	"\tscheduled\x18\x01 \x01(\x03R\tscheduled\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1a\n" +
@@ -6618,7 +6627,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\fwanted_slots\x18\x05 \x01(\x03R\vwantedSlots\x12!\n" +
 	"\fblocked_keys\x18\x06 \x01(\x03R\vblockedKeys\x12!\n" +
 	"\ffailing_keys\x18\a \x01(\x03R\vfailingKeys\x12\x1b\n" +
-	"\tfull_keys\x18\b \x01(\x03R\bfullKeys\"a\n" +
+	"\tfull_keys\x18\b \x01(\x03R\bfullKeys\x12\x16\n" +
+	"\x06outage\x18\t \x01(\bR\x06outage\"a\n" +
 	"\rStrandedQueue\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\tR\aqueueId\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12!\n" +
