@@ -87,3 +87,12 @@ func TestJobsThatComeBackDoNotFillTheMemory(t *testing.T) {
 	w.advance(10 * time.Minute)
 	w.equal("confirmed", w.ctl.Stats().Confirmed, jobs)
 }
+
+func TestOldestWaitingJobMayBePrefetched(t *testing.T) {
+	w := newWorld(t, nil)
+	w.worker("a", nil)
+	w.submit(w.producer(10), "", 3)
+	w.advance(time.Second)
+	st := w.ctl.Stats()
+	w.equal("backlog and oldest", []any{st.BacklogJobs, st.OldestBacklogStoreSeq}, []any{0, 2})
+}

@@ -110,10 +110,26 @@ func (c *Controller) Snapshot(s *Stats) {
 		TrackedStreams:        len(c.streams.conns),
 	}
 	s.Jobs = c.jobCounts(waiting, s.Bindings)
+	c.addPrefetchedAges(s)
 	s.FailingKeys, s.KeyFailure = c.breakers.keyTrouble()
 	s.LastAttemptJob, s.LastAttemptWorker = c.dispatcher.lastAttemptJob()
 	s.TimingOutJob, s.TimingOutPool = c.settler.timingOutJob()
 	s.FailingJob, s.DelayReason = c.settler.failingJob(), c.settler.delays.report(c.now)
+}
+
+// addPrefetchedAges extends the oldest waiting job to those that wait at workers.
+func (c *Controller) addPrefetchedAges(s *Stats) {
+	for _, b := range c.roster.ring {
+		for seq := max(b.slots.First(), b.started+1); seq <= b.current; seq++ {
+			switch j := b.slots.At(seq); {
+			case j == nil || j.place != bound:
+			case j.Timed():
+				s.LongestOverdue = max(s.LongestOverdue, c.now-j.Due())
+			default:
+				s.OldestBacklogStoreSeq = min(cmp.Or(s.OldestBacklogStoreSeq, j.Seq), j.Seq)
+			}
+		}
+	}
 }
 
 // jobCounts counts the jobs as ListJobs names their phases.

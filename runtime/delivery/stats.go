@@ -76,7 +76,7 @@ type Stats struct {
 	BacklogMaxJobs  int
 	BacklogMaxBytes int64
 
-	// OldestBacklogStoreSeq is the lowest store sequence in the backlog, 0 if empty. It leaves out the
+	// OldestBacklogStoreSeq is the lowest store sequence in the backlog or prefetched, or 0. It leaves out the
 	// jobs that were scheduled: LongestOverdue is how long the first of those has been due.
 	OldestBacklogStoreSeq int64
 	LongestOverdue        time.Duration

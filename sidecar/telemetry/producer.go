@@ -52,7 +52,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		delayed:      desc("delayed_jobs", "Stored jobs that wait for a back-off or for their start time."),
 		inFlight:     desc("in_flight_jobs", "Jobs that workers hold."),
 		deadLetters:  desc("dead_letters", "Jobs kept for a person to decide on."),
-		oldest:       desc("oldest_backlog_age_seconds", "How long the oldest job in the backlog has waited."),
+		oldest:       desc("oldest_backlog_age_seconds", "How long the oldest due job has waited to start."),
 		freeDemand:   desc("free_demand_jobs", "Demand of workers that no job has used yet."),
 		grants:       desc("open_grants", "Submissions that were granted and not made."),
 		dirty:        desc("pending_settlements", "Settlements that are not durable yet."),

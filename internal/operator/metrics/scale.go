@@ -30,7 +30,7 @@ func RegisterScaleMetrics(registry crmetrics.RegistererGatherer, look func() aut
 	}
 	add(autoscale.Flow, autoscale.Backlog, "flow_backlog_jobs", "Jobs of a flow that no worker holds, those in a back-off included, by the newest report.")
 	add(autoscale.Flow, autoscale.InFlight, "flow_in_flight_jobs", "Jobs of a flow that workers hold, by the newest report.")
-	add(autoscale.Flow, autoscale.OldestAge, "flow_oldest_age_seconds", "How long the oldest job in the backlog of a flow has waited.")
+	add(autoscale.Flow, autoscale.OldestAge, "flow_oldest_age_seconds", "How long the oldest due job of a flow has waited to start.")
 	add(autoscale.Pool, autoscale.Backlog, "pool_backlog_jobs", "The part of a pool in the jobs that wait in its flows and can be given out.")
 	add(autoscale.Pool, autoscale.InFlight, "pool_in_flight_jobs", "Jobs that the workers of a pool hold.")
 	add(autoscale.Pool, autoscale.OldestAge, "pool_oldest_age_seconds", "How long the oldest job that waits for a pool has waited.")

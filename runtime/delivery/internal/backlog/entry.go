@@ -102,6 +102,9 @@ func (e *Entry[J]) Delayed() bool { return e.location == inDelayed || e.schedule
 // Due returns when the job's latest delay ends.
 func (e *Entry[J]) Due() time.Duration { return e.due }
 
+// Timed reports whether the job's wait counts from Due, and not from when it was stored.
+func (e *Entry[J]) Timed() bool { return e.timed }
+
 // Indexed reports whether the job is Queued among the jobs with options.
 func (e *Entry[J]) Indexed() bool { return e.id != 0 }
 
