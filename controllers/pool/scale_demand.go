@@ -24,13 +24,15 @@ type demandView struct {
 	Min, Max, SpareSlots int
 	// Replicas is what the pool should have.
 	Replicas int
-	// Current is the demand now. While it is Unknown, it equals replicas.
+	// Current is the demand now. While it is Unknown, it is at least replicas.
 	Current int
 	Unknown string
 	// Peak is the highest demand within the scale-down delay.
 	Peak int
 	// Added counts the replicas that stand in for stuck or broken workers.
 	Added int
+	// Outage says that the jobs of a flow add no workers.
+	Outage bool
 	// Again is when time alone may change the answer, or 0. A pool with a wait target is planned each second.
 	Again time.Duration
 	// Sharing says how other pools affect the demand, or is empty.
@@ -47,6 +49,8 @@ func (d *demandView) active(replicas int) conditions.Condition {
 	switch {
 	case d.Target.Active:
 		why = d.Target.Explanation
+	case d.Outage:
+		why = sizing.OutageExplanation
 	case d.Current > replicas:
 		why = "the jobs need more workers than spec.autoscaling.maxReplicas allows"
 	case d.Current == replicas:
@@ -54,7 +58,7 @@ func (d *demandView) active(replicas int) conditions.Condition {
 	case d.Min == replicas:
 		why = "the jobs need fewer workers than spec.autoscaling.minReplicas keeps"
 	}
-	if d.SpareSlots > 0 && !d.Target.Active && d.Current >= replicas {
+	if d.SpareSlots > 0 && !d.Target.Active && !d.Outage && d.Current >= replicas {
 		why += ", counting " + flowstate.Count(d.SpareSlots, "spare slot", "spare slots")
 	}
 	if !d.Target.Active {
@@ -169,7 +173,7 @@ func (r *Reconciler) demandChanged(ctx context.Context, pool *v1alpha1.WorkerPoo
 		return false // not followed; the reconcile that starts to follow it reads the newest report
 	}
 	d, last := r.recordDemand(ctx, pool, t), t.planned
-	changed := d.Unknown != last.Unknown || d.Sharing != last.Sharing || d.Added != last.Added || d.Target != last.Target
+	changed := d.Unknown != last.Unknown || d.Sharing != last.Sharing || d.Added != last.Added || d.Outage != last.Outage || d.Target != last.Target
 	if pool.Spec.Autoscaling.TargetWaitSeconds > 0 {
 		// A reconcile that holds a step back schedules its own retry, so each answer needs only one.
 		t.planned = d
@@ -199,7 +203,8 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 	buffered := reports.buffered(pool.Name, int(numbers.Held), t.draining)
 	broken := reports.brokenWorkers(t.ready)
 	o := sizing.Observation{
-		Now: r.Clock.Now(), Replicas: int(pool.DesiredReplicas()), Unknown: numbers.Unknown != "",
+		Now: r.Clock.Now(), Replicas: int(pool.DesiredReplicas()), Failing: int(numbers.Failing),
+		Unknown: numbers.Unknown != "" && numbers.Desired == 0, Partial: numbers.Unknown != "",
 		Runnable: int(numbers.Runnable) + buffered, Running: int(numbers.Held) - buffered,
 		Ended: t.executions.count, EndedSeconds: t.executions.seconds,
 		Claimed: int(numbers.Claimed), LacksCapacity: pool.Status.Shortage.Workers != nil,
@@ -222,6 +227,7 @@ func (r *Reconciler) recordDemand(ctx context.Context, pool *v1alpha1.WorkerPool
 		d.Target = t.status.update(decision, s, o)
 	} else {
 		d.Again = decision.Again
+		d.Outage = decision.Outage
 	}
 	d.Replicas, d.Current, d.Peak, d.Added = decision.Replicas, decision.Demand, decision.Peak, decision.Added
 	return d

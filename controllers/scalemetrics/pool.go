@@ -89,7 +89,8 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 			continue
 		}
 		held, needed, finishing := w.inFlight(h, pool)
-		if part, takes := shares[source][pool.Name]; takes {
+		part, takes := shares[source][pool.Name]
+		if takes {
 			if h.unknownDepth != "" {
 				unknownDepths = append(unknownDepths, fmt.Sprintf("flow %s: %s", source.Name, h.unknownDepth))
 			}
@@ -106,23 +107,37 @@ func (w World) poolNumbers(pool *v1alpha1.WorkerPool, flows map[Subject]heard, s
 		sum.InFlight += held
 		sum.Held += needed
 		sum.Finishing += finishing
+		if h.report.GetJobs().GetOutage() {
+			sum.Failing += part.runnable + part.claimed + needed
+		}
 	}
-	switch {
-	case !exists:
+	if !exists {
 		return Numbers{UID: pool.UID, Unknown: "none of its flows exists"}
+	}
+	sum.Desired = desired(pool, sum.Part)
+	// Without a flow or a depth, the numbers are a lower bound. They may add workers, but must remove none.
+	adds := sum.Desired > int64(pool.DesiredReplicas())
+	switch {
+	case len(why) > 0 && adds:
+		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard, Desired: sum.Desired, Part: sum.Part}
 	case len(why) > 0:
 		return Numbers{UID: pool.UID, Unknown: strings.Join(why, "; "), Unheard: unheard}
-	}
-	sum.Desired = ceil(sum.Runnable+sum.Held+sum.Claimed, int64(pool.WorkerSlots()))
-	if rollingOut(pool) {
-		kept := sizing.KeptForRollout(int(pool.DesiredReplicas()), int(sum.Runnable+sum.Held+sum.Finishing), int(pool.WorkerSlots()))
-		sum.Desired = max(sum.Desired, int64(kept))
-	}
-	// Without a depth the numbers are a lower bound. They may add workers, but must remove none.
-	if adds := sum.Backlog > 0 && sum.Desired > int64(pool.DesiredReplicas()); len(unknownDepths) > 0 && !adds {
+	case len(unknownDepths) > 0 && (!adds || sum.Backlog == 0):
 		return Numbers{UID: pool.UID, Unknown: strings.Join(unknownDepths, "; ")}
 	}
 	return sum
+}
+
+// desired returns Numbers.Desired.
+func desired(pool *v1alpha1.WorkerPool, part autoscale.Part) int64 {
+	replicas, slots := int64(pool.DesiredReplicas()), int64(pool.WorkerSlots())
+	jobs := part.Runnable + part.Held + part.Claimed
+	workers := min(ceil(jobs, slots), max(ceil(jobs-part.Failing, slots), replicas, 1))
+	if rollingOut(pool) {
+		kept := sizing.KeptForRollout(int(replicas), int(part.Runnable+part.Held+part.Finishing), int(slots))
+		workers = max(workers, int64(kept))
+	}
+	return workers
 }
 
 // rollingOut reports whether the pool has replicas of an old revision, and is to replace them.

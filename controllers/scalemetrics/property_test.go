@@ -69,7 +69,7 @@ func TestProperties(t *testing.T) {
 			if (n.Unknown == "") != (known && exists) {
 				t.Fatalf("pool %s is unknown for %q; its flows are known: %v, there: %v", pool.Name, n.Unknown, known, exists)
 			}
-			if n.Unknown != "" && (n.Backlog != 0 || n.InFlight != 0 || n.Desired != 0 || n.OldestAge != 0) {
+			if n.Unknown != "" && (n.Backlog != 0 || n.InFlight != 0 || n.OldestAge != 0) {
 				t.Fatalf("pool %s has numbers that are not known: %+v", pool.Name, n)
 			}
 			if n.Unknown != "" {
@@ -131,9 +131,37 @@ func TestDesiredFollowsTheWork(t *testing.T) {
 		after := s.world.Snapshot()
 		for _, pool := range poolNames {
 			was, is := before[poolOf(pool)], after[poolOf(pool)]
+			if was.Unknown != "" { // the pool keeps its one replica
+				was.Desired, is.Desired = max(was.Desired, 1), max(is.Desired, 1)
+			}
 			if grown := is.Desired - was.Desired; grown < 0 || grown > more {
 				t.Fatal(fmt.Sprintf("%d jobs more take pool %s from %d to %d workers", more, pool, was.Desired, is.Desired))
 			}
+		}
+	})
+}
+
+// A flow in an outage keeps or wakes a pool, an unknown one keeps it, and the other flows can grow it.
+func TestOnlyWorkingFlowsAddWorkers(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := newStage()
+		replicas := rapid.Int32Range(0, 6).Draw(t, "replicas")
+		jobs := map[string]int64{}
+		for _, name := range flowNames {
+			kind := rapid.SampledFrom([]string{"working", "failing", "unknown"}).Draw(t, "kind")
+			n := rapid.Int64Range(1, 8).Draw(t, "jobs")
+			prefetched := rapid.Int64Range(0, n).Draw(t, "prefetched")
+			jobs[kind] += n
+			s.reported(name, n-prefetched, []*protocolv1.BoundWorker{{Pool: "x", InFlight: int32(prefetched)}}, wanting(n, 0), func(r *flowstats.Snapshot) {
+				r.Stats.Jobs.Outage = kind == "failing"
+				r.Connected = kind != "unknown"
+			})
+		}
+		s.pool("x", 1, flowNames, func(p *v1alpha1.WorkerPool) { p.Spec.Replicas = &replicas })
+		want := max(jobs["working"], min(jobs["working"]+jobs["failing"], int64(max(replicas, 1))))
+		got, err := s.world.Snapshot().Value(poolOf("x"), Desired)
+		if keeps := jobs["unknown"] > 0 && want <= int64(replicas); keeps != (err != nil) || err == nil && got != want {
+			t.Fatalf("desired is %d (%v) with %d replicas and the jobs %v", got, err, replicas, jobs)
 		}
 	})
 }

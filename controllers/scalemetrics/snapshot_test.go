@@ -207,7 +207,7 @@ func TestUnknown(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			got := tc.stage.reported("returns", 5, nil).pool("packers", 1, []string{"orders", "returns"}).world.Snapshot()
+			got := tc.stage.reported("returns", 5, nil).pool("packers", 5, []string{"orders", "returns"}).world.Snapshot()
 			for _, subject := range []Subject{flowOf("orders"), poolOf("packers")} {
 				for _, metric := range []Metric{Backlog, InFlight, OldestAge, Desired} {
 					value, err := got.Value(subject, metric)

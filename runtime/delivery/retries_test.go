@@ -185,6 +185,7 @@ func TestRetriesSaveASmallBacklogForAnHour(t *testing.T) {
 }
 
 func TestRetriesSaveABacklogAcrossAnInterruption(t *testing.T) {
+	testkit.Long(t)
 	for name, interrupt := range map[string]func(*retryRun){
 		"lone success": func(r *retryRun) {
 			r.store("cached", 1)

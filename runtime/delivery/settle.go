@@ -293,7 +293,7 @@ func (s *settler) finish(now Now, by *binding, j *job, reason string, answer *pr
 		}
 	}
 	j.reason = reason
-	s.failedCalls = failedCalls{}
+	s.failedCalls.succeed(now, j.startedAt)
 	if by != nil {
 		s.breakers.judge(now, by, j, protocol.Confirmed)
 		s.recordAttempt(now, j, by.pod, protocol.Settlement{Outcome: protocol.Confirmed})

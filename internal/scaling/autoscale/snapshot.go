@@ -11,6 +11,7 @@ type Numbers struct {
 	// UID tells an object from an earlier one of the same name.
 	UID types.UID
 	// Backlog, InFlight, OldestAge (in seconds) and Desired are the metrics of these names; all are 0 where they are not known.
+	// Desired alone is known if only some of a pool's flows are, and they need more workers than it has.
 	Backlog, InFlight, OldestAge, Desired int64
 	// Deferred is the part of Backlog that no worker could start now or shortly.
 	Deferred int64
@@ -28,6 +29,8 @@ type Part struct {
 	// Runnable counts the jobs that could start, Held the slots for the jobs that the pool's replicas
 	// hold, and Claimed those that it would take over from pools of a lower preference.
 	Runnable, Held, Claimed int64
+	// Failing counts those of the three that are for flows in an outage. They keep workers, but add none.
+	Failing int64
 	// Finishing counts the jobs that run on draining workers. Desired covers them only in a rollout.
 	Finishing int64
 	// Sharing says how other pools affect the part, or is empty.
@@ -50,7 +53,7 @@ func (s Snapshot) Value(subject Subject, metric Metric) (int64, error) {
 
 // Value returns one number of subject; its error is an *UnknownError.
 func (n Numbers) Value(subject Subject, metric Metric) (int64, error) {
-	if n.Unknown != "" {
+	if grows := metric == Desired && n.Desired > 0; n.Unknown != "" && !grows {
 		return 0, &UnknownError{subject, metric, n.Unknown}
 	}
 	switch {

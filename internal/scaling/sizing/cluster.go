@@ -35,6 +35,8 @@ type cluster struct {
 	// Tests cause troubles with these, which may be nil. startOf returns the start time of a new worker.
 	eachSecond func()
 	startOf    func() time.Duration
+	// In an outage, every start fails at once. partial stands for another flow whose counts are unknown.
+	outage, partial bool
 }
 
 type worker struct {
@@ -132,7 +134,7 @@ func (c *cluster) hasRoom(w *worker) bool {
 }
 
 func (c *cluster) dispatch() {
-	for len(c.free) > 0 && c.runnable() > 0 {
+	for len(c.free) > 0 && c.runnable() > 0 && !c.outage {
 		w, job := c.free[0], c.takeJob()
 		c.free = c.free[1:]
 		heap.Push(&c.events, event{c.now + job.Duration, w, job})
@@ -236,6 +238,10 @@ func (c *cluster) report(longAfter float64) (o Observation, nextLong float64) {
 		} else {
 			nextLong = min(nextLong, longAt)
 		}
+	}
+	o.Partial = c.partial
+	if c.outage {
+		o.Failing = o.Runnable + o.Running
 	}
 	return o, nextLong
 }

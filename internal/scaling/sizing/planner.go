@@ -27,6 +27,8 @@ type Observation struct {
 	Replicas int
 	// Unknown says that the job counts are not known. The pool then keeps its replicas.
 	Unknown bool
+	// Partial says that they leave out a flow. The pool may then grow, but does not shrink.
+	Partial bool
 	// Runnable jobs wait only for a slot, in the queue, at a broker or in a worker's buffer. Running
 	// jobs occupy a slot of a worker that does not drain.
 	Runnable, Running int
@@ -43,6 +45,8 @@ type Observation struct {
 	HeldBack bool
 	// Claimed counts the slots that the pool takes over from pools of a lower preference.
 	Claimed int
+	// Failing counts those of Runnable, Running and Claimed that belong to flows in an outage.
+	Failing int
 	// LacksCapacity says that some of the pool's workers lack a node or quota.
 	LacksCapacity bool
 	// RollingOut says that workers of an old revision are left, and Finishing counts the jobs on
@@ -74,6 +78,8 @@ type Decision struct {
 	Peak int
 	// Added counts the replicas that stand in for stuck or broken workers.
 	Added int
+	// Outage says that the demand would be higher if no flow were in an outage.
+	Outage bool
 	// Again is when to plan again even if nothing is reported. 0 is never.
 	Again time.Duration
 	// Explanation is one sentence. It has job counts, so it changes with most observations.
@@ -123,13 +129,16 @@ func (p *Planner) Plan(s Settings, o Observation) Decision {
 		}
 		d = p.wait.lower(d, s, o)
 	}
+	if o.Partial {
+		d.Peak = max(d.Peak, o.Replicas)
+	}
 	d.Replicas = min(max(d.Demand, min(d.Peak, o.Replicas), s.Min), s.Max)
 	d.Explanation = p.explain(d, s, o)
 	if s.TargetWait > 0 {
 		d = p.floor.raise(d, s, o)
 	}
 	if !o.Unknown {
-		d = d.addUnusable(s, o, stuck)
+		d = d.limitInOutage(s, o).addUnusable(s, o, stuck)
 	}
 	d.againIn(nextStuck)
 	return d

@@ -129,6 +129,54 @@ func TestTroublesCostLittleAloneAndInPairs(t *testing.T) {
 	}
 }
 
+func TestOutageAddsNoWorkersBesideOtherTroubles(t *testing.T) {
+	const from, until = 900, 1500
+	jobs := shape{hours: 0.5, load: constant(4), length: logNormal(0.5)}.generate(1, 60)
+	for name, trouble := range troubles {
+		for variant := range 8 {
+			s := withTarget(time.Duration(variant&1) * 4 * troubleStart)
+			s.SpareSlots = variant & 2
+			c := newCluster(jobs, s, troubleStart)
+			step, sizes := trouble(c, rand.New(rand.NewPCG(1, 1))), []int(nil)
+			c.eachSecond = func() {
+				sizes = append(sizes, len(c.workers))
+				c.outage = c.now >= from && c.now < until
+				c.partial = variant&4 != 0 && c.now < until+30
+				if c.outage {
+					step(int(c.now) - from)
+				}
+			}
+			if _, err := c.run(t.Context(), s); err != nil {
+				t.Fatal(err)
+			}
+			if before, during, after := sizes[from], slices.Max(sizes[from:until]), sizes[until+30]; during > before || after <= before {
+				t.Errorf("%s, variant %d: %d workers before the outage, up to %d in it, and %d after it", name, variant, before, during, after)
+			}
+			if variant&4 != 0 && !slices.IsSorted(sizes[:from]) {
+				t.Errorf("%s, variant %d: the pool shrank while a flow was unknown", name, variant)
+			}
+		}
+	}
+}
+
+func TestOutageLimitsOnlyItsOwnFlow(t *testing.T) {
+	for name, tc := range map[string]struct {
+		replicas, working, want int
+		outage                  bool
+	}{
+		"wakes the pool":      {0, 0, 1, true},
+		"at the maximum":      {5, 0, 5, true},
+		"another flow grows":  {1, 3, 3, true},
+		"that one needs more": {1, 9, 5, false},
+	} {
+		var p Planner
+		d := p.Plan(Settings{Max: 5, Concurrency: 1}, Observation{Replicas: tc.replicas, Ready: tc.replicas, Runnable: 100 + tc.working, Failing: 100})
+		if blamesMax := d.Demand > 5; d.Replicas != tc.want || d.Outage != tc.outage || blamesMax == tc.outage {
+			t.Errorf("%s: got %+v", name, d)
+		}
+	}
+}
+
 func TestWorkersThatNeverStartAddPodsAtADoublingInterval(t *testing.T) {
 	for _, target := range []time.Duration{0, time.Minute} {
 		var p Planner

@@ -124,6 +124,11 @@ func (s *scaler) hasWork(t trigger) (bool, error) {
 func (s *scaler) readHasWork(t trigger) (bool, error) {
 	inFlight, err := s.source.Value(t.subject, autoscale.InFlight)
 	if err != nil {
+		if t.metric == autoscale.Desired { // it may be known for some of the pool's flows
+			if desired, _ := s.source.Value(t.subject, t.metric); desired > 0 {
+				return true, nil
+			}
+		}
 		return false, err
 	}
 	waiting, err := s.source.Value(t.subject, autoscale.Backlog)

@@ -104,6 +104,7 @@ func TestIsActive(t *testing.T) {
 		"many on one ordered key": {autoscale.Numbers{Backlog: 11, Deferred: 10}, ref("pool", "packers", "activationValue", "10"), true, codes.OK, ""},
 		"in flight below it":      {autoscale.Numbers{InFlight: 1}, ref("pool", "packers", "activationValue", "10"), true, codes.OK, ""},
 		"unknown":                 {autoscale.Numbers{Unknown: "flow orders: loads"}, ref("pool", "packers"), false, codes.Unavailable, "flow orders: loads"},
+		"another flow has jobs":   {autoscale.Numbers{Unknown: "flow orders: loads", Desired: 2}, ref("pool", "packers"), true, codes.OK, ""},
 		"no such pool":            {autoscale.Numbers{}, ref("pool", "painters"), false, codes.Unavailable, "no such pool"},
 		"a wrong key":             {autoscale.Numbers{}, ref("pol", "packers"), false, codes.InvalidArgument, `ScaledObject shop/so: metadata key "pol"`},
 		"of no namespace":         {autoscale.Numbers{}, &pb.ScaledObjectRef{ScalerMetadata: map[string]string{"pool": "packers"}}, false, codes.InvalidArgument, "namespace"},

@@ -76,6 +76,7 @@ func (c *cache) value(subject autoscale.Subject, metric autoscale.Metric, now ti
 		return 0, &autoscale.UnknownError{Subject: subject, Metric: metric, Why: why}
 	}
 	entry, found := c.entries[subject]
+	hasCounts := entry.Unknown == "" || entry.Desired > 0
 	switch {
 	case c.lastUpdate.IsZero():
 		return unknown("the operator's leader has not been reached yet")
@@ -83,7 +84,7 @@ func (c *cache) value(subject autoscale.Subject, metric autoscale.Metric, now ti
 		return unknown(fmt.Sprintf("the operator's leader has not been heard for more than %s", maxAge))
 	case !found:
 		return autoscale.Snapshot{}.Value(subject, metric) // the error for a missing flow or pool
-	case entry.Unknown == "" && !entry.staleSince.IsZero() && now.Sub(entry.staleSince) > maxAge:
+	case hasCounts && !entry.staleSince.IsZero() && now.Sub(entry.staleSince) > maxAge:
 		return unknown(fmt.Sprintf("it was last known more than %s ago, and the operator's leader has not heard of it since", maxAge))
 	}
 	return entry.Value(subject, metric)
