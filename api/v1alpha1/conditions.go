@@ -421,6 +421,9 @@ const (
 	// ReasonJobFailing: a job has failed three attempts or more, and is still retried.
 	// The condition is False, because other jobs go on.
 	ReasonJobFailing = "JobFailing"
+	// ReasonJobHeldBack: a job may have crashed its worker, and waits until a worker can
+	// be spared. The condition is False, because other jobs go on.
+	ReasonJobHeldBack = "JobHeldBack"
 	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row. The
 	// condition is False, because other jobs go on.
 	ReasonJobTimesOut = "JobTimesOut"

@@ -14,7 +14,7 @@ const (
 	SeverityTransient Severity = "Transient"
 )
 
-// Problem holds the parts of a condition's message, so that programs need not parse it.
+// Problem is one thing that is wrong, in parts, so that programs need not parse a message.
 type Problem struct {
 	// reason is a CamelCase identifier, as in a condition's reason.
 	//
@@ -42,4 +42,25 @@ type Problem struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=1024
 	Remedy string `json:"remedy,omitempty"`
+
+	// job is the id of the job that a flow's problem names.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Job string `json:"job,omitempty"`
+
+	// key is the key that a flow's problem names.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Key string `json:"key,omitempty"`
+
+	// worker is the worker that a flow's problem names.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=1024
+	Worker string `json:"worker,omitempty"`
 }

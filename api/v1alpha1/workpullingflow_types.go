@@ -706,12 +706,21 @@ type WorkPullingFlowStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type"`
 
-	// problems are what the conditions report as wrong, the most urgent first.
+	// problems are what is wrong with the flow, the most urgent first. A condition
+	// shows only one of its problems.
 	//
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=16
 	Problems []Problem `json:"problems,omitempty"`
+
+	// conditionsHash identifies the conditions with which problems was written. It
+	// stops matching when an older operator changes them.
+	//
+	// +optional
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=64
+	ConditionsHash string `json:"conditionsHash,omitempty"`
 
 	// observedGeneration is the generation of the spec this status is about, or -1
 	// until the operator has written a status.
