@@ -130,7 +130,7 @@ func (o observation) flowProblems() []flowstate.Problem {
 	default:
 		answered = false // a released producer tells the operator more about a failure
 	}
-	for _, p := range flowstate.OfStatus(o.flow.Status.Conditions, o.flow.Status.Problems) {
+	for _, p := range flowstate.OfFlow(&o.flow.Status) {
 		same := slices.IndexFunc(problems, func(other flowstate.Problem) bool { return other.Reason == p.Reason })
 		switch {
 		case same >= 0 && o.flow.Status.Problems != nil && p.Severity == v1alpha1.SeverityError:
@@ -244,7 +244,11 @@ func (o observation) of(object string, p flowstate.Problem) Diagnosis {
 		details = "wait, and if this lasts, " + details
 	case v1alpha1.SeverityWarning:
 	}
-	return finding(health, p.Reason, p.Cause, cmp.Or(p.Remedy, details))
+	d := finding(health, p.Reason, p.Cause, cmp.Or(p.Remedy, details))
+	d.Job = p.Job
+	d.Key = p.Key
+	d.Worker = p.Worker
+	return d
 }
 
 func finding(health Health, reason, cause, remedy string) Diagnosis {

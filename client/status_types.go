@@ -46,6 +46,10 @@ type Diagnosis struct {
 	// Cause and Remedy are clauses without a final period. Remedy is empty if nothing needs doing.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy,omitempty"`
+	// Job, Key and Worker are set if a problem in the producer's report names one.
+	Job    string `json:"job,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Worker string `json:"worker,omitempty"`
 }
 
 // String returns the cause and the remedy as one sentence.

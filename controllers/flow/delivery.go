@@ -121,7 +121,7 @@ func (o *observation) rememberFailure(status *v1alpha1.WorkPullingFlowStatus, ch
 
 func (o *observation) hasDeadLetters() conditions.Condition {
 	const kind = v1alpha1.ConditionHasDeadLetters
-	switch letters := o.state().DeadLetters(o.stats.Stats); {
+	switch letters := o.state().First(kind, o.stats.Stats); {
 	case !o.counted():
 		return o.unreported(kind)
 	case letters.Found():
@@ -132,16 +132,16 @@ func (o *observation) hasDeadLetters() conditions.Condition {
 
 func (o *observation) deliveryStalled() conditions.Condition {
 	const kind = v1alpha1.ConditionDeliveryStalled
+	first := o.state().First(kind, o.stats.Stats)
 	switch s := o.stats.Stats; {
 	case s == nil:
 		return o.unreported(kind)
-	case s.StallMessage != "":
-		return conditions.TrueWith(kind, o.state().Stall(s))
+	case first.Severity == v1alpha1.SeverityError:
+		return conditions.TrueWith(kind, first)
 	case flowstate.Startable(s) > 0 && o.allPaused(): // older producers send no message
-		return conditions.True(kind, v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions))
-	}
-	if slowdowns := o.state().Slowdowns(o.stats.Stats); len(slowdowns) > 0 {
-		return conditions.FalseBecause(kind, slowdowns[0])
+		return conditions.TrueWith(kind, flowstate.New(v1alpha1.ReasonJobsStalled, "every bound worker is paused: "+pausedNote(s.PausedRevisions), ""))
+	case first.Found():
+		return conditions.FalseBecause(kind, first)
 	}
 	return conditions.False(kind, v1alpha1.ReasonNotStalled, "")
 }

@@ -33,7 +33,7 @@ func (o *observation) queueAvailable(producer conditions.Condition, a applied) c
 	case !o.stats.Connected:
 		return conditions.Unknown(kind, producer.Reason, "not known before the producer reports")
 	}
-	warning := cmp.Or(o.state().QueueWarning(s), flowstate.EvictedResults(s))
+	warning := o.state().First(kind, s)
 	switch problem, full := o.queueProblem(s), flowstate.BacklogFull(s); {
 	case problem.Found():
 		if problem.Reason == v1alpha1.ReasonQueueFull && a.resizeRefused.Found() {

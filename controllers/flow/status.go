@@ -68,13 +68,43 @@ func makeStatus(o *observation, p plan, a applied) (v1alpha1.WorkPullingFlowStat
 	for _, kind := range unused {
 		meta.RemoveStatusCondition(&status.Conditions, kind)
 	}
-	status.Problems = conditions.Problems(ready,
-		slices.Concat([]conditions.Condition{failed, stalled, tokens}, features, []conditions.Condition{queue, letters, stranded, producer, restart})...)
 	conditions.SetProgress(&status.Conditions, o.flow.Generation, o.progress(p, ready, failed))
+	o.listProblems(&status, ready,
+		slices.Concat([]conditions.Condition{failed, stalled, tokens}, features, []conditions.Condition{queue, letters, stranded, producer, restart}))
 	o.rememberFailure(&status, changed)
 	o.rememberPosition(&status)
 	o.rememberWatermark(&status)
 	return status, slices.DeleteFunc(changed, func(t conditions.Transition) bool { return firstWord(t) || firstAllClear(t) })
+}
+
+// maxProblems is the schema's limit for status.problems.
+const maxProblems = 16
+
+// listProblems writes the problems of the conditions and all others in the report. A condition's
+// version of a problem wins, because it adds what the operator knows of pods and volumes.
+func (o *observation) listProblems(status *v1alpha1.WorkPullingFlowStatus, ready conditions.Condition, others []conditions.Condition) {
+	reported := flowstate.OfFlow(&o.flow.Status)
+	if o.stats.Connected {
+		reported = o.state().Problems(o.stats.Stats)
+	}
+	for _, p := range reported {
+		kind := flowstate.ConditionOf(p.Reason)
+		before, _ := o.lastTold(kind)
+		// Without a report, a problem stays for as long as its condition is repeated.
+		if now := meta.FindStatusCondition(status.Conditions, kind); now != nil && (o.stats.Connected || now.Message == before.Message) {
+			others = append(others, conditions.TrueWith(kind, p))
+		}
+	}
+	slices.SortStableFunc(others, func(a, b conditions.Condition) int { return a.Problem.Rank() - b.Problem.Rank() })
+	all := conditions.Problems(ready, others...)
+	status.Problems = all[:min(len(all), maxProblems)]
+	status.ConditionsHash = ""
+	// The hash is written only if readers need it: an older CRD drops it, and each reconcile would patch it.
+	if slices.ContainsFunc(status.Problems, func(p v1alpha1.Problem) bool {
+		return !slices.ContainsFunc(status.Conditions, flowstate.FromAPI(p).ShownBy)
+	}) {
+		status.ConditionsHash = flowstate.HashConditions(status.Conditions)
+	}
 }
 
 // firstAllClear matches a new flow's first report that nothing is wrong.

@@ -446,6 +446,9 @@ paths:
                         severity: {type: string, enum: [Error, Warning, Transient]}
                         cause: {type: string}
                         remedy: {type: string}
+                        job: {type: string, description: The job that the problem names.}
+                        key: {type: string, description: The key that the problem names.}
+                        worker: {type: string, description: The worker that the problem names.}
                   failure: {type: string, description: 'Why the flow is halted.'}
                   queueProblem: {type: string, description: 'Why operations of the queue fail.'}
                   queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}

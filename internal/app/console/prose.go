@@ -1,13 +1,11 @@
 package console
 
 import (
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
 )
 
 // span is a part of a sentence: plain text, code, or a link.
@@ -24,48 +22,32 @@ var commandPages = []struct{ command, text, page string }{
 	{"resume", "the Resume button", ""},
 }
 
-var aboutOneJob = []string{v1alpha1.ReasonJobTimesOut, v1alpha1.ReasonLastAttemptKept, v1alpha1.ReasonJobFailing, "JobHeldBack"}
-
-// quotedJob finds the id in the cause of a problem that is about one job.
-var quotedJob = regexp.MustCompile(`[Jj]ob ("(?:[^"\\]|\\.)+")`)
-
 // proseOf returns a diagnosis as a sentence that links to the job and the pages that it names.
 func proseOf(flow string, d client.Diagnosis) []span {
 	spans := spansOf(d.Cause)
-	found := quotedJob.FindStringSubmatch(d.Cause)
-	if found != nil && slices.Contains(aboutOneJob, d.Reason) {
-		if id, err := strconv.Unquote(found[1]); err == nil {
-			before, after, _ := strings.Cut(d.Cause, found[1])
-			spans = []span{{Text: before}, {Text: found[1], Link: link(flow, "job", "id", id)}, {Text: after}}
-		}
+	quoted := strings.Join(strings.Fields(strconv.Quote(d.Job)), " ") // a cause has single spaces
+	if before, after, found := strings.Cut(d.Cause, quoted); found && d.Job != "" {
+		spans = []span{{Text: before}, {Text: quoted, Link: link(flow, "job", "id", d.Job)}, {Text: after}}
 	}
 	if d.Remedy != "" {
 		for _, s := range spansOf("; " + d.Remedy) {
-			spans = append(spans, linkToPage(flow, s))
+			spans = append(spans, linkToPage(flow, d, s))
 		}
 	}
 	return append(spans, span{Text: "."})
 }
 
-func linkToPage(flow string, s span) span {
+func linkToPage(flow string, d client.Diagnosis, s span) span {
 	for _, p := range commandPages {
 		if s.Code && strings.Contains(s.Text+" ", "workpulling "+p.command+" "+flow+" ") {
-			return span{Text: p.text, Link: link(flow, p.page, filterOf(s.Text)...)}
+			var filter []string
+			if p.page == "jobs" {
+				filter = []string{"state", flowstate.JobState(d.Reason), "key", d.Key}
+			}
+			return span{Text: p.text, Link: link(flow, p.page, filter...)}
 		}
 	}
 	return s
-}
-
-// listFilter matches the flags of jobs list in a remedy, whose key is quoted for a shell.
-var listFilter = regexp.MustCompile(`--state ([\w-]+)(?: --key '((?:'\\''|[^'])*)')?`)
-
-// filterOf returns the query of the page that lists the same jobs as a command.
-func filterOf(command string) []string {
-	found := listFilter.FindStringSubmatch(command)
-	if found == nil {
-		return nil
-	}
-	return []string{"state", found[1], "key", strings.ReplaceAll(found[2], `'\''`, "'")}
 }
 
 // spansOf makes code of the text between backquotes.

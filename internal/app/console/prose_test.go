@@ -1,6 +1,8 @@
 package console
 
 import (
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +10,8 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/test/builders"
 )
 
 func TestDiagnosisLinksToPages(t *testing.T) {
@@ -18,7 +22,7 @@ func TestDiagnosisLinksToPages(t *testing.T) {
 		`Stuck; see <a href="/flows/f/dead-letters">the list of dead letters</a>.`: {Cause: "Stuck", Remedy: "see `workpulling dead-letters list f`"},
 		`Stuck; read <code>workpulling logs f</code>.`:                             {Cause: "Stuck", Remedy: "read `workpulling logs f`"},
 		`The app said <code>workpulling jobs list f</code>.`:                       {Cause: "The app said `workpulling jobs list f`"},
-		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`:      {Reason: v1alpha1.ReasonJobTimesOut, Cause: `Job "a\"b" is slow`},
+		`Job <a href="/flows/f/job?id=a%22b">&#34;a\&#34;b&#34;</a> is slow.`:      {Reason: v1alpha1.ReasonJobTimesOut, Job: `a"b`, Cause: `Job "a\"b" is slow`},
 	} {
 		var got strings.Builder
 		if err := templates.ExecuteTemplate(&got, "prose", proseOf("f", d)); err != nil {
@@ -45,8 +49,24 @@ func TestRemediesGetTheHint(t *testing.T) {
 }
 
 func TestALinkKeepsTheFilterOfItsCommand(t *testing.T) {
-	got := linkToPage("f", span{Code: true, Text: `workpulling jobs list f --state dead-lettered --key 'it'\''s' -n shop`})
+	got := linkToPage("f", client.Diagnosis{Reason: v1alpha1.ReasonKeysBlocked, Key: "it's"},
+		span{Code: true, Text: `workpulling jobs list f --state dead-lettered --key 'it'\''s' -n shop`})
 	if want := "/flows/f/jobs?key=it%27s&state=dead-lettered"; got.Link != want {
 		t.Errorf("the link is %q, want %q", got.Link, want)
+	}
+}
+
+func TestEveryProblemLinksToItsJobOrKey(t *testing.T) {
+	for _, report := range builders.TroubledReports() {
+		for _, p := range (flowstate.Flow{Name: "f"}).Problems(report.Stats) {
+			spans := proseOf("f", client.Diagnosis{Reason: p.Reason, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key})
+			want := url.QueryEscape(p.Job + p.Key)
+			if _, flags, found := strings.Cut(p.Remedy, "--state "); found {
+				want = strings.TrimPrefix(want+"&state="+strings.Trim(strings.Fields(flags)[0], "`;"), "&")
+			}
+			if !slices.ContainsFunc(spans, func(s span) bool { return strings.HasSuffix(s.Link, want) }) {
+				t.Errorf("%s has no link to %q: %v", p.Reason, want, spans)
+			}
+		}
 	}
 }

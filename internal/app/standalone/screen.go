@@ -29,8 +29,9 @@ type Screen struct {
 
 	mu       sync.Mutex
 	log      outputLog
-	status   []string          // what is shown last
-	troubles map[string]string // by flow: the label that announce saw last
+	status   []string             // what is shown last
+	troubles map[string]string    // by flow: the label that announce saw last
+	noticed  map[string]time.Time // by flow and reason: when a notice last applied
 }
 
 // every is how often the status is due.
@@ -100,6 +101,9 @@ func (s *Screen) show(statuses []Status) {
 		}
 		return
 	}
+	for _, status := range statuses {
+		s.printNotices(status)
+	}
 	if s.Quiet || s.Live {
 		s.announce(statuses)
 	}
@@ -128,6 +132,21 @@ func (s *Screen) show(statuses []Status) {
 		if i >= len(before) || before[i] != text {
 			s.write(text + "\n")
 		}
+	}
+}
+
+// printNotices prints the problems that have begun. One that returns within a minute is not repeated.
+func (s *Screen) printNotices(status Status) {
+	if s.noticed == nil {
+		s.noticed = map[string]time.Time{}
+	}
+	for _, p := range status.notices {
+		if status.Time.Sub(s.noticed[status.Flow+"/"+p.Reason]) > time.Minute {
+			s.write(s.erase() + "Flow " + status.Flow + ": " + printable(p.Message()) + "\n" + s.draw())
+		}
+	}
+	for _, p := range status.notices { // afterwards, because two problems can share a reason
+		s.noticed[status.Flow+"/"+p.Reason] = status.Time
 	}
 }
 

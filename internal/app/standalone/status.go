@@ -1,7 +1,6 @@
 package standalone
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -68,6 +67,7 @@ type Status struct {
 	// wantedSlots is above 0 while a job runs, or could start when the limits next allow it.
 	wantedSlots  int
 	loadProgress string
+	notices      []flowstate.Problem // the problems that the status line does not show
 }
 
 const (
@@ -107,17 +107,11 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		s.State = stateLoading
 	}
 	s.Counted = runtimeconfig.HasCounts(s.State, uint64(stats.Epoch))
-	failure := flow.Failure(report)
-	p := cmp.Or(flowstate.Blocking(flow.QueueProblem(report), failure), failure, flow.QueueWarning(report))
-	if p.Severity != v1alpha1.SeverityTransient {
-		s.Message = p.Message()
-	}
 	if s.State == stateRunning {
-		s.Message = cmp.Or(s.Message, flow.Delays(report).Message())
 		s.Stall = report.StallMessage
-		if s.Stall == "" && s.InFlight+s.Runnable == 0 { // the screen has no warnings
-			s.Stall = flow.BlockedKeys(report).Message()
-		}
+	}
+	for _, p := range s.Problems {
+		s.place(p)
 	}
 	if stats.Failure != nil {
 		if len(stats.Failures) == 0 {
@@ -128,6 +122,23 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		}
 	}
 	return s
+}
+
+// place gives a problem its field of the status line, or else makes it a notice.
+func (s *Status) place(p flowstate.Problem) {
+	condition := flowstate.ConditionOf(p.Reason)
+	atLimit := p.Reason == v1alpha1.ReasonBacklogFull || p.Reason == v1alpha1.ReasonResultsEvicted
+	ofQueue := condition == v1alpha1.ConditionQueueAvailable && !atLimit
+	switch {
+	case condition == "", p.Severity == v1alpha1.SeverityTransient, p.Reason == v1alpha1.ReasonJobsStalled,
+		p.Reason == v1alpha1.ReasonCallbackFailed, p.Reason == v1alpha1.ReasonJobsDeadLettered: // these have their own fields
+	case s.Message == "" && (ofQueue || condition == v1alpha1.ConditionDeliveryFailed || p.Reason == v1alpha1.ReasonJobsDelayed):
+		s.Message = p.Message()
+	case p.Reason == v1alpha1.ReasonKeysBlocked && s.State == stateRunning && s.Stall == "" && s.InFlight+s.Runnable == 0:
+		s.Stall = p.Message()
+	default:
+		s.notices = append(s.notices, p)
+	}
 }
 
 // done says that nothing is left to do without a person: every job is settled and its callback

@@ -54,26 +54,6 @@ func (f Flow) PatchCommand(field, value string) string {
 	return fmt.Sprintf("`kubectl patch wpf -n %s %s --type merge -p '{\"spec\": {%q: %s}}'`", f.Namespace, f.Name, field, value)
 }
 
-// Problems returns all that a producer's report shows, the most urgent first.
-func (f Flow) Problems(s *protocolv1.FlowStats) []Problem {
-	queue, failure := f.QueueProblem(s), f.Failure(s)
-	blocking := Blocking(queue, failure)
-	if s.GetState() == runtimeconfig.StateFailed || loadingOrStandby(s) {
-		return List(blocking) // the rest of the report is missing or out of date
-	}
-	all := []Problem{blocking, failure, f.Stall(s)}
-	for _, source := range s.GetSources() {
-		all = append(all, f.sourceFailure(source), f.ReadAheadBlocked(source))
-	}
-	all = append(all, operatorUnreachable(s), f.QueueWarning(s), f.waitingSuspect(s), f.BlockedKeys(s))
-	all = append(all, f.Slowdowns(s)...)
-	all = append(all, BacklogFull(s), Callback(s), f.DeadLetters(s), EvictedResults(s))
-	for _, source := range s.GetSources() {
-		all = append(all, setAside(source), SettingNotApplied(source))
-	}
-	return List(all...)
-}
-
 func operatorUnreachable(s *protocolv1.FlowStats) Problem {
 	if !s.GetOperatorUnreachable() {
 		return Problem{}
@@ -97,22 +77,4 @@ func Blocking(queue, failure Problem) Problem {
 		return queue
 	}
 	return failure
-}
-
-// InReport reports whether Problems decides on a reason. A producer's answer then replaces what
-// the operator last wrote.
-func InReport(reason string) bool {
-	switch reason {
-	case v1alpha1.ReasonConnectionSecretMissing, v1alpha1.ReasonQueueForeign, v1alpha1.ReasonQueueLocked,
-		v1alpha1.ReasonInsufficientMemory, v1alpha1.ReasonQueueFull, v1alpha1.ReasonStoreUnavailable, v1alpha1.ReasonQueueLoading,
-		v1alpha1.ReasonLoadFailed, v1alpha1.ReasonQueueFormatUnsupported, v1alpha1.ReasonQueueRegressed, v1alpha1.ReasonProtocolViolation,
-		v1alpha1.ReasonJobsStalled, v1alpha1.ReasonKeysBlocked, v1alpha1.ReasonBacklogFull, v1alpha1.ReasonCallbackFailed,
-		v1alpha1.ReasonJobsDeadLettered, v1alpha1.ReasonOldSnapshot, v1alpha1.ReasonVolumeNearlyFull, v1alpha1.ReasonConnectionChangeFailed,
-		v1alpha1.ReasonJobsDelayed, v1alpha1.ReasonJobTimesOut, v1alpha1.ReasonKeysFailing, v1alpha1.ReasonKeysFull,
-		v1alpha1.ReasonWorkerBroken, v1alpha1.ReasonWorkerPaused, v1alpha1.ReasonReplacementOverdue, v1alpha1.ReasonLastAttemptKept,
-		v1alpha1.ReasonResultsEvicted, v1alpha1.ReasonJobFailing:
-		return true
-	}
-	_, found := failedWrites[reason]
-	return found
 }

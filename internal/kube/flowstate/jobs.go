@@ -3,6 +3,7 @@ package flowstate
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
@@ -18,8 +19,8 @@ func Startable(s *protocolv1.FlowStats) int64 {
 	return max(s.Jobs.WantedSlots-s.InFlight, 0)
 }
 
-// Stall says why stored jobs do not move although workers are bound.
-func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
+// stall says why stored jobs do not move although workers are bound.
+func (f Flow) stall(s *protocolv1.FlowStats) Problem {
 	if s.GetStallMessage() == "" {
 		return Problem{}
 	}
@@ -36,18 +37,8 @@ func (f Flow) Stall(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonJobsStalled, s.GetStallMessage(), remedy).Causing("jobs do not move")
 }
 
-// Slowdowns returns the problems that hold up jobs although delivery goes on.
-func (f Flow) Slowdowns(s *protocolv1.FlowStats) []Problem {
-	specific := List(f.overdueReplacement(s), f.brokenWorkers(s), f.pausedWorkers(s), f.Delays(s), f.timingOut(s),
-		f.hungKey(s), f.failingKeys(s), f.fullKeys(s), lastAttempt(s))
-	if len(specific) > 0 || s.GetStallMessage() != "" || s.GetWaitingSuspect() != "" { // they say more about failures
-		return specific
-	}
-	return List(f.failingJob(s))
-}
-
-// Delays says that the handlers keep delaying jobs, as while a dependency is down.
-func (f Flow) Delays(s *protocolv1.FlowStats) Problem {
+// delays says that the handlers keep delaying jobs, as while a dependency is down.
+func (f Flow) delays(s *protocolv1.FlowStats) Problem {
 	if s.GetDelayReason() == "" {
 		return Problem{}
 	}
@@ -60,15 +51,17 @@ func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps exceeding its handler's timeout", s.GetTimingOutJob()),
-		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool()))
+		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool())).
+		about(Subject{Job: s.GetTimingOutJob()})
 }
 
 func (f Flow) failingJob(s *protocolv1.FlowStats) Problem {
-	if s.GetFailingJob() == "" {
+	explained := []string{s.GetTimingOutJob(), s.GetLastAttemptJob(), s.GetWaitingSuspect()}
+	if s.GetFailingJob() == "" || slices.Contains(explained, s.GetFailingJob()) {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobFailing, fmt.Sprintf("job %q has failed several attempts, and is retried", s.GetFailingJob()),
-		"read why with "+f.jobCommand("get", s.GetFailingJob())+", then remove the cause or cancel the job")
+		"read why with "+f.jobCommand("get", s.GetFailingJob())+", then remove the cause or cancel the job").about(Subject{Job: s.GetFailingJob()})
 }
 
 // waitingSuspect says that a job is kept off the last sound worker.
@@ -76,9 +69,10 @@ func (f Flow) waitingSuspect(s *protocolv1.FlowStats) Problem {
 	if s.GetWaitingSuspect() == "" {
 		return Problem{}
 	}
-	return Warning("JobHeldBack",
+	return Warning(v1alpha1.ReasonJobHeldBack,
 		fmt.Sprintf("job %q was running when its worker crashed or asked to be replaced, and is held back until a worker can be spared", s.GetWaitingSuspect()),
-		"add a worker, cancel the job, or start it with "+f.jobCommand("retry", s.GetWaitingSuspect())+" once a worker runs no other such job")
+		"add a worker, cancel the job, or start it with "+f.jobCommand("retry", s.GetWaitingSuspect())+" once a worker runs no other such job").
+		about(Subject{Job: s.GetWaitingSuspect()})
 }
 
 // WorkersNotConnected describes ready workers of which none is bound, as after a producer's restart.
@@ -91,8 +85,8 @@ func (f Flow) WorkersNotConnected() Problem {
 // ListDeadLetters returns the command that lists the flow's dead letters.
 func (f Flow) ListDeadLetters() string { return f.Command("workpulling dead-letters list " + f.Name) }
 
-// DeadLetters says that jobs wait for a person's decision.
-func (f Flow) DeadLetters(s *protocolv1.FlowStats) Problem {
+// deadLetters says that jobs wait for a person's decision.
+func (f Flow) deadLetters(s *protocolv1.FlowStats) Problem {
 	if s.GetDeadLetters() == 0 {
 		return Problem{}
 	}

@@ -18,8 +18,21 @@ type Problem struct {
 	// Cause and Remedy are clauses without a final period. Commands stand in backquotes.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy,omitempty"`
+	Subject
 	// AwaitsObject is set if the cause is a missing object that may be applied a moment later.
 	AwaitsObject bool `json:"-"`
+}
+
+// Subject is the job, key or worker that a problem names.
+type Subject struct {
+	Job    string `json:"job,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Worker string `json:"worker,omitempty"`
+}
+
+func (p Problem) about(s Subject) Problem {
+	p.Subject = s
+	return p
 }
 
 // New returns a problem whose severity follows from its reason.
@@ -50,7 +63,7 @@ func (p Problem) Causing(effect string) Problem {
 }
 
 // AsWarning returns p for an object that works in spite of it.
-func (p Problem) AsWarning() Problem { return Warning(p.Reason, p.Cause, p.Remedy) }
+func (p Problem) AsWarning() Problem { return Warning(p.Reason, p.Cause, p.Remedy).about(p.Subject) }
 
 // transient are the reasons that end without a person.
 var transient = []string{

@@ -46,22 +46,31 @@ func (f Flow) QueueProblem(s *protocolv1.FlowStats) Problem {
 	return New(v1alpha1.ReasonStoreUnavailable, what+s.GetQueueMessage(), f.repairStore())
 }
 
-// QueueWarning says what threatens a queue that works.
-func (f Flow) QueueWarning(s *protocolv1.FlowStats) Problem {
-	switch {
-	case !s.GetQueueAvailable():
+func (f Flow) nearlyFull(s *protocolv1.FlowStats) Problem {
+	if !s.GetQueueAvailable() || s.GetVolume() == nil {
 		return Problem{}
-	case s.GetVolume() != nil:
-		return f.lackOfRoom(Warning(v1alpha1.ReasonVolumeNearlyFull,
-			"large jobs may be refused and large results dropped, because the volume is nearly full", ""), s)
-	case s.GetConnectionMessage() != "": // the next restart would use that connection
-		return Warning(v1alpha1.ReasonConnectionChangeFailed, s.GetConnectionMessage(), f.repairStore())
+	}
+	return f.lackOfRoom(Warning(v1alpha1.ReasonVolumeNearlyFull,
+		"large jobs may be refused and large results dropped, because the volume is nearly full", ""), s)
+}
+
+// connectionChange says that the connection which the next restart would use does not work.
+func (f Flow) connectionChange(s *protocolv1.FlowStats) Problem {
+	if !s.GetQueueAvailable() || s.GetConnectionMessage() == "" {
+		return Problem{}
+	}
+	return Warning(v1alpha1.ReasonConnectionChangeFailed, s.GetConnectionMessage(), f.repairStore())
+}
+
+func heldSnapshot(s *protocolv1.FlowStats) Problem {
+	if !s.GetQueueAvailable() {
+		return Problem{}
 	}
 	return OldSnapshot(s.GetOldSnapshot())
 }
 
-// EvictedResults says that results were removed before the end of their retention.
-func EvictedResults(s *protocolv1.FlowStats) Problem {
+// evictedResults says that results were removed before the end of their retention.
+func evictedResults(s *protocolv1.FlowStats) Problem {
 	if s.GetEvictedResults() == 0 {
 		return Problem{}
 	}

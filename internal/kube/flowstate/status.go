@@ -1,6 +1,9 @@
 package flowstate
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -11,23 +14,42 @@ import (
 
 // ToAPI returns p as an entry of status.problems.
 func (p Problem) ToAPI() v1alpha1.Problem {
-	return v1alpha1.Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy}
+	return v1alpha1.Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key, Worker: p.Worker}
 }
 
 // FromAPI is the reverse of ToAPI.
 func FromAPI(p v1alpha1.Problem) Problem {
-	return Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy}
+	return Problem{Reason: p.Reason, Severity: p.Severity, Cause: p.Cause, Remedy: p.Remedy, Subject: Subject{p.Job, p.Key, p.Worker}}
 }
 
 // ShownBy reports whether a condition's message was made from p.
 func (p Problem) ShownBy(c metav1.Condition) bool { return strings.Contains(c.Message, p.Message()) }
 
-// OfStatus returns the problems in the status of a flow or a pool.
+// HashConditions returns the value of status.conditionsHash.
+func HashConditions(conditions []metav1.Condition) string {
+	var text []byte
+	for _, c := range conditions {
+		text = fmt.Appendf(text, "%q%q%q%q", c.Type, c.Status, c.Reason, c.Message)
+	}
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:8])
+}
+
+// OfFlow returns the problems in the status of a flow.
+func OfFlow(s *v1alpha1.WorkPullingFlowStatus) []Problem {
+	return ofStatus(s.Conditions, s.Problems, s.ConditionsHash == HashConditions(s.Conditions))
+}
+
+// OfStatus returns the problems in a status that has no hash of its conditions, such as a pool's.
 func OfStatus(conditions []metav1.Condition, recorded []v1alpha1.Problem) []Problem {
+	return ofStatus(conditions, recorded, false)
+}
+
+func ofStatus(conditions []metav1.Condition, recorded []v1alpha1.Problem, current bool) []Problem {
 	var problems []Problem
 	for _, entry := range recorded {
 		// After a rollback, the operator changes the conditions and leaves status.problems behind.
-		if p := FromAPI(entry); slices.ContainsFunc(conditions, p.ShownBy) {
+		if p := FromAPI(entry); current || slices.ContainsFunc(conditions, p.ShownBy) {
 			problems = append(problems, p)
 		}
 	}

@@ -30,7 +30,7 @@ func (f Flow) brokenWorkers(s *protocolv1.FlowStats) Problem {
 	return BrokenWorker(w.PodName, w.BrokenReason, n, f.Either(
 		"unless its pool keeps broken workers, the operator replaces it; if this lasts, check the node that "+
 			f.Command("kubectl get pod "+w.PodName+" -o wide")+" shows",
-		"unless its pool keeps broken workers, the run restarts it; if this lasts, check its output and the device that it uses"))
+		"unless its pool keeps broken workers, the run restarts it; if this lasts, check its output and the device that it uses")).about(Subject{Worker: w.PodName})
 }
 
 // pausedWorkers names a worker that keeps failing while it is open whether the worker or its jobs are at fault.
@@ -43,7 +43,7 @@ func (f Flow) pausedWorkers(s *protocolv1.FlowStats) Problem {
 		"worker "+w.PodName+" keeps failing"+likeOthers(n)+", so it gets only trial jobs until one succeeds (last failure: "+w.PauseReason+")",
 		"it counts as broken once other workers have finished its jobs, unless those are all of one key; to find the cause now, "+f.Either(
 			"read "+f.Command("kubectl logs "+w.PodName)+", and check the node that "+f.Command("kubectl get pod "+w.PodName+" -o wide")+" shows",
-			"check its output and the device that it uses"))
+			"check its output and the device that it uses")).about(Subject{Worker: w.PodName})
 }
 
 // firstWorkerWith counts the workers that have a reason, and returns the first of them by name.
@@ -76,7 +76,7 @@ func (f Flow) overdueReplacement(s *protocolv1.FlowStats) Problem {
 	name := s.Workers[i].PodName
 	return Warning(v1alpha1.ReasonReplacementOverdue, "worker "+name+" starts no more jobs, and still waits to be replaced", f.Either(
 		"check that the operator runs and is not older than the workers, or run "+f.Command("kubectl delete pod "+name),
-		"see the output of the run"))
+		"see the output of the run")).about(Subject{Worker: name})
 }
 
 // lastAttempt says that a job waits for another worker than the one that has failed it.
@@ -86,5 +86,6 @@ func lastAttempt(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonLastAttemptKept,
 		fmt.Sprintf("job %q has failed on worker %s, and keeps its last attempt for another worker", s.GetLastAttemptJob(), s.GetLastAttemptWorker()),
-		"wait until another worker is free, add a worker, or cancel the job")
+		"wait until another worker is free, add a worker, or cancel the job").
+		about(Subject{Job: s.GetLastAttemptJob(), Worker: s.GetLastAttemptWorker()})
 }

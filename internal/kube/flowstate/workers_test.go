@@ -28,6 +28,9 @@ func TestWarningsNameAWorker(t *testing.T) {
 		Warning("LastAttemptKept", `job "j" has failed on worker w-1, and keeps its last attempt for another worker`,
 			"wait until another worker is free, add a worker, or cancel the job"),
 	}
+	for i, subject := range []Subject{{Worker: "w-3"}, {Worker: "w-1"}, {Worker: "w-4"}, {Job: "j", Worker: "w-1"}} {
+		want[i].Subject = subject
+	}
 	got := Flow{Name: "f", Namespace: "shop"}.Problems(report)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -48,7 +51,7 @@ func TestAPausedPoolSuggestsARestart(t *testing.T) {
 			"if the workers themselves are at fault, replace them with `workpulling rollout restart p -n shop`",
 		"": "look at the waiting jobs with `workpulling jobs list f --state stored`; " + ifBad + "if the workers themselves are at fault, restart the run",
 	} {
-		if diff := cmp.Diff(want, Flow{Name: "f", Namespace: namespace}.Stall(report).Remedy); diff != "" {
+		if diff := cmp.Diff(want, Flow{Name: "f", Namespace: namespace}.stall(report).Remedy); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}

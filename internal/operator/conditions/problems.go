@@ -26,6 +26,9 @@ func TrueWith(kind string, p flowstate.Problem) Condition { return True(kind, p.
 func (c Condition) Showing(p flowstate.Problem) Condition {
 	p.Remedy = truncate(p.Remedy, maxRemedy)
 	p.Cause = truncate(cmp.Or(p.Cause, p.Reason), maxMessage-len("; ")-len(p.Remedy))
+	if max(len(p.Job), len(p.Key), len(p.Worker)) > maxMessage {
+		p.Subject = flowstate.Subject{} // a cut name would be that of something else
+	}
 	c.Problem, c.Message = p.Rated(), p.Message()
 	return c
 }
@@ -36,13 +39,15 @@ func (c Condition) AsProblem() flowstate.Problem {
 }
 
 // Problems returns status.problems: why the object is not ready, and the problems of the other
-// conditions in their order. Each reason stands once.
+// conditions in their order. Each reason stands once for a job, key or worker.
 func Problems(ready Condition, others ...Condition) (list []v1alpha1.Problem) {
 	if ready.Status != metav1.ConditionTrue {
 		list = append(list, ready.AsProblem().ToAPI())
 	}
 	for _, c := range append(others, ready) {
-		listed := slices.ContainsFunc(list, func(p v1alpha1.Problem) bool { return p.Reason == c.Problem.Reason })
+		listed := slices.ContainsFunc(list, func(p v1alpha1.Problem) bool {
+			return p.Reason == c.Problem.Reason && flowstate.FromAPI(p).Subject == c.Problem.Subject
+		})
 		if c.Problem.Found() && !listed {
 			list = append(list, c.Problem.ToAPI())
 		}

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -30,11 +31,24 @@ func statusDiffers(a, b Snapshot) bool {
 	if a.Stats == nil {
 		return false
 	}
-	return !proto.Equal(statusFields(a.Stats), statusFields(b.Stats))
+	return !proto.Equal(statusFields(a.Stats), statusFields(b.Stats)) || !slices.Equal(reasons(a.Stats), reasons(b.Stats))
+}
+
+// reasons returns those of the problems that a status takes from a report. The jobs and failures that
+// they name change too often to be worth a write.
+func reasons(s *protocolv1.FlowStats) (list []string) {
+	for _, p := range (flowstate.Flow{}).Problems(s) {
+		// JobFailing comes and goes with the job that it names, so statusFields compares it.
+		if flowstate.InReport(p.Reason) && p.Reason != v1alpha1.ReasonJobFailing {
+			list = append(list, p.Reason)
+		}
+	}
+	return list
 }
 
 // statusFields returns a copy of stats for comparison. It clears what no status shows, such as totals
-// and ages, and reduces to 0 or 1 the counts of which a status shows only whether they are zero.
+// and ages, and what reasons covers. It reduces to 0 or 1 the counts of which a status shows only
+// whether they are zero.
 func statusFields(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	v, _ := proto.Clone(stats).(*protocolv1.FlowStats)
 	v.AcceptedTotal, v.ConfirmedTotal, v.RedeliveredTotal = 0, 0, 0
@@ -44,15 +58,14 @@ func statusFields(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 	if v.FailingJob != "" {
 		v.FailingJob = "any" // in a flow with many bad jobs, it changes all the time
 	}
-	if v.DelayReason != "" {
-		v.DelayReason = "delayed" // each job may give another reason
-	}
+	v.DelayReason = ""
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}
 	if v.Jobs != nil {
 		v.Jobs.WantedSlots = min(flowstate.Startable(stats), 1)
-		v.Jobs.FailingKeys, v.Jobs.FullKeys = min(v.Jobs.FailingKeys, 1), min(v.Jobs.FullKeys, 1)
+		v.Jobs.FailingKeys, v.Jobs.FullKeys = 0, 0
+		v.Jobs.Outage = false
 	}
 	for _, s := range v.Sources {
 		s.StoredTotal = 0

@@ -1,0 +1,33 @@
+package flowstats
+
+import (
+	"testing"
+
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/test/builders"
+)
+
+func TestEveryProblemIsPublished(t *testing.T) {
+	var alone Snapshot
+	for _, report := range builders.TroubledReports() {
+		next := Snapshot{Stats: report.Stats}
+		if !statusDiffers(alone, next) {
+			t.Errorf("%v is not published", report.Want)
+		}
+		if len(report.Want) == 1 {
+			alone = next
+		}
+	}
+}
+
+func TestDetailsOfProblemsAreNotPublished(t *testing.T) {
+	snapshot := func(text string, flag bool) Snapshot {
+		return Snapshot{Stats: &protocolv1.FlowStats{
+			State: "Running", QueueAvailable: true, FailingJob: text, WaitingSuspect: "held " + text, TimingOutJob: "a", DelayReason: text,
+			OperatorUnreachable: flag, Jobs: &protocolv1.JobCounts{Outage: flag},
+		}}
+	}
+	if statusDiffers(snapshot("a", false), snapshot("b", true)) {
+		t.Error("the status differs")
+	}
+}
