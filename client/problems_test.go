@@ -6,11 +6,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/test/builders"
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 )
 
 func TestListAndDetailShowEveryProblem(t *testing.T) {
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		detail := healthy()
 		detail.report.Problems = flowstate.FlowOf("shop", detail.flow).Problems(report.Stats)
 		stored := &detail.flow.Status

@@ -10,12 +10,12 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 	"github.com/workpulling/workpulling/runtime/protocol"
-	"github.com/workpulling/workpulling/test/builders"
 )
 
 func TestStatusShowsEveryProblem(t *testing.T) {
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		report.Stats.Capabilities = protocol.AllCapabilities.Names()
 		o := serving().reporting(report.Stats)
 		o.flow.Spec.Keys = &v1alpha1.KeysSpec{Ordering: v1alpha1.OrderingStrict}
@@ -51,7 +51,7 @@ func TestStatusShowsEveryProblem(t *testing.T) {
 
 func TestProblemsFitTheSchema(t *testing.T) {
 	o := serving()
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		proto.Merge(o.stats.Stats, report.Stats)
 	}
 	o.stats.Stats.TimingOutJob = strings.Repeat("x", 2000)

@@ -4104,6 +4104,17 @@ spec:
                         maxLength: 1024
                         minLength: 1
                         type: string
+                      job:
+                        description: job is the id of the job that a flow's problem
+                          names.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      key:
+                        description: key is the key that a flow's problem names.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
                       reason:
                         description: reason is a CamelCase identifier, as in a condition's
                           reason.
@@ -4123,6 +4134,11 @@ spec:
                         - Error
                         - Warning
                         - Transient
+                        type: string
+                      worker:
+                        description: worker is the worker that a flow's problem names.
+                        maxLength: 1024
+                        minLength: 1
                         type: string
                     required:
                     - cause
@@ -4155,11 +4171,22 @@ spec:
                 description: problems are what the conditions report as wrong, the
                   most urgent first.
                 items:
-                  description: Problem holds the parts of a condition's message, so
-                    that programs need not parse it.
+                  description: Problem is one thing that is wrong, in parts, so that
+                    programs need not parse a message.
                   properties:
                     cause:
                       description: cause says what is wrong.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    job:
+                      description: job is the id of the job that a flow's problem
+                        names.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    key:
+                      description: key is the key that a flow's problem names.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -4182,6 +4209,11 @@ spec:
                       - Error
                       - Warning
                       - Transient
+                      type: string
+                    worker:
+                      description: worker is the worker that a flow's problem names.
+                      maxLength: 1024
+                      minLength: 1
                       type: string
                   required:
                   - cause

@@ -4336,6 +4336,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              conditionsHash:
+                description: conditionsHash identifies the conditions with which problems
+                  was written. It stops matching when an older operator changes them.
+                maxLength: 64
+                minLength: 1
+                type: string
               deadLetters:
                 description: deadLetters is the number of jobs that exhausted their
                   attempts or were rejected. They stay until re-driven or dropped.
@@ -4507,14 +4513,25 @@ spec:
                     type: integer
                 type: object
               problems:
-                description: problems are what the conditions report as wrong, the
-                  most urgent first.
+                description: problems are what is wrong with the flow, the most urgent
+                  first. A condition shows only one of its problems.
                 items:
-                  description: Problem holds the parts of a condition's message, so
-                    that programs need not parse it.
+                  description: Problem is one thing that is wrong, in parts, so that
+                    programs need not parse a message.
                   properties:
                     cause:
                       description: cause says what is wrong.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    job:
+                      description: job is the id of the job that a flow's problem
+                        names.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    key:
+                      description: key is the key that a flow's problem names.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -4537,6 +4554,11 @@ spec:
                       - Error
                       - Warning
                       - Transient
+                      type: string
+                    worker:
+                      description: worker is the worker that a flow's problem names.
+                      maxLength: 1024
+                      minLength: 1
                       type: string
                   required:
                   - cause

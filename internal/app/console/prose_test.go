@@ -11,7 +11,7 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/client"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
-	"github.com/workpulling/workpulling/test/builders"
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 )
 
 func TestDiagnosisLinksToPages(t *testing.T) {
@@ -57,7 +57,7 @@ func TestALinkKeepsTheFilterOfItsCommand(t *testing.T) {
 }
 
 func TestEveryProblemLinksToItsJobOrKey(t *testing.T) {
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		for _, p := range (flowstate.Flow{Name: "f"}).Problems(report.Stats) {
 			spans := proseOf("f", client.Diagnosis{Reason: p.Reason, Cause: p.Cause, Remedy: p.Remedy, Job: p.Job, Key: p.Key})
 			want := url.QueryEscape(p.Job + p.Key)

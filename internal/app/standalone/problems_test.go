@@ -7,15 +7,15 @@ import (
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 	"github.com/workpulling/workpulling/runtime/endpoint"
-	"github.com/workpulling/workpulling/test/builders"
 )
 
 func TestScreenShowsEveryProblemOnce(t *testing.T) {
 	inOtherWords := map[string]string{
 		v1alpha1.ReasonJobsStalled: "no credit", v1alpha1.ReasonCallbackFailed: "status 502", v1alpha1.ReasonJobsDeadLettered: "1 dead letters",
 	}
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		var stats endpoint.ProducerStats
 		stats.Epoch = 1
 		stats.DeadLetters = report.Stats.DeadLetters

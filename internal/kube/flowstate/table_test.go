@@ -6,15 +6,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
-	"github.com/workpulling/workpulling/test/builders"
 )
 
 // The tests of all views use these reports, so a row without one would go untested.
 func TestEveryRowHasATroubledReport(t *testing.T) {
-	reports := builders.TroubledReports()
+	reports := problemtest.TroubledReports()
 	for _, r := range table {
-		finds := func(report builders.TroubledReport) bool {
+		finds := func(report problemtest.TroubledReport) bool {
 			return slices.Contains(r.reasons, r.find(Flow{}, report.Stats).Reason)
 		}
 		if r.condition != "" && !slices.ContainsFunc(reports, finds) {

@@ -3,13 +3,13 @@ package flowstats
 import (
 	"testing"
 
+	"github.com/workpulling/workpulling/internal/testkit/problemtest"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
-	"github.com/workpulling/workpulling/test/builders"
 )
 
 func TestEveryProblemIsPublished(t *testing.T) {
 	var alone Snapshot
-	for _, report := range builders.TroubledReports() {
+	for _, report := range problemtest.TroubledReports() {
 		next := Snapshot{Stats: report.Stats}
 		if !statusDiffers(alone, next) {
 			t.Errorf("%v is not published", report.Want)

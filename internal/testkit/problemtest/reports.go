@@ -1,4 +1,5 @@
-package builders
+// Package problemtest has the reports with which every view of a flow's problems is tested.
+package problemtest
 
 import (
 	"google.golang.org/protobuf/proto"
