@@ -160,8 +160,8 @@ type WorkerPoolSpec struct {
 
 	// maxJobsPerWorker is the most jobs that one worker starts, of all flows together.
 	// The worker is replaced when they have ended, so with 1 each job gets a fresh pod.
-	// Such a pool stops while the operator is down, and gets a new runtime as if
-	// runtime.updatePolicy were Rolling. Absent means no limit.
+	// Such a pool stops while the operator is down, and replaces workers whose runtime
+	// may ignore the limit. Absent means no limit.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=1

@@ -8,40 +8,15 @@ import (
 	"github.com/workpulling/workpulling/api/v1alpha1"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/operator/features"
 	"github.com/workpulling/workpulling/internal/operator/flowstats"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
-// feature is a field of the spec that the first release ignores, with the capabilities it needs.
-type feature struct {
-	field             string
-	producer, workers protocol.Capabilities
-	// recent is set if the producer must also report LimitsKeysAndRetries.
-	recent bool
-	// judgesWorkers is set if it must also report JudgesWorkers.
-	judgesWorkers bool
-}
-
-// features returns those that the flow and its pools use.
-func (o *observation) features() (used []feature) {
-	spec := &o.flow.Spec
-	add := func(set bool, f feature) {
-		if set {
-			used = append(used, f)
-		}
-	}
-	add(spec.Keys != nil, feature{field: "spec.keys", producer: protocol.CanSchedule})
-	add(spec.Keys != nil && spec.Keys.MaxJobs > 0, feature{field: "spec.keys.maxJobs", producer: protocol.CanSchedule, recent: true})
-	add(spec.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter, feature{field: "spec.redelivery.afterExpiry", producer: protocol.CanSchedule, recent: true})
-	add(spec.Redelivery.PausePolicy == v1alpha1.PauseNever, feature{field: "spec.redelivery.pausePolicy", judgesWorkers: true})
-	add(slices.ContainsFunc(o.pools, func(p v1alpha1.WorkerPool) bool { return p.Spec.MaxJobsPerWorker > 0 }),
-		feature{field: "a pool's spec.maxJobsPerWorker", judgesWorkers: true})
-	add(spec.Limits != nil, feature{field: "spec.limits", producer: protocol.CanSchedule})
-	add(spec.WakeAheadSeconds > 0, feature{field: "spec.wakeAheadSeconds", producer: protocol.CanSchedule})
-	add(spec.Results != nil, feature{field: "spec.results", producer: protocol.CanKeepResults, workers: protocol.CanKeepResults})
-	add(spec.Callback.URL != "", feature{field: "spec.callback", producer: protocol.CanCallBack})
-	return used
+// features returns those in use that the producer's report can confirm.
+func (o *observation) features() []features.Feature {
+	return slices.DeleteFunc(features.Used(&o.flow.Spec, o.pools...), features.Feature.PoolOnly)
 }
 
 // featureConditions returns the conditions that the spec calls for, and the types of the others.
@@ -71,7 +46,7 @@ func (o *observation) featuresSupported() conditions.Condition {
 		return o.unreported(kind)
 	}
 	announced := protocol.CapabilitiesOf(s.Capabilities)
-	queueLacks := ignored(used, func(f feature) bool { return announced.Has(f.producer) })
+	queueLacks := ignored(used, func(f features.Feature) bool { return announced.Has(f.Queue) })
 	switch fields := ignoredByProducer(used, s); {
 	case queueLacks != "" && s.Jobs != nil: // the runtime is not that of the first release
 		return conditions.FalseBecause(kind, flowstate.New(v1alpha1.ReasonQueueOutdated,
@@ -91,7 +66,7 @@ func (o *observation) featuresSupported() conditions.Condition {
 	var fields string
 	for _, w := range s.Workers {
 		has := protocol.CapabilitiesOf(w.Capabilities)
-		if missing := ignored(used, func(f feature) bool { return has.Has(f.workers) }); missing != "" {
+		if missing := ignored(used, func(f features.Feature) bool { return has.Has(f.Workers) }); missing != "" {
 			pools, fields = append(pools, w.Pool), missing
 		}
 	}
@@ -102,19 +77,16 @@ func (o *observation) featuresSupported() conditions.Condition {
 	return conditions.True(kind, v1alpha1.ReasonFeaturesSupported, "")
 }
 
-func ignoredByProducer(used []feature, s *protocolv1.FlowStats) string {
-	has := protocol.CapabilitiesOf(s.Capabilities)
-	return ignored(used, func(f feature) bool {
-		return has.Has(f.producer) && (!f.recent || s.LimitsKeysAndRetries) && (!f.judgesWorkers || s.JudgesWorkers)
-	})
+func ignoredByProducer(used []features.Feature, s *protocolv1.FlowStats) string {
+	return ignored(used, func(f features.Feature) bool { return f.SupportedBy(s) })
 }
 
 // ignored names the fields that are not supported. Empty means none.
-func ignored(used []feature, supported func(feature) bool) string {
+func ignored(used []features.Feature, supported func(features.Feature) bool) string {
 	var fields []string
 	for _, f := range used {
 		if !supported(f) {
-			fields = append(fields, f.field)
+			fields = append(fields, f.Field)
 		}
 	}
 	return strings.Join(fields, ", ")

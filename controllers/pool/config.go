@@ -118,11 +118,3 @@ func (r *Reconciler) pruneConfigs(ctx context.Context, o *observation) error {
 	}
 	return nil
 }
-
-// rollsRuntime reports whether workers are replaced for a new sidecar. Whatever its update policy, a
-// pool does that if it has settings which a released sidecar would silently ignore.
-func rollsRuntime(pool *v1alpha1.WorkerPool) bool {
-	http := pool.Spec.Handler.HTTP
-	return pool.Spec.Runtime.UpdatePolicy == v1alpha1.UpdateRolling || pool.Spec.MaxJobsPerWorker > 0 ||
-		http != nil && (http.RejectStatuses != nil || http.DelayStatuses != nil)
-}

@@ -28,6 +28,7 @@ import (
 	"github.com/workpulling/workpulling/internal/kube/podhealth"
 	"github.com/workpulling/workpulling/internal/operator/children"
 	"github.com/workpulling/workpulling/internal/operator/conditions"
+	"github.com/workpulling/workpulling/internal/operator/features"
 	"github.com/workpulling/workpulling/internal/operator/panics"
 	"github.com/workpulling/workpulling/internal/operator/workercontrol"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -294,7 +295,7 @@ func (r *Reconciler) snapshot(pool *v1alpha1.WorkerPool, pods []corev1.Pod, stat
 	s := Snapshot{
 		Desired: desired, MaxSurge: surge, MaxUnavailable: unavailable,
 		Revision: revision, RuntimeRevision: runtimeRevision,
-		RollRuntime:  rollsRuntime(pool),
+		RollRuntime:  pool.Spec.Runtime.UpdatePolicy == v1alpha1.UpdateRolling,
 		Paused:       pool.IsPaused(),
 		Deleting:     pool.DeletionTimestamp != nil,
 		DrainTimeout: time.Duration(pool.DrainTimeoutSeconds()) * time.Second,
@@ -318,6 +319,7 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *p
 		Counted:  pod.Labels[v1alpha1.LabelPoolUID] == string(pool.UID),
 		Draining: draining, AskedFor: askedFor, Evictable: evictableOf(pod), pod: pod, node: pod.Spec.NodeName,
 	}
+	w.lacksFeature = features.WorkerLacks(pool, pod.Annotations)
 	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(permanentLabels(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {
 		w.DrainingFor = state.drainingFor(pod.UID, now)

@@ -65,6 +65,8 @@ type Worker struct {
 	Age             time.Duration
 	Revision        string
 	RuntimeRevision string
+	// lacksFeature says that its runtime may ignore a setting of the pool.
+	lacksFeature bool
 	// Terminating pods are being deleted, by anyone; terminal ones have ended and will not run again.
 	Terminating bool
 	Terminal    bool
@@ -156,9 +158,10 @@ func (w Worker) finishing() bool {
 func (w Worker) knownIdle() bool { return !w.Started || w.Work != nil && w.Work.InFlight == 0 }
 
 // outdated says whether a rollout has to replace the worker. The update policy does not protect
-// a runtime that cannot start, or a worker whose tokens are revoked.
+// a runtime that cannot start or lacks a needed feature, or a worker whose tokens are revoked.
 func (s Snapshot) outdated(w Worker) bool {
-	return w.Revision != s.Revision || w.revoked || (s.RollRuntime || w.blocked) && w.RuntimeRevision != s.RuntimeRevision
+	rollRuntime := s.RollRuntime || w.blocked || w.lacksFeature
+	return w.Revision != s.Revision || w.revoked || (rollRuntime && w.RuntimeRevision != s.RuntimeRevision)
 }
 
 // targetRevision is the revision that new workers get.

@@ -15,6 +15,9 @@ func (o *observation) keepWorkers() {
 	o.reconcileProblem = children.Unreadable(o.pool)
 	s := &o.snapshot
 	s.Unrecorded, s.RollRuntime = true, false
+	for i := range s.Workers {
+		s.Workers[i].lacksFeature = false
+	}
 	s.Revision = o.pool.Status.UpdateRevision
 	s.Desired = max(s.Desired, count(s.Workers, Worker.live))
 	if o.pool.HasAutoscaling() || o.pool.Spec.ScaleToZero != nil {
