@@ -38,6 +38,8 @@ type backend interface {
 	// objects returns all flows and pools.
 	objects(ctx context.Context) (objects, error)
 	setSuspended(ctx context.Context, flow string, suspended bool) error
+	// suspendDispatch ends a full suspension only after await has seen the new one in force.
+	suspendDispatch(ctx context.Context, flow string, await func(context.Context) error) error
 	// user returns the name of the caller.
 	user(ctx context.Context) (string, error)
 	// deniesAdmin reports whether the caller lacks the right to use the admin role.
@@ -79,7 +81,7 @@ func (f *Flow) Suspend(ctx context.Context) error {
 	return f.setSuspended(ctx, true)
 }
 
-// Resume undoes Suspend.
+// Resume undoes Suspend and SuspendDispatch.
 func (f *Flow) Resume(ctx context.Context) error {
 	return f.setSuspended(ctx, false)
 }

@@ -128,16 +128,37 @@ func (c *cluster) flow(ctx context.Context, name string) (*v1alpha1.WorkPullingF
 }
 
 func (c *cluster) setSuspended(ctx context.Context, flow string, suspended bool) error {
-	if err := c.logIn(ctx); err != nil {
+	spec := `{"suspend":"Disabled","suspendDispatch":null}`
+	if suspended {
+		spec = `{"suspend":"Enabled"}`
+	}
+	_, err := c.patchSpec(ctx, flow, spec)
+	return err
+}
+
+func (c *cluster) suspendDispatch(ctx context.Context, name string, await func(context.Context) error) error {
+	flow, err := c.patchSpec(ctx, name, `{"suspendDispatch":"Enabled"}`)
+	if err != nil {
 		return err
 	}
-	value := v1alpha1.SwitchDisabled
-	if suspended {
-		value = v1alpha1.SwitchEnabled
+	if flow.Spec.SuspendDispatch != v1alpha1.SwitchEnabled {
+		return errorf(ErrUnsupported, "flow %s is unchanged, because the cluster's CRD lacks spec.suspendDispatch; upgrade the CRDs", name)
 	}
-	err := c.custom.Patch(types.MergePatchType).Namespace(c.namespace).Resource(resourceFlows).Name(flow).
-		Body(fmt.Appendf(nil, `{"spec":{"suspend":%q}}`, value)).Do(ctx).Error()
-	return c.explainForFlow(ctx, err, "patch", flow, access.Admin)
+	if err := await(ctx); err != nil || !flow.IsSuspended() {
+		return err
+	}
+	_, err = c.patchSpec(ctx, name, `{"suspend":"Disabled"}`)
+	return err
+}
+
+func (c *cluster) patchSpec(ctx context.Context, name, spec string) (*v1alpha1.WorkPullingFlow, error) {
+	if err := c.logIn(ctx); err != nil {
+		return nil, err
+	}
+	var flow v1alpha1.WorkPullingFlow
+	err := c.custom.Patch(types.MergePatchType).Namespace(c.namespace).Resource(resourceFlows).Name(name).
+		Body(fmt.Appendf(nil, `{"spec":%s}`, spec)).Do(ctx).Into(&flow)
+	return &flow, c.explainForFlow(ctx, err, "patch", name, access.Admin)
 }
 
 func (c *cluster) user(ctx context.Context) (string, error) {

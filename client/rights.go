@@ -15,7 +15,7 @@ type Rights struct {
 	Submit bool
 	// Manage allows reading payloads, and every operation on any job or dead letter.
 	Manage bool
-	// Suspend allows Suspend and Resume.
+	// Suspend allows Suspend, SuspendDispatch and Resume.
 	Suspend bool
 }
 

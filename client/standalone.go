@@ -91,6 +91,10 @@ func (s *standalone) setSuspended(ctx context.Context, flow string, suspended bo
 	return s.call(ctx, http.MethodPost, "/"+flow+operation, nil)
 }
 
+func (s *standalone) suspendDispatch(ctx context.Context, flow string, _ func(context.Context) error) error {
+	return s.call(ctx, http.MethodPost, "/"+flow+"/suspend-dispatch", nil)
+}
+
 func (s *standalone) user(context.Context) (string, error) { return localUser, nil }
 func (s *standalone) reset(string)                         { s.close() }
 func (s *standalone) close()                               { s.transport.CloseIdleConnections() }

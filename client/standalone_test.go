@@ -171,6 +171,18 @@ func TestSuspendAndResume(t *testing.T) {
 	f.Expect(status.Diagnosis.String()).To(Equal("There is no flow wrods in this run; create it, or check the name (flows here: words)."))
 }
 
+func TestSuspendDispatchStoresJobsUntilResume(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	f.start("", 1)
+	f.Expect(f.flow.Suspend(ctx)).To(Succeed())
+	f.Expect(f.flow.SuspendDispatch(ctx)).To(Succeed())
+	f.Expect(f.flow.Submit(ctx, texts("a"), client.SubmitOptions{})).To(Equal(client.SubmitCounts{New: 1}))
+	f.eventuallyStatus().Should(And(HaveField("State", "Suspended"), HaveField("Live.Workers", HaveLen(1)),
+		HaveField("Counts.Runnable", BeEquivalentTo(1)), HaveField("Diagnosis.Cause", ContainSubstring("stores new jobs"))))
+	f.Expect(f.flow.Resume(ctx)).To(Succeed())
+	f.eventuallyStatus().Should(And(HaveField("State", "Running"), HaveField("Live.Totals.Confirmed", BeEquivalentTo(1))))
+}
+
 func TestSubmitOutlastsAFullBacklogAndARestart(t *testing.T) {
 	f, ctx := newFixture(t), t.Context()
 	f.Expect(f.flow.Submit(ctx, texts("a"), client.SubmitOptions{})).Error().To(MatchError(ContainSubstring("no run is active")))

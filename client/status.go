@@ -13,7 +13,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
-	"github.com/workpulling/workpulling/internal/kube/access"
 	"github.com/workpulling/workpulling/internal/kube/flowstate"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
@@ -77,7 +76,7 @@ func (f *Flow) Status(ctx context.Context) (Status, error) {
 func (f *Flow) status(ctx context.Context, all objects, live bool) Status {
 	o := all.observe(f.client.namespace, f.name)
 	if live && o.flow != nil {
-		r, err := fetch[report](ctx, f, request{role: access.Viewer, path: "status", timeout: statusTimeout})
+		r, err := f.report(ctx)
 		if o.liveError, _ = errors.AsType[*Error](err); err == nil {
 			o.report = &r
 		}

@@ -136,7 +136,8 @@ const (
 	// shows a problem yet.
 	ReasonWorkersUnready = "WorkersUnready"
 	// ReasonSuspended: the flow is suspended, and stored jobs are kept. Ready is True
-	// while spec.suspend is Enabled, and False while the flow resumes.
+	// while spec.suspend or spec.suspendDispatch is Enabled, and False
+	// while the flow resumes.
 	ReasonSuspended = "Suspended"
 	// ReasonDeleting: the object is being deleted; the message says what it waits
 	// for.

@@ -28,6 +28,8 @@ import (
 // +kubebuilder:printcolumn:name="Runnable",type=integer,priority=1,JSONPath=`.status.jobs.runnable`
 // +kubebuilder:printcolumn:name="Running",type=integer,priority=1,JSONPath=`.status.jobs.running`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
+// +kubebuilder:printcolumn:name="Waiting",type=integer,JSONPath=`.status.jobs.runnable`
+// +kubebuilder:printcolumn:name="Executing",type=integer,JSONPath=`.status.jobs.running`
 // +kubebuilder:validation:XValidation:rule="size(self.metadata.name) <= 40",message="metadata.name must be at most 40 characters: the names of Services and pods are built from it"
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",message="metadata.name must start with a letter and hold only lower-case letters, digits and '-': it becomes the name of a Service"
 type WorkPullingFlow struct {
@@ -208,6 +210,13 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	// +kubebuilder:default=Disabled
 	Suspend Switch `json:"suspend,omitempty"`
+
+	// suspendDispatch starts no job while it is Enabled. Running jobs finish, and new
+	// ones are stored while the backlog has room, unless suspend is Enabled too.
+	// Absent means Disabled.
+	//
+	// +optional
+	SuspendDispatch Switch `json:"suspendDispatch,omitempty"`
 
 	// deletionPolicy is what deleting the flow does to unfinished jobs and dead letters.
 	// Drain takes no more jobs, and waits until none of either is left. Refuse waits too,

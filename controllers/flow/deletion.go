@@ -124,8 +124,8 @@ func (o *observation) whatIsHeld() flowstate.Problem {
 		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and drop each, or add a pool and redrive them")
 	case unconfirmed == 0:
 		return stuck(text, "list dead letters with "+o.state().ListDeadLetters()+" and redrive or drop each")
-	case o.flow.IsSuspended():
-		return stuck(text+", and the flow is suspended", "set spec.suspend to Disabled so that they are worked off")
+	case o.suspendedBy() != "":
+		return stuck(text+", and the flow is suspended", "set "+o.suspendedBy()+" to Disabled so that they are worked off")
 	case flowstate.Startable(s) > 0 && len(s.GetWorkers()) == 0:
 		return o.lacksWorkers(text + ", and no worker is bound")
 	case s.GetJobs().GetBlockedKeys() > 0:

@@ -77,6 +77,20 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			edit: func(o *observation) { o.stats.Stats.Workers[0].Capabilities, o.flow.Spec.Results = nil, nil },
 			want: map[string]string{"Ready": "True/Serving", "FeaturesSupported": "True/FeaturesSupported"},
 		},
+		"a producer that ignores suspendDispatch": {
+			edit: func(o *observation) { o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled },
+			want: map[string]string{"Ready": "False/ProducerOutdated"},
+			text: []string{"ignores spec.suspendDispatch;"},
+		},
+		"a producer that honours suspendDispatch": {
+			edit: func(o *observation) {
+				o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled
+				o.stats.Stats.State = "Suspended"
+				o.stats.Stats.Capabilities = append(o.stats.Stats.Capabilities, "suspend-dispatch")
+			},
+			want: map[string]string{"Ready": "True/Suspended", "FeaturesSupported": "True/FeaturesSupported"},
+			text: []string{"new jobs are stored"},
+		},
 		"blocked keys": {
 			edit: func(o *observation) { o.stats.Stats.Jobs.BlockedKeys = 2 },
 			want: map[string]string{"Ready": "True/KeysBlocked", "HasBlockedKeys": "True/KeysBlocked"},

@@ -30,7 +30,7 @@ func (o *observation) progress(p plan, ready, failed conditions.Condition) condi
 		return conditions.Reconciling(v1alpha1.ReasonRollingOut, "producer pods of an old revision are being replaced")
 	case readyPods < replicas:
 		return conditions.Reconciling(v1alpha1.ReasonPodStarting, fmt.Sprintf("%d of %d producer pods are ready", readyPods, replicas))
-	case !o.taken(p) || o.suspended() != o.flow.IsSuspended():
+	case !o.taken(p) || o.suspended() != (o.suspendedBy() != ""):
 		return conditions.Reconciling(v1alpha1.ReasonConfigurationPending, notTaken)
 	}
 	return conditions.Condition{}

@@ -31,12 +31,26 @@ func (o *observation) taken(p plan) bool {
 
 // suspension is what there is to say of a suspension that is in force.
 func (o *observation) suspension(p plan) string {
-	const kept = "stored jobs are kept, new ones are refused"
-	switch {
-	case !o.flow.IsSuspended():
-		return "resuming: " + notTaken + "; until then " + kept
-	case !o.taken(p):
-		return "spec.suspend is Enabled: " + kept + "; " + notTaken
+	field, kept := o.suspendedBy(), "stored jobs are kept, new ones are refused"
+	if !o.flow.IsSuspended() {
+		kept = "new jobs are stored, and none starts"
 	}
-	return "spec.suspend is Enabled: " + kept
+	switch {
+	case field == "":
+		return "resuming: " + notTaken + "; until then no job starts"
+	case !o.taken(p):
+		return field + " is Enabled: " + kept + "; " + notTaken
+	}
+	return field + " is Enabled: " + kept
+}
+
+// suspendedBy returns the field that asks for a suspension, or "".
+func (o *observation) suspendedBy() string {
+	switch {
+	case o.flow.IsSuspended():
+		return "spec.suspend"
+	case o.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled:
+		return "spec.suspendDispatch"
+	}
+	return ""
 }

@@ -19,7 +19,8 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	slices.Sort(allowed)
 	connection := spec.Queue.PostgreSQL.ConnectionSecretRef
 	doc := runtimeconfig.Producer{
-		Namespace: flow.Namespace, Flow: flow.Name, FlowUID: string(flow.UID), QueueID: adoptedQueueID(flow),
+		SuspendDispatch: flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled,
+		Namespace:       flow.Namespace, Flow: flow.Name, FlowUID: string(flow.UID), QueueID: adoptedQueueID(flow),
 		Replicas: int(flow.ProducerReplicas()), Intake: intake,
 		QueueType: string(spec.Queue.Type), QueueAttempts: int(spec.Queue.Retry.Attempts), QueueBackoffMS: int64(spec.Queue.Retry.BackoffMilliseconds),
 		QueueSecret: connection.Name, QueueKey: connection.Key,

@@ -211,7 +211,7 @@ func (o *observation) ready(accepted, available, broker conditions.Condition) co
 	// A suspended source is Ready whatever its broker does, so that suspending it ends the alert.
 	case broker.Status != metav1.ConditionTrue && o.source.IsSuspended():
 		return conditions.True(kind, v1alpha1.ReasonSuspended, "spec.suspend is Enabled; messages stay at the broker")
-	case broker.Status != metav1.ConditionTrue && o.flow.IsSuspended():
+	case broker.Status != metav1.ConditionTrue && (o.flow.IsSuspended() || o.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled):
 		return conditions.True(kind, v1alpha1.ReasonSuspended, fmt.Sprintf("flow %q is suspended; messages stay at the broker", o.flow.Name))
 	case broker.Status != metav1.ConditionTrue:
 		return conditions.False(kind, broker.Reason, broker.Message)

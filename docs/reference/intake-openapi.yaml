@@ -433,6 +433,7 @@ paths:
                   backlogFull: {type: boolean}
                   blockedKeys: {type: integer, minimum: 0, description: 'Keys whose jobs wait behind a dead letter.'}
                   keepsResults: {type: boolean}
+                  suspendDispatch: {type: boolean, description: 'Whether spec.suspendDispatch is in force. Older producers omit it.'}
                   pendingCallbacks: {type: integer, minimum: 0}
                   problems:
                     type: array

@@ -16,6 +16,9 @@ const (
 	IntakeDraining  Intake = "Draining"  // refuse new jobs, go on dispatching what is stored
 )
 
+// CanSuspendDispatch is among the reported capabilities of a producer that honours SuspendDispatch.
+const CanSuspendDispatch = "suspend-dispatch"
+
 // Producer is the document of a producer sidecar. Zero values mean the API's default unless said otherwise.
 type Producer struct {
 	Namespace string `json:"namespace"`
@@ -31,6 +34,8 @@ type Producer struct {
 	Replicas  int    `json:"replicas,omitempty"`
 	Intake    Intake `json:"intake"`
 	QueueType string `json:"queueType"` // Local, Memory or PostgreSQL; not reloadable
+	// SuspendDispatch starts no job, whatever Intake says.
+	SuspendDispatch bool `json:"suspendDispatch,omitempty"`
 	// QueueSecret and QueueKey say which Secret holds the connection string of a PostgreSQL queue, and under which key: the name of a
 	// file in QueueDir. The name of the Secret is for messages.
 	QueueSecret          string `json:"queueSecret,omitempty"`

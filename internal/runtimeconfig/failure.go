@@ -30,7 +30,7 @@ const QueueForeign = "foreign"
 const (
 	StateLoading   = "Loading"   // the queue is not read yet, so there are no numbers
 	StateRunning   = "Running"   // takes jobs and hands them out
-	StateSuspended = "Suspended" // does neither
+	StateSuspended = "Suspended" // hands out none, and may refuse new ones
 	StateDraining  = "Draining"  // hands out what is stored
 	StateFailed    = "Failed"    // does neither until a person says otherwise
 	StateStandby   = "Standby"   // does not own the shared queue of its flow, and so has no numbers

@@ -88,17 +88,19 @@ func TestSlotsOfOtherFlowsAreReported(t *testing.T) {
 }
 
 func TestSuspensionRecallsPrefetchedJobs(t *testing.T) {
-	p := newAppPool(t, 2, nil, concurrency(2))
-	p.took = 2 * time.Second
-	p.add("good", 20)
-	p.runFor(time.Second)
-	p.step(SetIntake{})
-	p.runFor(10 * time.Second)
-	st := p.ctl.Stats()
-	p.equal("calls, confirmed, in flight", []any{p.calls, st.Confirmed, st.InFlight}, []any{4, 4, 0})
-	p.step(SetIntake{Open: true, Dispatch: true})
-	p.confirms(20, 10*time.Second)
-	p.equal("calls", p.calls, 20)
+	for _, open := range []bool{false, true} {
+		p := newAppPool(t, 2, nil, concurrency(2))
+		p.took = 2 * time.Second
+		p.add("good", 20)
+		p.runFor(time.Second)
+		p.step(SetIntake{Open: open})
+		p.runFor(10 * time.Second)
+		st := p.ctl.Stats()
+		p.equal("calls, confirmed, in flight", []any{p.calls, st.Confirmed, st.InFlight}, []any{4, 4, 0})
+		p.step(SetIntake{Open: true, Dispatch: true})
+		p.confirms(20, 10*time.Second)
+		p.equal("calls", p.calls, 20)
+	}
 }
 
 func TestJobsBehindALongOneKeepTheirTurn(t *testing.T) {

@@ -52,6 +52,8 @@ type Options struct {
 	PayloadLowered func() string
 	// LoweredLimits explains each size limit that is below the flow's spec, for the status. It may be nil.
 	LoweredLimits func() []string
+	// DispatchSuspended reports spec.suspendDispatch, for the status. It is nil if the producer lacks the setting.
+	DispatchSuspended func() bool
 	// Relay passes requests on while another process takes the jobs of the flow; nil where there is no other.
 	Relay *Relay
 	// Backup serves export and import; nil refuses them.

@@ -56,6 +56,9 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if n := report.Jobs; runtimeconfig.HasCounts(report.State, report.Epoch) {
 		view.Counts = &jobjson.Counts{Scheduled: n.Scheduled, Blocked: n.Blocked, Runnable: n.Runnable, Running: n.Running, DeadLetters: report.DeadLetters}
 	}
+	if i.options.DispatchSuspended != nil {
+		view.SuspendDispatch = new(i.options.DispatchSuspended())
+	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()
 	}

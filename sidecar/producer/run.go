@@ -101,7 +101,17 @@ func (s *Sidecar) SetSuspended(suspended bool) {
 	next.Value.Intake = runtimeconfig.IntakeOpen
 	if suspended {
 		next.Value.Intake = runtimeconfig.IntakeSuspended
+	} else {
+		next.Value.SuspendDispatch = false
 	}
+	s.parts.apply(next)
+}
+
+// SuspendDispatch is like SetSuspended(true), but the flow stores new jobs.
+func (s *Sidecar) SuspendDispatch() {
+	next := *s.parts.wanted.Load()
+	next.Value.Intake = runtimeconfig.IntakeOpen
+	next.Value.SuspendDispatch = true
 	s.parts.apply(next)
 }
 
@@ -257,7 +267,8 @@ func (s *sidecar) openIntake(
 		MemoryBytes: s.memory.bodyBytes(), OnMemoryFull: s.memory.bodiesFull, Reserve: s.memory.reserveRequest(),
 		ReserveWait: s.memory.reserveWait,
 
-		TracerProvider: s.TracerProvider,
+		TracerProvider:    s.TracerProvider,
+		DispatchSuspended: func() bool { return s.document.Load().Value.SuspendDispatch },
 	})
 	if s.IntakeAddress != "" {
 		secure, err := intake.ListenTLS(s.IntakeAddress, transport.ServerTLS(certificate), s.intake.Handler())

@@ -151,7 +151,7 @@ func (r *sourceRegistry) paused(stats endpoint.ProducerStats) (reason, message s
 		message = "the flow is loading its queue"
 	case !stats.Intake.Open && stats.Intake.Dispatch:
 		message = "the flow is draining"
-	case !stats.Intake.Open:
+	case !stats.Intake.Dispatch:
 		message = "the flow is suspended"
 	case stats.QueueFull:
 		message = "the flow's queue is out of space"

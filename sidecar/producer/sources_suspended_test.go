@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/endpoint"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
 
@@ -19,5 +21,18 @@ func TestASuspendedSourceIsPausedWithoutAPodOrABroker(t *testing.T) {
 	}
 	if report.GetReason() != runtimeconfig.SourceBrokerUnreachable {
 		t.Errorf("the pod's report was changed to %v", report)
+	}
+}
+
+func TestSuspendDispatchStopsJobsAndSourcesWithEveryIntake(t *testing.T) {
+	for _, intake := range []runtimeconfig.Intake{runtimeconfig.IntakeOpen, runtimeconfig.IntakeDraining, runtimeconfig.IntakeSuspended} {
+		stats := endpoint.ProducerStats{Intake: intakeOf(runtimeconfig.Producer{Intake: intake, SuspendDispatch: true})}
+		stats.Phase = delivery.PhaseRunning
+		if want := (delivery.SetIntake{Open: intake == runtimeconfig.IntakeOpen}); stats.Intake != want {
+			t.Errorf("%s: got %+v, want %+v", intake, stats.Intake, want)
+		}
+		if _, message := new(sourceRegistry).paused(stats); message != "the flow is suspended" {
+			t.Errorf("%s: sources are told %q", intake, message)
+		}
 	}
 }

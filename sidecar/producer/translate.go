@@ -82,9 +82,9 @@ func intakeOf(document runtimeconfig.Producer) delivery.SetIntake {
 	case runtimeconfig.IntakeSuspended:
 		return delivery.SetIntake{}
 	case runtimeconfig.IntakeDraining:
-		return delivery.SetIntake{Dispatch: true}
+		return delivery.SetIntake{Dispatch: !document.SuspendDispatch}
 	default:
-		return delivery.SetIntake{Open: true, Dispatch: true}
+		return delivery.SetIntake{Open: true, Dispatch: !document.SuspendDispatch}
 	}
 }
 

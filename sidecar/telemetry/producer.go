@@ -26,6 +26,7 @@ type Producer struct {
 	phase, backlogJobs, backlogBytes, delayed, inFlight, deadLetters, oldest, freeDemand, grants, dirty, isolated *prometheus.Desc
 	memory, workers, queueUp, queueFull, withheld, lost                                                           *prometheus.Desc
 	tracked, streams, workerJobs, busiest, epoch, sessionAge, orphans, quarantined, paused, pauses, failures      *prometheus.Desc
+	accepting                                                                                                     *prometheus.Desc
 	stalled, suspended, maxJobs, maxBytes, regressed, timedOut                                                    *prometheus.Desc
 	awaited, adopted, claimed                                                                                     *prometheus.Desc
 	accepted, confirmed, deadLettered, redelivered, nacked, handedBack, dropped, refused                          *prometheus.Desc
@@ -49,6 +50,7 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		maxBytes:     desc("backlog_max_bytes", "The flow's spec.backlog.maxBytes."),
 		stalled:      desc("stalled", "1 while workers are bound but cannot take the stored jobs, as in the condition DeliveryStalled."),
 		suspended:    desc("suspended", "1 while the flow is suspended."),
+		accepting:    desc("intake_open", "0 while a suspension or a deletion makes the flow refuse new jobs."),
 		delayed:      desc("delayed_jobs", "Stored jobs that wait for a back-off or for their start time."),
 		inFlight:     desc("in_flight_jobs", "Jobs that workers hold."),
 		deadLetters:  desc("dead_letters", "Jobs kept for a person to decide on."),
@@ -138,6 +140,7 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	gauge(p.stalled, flag(s.Stall != ""))
 	gauge(p.delaying, flag(s.DelayReason != ""))
 	gauge(p.suspended, flag(!s.Intake.Dispatch))
+	gauge(p.accepting, flag(s.Intake.Open))
 	gauge(p.freeDemand, float64(s.FreeDemand))
 	gauge(p.grants, float64(s.OpenGrants))
 	gauge(p.dirty, float64(s.DirtyConfirms))

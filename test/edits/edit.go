@@ -119,6 +119,7 @@ var Flow = []Edit{
 	{Field: "runtime.resources.claims", Patch: `{"spec":{"runtime":{"resources":{"claims":[{"name":"accelerator"}]}}}}`, Undo: `{"spec":{"runtime":{"resources":{"claims":null}}}}`},
 	{Field: "runtime.resources.limits", Patch: `{"spec":{"runtime":{"resources":{"limits":{"memory":"384Mi"}}}}}`},
 	{Field: "runtime.resources.requests", Patch: `{"spec":{"runtime":{"resources":{"requests":{"memory":"48Mi"}}}}}`},
+	{Field: "suspendDispatch", Patch: `{"spec":{"suspendDispatch":"Enabled"}}`, Undo: `{"spec":{"suspendDispatch":null}}`},
 	{Field: "suspend", Patch: `{"spec":{"suspend":"Enabled"}}`, Undo: `{"spec":{"suspend":"Disabled"}}`},
 	{Field: "wakeAheadSeconds", Patch: `{"spec":{"wakeAheadSeconds":120}}`},
 }

@@ -109,10 +109,14 @@ var scenarios = map[string]struct {
 	"backlog bytes": {series: idle.with(series{"flow_backlog_bytes": "850"}), fires: "QueueNearlyFull"},
 	"volume":        {series: idle.with(series{"flow_volume_available_bytes": "150"}), fires: "QueueNearlyFull"},
 	"database full": {series: idle.with(series{"flow_queue_full": "1"}), fires: "QueueNearlyFull"},
-	"dead letter":   {series: idle.with(series{"flow_dead_letters": "1x30 0x150"}), fires: "DeadLetters", ends: true},
-	"regressed":     {series: idle.with(series{"flow_regressed_jobs": "7"}), fires: "JobsLost"},
-	"loss rises":    {series: idle.with(series{"flow_lost_volatile_jobs": "0x70 3x110"}), fires: "JobsLost", ends: true},
-	"loss appears":  {series: idle.with(series{"flow_lost_volatile_jobs": "_x70 3x110"}), fires: "JobsLost", ends: true},
+	"suspended, filling": {
+		series: asleep.with(waiting).with(series{"flow_suspended": "1", "flow_intake_open": "1", "flow_backlog_max_jobs": "9"}), fires: "QueueNearlyFull",
+	},
+	"suspended, closed": {series: idle.with(series{"flow_suspended": "1", "flow_intake_open": "0", "flow_queue_full": "1"})},
+	"dead letter":       {series: idle.with(series{"flow_dead_letters": "1x30 0x150"}), fires: "DeadLetters", ends: true},
+	"regressed":         {series: idle.with(series{"flow_regressed_jobs": "7"}), fires: "JobsLost"},
+	"loss rises":        {series: idle.with(series{"flow_lost_volatile_jobs": "0x70 3x110"}), fires: "JobsLost", ends: true},
+	"loss appears":      {series: idle.with(series{"flow_lost_volatile_jobs": "_x70 3x110"}), fires: "JobsLost", ends: true},
 	"loss after a reset": {
 		series: idle.with(series{"flow_lost_volatile_jobs": "9x160 0x5 2x20"}), fires: "JobsLost",
 	},

@@ -52,6 +52,8 @@ func act(r *http.Request, flow *client.Flow) (outcome, error) {
 	switch action := r.PathValue("action"); action {
 	case "suspend":
 		return outcome{Message: "Suspending the flow. Running jobs finish."}, flow.Suspend(ctx)
+	case "suspend-dispatch":
+		return outcome{Message: "The flow stores new jobs and starts none. Running jobs finish."}, flow.SuspendDispatch(ctx)
 	case "resume":
 		return outcome{Message: "Resuming the flow."}, flow.Resume(ctx)
 	case "run":

@@ -14,9 +14,9 @@ func TestBatchActionsFollowTheRoleAndTheOwner(t *testing.T) {
 		rights          client.Rights
 		owner, disabled string
 	}{
-		"viewer":                     {client.Rights{}, "workpulling-submitter", "suspend retry close cancel"},
-		"submitter":                  {client.Rights{Submit: true}, "workpulling-submitter", "suspend retry"},
-		"submitter, another's batch": {client.Rights{Submit: true}, "workpulling-admin", "suspend retry close cancel"},
+		"viewer":                     {client.Rights{}, "workpulling-submitter", "suspend suspend-dispatch retry close cancel"},
+		"submitter":                  {client.Rights{Submit: true}, "workpulling-submitter", "suspend suspend-dispatch retry"},
+		"submitter, another's batch": {client.Rights{Submit: true}, "workpulling-admin", "suspend suspend-dispatch retry close cancel"},
 		"admin":                      {client.Rights{Submit: true, Manage: true, Suspend: true}, "shop", ""},
 	} {
 		page, _ := pagesWith("system:serviceaccount:shop:" + c.owner + "|may")["batches"].(batchesPage)

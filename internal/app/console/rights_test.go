@@ -56,10 +56,10 @@ func TestActionsWithoutTheRightAreDisabled(t *testing.T) {
 		disabled string
 		preview  bool
 	}{
-		"viewer":      {allowed: []string{}, disabled: "suspend cancel-selected cancel-matching"},
-		"submitter":   {allowed: []string{"workpulling-submitter"}, disabled: "suspend cancel-matching"},
+		"viewer":      {allowed: []string{}, disabled: "suspend suspend-dispatch cancel-selected cancel-matching"},
+		"submitter":   {allowed: []string{"workpulling-submitter"}, disabled: "suspend suspend-dispatch cancel-matching"},
 		"admin":       {allowed: []string{"workpulling-admin", "a"}, preview: true},
-		"own account": {options: client.Options{ServiceAccount: "mine"}, allowed: []string{}, disabled: "suspend", preview: true},
+		"own account": {options: client.Options{ServiceAccount: "mine"}, allowed: []string{}, disabled: "suspend suspend-dispatch", preview: true},
 		"unknown":     {preview: true},
 	} {
 		page, _ := pagesWith("plain")["jobs"].(jobsPage)

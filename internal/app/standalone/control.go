@@ -20,9 +20,12 @@ type control struct {
 	run *run
 
 	mu sync.Mutex
-	// suspend overrides spec.suspend of the flows that it names.
-	suspend map[string]v1alpha1.Switch
+	// suspend overrides the spec of the flows that it names.
+	suspend map[string]suspension
 }
+
+// suspension holds spec.suspend and spec.suspendDispatch.
+type suspension struct{ all, dispatch v1alpha1.Switch }
 
 // describe answers with the flows and pools, as far as a status is made from them.
 func (c *control) describe(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +37,8 @@ func (c *control) describe(w http.ResponseWriter, r *http.Request) {
 	for _, planned := range c.run.plan.flows {
 		var flow v1alpha1.WorkPullingFlow
 		flow.Name, flow.Spec.Queue.Type = planned.Name, planned.Spec.Queue.Type
-		flow.Spec.Suspend = cmp.Or(c.suspend[flow.Name], planned.Spec.Suspend)
+		flow.Spec.Suspend = cmp.Or(c.suspend[flow.Name].all, planned.Spec.Suspend)
+		flow.Spec.SuspendDispatch = cmp.Or(c.suspend[flow.Name].dispatch, planned.Spec.SuspendDispatch)
 		report, _ := c.run.producers[flow.Name].Report(r.Context())
 		if loss := report.GetLastLoss(); loss != nil {
 			flow.Status.LastLoss = &v1alpha1.LossStatus{RecoverNonce: loss.RecoverNonce, Jobs: loss.Jobs, Message: loss.Message}
@@ -92,7 +96,7 @@ func notReady(p flowstate.Problem) ([]metav1.Condition, []v1alpha1.Problem) {
 }
 
 // setSuspend returns the handler that suspends or resumes a flow until the end of the run.
-func (c *control) setSuspend(value v1alpha1.Switch) http.HandlerFunc {
+func (c *control) setSuspend(all, dispatch v1alpha1.Switch) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		flow := r.PathValue("flow")
 		sidecar, ok := c.run.producers[flow]
@@ -102,8 +106,12 @@ func (c *control) setSuspend(value v1alpha1.Switch) http.HandlerFunc {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.suspend[flow] = value
-		sidecar.SetSuspended(value == v1alpha1.SwitchEnabled)
+		c.suspend[flow] = suspension{all, dispatch}
+		if dispatch == v1alpha1.SwitchEnabled {
+			sidecar.SuspendDispatch()
+		} else {
+			sidecar.SetSuspended(all == v1alpha1.SwitchEnabled)
+		}
 		w.WriteHeader(http.StatusNoContent)
 	}
 }

@@ -83,8 +83,9 @@ func withControl(next http.Handler, c *control) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", next)
 	mux.HandleFunc("GET /v1/flows", c.describe)
-	mux.HandleFunc("POST /v1/flows/{flow}/suspend", c.setSuspend(v1alpha1.SwitchEnabled))
-	mux.HandleFunc("POST /v1/flows/{flow}/resume", c.setSuspend(v1alpha1.SwitchDisabled))
+	mux.HandleFunc("POST /v1/flows/{flow}/suspend", c.setSuspend(v1alpha1.SwitchEnabled, v1alpha1.SwitchDisabled))
+	mux.HandleFunc("POST /v1/flows/{flow}/suspend-dispatch", c.setSuspend(v1alpha1.SwitchDisabled, v1alpha1.SwitchEnabled))
+	mux.HandleFunc("POST /v1/flows/{flow}/resume", c.setSuspend(v1alpha1.SwitchDisabled, v1alpha1.SwitchDisabled))
 	return mux
 }
 

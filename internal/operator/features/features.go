@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
 )
@@ -57,6 +58,7 @@ func Used(flow *v1alpha1.WorkPullingFlowSpec, pools ...v1alpha1.WorkerPool) []Fe
 		{Field: "spec.wakeAheadSeconds", set: flow.WakeAheadSeconds > 0, Queue: protocol.CanSchedule},
 		{Field: "spec.results", set: flow.Results != nil, Queue: protocol.CanKeepResults, Workers: protocol.CanKeepResults},
 		{Field: "spec.callback", set: flow.Callback.URL != "", Queue: protocol.CanCallBack},
+		{Field: "spec.suspendDispatch", set: flow.SuspendDispatch == v1alpha1.SwitchEnabled, producer: runtimeconfig.CanSuspendDispatch},
 	}, func(f Feature) bool { return !f.set })
 }
 

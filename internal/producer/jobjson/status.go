@@ -16,6 +16,8 @@ type Status struct {
 	Workers          []Worker `json:"workers"`
 	Sources          []Source `json:"sources,omitempty"`
 	LoweredLimits    []string `json:"loweredLimits,omitempty"`
+	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
+	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
 	// Problems is nil only from the release f4f183ce, which has the fields below instead.
 	Problems []flowstate.Problem `json:"problems"`
 

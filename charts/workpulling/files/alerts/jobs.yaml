@@ -134,7 +134,7 @@ spec:
               or workpulling_flow_backlog_bytes / (workpulling_flow_backlog_max_bytes > 0) > 0.8
               or 1 - workpulling_flow_volume_available_bytes / workpulling_flow_volume_size_bytes > 0.8
             )
-            unless on (namespace, flow) workpulling_flow_suspended == 1
+            unless on (namespace, flow) (workpulling_flow_suspended == 1 unless workpulling_flow_intake_open == 1)
           for: 5m
           labels:
             severity: warning

@@ -1,0 +1,49 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/workpulling/workpulling/internal/kube/access"
+)
+
+// suspendTimeout covers a kubelet that updates the producer's configuration only periodically.
+const suspendTimeout = 2 * time.Minute
+
+// SuspendDispatch is like Suspend, but the flow stores new jobs while its backlog has room. It
+// returns when the producer has stopped handing out jobs, or ErrUnsupported if the producer or the
+// CRD is too old.
+func (f *Flow) SuspendDispatch(ctx context.Context) error {
+	r, err := f.report(ctx)
+	if err != nil {
+		return err
+	}
+	if r.SuspendDispatch == nil {
+		return errorf(ErrUnsupported, "flow %s cannot store jobs while suspended, because its producer is of an older release; "+
+			"upgrade it, or suspend the flow without accepting jobs", f.name)
+	}
+	return f.client.backend.suspendDispatch(ctx, f.name, f.awaitSuspendedDispatch)
+}
+
+func (f *Flow) report(ctx context.Context) (report, error) {
+	return fetch[report](ctx, f, request{role: access.Viewer, path: "status", timeout: statusTimeout})
+}
+
+// awaitSuspendedDispatch asks the producer, because an older operator silently ignores the field.
+func (f *Flow) awaitSuspendedDispatch(ctx context.Context) error {
+	clock := f.client.clock
+	for start := clock.Now(); clock.Since(start) < suspendTimeout; {
+		if r, err := f.report(ctx); err == nil && ptr.Deref(r.SuspendDispatch, false) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-clock.After(time.Second):
+		}
+	}
+	return errorf(ErrUnavailable, "spec.suspendDispatch of flow %s is set, but its producer has not confirmed that, so jobs may still start; "+
+		"check that the producer and the operator are running, and upgrade an older operator", f.name)
+}
