@@ -306,6 +306,9 @@ func (o observation) suspended() Diagnosis {
 	switch {
 	case o.flow.IsSuspended():
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended", "resume it with "+o.command("workpulling resume "+o.name))
+	case o.flow.Spec.SuspendDispatch == v1alpha1.SwitchEnabled && o.state() == runtimeconfig.StateSuspended:
+		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The flow is suspended, but stores new jobs",
+			"resume it with "+o.command("workpulling resume "+o.name))
 	case o.report != nil && o.report.State == runtimeconfig.StateSuspended:
 		return finding(HealthWarning, v1alpha1.ReasonSuspended, "The producer is still suspended", "wait until it receives the change")
 	}

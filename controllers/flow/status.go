@@ -191,7 +191,7 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 	case producer.Status != metav1.ConditionTrue:
 		producer.Type = kind
 		return producer
-	case o.suspended() && o.flow.IsSuspended():
+	case o.suspended() && o.suspendedBy() != "":
 		// kstatus takes Ready=False for work in progress, so a wait for this flow would never end.
 		return conditions.True(kind, v1alpha1.ReasonSuspended, o.suspension(p))
 	case o.suspended():
@@ -204,7 +204,7 @@ func (o *observation) ready(p plan, producer, queue, tokens, failed conditions.C
 		return tokens
 	case features.Reason == v1alpha1.ReasonProducerOutdated, features.Reason == v1alpha1.ReasonQueueOutdated:
 		return conditions.FalseBecause(kind, features.AsProblem())
-	case o.flow.IsSuspended():
+	case o.suspendedBy() != "":
 		return conditions.True(kind, v1alpha1.ReasonServing, "suspending: "+notTaken+", and goes on until then")
 	case stalled.Status == metav1.ConditionTrue:
 		return conditions.True(kind, stalled.Reason, stalled.Message)

@@ -94,7 +94,7 @@ func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
 func standbyReport(v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.readError == "", QueueMessage: v.readError,
-		Capabilities:         protocol.AllCapabilities.Names(), // the queue's own are unknown before a load
+		Capabilities:         append(protocol.AllCapabilities.Names(), runtimeconfig.CanSuspendDispatch), // the queue's own are unknown before a load
 		LimitsKeysAndRetries: true, JudgesWorkers: true,
 	}
 	if errors.Is(v.cause, errNoConnection) {

@@ -27,7 +27,7 @@ func FlowState(s endpoint.ProducerStats) string {
 		return runtimeconfig.StateFailed
 	case s.Phase == delivery.PhaseLoading:
 		return runtimeconfig.StateLoading
-	case s.Intake.Open:
+	case s.Intake.Open && s.Intake.Dispatch:
 		return runtimeconfig.StateRunning
 	case s.Intake.Dispatch:
 		return runtimeconfig.StateDraining
@@ -62,7 +62,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		AcceptedTotal: s.Accepted, ConfirmedTotal: s.Confirmed, RedeliveredTotal: s.Redelivered, LostVolatileTotal: uint64(max(s.LostVolatile, 0)),
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans, EvictedResults: s.EvictedResults,
-		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: s.Capabilities.Names(),
+		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: append(s.Capabilities.Names(), runtimeconfig.CanSuspendDispatch),
 		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
 		FailingJob: s.FailingJob, DelayReason: s.DelayReason,
 		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, JudgesWorkers: true,
