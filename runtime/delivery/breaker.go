@@ -99,12 +99,14 @@ func (br *breakers) leave(now Now, b *binding, f fate) {
 func (br *breakers) judge(now Now, b *binding, j *job, outcome protocol.Outcome) (charge failures.Charge) {
 	switch w := b.health(); {
 	case outcome == protocol.Confirmed:
+		br.recordSuccess(w.Revision(), j)
 		resumed := br.policy.Succeeded(now, w, j.try())
 		br.jobs.resume(br.jobs.spared)
 		if resumed && !j.Ranked() && br.jobs.backlog.HasUntried() {
 			br.policy.Follow(w.Revision(), j.Seq)
 		}
 	case isFailure(outcome):
+		w.Revision().Outcomes.Fail(now, j.Seq)
 		charge = br.policy.Failed(now, w, j.try(), outcome, protocol.WithoutResponse(j.reason))
 	default:
 		br.policy.Ended(now, w, j.try())

@@ -100,6 +100,7 @@ func (c *Controller) Snapshot(s *Stats) {
 		Dropped:               dropped,
 		Bindings:              c.roster.stats(c.now, s.Bindings[:0]),
 		Executions:            c.executions(c.now, s.Executions),
+		Rollouts:              c.rolloutReport(s.Rollouts),
 		Paused:                c.breakers.pausedRevisions(),
 		Quarantined:           c.pods.quarantined(),
 		Stall:                 c.dispatcher.stall(),

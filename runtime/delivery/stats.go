@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/revisions"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -111,6 +112,8 @@ type Stats struct {
 	Dropped map[string]uint64
 	// Executions are by pool. They leave out revisions that have long had no worker.
 	Executions map[string]Executions
+	// Rollouts is for the operator. Its contents can change between releases.
+	Rollouts revisions.Report
 
 	Bindings []BindingStats
 	// Paused are the pool revisions whose every job fails, Quarantined the pods that are kept away.

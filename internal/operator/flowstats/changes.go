@@ -107,6 +107,7 @@ func urgentChange(a, b Snapshot) bool {
 		(x.DeadLetters == 0) != (y.DeadLetters == 0) || empty(x) != empty(y) || !slices.Equal(workerUIDs(x), workerUIDs(y)) ||
 		idle(x) != idle(y) || (x.Jobs.GetBlockedKeys() == 0) != (y.Jobs.GetBlockedKeys() == 0) ||
 		(x.CallbackMessage == "") != (y.CallbackMessage == "") || !sameSourceStates(x, y) ||
+		!slices.EqualFunc(x.Revisions, y.Revisions, func(a, b *protocolv1.RevisionRecord) bool { return a.Succeeded == b.Succeeded }) ||
 		x.LastAttemptWorker != y.LastAttemptWorker || !maps.Equal(replacementNeeds(x), replacementNeeds(y))
 }
 

@@ -97,12 +97,18 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 			InFlight: int32(b.InFlight), Started: int32(b.Started), Draining: b.Draining,
 			Revision: b.Worker.Revision, OutOfMemory: b.OutOfMemory, RestartWanted: b.RestartWanted, Capabilities: b.Capabilities.Names(),
 			Replace: uint32(b.Replace), ReplaceOverdue: b.AwaitsReplacementFor >= replacementTimeout,
-			BrokenReason: b.BrokenReason, PauseReason: b.PauseReason,
+			BrokenReason: b.BrokenReason, PauseReason: b.PauseReason, AwaitedJob: s.Rollouts.AwaitedJobs[b.Worker.PodUID],
 		})
 	}
 	out.CountsExecutions, out.Executions = true, map[string]*protocolv1.Executions{}
 	for pool, e := range s.Executions {
 		out.Executions[pool] = &protocolv1.Executions{Count: e.Count, Microseconds: e.Microseconds, Failed: e.Failed, RunningFor: e.RunningFor[:]}
+	}
+	out.ReportsRevisions = true
+	for _, r := range s.Rollouts.Records {
+		out.Revisions = append(out.Revisions, &protocolv1.RevisionRecord{
+			Pool: r.Pool, Revision: r.Revision, Succeeded: r.Succeeded, FailedJobs: uint32(r.FailedJobs), FinishedElsewhere: r.FinishedElsewhere, Steady: r.Steady,
+		})
 	}
 	for _, r := range s.Paused {
 		out.PausedRevisions = append(out.PausedRevisions, &protocolv1.PausedRevision{

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/workpulling/workpulling/runtime/delivery/internal/revisions"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -31,6 +32,8 @@ type Revision struct {
 	// Executions belongs to the Controller. It is here because a Revision outlasts its workers, and the
 	// number of revisions is bounded.
 	Executions struct{ Count, Microseconds, Failed uint64 }
+	// Outcomes also belongs to the Controller. The policy does not read it.
+	Outcomes revisions.Outcomes
 
 	workers []*Worker
 	idleAt  Now // when the last worker left
@@ -79,7 +82,7 @@ func (p *Policy) Join(now Now, w *Worker, pool, name string) {
 	key := revisionKey{pool, name}
 	r := p.revisions[key]
 	if r == nil {
-		r = &Revision{Pool: pool, Name: name}
+		r = &Revision{Pool: pool, Name: name, Outcomes: revisions.NewOutcomes(now)}
 		p.revisions[key] = r
 	}
 	r.workers, w.revision = append(r.workers, w), r
