@@ -359,7 +359,7 @@ const (
 	// ReasonRevisionPaused: the latest jobs of a pool's revision have all failed, so its workers
 	// get only trial jobs until one succeeds. Repair the handler, or
 	// go back to the template before. Also a reason of Ready and Progressing of
-	// the pool.
+	// the pool, and of RolledOut while failed jobs hold a rollout.
 	ReasonRevisionPaused = "RevisionPaused"
 )
 

@@ -558,7 +558,9 @@ type DrainSpec struct {
 // +kubebuilder:validation:XValidation:rule="!(string(self.maxSurge) in ['0', '0%'] && string(self.maxUnavailable) in ['0', '0%'])",message="maxSurge and maxUnavailable must not both be 0: a rollout could never start"
 type UpdateSpec struct {
 	// maxSurge is how many workers may exist above replicas during a rollout, as a
-	// number or as a percentage of replicas, rounded up. Defaults to 25%.
+	// number or as a percentage of replicas, rounded up. With 0, workers that a rollout
+	// drains count against maxReplicas, or else against replicas. With other values,
+	// draining workers come on top, without limit. Defaults to 25%.
 	//
 	// +optional
 	// +kubebuilder:default="25%"
@@ -665,13 +667,23 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxLength=63
 	UpdateRevision string `json:"updateRevision,omitempty"`
 
-	// lastGoodRevision is the latest revision of which a worker was ready. New
-	// workers get it while those of updateRevision fail to start.
+	// lastGoodRevision is the latest revision that has passed the first step of a rollout.
+	// New workers get it while those of updateRevision fail to start or fail their jobs.
 	//
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	LastGoodRevision string `json:"lastGoodRevision,omitempty"`
+
+	// failingFlows are the flows whose jobs updateRevision fails, unlike the revision
+	// before it. They hold the rollout, also after a restart of their producers.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=16
+	// +kubebuilder:validation:items:MinLength=1
+	// +kubebuilder:validation:items:MaxLength=40
+	FailingFlows []string `json:"failingFlows,omitempty"`
 
 	// fallback is present while new workers get lastGoodRevision.
 	//

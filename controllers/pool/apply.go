@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -256,7 +257,7 @@ func (r *Reconciler) create(ctx context.Context, pool *v1alpha1.WorkerPool, from
 }
 
 func (r *Reconciler) createOne(ctx context.Context, pool *v1alpha1.WorkerPool, from inheritance, state *poolState, out *applyResult) error {
-	pod, err := r.newWorker(ctx, pool)
+	pod, err := r.newWorker(ctx, pool, slices.Sorted(maps.Keys(state.replacements.badNodes))...)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/workpulling/workpulling/api/v1alpha1"
@@ -55,6 +56,30 @@ func (o *observation) observeDrains() map[string]*drainState {
 		w.drain.noticeDue = w.drain.announced == nil || *w.drain.announced != o.snapshot.cutOffAfter() || w.drain.displaced != w.displaced
 	}
 	return drains
+}
+
+// awaitedDrains names the jobs that keep a rollout without surge from creating workers.
+func (o *observation) awaitedDrains() flowstate.Problem {
+	s := o.snapshot
+	live := count(s.Workers, Worker.live)
+	if s.roomBesideDrains(live, nil) >= s.desired()-live {
+		return flowstate.Problem{}
+	}
+	const maxNames = 3
+	draining := s.countedDrains()
+	names := make([]string, min(len(draining), maxNames))
+	for i := range names {
+		names[i] = "the jobs of worker " + draining[i].Name
+		for _, flow := range o.flows {
+			for _, w := range flow.stats.Stats.GetWorkers() {
+				if w.PodUid == draining[i].UID && w.AwaitedJob != "" {
+					names[i] = fmt.Sprintf("job %.128q of flow %q on worker %s", w.AwaitedJob, flow.name, draining[i].Name)
+				}
+			}
+		}
+	}
+	return flowstate.Warning(v1alpha1.ReasonWorkersDraining, conditions.Truncate("spec.update.maxSurge is 0, so the rollout waits for "+strings.Join(names, ", ")),
+		"let the jobs finish, cancel them, or raise spec.update.maxSurge")
 }
 
 // awaitingJobs is the condition Drained of a pool in which some workers run extended jobs. It names

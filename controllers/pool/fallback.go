@@ -21,6 +21,7 @@ const minRetry, maxRetry = 2 * time.Minute, time.Hour
 // The status records the failure, because the failed pods may have to give up their room.
 func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state *poolState) error {
 	s := &o.snapshot
+	s.canary = o.judgeRevision()
 	s.lastGood = o.lastGoodRevision()
 	waiting := s.desired() > 0 && !slices.ContainsFunc(s.Workers, placed) && o.pool.Status.Fallback.RetryTime.IsZero()
 	if !waiting || state.unscheduledSince.IsZero() || o.revisionChanged() {
@@ -30,7 +31,7 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state 
 		return nil
 	}
 	fallback := o.pool.Status.Fallback
-	if !fallback.RetryTime.IsZero() && (o.revisionChanged() || o.retryDue(fallback)) {
+	if !fallback.RetryTime.IsZero() && (o.revisionChanged() || len(s.servedUpdated()) > 0 || o.retryDue(fallback)) {
 		fallback = v1alpha1.RevisionFallback{}
 		state.failures.resetEnded()
 	}
@@ -39,8 +40,8 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state 
 		if o.now.Sub(state.unscheduledSince) > progressDeadline {
 			failure = o.rolloutBlocker(state.refusal)
 		}
-		if !failure.Found() {
-			return nil
+		if !failure.Found() || len(s.servedUpdated()) > 0 {
+			return r.fallBackFromFailingJobs(ctx, o)
 		}
 		newest, err := r.findRevision(ctx, o.pool, s.Revision)
 		if newest == nil {
@@ -58,6 +59,18 @@ func (r *Reconciler) observeFallback(ctx context.Context, o *observation, state 
 	return err
 }
 
+// fallBackFromFailingJobs gives new workers the last good revision, if they fit beside one worker of
+// the newest. That worker's first success ends the fallback, so it needs no retry time.
+func (r *Reconciler) fallBackFromFailingJobs(ctx context.Context, o *observation) error {
+	s := &o.snapshot
+	if len(s.canary.failing) == 0 || len(s.updatedPods()) == 0 || s.desired()+s.MaxSurge < 2 {
+		return nil
+	}
+	err := r.pinRevision(ctx, o, s.lastGood)
+	s.fallingBack = s.PausedAt != ""
+	return err
+}
+
 // revisionChanged reports whether the status is about another revision than the spec.
 func (o *observation) revisionChanged() bool {
 	return o.pool.Status.UpdateRevision != o.snapshot.Revision
@@ -67,7 +80,7 @@ func (o *observation) lastGoodRevision() string {
 	status := &o.pool.Status
 	good := status.LastGoodRevision
 	for _, w := range filter(o.snapshot.Workers, Worker.served) {
-		if w.Revision == o.snapshot.Revision {
+		if w.Revision == o.snapshot.Revision && o.snapshot.provesRevision() {
 			return w.Revision
 		}
 		good = cmp.Or(good, w.Revision)

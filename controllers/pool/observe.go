@@ -140,6 +140,7 @@ func (r *Reconciler) observe(ctx context.Context, pool *v1alpha1.WorkerPool, sta
 		return nil, err
 	}
 	o.observeRoom(state)
+	_, o.snapshot.maxReplicas = o.autoscalingRange()
 	o.observeReportedWork()
 	o.observeReplacements(&state.replacements)
 	if err := r.observeFallback(ctx, o, state); err != nil {
@@ -320,6 +321,7 @@ func (r *Reconciler) worker(pool *v1alpha1.WorkerPool, pod *corev1.Pod, state *p
 		Draining: draining, AskedFor: askedFor, Evictable: evictableOf(pod), pod: pod, node: pod.Spec.NodeName,
 	}
 	w.lacksFeature = features.WorkerLacks(pool, pod.Annotations)
+	w.drainsForRollout = isRolloutCause(pod.Annotations[v1alpha1.AnnotationDraining])
 	w.Mislabelled = !w.Counted || !labels.SelectorFromSet(permanentLabels(pool, pod)).Matches(labels.Set(pod.Labels))
 	if w.leaving() {
 		w.DrainingFor = state.drainingFor(pod.UID, now)

@@ -17,7 +17,7 @@ const (
 	rolloutBlocked
 	// rolloutPaused replaces no worker. New workers get Snapshot.PausedAt, if that is set.
 	rolloutPaused
-	// rolloutFallback gives new workers the last good revision, because the newest fails to start.
+	// rolloutFallback gives new workers the last good revision, because the newest fails to start or fails its jobs.
 	rolloutFallback
 	// rolloutAbandoned belongs to a deleted pool, whose workers all leave.
 	rolloutAbandoned
@@ -36,7 +36,7 @@ func (s Snapshot) phase() rolloutPhase {
 		return rolloutIdle
 	case s.Queued != "":
 		return rolloutQueued
-	case s.Failing != "" || s.Unrecorded:
+	case s.Failing != "" && !s.canary.excused(), s.Unrecorded:
 		return rolloutBlocked
 	}
 	return rolloutAdvancing

@@ -104,6 +104,7 @@ func MakePlan(s Snapshot) Plan {
 	} else {
 		planSize(s, &p, live, undrained)
 	}
+	p.Create = min(p.Create, s.roomBesideDrains(len(live), undrained))
 	planUncordon(&p, live)
 	planDeadlines(s, &p)
 	return p
@@ -190,10 +191,13 @@ func planRollout(s Snapshot, p *Plan, live []Worker, undrained int) {
 	current := filter(live, func(w Worker) bool { return !s.outdated(w) })
 	old := s.victims(filter(live, s.outdated))
 	minAvailable := max(s.desired()-s.MaxUnavailable, 0)
-	currentUnready := len(current) - count(current, ready)
+	available := count(current, ready) + undrained
+	if s.canary.holds() {
+		available = 0
+	}
 	// As in a Deployment, new workers that are not ready do not allow old ones to be removed.
-	budget := len(live) + undrained - minAvailable - currentUnready
-	spare := count(live, ready) + undrained - minAvailable
+	budget := len(old) + available - minAvailable
+	spare := count(old, ready) + available - minAvailable
 	for _, w := range old {
 		// An unschedulable old pod would take the room that is made for a new one.
 		if budget <= 0 && placed(w) {
@@ -206,15 +210,16 @@ func planRollout(s Snapshot, p *Plan, live []Worker, undrained int) {
 			spare--
 		}
 		budget--
-		p.removeWorker(w, "it is of an old revision")
+		p.removeWorker(w, whyOutdated)
 	}
 	// A pool without room for minAvailable workers replaces one at a time. The peak shows whether
 	// the previous one was replaced: the pods alone look like those of a smaller cluster.
 	acting := slices.ContainsFunc(p.Steps, func(step Step) bool { return step.Worker.live() })
-	if !acting && len(old) > 0 && s.awaitsRoom() {
+	stepTaken := s.canary.holds() && len(s.updatedPods()) > 0
+	if !acting && !stepTaken && len(old) > 0 && s.awaitsRoom() {
 		replaced := s.peakReady > 0 && count(live, ready) >= s.peakReady
 		if !old[0].Ready || s.mayMakeRoom && replaced {
-			p.removeWorker(old[0], "a worker of the new revision needs its room")
+			p.removeWorker(old[0], whyRoomNeeded)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/workpulling/workpulling/internal/operator/disruption"
@@ -30,6 +31,31 @@ func planLeaving(s Snapshot, p *Plan, undrained []Worker) {
 			p.add(Drain, w, "it does not know its deadline")
 		}
 	}
+}
+
+// The causes for which a rollout drains a worker. A later leader reads them from the draining annotation.
+const (
+	whyOutdated      = "it is of an old revision"
+	whyRoomNeeded    = "a worker of the new revision needs its room"
+	whyRevisionFails = "its revision fails"
+)
+
+func isRolloutCause(why string) bool {
+	return why == whyOutdated || why == whyRoomNeeded || why == whyRevisionFails
+}
+
+// countedDrains returns the draining workers that count against the pool's size.
+func (s Snapshot) countedDrains() []Worker {
+	return filter(s.Workers, func(w Worker) bool { return s.MaxSurge == 0 && w.leaving() && w.drainsForRollout && !w.displaced })
+}
+
+// roomBesideDrains returns how many workers may be created beside the live ones and countedDrains.
+func (s Snapshot) roomBesideDrains(live int, undrained []Worker) int {
+	draining := len(without(s.countedDrains(), undrained))
+	if draining == 0 {
+		return math.MaxInt
+	}
+	return max(max(s.maxReplicas, s.desired())-live-len(undrained)-draining, 0)
 }
 
 // planDeadlines gives the plan's drains their limit.

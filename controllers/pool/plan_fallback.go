@@ -11,17 +11,21 @@ func planFallback(s Snapshot, p *Plan, live []Worker, undrained int) {
 	if len(failed) > 0 && wanted > 0 {
 		trial, beside := failed[len(failed)-1], min(wanted, wanted+s.MaxSurge-1)
 		inTheWay := trial.startFailed && slices.ContainsFunc(good, unplaced) || s.quotaFull && len(good) < beside
+		inTheWay = inTheWay && len(s.canary.failing) == 0 // only a worker of that revision can end the hold
 		if beside > 0 && !inTheWay && !s.outdated(trial) {
 			failed, wanted = failed[:len(failed)-1], beside
 		}
 	}
 	for _, w := range failed {
-		p.removeWorker(w, "its revision fails to start")
+		p.removeWorker(w, whyRevisionFails)
 	}
 	missing := wanted - len(good) - undrained
 	planScaleDown(s, p, good, -missing)
 	if missing >= 0 && s.MayCreate && !s.Unrecorded {
 		p.Create = missing
+		if s.MaxSurge == 0 && p.startsDrain() {
+			p.Create = 0 // the next plan counts those drains
+		}
 		planExpiredLeases(s, p, good)
 	}
 }

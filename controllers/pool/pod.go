@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,9 +16,10 @@ func (r *Reconciler) builder() podbuilder.Builder {
 }
 
 // newWorker builds the pod of a new worker of pool.
-func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool) (_ *corev1.Pod, err error) {
+func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool, badNodes ...string) (_ *corev1.Pod, err error) {
 	builder := r.builder()
-	builder.NoWorkerSpread = !r.Nodes.SpreadsWorkers(r.Clock.Now())
+	// The spread favours the node that a broken worker has left, and weighs as much as an affinity.
+	builder.NoWorkerSpread = len(badNodes) > 0 || !r.Nodes.SpreadsWorkers(r.Clock.Now())
 	if builder.NeedsAccount(&pool.Spec.Template) {
 		if builder.AccountPullSecrets, err = children.PullSecretsOf(ctx, r.Live, pool.Namespace, pool.ServiceAccount()); err != nil {
 			return nil, err
@@ -27,6 +29,7 @@ func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool) (
 	if err != nil {
 		return nil, err
 	}
+	avoidNodes(&pod.Spec, badNodes)
 	config, _, err := r.storedConfig(ctx, pool, pod.Labels[v1alpha1.LabelRevision])
 	for _, volume := range pod.Spec.Volumes {
 		if volume.ConfigMap != nil && volume.ConfigMap.Name == podbuilder.ConfigName(pool) {
@@ -34,4 +37,20 @@ func (r *Reconciler) newWorker(ctx context.Context, pool *v1alpha1.WorkerPool) (
 		}
 	}
 	return pod, err
+}
+
+// avoidNodes makes the scheduler prefer any other node.
+func avoidNodes(spec *corev1.PodSpec, nodes []string) {
+	if len(nodes) == 0 {
+		return
+	}
+	term := corev1.PreferredSchedulingTerm{Weight: 100}
+	for _, node := range nodes { // a field selector takes one value
+		term.Preference.MatchFields = append(term.Preference.MatchFields,
+			corev1.NodeSelectorRequirement{Key: "metadata.name", Operator: corev1.NodeSelectorOpNotIn, Values: []string{node}})
+	}
+	spec.Affinity = cmp.Or(spec.Affinity.DeepCopy(), &corev1.Affinity{})
+	spec.Affinity.NodeAffinity = cmp.Or(spec.Affinity.NodeAffinity, &corev1.NodeAffinity{})
+	preferred := &spec.Affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution
+	*preferred = append(*preferred, term)
 }

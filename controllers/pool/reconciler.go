@@ -424,7 +424,7 @@ func (r *Reconciler) requeueAfter(o *observation, out *applyResult, renewIn time
 	if o.probeRequeue > 0 {
 		next = min(next, o.probeRequeue)
 	}
-	if o.producerReconnecting() {
+	if o.producerReconnecting() || o.snapshot.canary.waiting != "" {
 		next = min(next, reconnectGrace)
 	}
 	if out.requeue || o.reloading || o.hold.active() || count(o.snapshot.Workers, Worker.leaving) > 0 {

@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -23,6 +24,8 @@ type replacementState struct {
 	backoff replacement.Backoff
 	// announced are the UIDs of the broken workers that an Event has named.
 	announced map[string]bool
+	// badNodes has the time at which each node was last seen with a broken worker.
+	badNodes map[string]time.Time
 }
 
 // observeReplacements marks the workers that must be replaced, and decides how many of the broken
@@ -43,6 +46,7 @@ func (o *observation) observeReplacements(state *replacementState) {
 		w := &s.Workers[i]
 		w.replace, w.brokenReason = cmp.Or(markedCause(w.pod), causes[w.UID]), reasons[w.UID]
 	}
+	state.observeBadNodes(s.Workers, o.now)
 	if stored := o.pool.Status.BrokenReplacements; state.backoff.Rounds == 0 {
 		state.backoff = replacement.Backoff{Rounds: int(stored.Rounds), Last: stored.LastTime.Time}
 	}
@@ -50,6 +54,22 @@ func (o *observation) observeReplacements(state *replacementState) {
 	if o.pool.Spec.BrokenWorkerPolicy != v1alpha1.BrokenWorkerKeep {
 		s.brokenBudget = o.backoff.Allowed(o.now, s.desired(), s.replacementsUnderway(o.now.Sub(o.backoff.Last)))
 	}
+}
+
+// avoidNodeFor covers a successor that has to wait for its predecessor's quota.
+const avoidNodeFor = 15 * time.Minute
+
+func (s *replacementState) observeBadNodes(workers []Worker, now time.Time) {
+	if s.badNodes == nil {
+		s.badNodes = map[string]time.Time{}
+	}
+	for _, w := range workers {
+		broken := w.broken() || w.replace == causeBroken
+		if broken && w.node != "" {
+			s.badNodes[w.node] = now
+		}
+	}
+	maps.DeleteFunc(s.badNodes, func(_ string, seen time.Time) bool { return now.Sub(seen) >= avoidNodeFor })
 }
 
 var reportedCauses = map[protocol.ReplaceCause]replaceCause{protocol.ReplaceAsked: causeAsked, protocol.ReplaceJobLimit: causeJobLimit}
@@ -85,7 +105,8 @@ func (o *observation) recordReplacements(plan Plan, state *poolState, out *apply
 		}
 		announced[w.UID] = true
 	}
-	state.replacements = replacementState{backoff: o.backoff, announced: announced}
+	state.replacements.backoff = o.backoff
+	state.replacements.announced = announced
 }
 
 // brokenReplacements returns status.brokenReplacements.

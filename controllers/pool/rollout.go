@@ -47,27 +47,30 @@ func (s Snapshot) nextPeak(t workerCounts) int {
 // rolledOut reports whether the newest revision runs in all the workers that there is room for.
 func (s Snapshot) rolledOut(t workerCounts) bool {
 	full := t.ready > 0 && s.awaitsRoom() && t.ready == count(s.Workers, placed) && t.ready >= s.peakReady
-	return t.outdated == 0 && s.PausedAt == "" && (t.ready >= s.desired() || full || s.reachesJobLimit())
+	return t.outdated == 0 && s.PausedAt == "" && !s.canary.holds() && (t.ready >= s.desired() || full || s.reachesJobLimit())
 }
 
 // recordRollout writes the revisions, and what a rollout must remember, into status.
 func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t workerCounts) {
 	s := o.snapshot
 	status.UpdateRevision, status.LastGoodRevision = s.Revision, s.lastGood
+	status.FailingFlows = s.canary.failing
 	status.Fallback, status.RolloutPeakReady = o.fallback, int32(s.nextPeak(t))
-	if t.outdated == 0 && (t.live >= s.desired() || s.rolledOut(t)) && !s.Deleting && s.PausedAt == "" {
+	if t.outdated == 0 && (t.live >= s.desired() || s.rolledOut(t)) && !s.Deleting && s.PausedAt == "" && !s.canary.holds() {
 		status.CurrentRevision = s.Revision
 	}
 	const kind = v1alpha1.ConditionRolledOut
-	c := conditions.True(kind, v1alpha1.ReasonWorkersUpdated, "")
+	c := conditions.True(kind, v1alpha1.ReasonWorkersUpdated, o.rolloutWarning())
 	switch {
 	case s.phase() == rolloutFallback:
 		status.CurrentRevision = s.lastGood
 		c = conditions.FalseBecause(kind, o.fallbackProblem())
 	case o.reconcileProblem.Found():
 		c = conditions.FalseBecause(kind, o.reconcileProblem)
+	case len(s.canary.failing) > 0:
+		c = conditions.FalseBecause(kind, o.revisionPaused())
 	case !s.rolledOut(t):
-		c = conditions.False(kind, v1alpha1.ReasonRollingOut, "")
+		c = conditions.False(kind, v1alpha1.ReasonRollingOut, o.rolloutWait())
 	case o.configPending != "":
 		c = conditions.False(kind, v1alpha1.ReasonConfigurationPending, o.configPending)
 	case o.untried:
@@ -78,6 +81,9 @@ func (o *observation) recordRollout(status *v1alpha1.WorkerPoolStatus, t workerC
 }
 
 func (o *observation) fallbackProblem() flowstate.Problem {
+	if len(o.snapshot.canary.failing) > 0 && o.fallback.RetryTime.IsZero() {
+		return o.revisionPaused()
+	}
 	p := cmp.Or(o.startFailure(), flowstate.FromAPI(o.fallback.Problem)).Causing(fmt.Sprintf(
 		"revision %s fails to start, so new workers get the last good revision %s", o.snapshot.Revision, o.snapshot.lastGood))
 	noPod := len(o.snapshot.updatedPods()) == 0
@@ -112,12 +118,45 @@ func (o *observation) rolloutCommand(verb string) string {
 	return flowstate.Flow{Namespace: o.pool.Namespace}.Command("workpulling rollout " + verb + " " + o.pool.Name)
 }
 
+// rolloutWait says which jobs a rollout waits for, or returns "".
+func (o *observation) rolloutWait() string {
+	if o.snapshot.Paused || o.snapshot.Deleting {
+		return ""
+	}
+	return cmp.Or(o.snapshot.canary.waiting, o.awaitedDrains().Cause)
+}
+
+// rolloutWarning describes failures that do not hold the rollout, or returns "".
+func (o *observation) rolloutWarning() string {
+	if shared := o.snapshot.canary.shared; shared != "" {
+		return fmt.Sprintf("jobs of flow %q fail, as they did with the old revision", shared)
+	}
+	return o.snapshot.Failing
+}
+
+// autoscalingRange returns the limits of the pool's autoscaler, or zeros if it has none.
+func (o *observation) autoscalingRange() (minReplicas, maxReplicas int) {
+	if len(o.autoscalers) > 0 {
+		hpa := summarizeHPA(&o.autoscalers[0])
+		return int(hpa.minReplicas), int(hpa.maxReplicas)
+	}
+	return int(ptr.Deref(o.pool.Spec.Autoscaling.MinReplicas, 0)), int(o.pool.Spec.Autoscaling.MaxReplicas)
+}
+
+// onlyLacksRoomToGrow reports whether an autoscaled pool has all that its manifest asks for. Deploy
+// tools must not wait for the workers that only the backlog asks for.
+func (o *observation) onlyLacksRoomToGrow(t workerCounts) bool {
+	minReplicas, maxReplicas := o.autoscalingRange()
+	s := o.snapshot
+	return maxReplicas > 0 && t.ready >= max(minReplicas, 1) && t.ready < s.desired() && s.awaitsRoom() && s.rolledOut(t)
+}
+
 // makingRoom reports whether a rollout advances although some of its workers lack room.
 func (s Snapshot) makingRoom(blocker flowstate.Problem) bool {
 	failing := slices.ContainsFunc(s.updatedPods(), func(w Worker) bool { return w.startFailed })
 	phase := s.phase()
 	advancing := phase == rolloutAdvancing || phase == rolloutIdle && s.Failing == ""
-	return advancing && lacksRoom(blocker) && s.peakReady > 0 && !s.awaitsRoom() && !failing
+	return advancing && !s.canary.holds() && lacksRoom(blocker) && s.peakReady > 0 && !s.awaitsRoom() && !failing
 }
 
 // explainRoom adds to a lack of room what holds the room, and who runs the jobs meanwhile.

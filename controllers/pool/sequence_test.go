@@ -65,10 +65,11 @@ func (w *world) reconcile() {
 	for range p.Create {
 		w.made++
 		name := fmt.Sprintf("pod-%02d", w.made)
-		w.say("  create %s (%s)", name, s.Revision)
-		w.pods = append(w.pods, &Worker{Name: name, UID: name, Age: time.Duration(1000-w.made) * time.Second, Revision: s.Revision, RuntimeRevision: "rt-1", Counted: true, node: "n"})
+		w.say("  create %s (%s)", name, s.targetRevision())
+		w.pods = append(w.pods, &Worker{Name: name, UID: name, Age: time.Duration(1000-w.made) * time.Second, Revision: s.targetRevision(), RuntimeRevision: "rt-1", Counted: true, node: "n"})
 	}
 	w.check(s)
+	w.checkRollout(s, p)
 }
 
 func (w *world) step(step Step) {
@@ -91,6 +92,9 @@ func (w *world) step(step Step) {
 		}
 		p.Work.Cordoned, p.Terminating, p.Ready, p.Counted = true, true, false, false
 	case Drain:
+		if !p.Draining {
+			p.drainsForRollout = isRolloutCause(step.Why)
+		}
 		p.replace = step.Worker.replace // the annotation records it
 		p.Draining, p.Counted, p.Ready = true, false, false
 		if p.Work != nil {
@@ -266,10 +270,14 @@ func TestRandomOrder(t *testing.T) {
 			if seed%2 == 1 {
 				w.wear(random)
 			}
+			if seed%3 > 0 {
+				w.judge(random)
+			}
 			if t.Failed() {
 				t.Fatalf("seed %d:\n%s", seed, w.log.String())
 			}
 		}
+		w.setCanary(canary{})
 		w.spec.brokenBudget = 1
 		for range 20 {
 			for _, p := range w.pods {
@@ -287,6 +295,47 @@ func TestRandomOrder(t *testing.T) {
 		if end.live != w.spec.Desired || end.ready != w.spec.Desired || end.outdated != 0 || end.leaving != 0 || len(w.pods) != w.spec.Desired {
 			t.Fatalf("seed %d ends with %+v of %d:\n%s", seed, end, w.spec.Desired, w.log.String())
 		}
+	}
+}
+
+// judge changes what the jobs have shown of the newest revision, and the autoscaler's limit.
+func (w *world) judge(random *rand.Rand) {
+	c := w.spec.canary
+	if random.IntN(10) == 0 {
+		c = []canary{{}, {waiting: "a success"}, {failing: []string{"orders"}}, {shared: "orders"}}[random.IntN(4)]
+		w.spec.maxReplicas = random.IntN(8)
+	}
+	w.setCanary(c)
+}
+
+func (w *world) setCanary(c canary) {
+	s := &w.spec
+	s.canary, s.lastGood, s.PausedAt, s.Failing = c, "rev-0", "", c.shared
+	s.fallingBack = len(c.failing) > 0 && s.Revision != s.lastGood && len(w.snapshot().updatedPods()) > 0
+	if s.fallingBack {
+		s.PausedAt = s.lastGood
+	}
+}
+
+// checkRollout checks the promises of rollouts after a plan has been carried out.
+func (w *world) checkRollout(before Snapshot, p Plan) {
+	w.t.Helper()
+	s := w.snapshot()
+	live := count(s.Workers, Worker.live)
+	billed := live + count(s.Workers, func(w Worker) bool { return w.leaving() && w.drainsForRollout })
+	limit := max(s.Desired, s.maxReplicas)
+	if s.MaxSurge == 0 && p.Create > 0 && billed > limit {
+		w.t.Errorf("%d workers without surge, want at most %d", billed, limit)
+	}
+	if len(p.Steps) == 0 && live < s.Desired && (s.MaxSurge > 0 || billed < limit) {
+		w.t.Errorf("%d of %d workers, although there is room", live, s.Desired)
+	}
+	replaces := slices.ContainsFunc(p.Steps, func(step Step) bool { return step.Why == whyOutdated && step.Worker.Ready })
+	if old := s.countWorkers().outdated; replaces && s.canary.holds() && old < s.Desired-s.MaxUnavailable {
+		w.t.Errorf("a held rollout leaves %d old workers of %d", old, s.Desired)
+	}
+	if before.canary.shared != "" && before.phase() == rolloutBlocked {
+		w.t.Error("failures of both revisions block the rollout")
 	}
 }
 

@@ -43,9 +43,13 @@ type Snapshot struct {
 	// drainLimit is how long the spec lets a drain wait for extended jobs; 0 for no limit.
 	drainLimit time.Duration
 
-	// lastGood is the latest revision of which a worker was ready.
+	// lastGood is the latest revision that has passed the first step of a rollout.
 	lastGood string
-	// fallingBack means that PausedAt is lastGood, because the newest revision fails to start.
+	// canary is what the jobs have shown of the newest revision.
+	canary canary
+	// maxReplicas is the limit of the pool's autoscaler, or 0.
+	maxReplicas int
+	// fallingBack means that PausedAt is lastGood, because the newest revision fails to start or fails its jobs.
 	fallingBack bool
 	// quotaFull means that a ResourceQuota refused the last pod.
 	quotaFull bool
@@ -117,6 +121,8 @@ type Worker struct {
 	// displaced says that its node is being removed, drainsForNode that it was marked for that.
 	displaced, drainsForNode bool
 	node                     string
+	// drainsForRollout says that it was marked as draining because of its revision.
+	drainsForRollout bool
 	// replace is why it wants to be replaced, or is drained to be replaced.
 	replace replaceCause
 	// brokenReason is set while a producer reports it as broken. It is the reason of a failure.

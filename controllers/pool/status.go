@@ -73,7 +73,7 @@ func (t workerCounts) oldWorkers() string {
 
 // makeStatus computes the whole status from what was observed. refusal is why the last creation failed.
 func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolStatus, []conditions.Transition) {
-	s, t := o.snapshot, o.snapshot.countWorkers()
+	t := o.snapshot.countWorkers()
 	status := *o.pool.Status.DeepCopy()
 	status.ObservedGeneration = o.pool.Generation
 	status.Selector = Selector(o.pool)
@@ -87,7 +87,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 
 	accepted := o.flowAccepted()
 	ready, progressing := o.ready(t, accepted, refusal), o.progressing(t, refusal)
-	scaling, draining, covers := o.scalingActive(), drainedCondition(s, t), o.drainCoversJobs()
+	scaling, draining, covers := o.scalingActive(), o.drained(t), o.drainCoversJobs()
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, covers)
 	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
 	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, covers,
@@ -122,7 +122,9 @@ func (o *observation) progress(t workerCounts, ready, progressing conditions.Con
 		return conditions.Unfinished(ready.AsProblem())
 	case o.reconcileProblem.Reason != "":
 		return conditions.Unfinished(o.reconcileProblem)
-	case phase.underway() || phase == rolloutFallback || t.live != o.snapshot.desired() || o.configPending != "":
+	case o.onlyLacksRoomToGrow(t) && o.configPending == "":
+	case o.snapshot.canary.holds() && phase != rolloutPaused,
+		phase.underway() || phase == rolloutFallback || t.live != o.snapshot.desired() || o.configPending != "":
 		return conditions.Unfinished(progressing.AsProblem())
 	}
 	return conditions.Condition{}
@@ -160,7 +162,7 @@ func (o *observation) ready(t workerCounts, accepted conditions.Condition, refus
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0 until a job waits")
 	case s.desired() == 0 && t.live == 0:
 		return conditions.True(kind, v1alpha1.ReasonScaledToZero, "spec.replicas is 0")
-	case s.Failing != "" && !phase.underway():
+	case s.Failing != "" && !phase.underway(), len(s.canary.failing) > 0 && phase == rolloutIdle:
 		return conditions.FalseBecause(kind, o.revisionPaused())
 	case t.ready >= s.desired():
 		if blocker := o.rolloutBlocker(refusal); (phase.underway() || phase == rolloutFallback) && blocker.Reason != "" {
@@ -174,6 +176,8 @@ func (o *observation) ready(t workerCounts, accepted conditions.Condition, refus
 			return conditions.TrueWith(kind, flapping.AsWarning())
 		}
 		return conditions.True(kind, v1alpha1.ReasonWorkersReady, "")
+	case lacksRoom(problem) && o.onlyLacksRoomToGrow(t):
+		return conditions.TrueWith(kind, problem.Causing(short).AsWarning())
 	case problem.Reason != "":
 		return conditions.FalseBecause(kind, problem.Causing(short))
 	case flapping.Cause != "":
@@ -208,7 +212,9 @@ func (o *observation) rolloutBlocker(refusal flowstate.Problem) flowstate.Proble
 	if rejected := o.lostPod(v1alpha1.ReasonPodRejected); rejected.Found() && o.snapshot.needsWorkers() {
 		return rejected
 	}
-	if o.snapshot.Failing != "" {
+	excused := o.snapshot.canary.excused() && o.snapshot.phase().underway()
+	paused := o.snapshot.Failing != "" && !excused
+	if paused || len(o.snapshot.canary.failing) > 0 {
 		return o.revisionPaused()
 	}
 	return flowstate.Problem{}
@@ -219,10 +225,16 @@ func (o *observation) revisionPaused() flowstate.Problem {
 	if o.flowsAreEmpty() {
 		remedy = "no job is left to try, so submit one when the cause is fixed"
 	}
-	if !o.snapshot.phase().underway() {
+	cause := o.snapshot.Failing
+	if failing := o.snapshot.canary.failing; len(failing) > 0 {
+		cause = fmt.Sprintf("revision %s has failed jobs of flow %q and finished none, so its rollout waits for a success", o.snapshot.Revision, failing[0])
+		if reason := o.snapshot.canary.reason; reason != "" {
+			cause += " (last failure: " + reason + ")"
+		}
+	} else if !o.snapshot.phase().underway() {
 		remedy += ", replace the workers with " + o.rolloutCommand("restart")
 	}
-	return flowstate.New(v1alpha1.ReasonRevisionPaused, o.snapshot.Failing, remedy+", or go back to the previous template with "+o.rolloutCommand("undo"))
+	return flowstate.New(v1alpha1.ReasonRevisionPaused, cause, remedy+", or go back to the previous template with "+o.rolloutCommand("undo"))
 }
 
 // problemOf returns the first problem found among the live workers.
@@ -279,6 +291,8 @@ func (o *observation) progressing(t workerCounts, refusal flowstate.Problem) con
 	switch {
 	case phase == rolloutFallback:
 		return conditions.FalseBecause(kind, blocker)
+	case o.rolloutWait() != "" && phase != rolloutQueued && !blocker.Found():
+		return conditions.True(kind, v1alpha1.ReasonRollingOut, o.rolloutWait())
 	case s.makingRoom(blocker) && !o.reconcileProblem.Found():
 		return conditions.True(kind, v1alpha1.ReasonRollingOut, "workers are replaced as room becomes free; "+t.oldWorkers())
 	case refusal.Reason != "" && s.needsWorkers():
@@ -358,6 +372,13 @@ func (o *observation) restartPending() flowstate.Problem {
 	}
 	return flowstate.Warning(v1alpha1.ReasonRestartPending,
 		flowstate.Count(n, "worker runs", "workers run")+" with "+runtimeedit.OutdatedSettings, o.restartRemedy())
+}
+
+func (o *observation) drained(t workerCounts) conditions.Condition {
+	if awaited := o.awaitedDrains(); awaited.Found() && t.overdue == 0 {
+		return conditions.FalseBecause(v1alpha1.ConditionDrained, awaited)
+	}
+	return drainedCondition(o.snapshot, t)
 }
 
 func drainedCondition(s Snapshot, t workerCounts) conditions.Condition {

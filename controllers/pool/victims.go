@@ -9,6 +9,7 @@ import (
 // During a pause, workers of the withheld revision go first instead of the old ones.
 func (s Snapshot) victims(workers []Worker) []Worker {
 	failing := s.failingWorkers(workers)
+	abandoned := func(w Worker) bool { return s.unwanted(w) && w.Revision != s.lastGood }
 	sorted := slices.Clone(workers)
 	slices.SortFunc(sorted, func(a, b Worker) int {
 		return cmp.Or(
@@ -19,6 +20,7 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 			trueFirst(!a.Started, !b.Started),
 			trueFirst(failing[a.UID], failing[b.UID]),
 			trueFirst(s.unwanted(a), s.unwanted(b)),
+			trueFirst(abandoned(a), abandoned(b)),
 			trueFirst(a.AskedFor, b.AskedFor),
 			trueFirst(a.knownIdle(), b.knownIdle()),
 			-cmp.Compare(a.idle(), b.idle()),
@@ -30,10 +32,12 @@ func (s Snapshot) victims(workers []Worker) []Worker {
 	return sorted
 }
 
-// failingWorkers returns the UIDs of a rollout's new workers if all their jobs fail. It spares one
+// failingWorkers returns the UIDs of a rollout's new workers while their jobs hold it. It spares one
 // ready worker, because a producer retries and reports only revisions that are bound.
 func (s Snapshot) failingWorkers(workers []Worker) map[string]bool {
-	if s.Failing == "" || !s.phase().underway() {
+	suspect := s.Failing != "" && !s.canary.excused()
+	suspect = suspect || s.canary.holds()
+	if !suspect || !s.phase().underway() {
 		return nil
 	}
 	failing, spared := map[string]bool{}, false

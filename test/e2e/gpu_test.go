@@ -71,6 +71,16 @@ var _ = Describe("The GPU guide", Label("gpu", "long"), Serial, Ordered, func() 
 			// The pool needs a fourth worker only while it has a fourth job.
 			g.jobs(ctx, 1, longJob)
 			g.call(ctx, "finish", leaving...)
+			if len(old) == 3 {
+				By("letting the new revision succeed, which saves the rollout two minutes")
+				var successor []string
+				g.until(ctx, "spot", func(eventually Gomega, p gpuPool) {
+					successor = slices.DeleteFunc(common(p.serving, g.holding(ctx, "spot")), func(name string) bool { return slices.Contains(old, name) })
+					eventually.Expect(successor).To(HaveLen(1))
+				})
+				g.jobs(ctx, 1, longJob)
+				g.call(ctx, "finish", successor...)
+			}
 		}
 		g.until(ctx, "spot", func(eventually Gomega, p gpuPool) {
 			oneAtATime(p)

@@ -51,17 +51,24 @@ func Judge(pool *v1alpha1.WorkerPool) Verdict {
 	// An earlier operator does not write the condition, or leaves it behind after a rollback.
 	if c := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRolledOut); c != nil && c.ObservedGeneration == pool.Generation {
 		ready, desired := ptr.Deref(status.Ready, 0), pool.DesiredReplicas()
+		warning := ""
+		if c.Reason == v1alpha1.ReasonWorkersUpdated && c.Message != "" {
+			warning = "; warning: " + c.Message
+		}
+		text += warning
 		switch {
-		case c.Reason == v1alpha1.ReasonConfigurationPending:
+		case c.Reason == v1alpha1.ReasonConfigurationPending, c.Reason == v1alpha1.ReasonRollingOut && c.Message != "":
 			return Verdict{Waiting, fmt.Sprintf("Waiting for WorkerPool %q: %s...", name, c.Message)}
 		case c.Reason == v1alpha1.ReasonRevisionUntried && !unfinished:
 			text += "; " + c.Message
 		case c.Status == metav1.ConditionTrue && ready < desired:
 			return Verdict{Done, fmt.Sprintf("WorkerPool %q is rolled out: %s of revision %s, and no room for %d more",
-				name, workers(ready), status.UpdateRevision, desired-ready)}
+				name, workers(ready), status.UpdateRevision, desired-ready) + warning}
 		case !status.Fallback.RetryTime.IsZero() && desired == 0:
 			// Nothing is tried until the pool wakes.
 			return Verdict{Halted, fmt.Sprintf("WorkerPool %q is not rolled out: %s: %s", name, c.Reason, c.Message)}
+		case c.Reason == v1alpha1.ReasonRevisionPaused:
+			return Verdict{Blocked, fmt.Sprintf("WorkerPool %q is not rolled out: %s: %s", name, c.Reason, c.Message)}
 		case c.Status == metav1.ConditionFalse && !unfinished:
 			text, unfinished = fmt.Sprintf("Waiting for the operator to apply the spec of WorkerPool %q...", name), true
 		}

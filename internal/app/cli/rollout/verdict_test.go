@@ -61,10 +61,13 @@ func TestJudge(t *testing.T) {
 				says(p, isTrue, v1alpha1.ReasonScalingDown, "3 workers are wanted")
 			}), Done, "3 workers of revision new, 2 draining",
 		},
-		"done without room for all": {state(rolledOut(2, 4, isTrue, v1alpha1.ReasonWorkersUpdated)), Done, "no room for 1 more"},
-		"a condition left behind":   {state(rolledOut(2, 3, isTrue, v1alpha1.ReasonWorkersUpdated)), Waiting, "2 of 3"},
-		"an edit on its way":        {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonConfigurationPending)), Waiting, "why"},
-		"an edit not written":       {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonReconcileFailed)), Waiting, "to apply the spec"},
+		"done without room for all":  {state(rolledOut(2, 4, isTrue, v1alpha1.ReasonWorkersUpdated)), Done, "no room for 1 more"},
+		"failures of both revisions": {state(rolledOut(3, 4, isTrue, v1alpha1.ReasonWorkersUpdated)), Done, "warning: why"},
+		"no success yet":             {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonRollingOut)), Waiting, "why"},
+		"a bad image":                {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonRevisionPaused)), Blocked, "why"},
+		"a condition left behind":    {state(rolledOut(2, 3, isTrue, v1alpha1.ReasonWorkersUpdated)), Waiting, "2 of 3"},
+		"an edit on its way":         {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonConfigurationPending)), Waiting, "why"},
+		"an edit not written":        {state(rolledOut(3, 4, isFalse, v1alpha1.ReasonReconcileFailed)), Waiting, "to apply the spec"},
 		"failed and asleep": {
 			state(func(p *v1alpha1.WorkerPool) {
 				rolledOut(0, 4, isFalse, v1alpha1.ReasonImagePullFailed)(p)

@@ -1,0 +1,180 @@
+package pool
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/workpulling/workpulling/api/v1alpha1"
+	"github.com/workpulling/workpulling/internal/kube/flowstate"
+	"github.com/workpulling/workpulling/internal/operator/flowstats"
+	protocolv1 "github.com/workpulling/workpulling/runtime/protocol/v1"
+)
+
+type revisionRecord = protocolv1.RevisionRecord
+
+func TestJudgeRevision(t *testing.T) {
+	idle := func(o *observation) { o.flows[0].stats.Stats.BacklogJobs = 0 }
+	for name, tc := range map[string]struct {
+		record    *revisionRecord
+		oldFailed uint32
+		change    func(*observation)
+		want      string
+	}{
+		"first jobs":                  {&revisionRecord{}, 0, nil, "waits"},
+		"a success":                   {&revisionRecord{Succeeded: true, FailedJobs: 4}, 0, nil, "good"},
+		"idle":                        {&revisionRecord{}, 0, idle, "good"},
+		"long jobs":                   {&revisionRecord{Steady: true}, 0, nil, "good"},
+		"a first failure":             {&revisionRecord{FailedJobs: 1}, 0, nil, "waits"},
+		"one bad job among long ones": {&revisionRecord{FailedJobs: 1, Steady: true}, 0, nil, "good"},
+		"only one bad job":            {&revisionRecord{FailedJobs: 1}, 0, idle, "good"},
+		"one good job failed":         {&revisionRecord{FailedJobs: 1, FinishedElsewhere: true, Steady: true}, 0, idle, "fails"},
+		"a bad image":                 {&revisionRecord{FailedJobs: 3}, 1, nil, "fails"},
+		"two bad jobs":                {&revisionRecord{FailedJobs: 2}, 2, nil, "goes on"},
+		"an outage":                   {&revisionRecord{FailedJobs: 10}, 10, nil, "goes on"},
+		"a repair":                    {&revisionRecord{Succeeded: true}, 10, nil, "good"},
+		"an old producer":             {&revisionRecord{}, 0, func(o *observation) { o.flows[0].stats.Stats.ReportsRevisions = false }, "good"},
+		"a lost producer":             {&revisionRecord{}, 0, func(o *observation) { o.flows[0].stats.Connected = false }, "waits"},
+		"a restarted operator": {&revisionRecord{}, 0, func(o *observation) {
+			o.flows[0].stats, o.flows[0].reconnecting, o.pool.Status.Registered = flowstats.Snapshot{}, true, new(int32)
+		}, "waits"},
+		"an outage of another flow": {&revisionRecord{FailedJobs: 3}, 0, func(o *observation) {
+			other := o.flows[0]
+			other.stats.Stats = &protocolv1.FlowStats{PausedRevisions: []*protocolv1.PausedRevision{{Pool: "packers", Revision: oldest}}}
+			o.flows = append(o.flows, other)
+		}, "fails"},
+	} {
+		o := observed(snapshotOf(1, make1("new"), make1("old").old()))
+		o.pool.Status.LastGoodRevision = oldest
+		o.snapshot.Workers[0].pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, LastTransitionTime: metav1.NewTime(o.now.Add(-canaryTime))}}
+		tc.record.Pool, tc.record.Revision = "packers", newest
+		o.flows[0].stats = flowstats.Snapshot{Connected: true, Stats: &protocolv1.FlowStats{
+			BacklogJobs: 9, ReportsRevisions: true, Revisions: []*revisionRecord{tc.record, {Pool: "packers", Revision: oldest, FailedJobs: tc.oldFailed}},
+		}}
+		if tc.change != nil {
+			tc.change(o)
+		}
+		o.snapshot.canary = o.judgeRevision()
+		got := "goes on"
+		switch c := o.snapshot.canary; {
+		case o.lastGoodRevision() == newest:
+			got = "good"
+		case c.waiting != "":
+			got = "waits"
+		case c.holds():
+			got = "fails"
+		}
+		if got != tc.want {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}
+
+// reportRevisions replaces the producer's report. The old revision has failed oldFailed jobs.
+func (s *gpuSite) reportRevisions(record *revisionRecord, oldFailed uint32) {
+	status := s.get("packers").Status
+	record.Pool, record.Revision = "packers", status.UpdateRevision
+	s.r.Stats = flowstats.NewRegistry(s.clock, time.Second)
+	s.r.Stats.Accept(named("orders"), &protocolv1.FlowStats{
+		PodUid: "producer", BacklogJobs: 9, ReportsRevisions: true,
+		Revisions: []*revisionRecord{record, {Pool: "packers", Revision: status.LastGoodRevision, FailedJobs: oldFailed}},
+	})
+}
+
+func TestABadImageKeepsOneWorker(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*gpuSite){
+		"undo":      func(s *gpuSite) { s.image("packers", "good"); s.want("good", "good") },
+		"a success": func(s *gpuSite) { s.reportRevisions(&revisionRecord{Succeeded: true}, 0); s.want("new", "new") },
+		"an outage": func(s *gpuSite) {
+			s.reportRevisions(&revisionRecord{FailedJobs: 10}, 10)
+			s.want("new", "new")
+			s.wantCondition(v1alpha1.ConditionRolledOut, "as they did with the old revision")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newGPUSite(t, 9, 1)
+			s.want("good")
+			s.image("packers", "new")
+			s.reconcile("packers")
+			s.reportRevisions(&revisionRecord{}, 0)
+			s.want("good", "new")
+			s.wantCondition(v1alpha1.ConditionReconciling, "finishes a job of flow")
+			s.reportRevisions(&revisionRecord{FailedJobs: 3}, 0)
+			s.reconcile("packers")
+			s.r.states = newStateStore() // both processes restart
+			s.reportRevisions(&revisionRecord{Steady: true}, 0)
+			s.scaleTo(2)
+			s.want("good", "good", "new")
+			s.wantCondition(v1alpha1.ConditionRolledOut, "False RevisionPaused")
+			end(s)
+			s.wantCondition(v1alpha1.ConditionRolledOut, "True")
+		})
+	}
+}
+
+func TestABadImageOnTheOnlyWorkerIsNotRolledOut(t *testing.T) {
+	s := newGPUSite(t, 1, 1)
+	s.edit("packers", func(p *v1alpha1.WorkerPool) { p.Spec.Update.MaxSurge = new(intstr.FromInt32(0)) })
+	s.want("good")
+	s.image("packers", "new")
+	s.reconcile("packers")
+	s.reportRevisions(&revisionRecord{FailedJobs: 3}, 0)
+	s.want("new")
+	s.wantCondition(v1alpha1.ConditionRolledOut, "False RevisionPaused")
+	s.wantCondition(v1alpha1.ConditionReady, "rollout undo")
+}
+
+func TestARolloutWithoutSurgeNamesItsJobs(t *testing.T) {
+	o := observed(snapshotOf(1, make1("a").old().marked(time.Second).draining(1)))
+	o.snapshot.MaxSurge, o.snapshot.Workers[0].drainsForRollout = 0, true
+	o.flows[0].stats.Stats = &protocolv1.FlowStats{Workers: []*protocolv1.BoundWorker{{PodUid: o.snapshot.Workers[0].UID, AwaitedJob: "film-7"}}}
+	status, _ := makeStatus(o, flowstate.Problem{})
+	namesJob := func(p flowstate.Problem) bool { return strings.Contains(p.Cause, `job "film-7"`) }
+	if !slices.ContainsFunc(flowstate.OfStatus(status.Conditions, status.Problems), namesJob) {
+		t.Errorf("problems: %+v", status.Problems)
+	}
+}
+
+func TestAPoolThatCannotGrowPassesDeployTools(t *testing.T) {
+	for _, tc := range []struct {
+		minReplicas, maxReplicas int32
+		want                     bool
+	}{{0, 4, true}, {2, 4, true}, {3, 4, false}, {0, 0, false}} {
+		o := observed(snapshotOf(4, make1("a"), make1("b")))
+		o.snapshot.quotaFull = true
+		o.pool.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MinReplicas: &tc.minReplicas, MaxReplicas: tc.maxReplicas}
+		status, _ := makeStatus(o, flowstate.New(v1alpha1.ReasonQuotaExceeded, "full", "raise it"))
+		is := func(kind string) bool { return meta.IsStatusConditionTrue(status.Conditions, kind) }
+		if is(v1alpha1.ConditionReady) != tc.want || is(v1alpha1.ConditionReconciling) == tc.want || len(status.Problems) == 0 {
+			t.Errorf("%+v: %+v", tc, status)
+		}
+	}
+}
+
+func TestSuccessorsAvoidBadNodesForAWhile(t *testing.T) {
+	s := newGPUSite(t, 9, 1)
+	s.want("good")
+	s.r.states.getOrCreate(s.get("packers").UID).replacements.observeBadNodes([]Worker{{node: "bad", replace: causeBroken}, {node: "sound"}}, s.clock.Now())
+	s.scaleTo(2)
+	s.reconcile("packers")
+	s.clock.Step(avoidNodeFor)
+	s.scaleTo(3)
+	s.want("good", "good", "good")
+	var got []corev1.NodeSelectorRequirement
+	for _, pod := range s.pods() {
+		if a := pod.Spec.Affinity; a != nil && a.NodeAffinity != nil {
+			got = append(got, a.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference.MatchFields...)
+		}
+	}
+	if diff := cmp.Diff([]corev1.NodeSelectorRequirement{{Key: "metadata.name", Operator: "NotIn", Values: []string{"bad"}}}, got); diff != "" {
+		t.Errorf("preferences (-want +got):\n%s", diff)
+	}
+}
