@@ -1450,6 +1450,11 @@ func (in *WorkerPoolStatus) DeepCopyInto(out *WorkerPoolStatus) {
 		*out = new(int32)
 		**out = **in
 	}
+	if in.FailingFlows != nil {
+		in, out := &in.FailingFlows, &out.FailingFlows
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	in.Fallback.DeepCopyInto(&out.Fallback)
 	in.BrokenReplacements.DeepCopyInto(&out.BrokenReplacements)
 	in.Shortage.DeepCopyInto(&out.Shortage)

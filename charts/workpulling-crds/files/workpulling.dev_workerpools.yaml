@@ -452,8 +452,8 @@ spec:
                 description: maxJobsPerWorker is the most jobs that one worker starts,
                   of all flows together. The worker is replaced when they have ended,
                   so with 1 each job gets a fresh pod. Such a pool stops while the
-                  operator is down, and gets a new runtime as if runtime.updatePolicy
-                  were Rolling. Absent means no limit.
+                  operator is down, and replaces workers whose runtime may ignore
+                  the limit. Absent means no limit.
                 format: int32
                 maximum: 1000000000
                 minimum: 1
@@ -3921,7 +3921,9 @@ spec:
                     default: 25%
                     description: maxSurge is how many workers may exist above replicas
                       during a rollout, as a number or as a percentage of replicas,
-                      rounded up. Defaults to 25%.
+                      rounded up. With 0, workers that a rollout drains count against
+                      maxReplicas, or else against replicas. With other values, draining
+                      workers come on top, without limit. Defaults to 25%.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a whole number of at least 0 or a percentage
@@ -4092,6 +4094,17 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
+              failingFlows:
+                description: failingFlows are the flows whose jobs updateRevision
+                  fails, unlike the revision before it. They hold the rollout, also
+                  after a restart of their producers.
+                items:
+                  maxLength: 40
+                  minLength: 1
+                  type: string
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: set
               fallback:
                 description: fallback is present while new workers get lastGoodRevision.
                 properties:
@@ -4155,9 +4168,9 @@ spec:
                 - retryTime
                 type: object
               lastGoodRevision:
-                description: lastGoodRevision is the latest revision of which a worker
-                  was ready. New workers get it while those of updateRevision fail
-                  to start.
+                description: lastGoodRevision is the latest revision that has passed
+                  the first step of a rollout. New workers get it while those of updateRevision
+                  fail to start or fail their jobs.
                 maxLength: 63
                 minLength: 1
                 type: string

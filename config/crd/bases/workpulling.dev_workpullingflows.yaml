@@ -72,6 +72,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.jobs.runnable
+      name: Waiting
+      type: integer
+    - jsonPath: .status.jobs.running
+      name: Executing
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -4234,6 +4240,14 @@ spec:
                 description: 'suspend stops the flow without losing anything while
                   it is Enabled: new jobs are refused, stored ones stay stored, running
                   ones finish. The pod stays. Defaults to Disabled.'
+                enum:
+                - Enabled
+                - Disabled
+                type: string
+              suspendDispatch:
+                description: suspendDispatch starts no job while it is Enabled. Running
+                  jobs finish, and new ones are stored while the backlog has room,
+                  unless suspend is Enabled too. Absent means Disabled.
                 enum:
                 - Enabled
                 - Disabled

@@ -3832,8 +3832,11 @@ type FlowStats struct {
 	FailingJob string `protobuf:"bytes,85,opt,name=failing_job,json=failingJob,proto3" json:"failing_job,omitempty"`
 	// operator_unreachable is set once the producer has had no connection to the operator for 30 seconds.
 	OperatorUnreachable bool `protobuf:"varint,86,opt,name=operator_unreachable,json=operatorUnreachable,proto3" json:"operator_unreachable,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// revisions are sorted by pool and name. reports_revisions is false in the reports of earlier releases.
+	Revisions        []*RevisionRecord `protobuf:"bytes,95,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	ReportsRevisions bool              `protobuf:"varint,96,opt,name=reports_revisions,json=reportsRevisions,proto3" json:"reports_revisions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FlowStats) Reset() {
@@ -4356,6 +4359,108 @@ func (x *FlowStats) GetOperatorUnreachable() bool {
 	return false
 }
 
+func (x *FlowStats) GetRevisions() []*RevisionRecord {
+	if x != nil {
+		return x.Revisions
+	}
+	return nil
+}
+
+func (x *FlowStats) GetReportsRevisions() bool {
+	if x != nil {
+		return x.ReportsRevisions
+	}
+	return false
+}
+
+// RevisionRecord is what a revision of a pool has done for the flow since the producer started.
+type RevisionRecord struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Pool      string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	Revision  string                 `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	Succeeded bool                   `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	// failed_jobs counts the different jobs that it has failed or rejected since its last success, up to ten.
+	FailedJobs uint32 `protobuf:"varint,4,opt,name=failed_jobs,json=failedJobs,proto3" json:"failed_jobs,omitempty"`
+	// finished_elsewhere says that another revision has since succeeded with one of those.
+	FinishedElsewhere bool `protobuf:"varint,5,opt,name=finished_elsewhere,json=finishedElsewhere,proto3" json:"finished_elsewhere,omitempty"`
+	// steady says that it has been known for two minutes, in which failed_jobs has not risen.
+	Steady        bool `protobuf:"varint,6,opt,name=steady,proto3" json:"steady,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevisionRecord) Reset() {
+	*x = RevisionRecord{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevisionRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevisionRecord) ProtoMessage() {}
+
+func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevisionRecord.ProtoReflect.Descriptor instead.
+func (*RevisionRecord) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *RevisionRecord) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *RevisionRecord) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
+func (x *RevisionRecord) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
+}
+
+func (x *RevisionRecord) GetFailedJobs() uint32 {
+	if x != nil {
+		return x.FailedJobs
+	}
+	return 0
+}
+
+func (x *RevisionRecord) GetFinishedElsewhere() bool {
+	if x != nil {
+		return x.FinishedElsewhere
+	}
+	return false
+}
+
+func (x *RevisionRecord) GetSteady() bool {
+	if x != nil {
+		return x.Steady
+	}
+	return false
+}
+
 // BatchSize says how many jobs a batch has records of.
 type BatchSize struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4368,7 +4473,7 @@ type BatchSize struct {
 
 func (x *BatchSize) Reset() {
 	*x = BatchSize{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4485,7 @@ func (x *BatchSize) String() string {
 func (*BatchSize) ProtoMessage() {}
 
 func (x *BatchSize) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4498,7 @@ func (x *BatchSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSize.ProtoReflect.Descriptor instead.
 func (*BatchSize) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *BatchSize) GetName() string {
@@ -4433,7 +4538,7 @@ type TroubledKeys struct {
 
 func (x *TroubledKeys) Reset() {
 	*x = TroubledKeys{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4550,7 @@ func (x *TroubledKeys) String() string {
 func (*TroubledKeys) ProtoMessage() {}
 
 func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4563,7 @@ func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TroubledKeys.ProtoReflect.Descriptor instead.
 func (*TroubledKeys) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TroubledKeys) GetFailing() string {
@@ -4512,7 +4617,7 @@ type Executions struct {
 
 func (x *Executions) Reset() {
 	*x = Executions{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4629,7 @@ func (x *Executions) String() string {
 func (*Executions) ProtoMessage() {}
 
 func (x *Executions) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4642,7 @@ func (x *Executions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executions.ProtoReflect.Descriptor instead.
 func (*Executions) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Executions) GetCount() uint64 {
@@ -4581,7 +4686,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4593,7 +4698,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4606,7 +4711,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -4638,7 +4743,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4755,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4768,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4712,7 +4817,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4829,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4842,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -4766,7 +4871,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4883,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4896,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -4853,7 +4958,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +4970,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +4983,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -5012,7 +5117,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5129,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5142,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -5094,7 +5199,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5211,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5224,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -5159,7 +5264,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5276,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5289,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -5262,7 +5367,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5379,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5392,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -5325,7 +5430,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5337,7 +5442,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5350,7 +5455,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -5387,7 +5492,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5504,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5517,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -5456,7 +5561,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5468,7 +5573,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5481,7 +5586,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -5534,14 +5639,16 @@ type BoundWorker struct {
 	BrokenReason string `protobuf:"bytes,32,opt,name=broken_reason,json=brokenReason,proto3" json:"broken_reason,omitempty"`
 	// pause_reason is set while the worker gets only trial jobs, but is neither known to be broken nor
 	// part of a paused revision. It is that of its latest failure.
-	PauseReason   string `protobuf:"bytes,33,opt,name=pause_reason,json=pauseReason,proto3" json:"pause_reason,omitempty"`
+	PauseReason string `protobuf:"bytes,33,opt,name=pause_reason,json=pauseReason,proto3" json:"pause_reason,omitempty"`
+	// awaited_job is the id of the oldest job that a draining worker runs.
+	AwaitedJob    string `protobuf:"bytes,34,opt,name=awaited_job,json=awaitedJob,proto3" json:"awaited_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5553,7 +5660,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5566,7 +5673,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -5667,6 +5774,13 @@ func (x *BoundWorker) GetPauseReason() string {
 	return ""
 }
 
+func (x *BoundWorker) GetAwaitedJob() string {
+	if x != nil {
+		return x.AwaitedJob
+	}
+	return ""
+}
+
 type FlowStatsAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// watermark is the one in the flow's status. It answers the first report of each session.
@@ -5680,7 +5794,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5806,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +5819,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -5743,7 +5857,7 @@ type WorkerFailure struct {
 
 func (x *WorkerFailure) Reset() {
 	*x = WorkerFailure{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +5869,7 @@ func (x *WorkerFailure) String() string {
 func (*WorkerFailure) ProtoMessage() {}
 
 func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +5882,7 @@ func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
 func (*WorkerFailure) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WorkerFailure) GetPodUid() string {
@@ -5807,7 +5921,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5933,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5946,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 type MemberStatus struct {
@@ -5849,7 +5963,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5861,7 +5975,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5874,7 +5988,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -5913,7 +6027,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6039,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6052,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
 }
 
 type ScaleMetricsUpdate struct {
@@ -5957,7 +6071,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5969,7 +6083,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5982,7 +6096,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -6040,7 +6154,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6052,7 +6166,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6065,7 +6179,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -6465,7 +6579,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\x82\x18\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xed\x18\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6544,10 +6658,20 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x0fevicted_results\x18T \x01(\x03R\x0eevictedResults\x12\x1f\n" +
 	"\vfailing_job\x18U \x01(\tR\n" +
 	"failingJob\x121\n" +
-	"\x14operator_unreachable\x18V \x01(\bR\x13operatorUnreachable\x1aY\n" +
+	"\x14operator_unreachable\x18V \x01(\bR\x13operatorUnreachable\x12<\n" +
+	"\trevisions\x18_ \x03(\v2\x1e.workpulling.v1.RevisionRecordR\trevisions\x12+\n" +
+	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"G\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xc6\x01\n" +
+	"\x0eRevisionRecord\x12\x12\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\tR\brevision\x12\x1c\n" +
+	"\tsucceeded\x18\x03 \x01(\bR\tsucceeded\x12\x1f\n" +
+	"\vfailed_jobs\x18\x04 \x01(\rR\n" +
+	"failedJobs\x12-\n" +
+	"\x12finished_elsewhere\x18\x05 \x01(\bR\x11finishedElsewhere\x12\x16\n" +
+	"\x06steady\x18\x06 \x01(\bR\x06steady\"G\n" +
 	"\tBatchSize\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -6646,7 +6770,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12\x1a\n" +
-	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xbe\x03\n" +
+	"\bflapping\x18\x04 \x01(\bR\bflapping\"\xdf\x03\n" +
 	"\vBoundWorker\x12\x17\n" +
 	"\apod_uid\x18\x01 \x01(\tR\x06podUid\x12\x19\n" +
 	"\bpod_name\x18\x02 \x01(\tR\apodName\x12\x12\n" +
@@ -6661,7 +6785,9 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\areplace\x18\x1e \x01(\rR\areplace\x12'\n" +
 	"\x0freplace_overdue\x18\x1f \x01(\bR\x0ereplaceOverdue\x12#\n" +
 	"\rbroken_reason\x18  \x01(\tR\fbrokenReason\x12!\n" +
-	"\fpause_reason\x18! \x01(\tR\vpauseReason\"\x9f\x01\n" +
+	"\fpause_reason\x18! \x01(\tR\vpauseReason\x12\x1f\n" +
+	"\vawaited_job\x18\" \x01(\tR\n" +
+	"awaitedJob\"\x9f\x01\n" +
 	"\fFlowStatsAck\x12\x1c\n" +
 	"\twatermark\x18\x01 \x01(\tR\twatermark\x12)\n" +
 	"\x10explains_workers\x18\x19 \x01(\bR\x0fexplainsWorkers\x12F\n" +
@@ -6748,7 +6874,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -6797,31 +6923,32 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
 	(*ExtendedJob)(nil),              // 45: workpulling.v1.ExtendedJob
 	(*FlowStats)(nil),                // 46: workpulling.v1.FlowStats
-	(*BatchSize)(nil),                // 47: workpulling.v1.BatchSize
-	(*TroubledKeys)(nil),             // 48: workpulling.v1.TroubledKeys
-	(*Executions)(nil),               // 49: workpulling.v1.Executions
-	(*OldSnapshot)(nil),              // 50: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 51: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 52: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 53: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 54: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 55: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 56: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 57: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 58: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 59: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 60: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 61: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 62: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 63: workpulling.v1.FlowStatsAck
-	(*WorkerFailure)(nil),            // 64: workpulling.v1.WorkerFailure
-	(*LookRequest)(nil),              // 65: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 66: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 67: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 68: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 69: workpulling.v1.ScaleNumbers
-	nil,                              // 70: workpulling.v1.Job.HeadersEntry
-	nil,                              // 71: workpulling.v1.FlowStats.ExecutionsEntry
+	(*RevisionRecord)(nil),           // 47: workpulling.v1.RevisionRecord
+	(*BatchSize)(nil),                // 48: workpulling.v1.BatchSize
+	(*TroubledKeys)(nil),             // 49: workpulling.v1.TroubledKeys
+	(*Executions)(nil),               // 50: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 51: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 52: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 53: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 54: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 55: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 56: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 57: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 58: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 59: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 60: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 61: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 62: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 63: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 64: workpulling.v1.FlowStatsAck
+	(*WorkerFailure)(nil),            // 65: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 66: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 67: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 68: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 69: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 70: workpulling.v1.ScaleNumbers
+	nil,                              // 71: workpulling.v1.Job.HeadersEntry
+	nil,                              // 72: workpulling.v1.FlowStats.ExecutionsEntry
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -6852,7 +6979,7 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	70, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	71, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
@@ -6871,49 +6998,50 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
 	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
 	45, // 46: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	62, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	60, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	61, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	59, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	58, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	57, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	54, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	52, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	53, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	51, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	50, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	71, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
-	48, // 59: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
-	47, // 60: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
-	55, // 61: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	56, // 62: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	64, // 63: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	69, // 64: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	69, // 65: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	49, // 66: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 67: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 68: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 69: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 70: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 71: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 72: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	65, // 73: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 74: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	67, // 75: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 76: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 77: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 78: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 79: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 80: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 81: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	66, // 82: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	63, // 83: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	68, // 84: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	76, // [76:85] is the sub-list for method output_type
-	67, // [67:76] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	63, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	61, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	62, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	60, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	59, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	58, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	55, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	53, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	54, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	52, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	51, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	72, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	49, // 59: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
+	48, // 60: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
+	47, // 61: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
+	56, // 62: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	57, // 63: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	65, // 64: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	70, // 65: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	70, // 66: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	50, // 67: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 68: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 69: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 70: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 71: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 72: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 73: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	66, // 74: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	46, // 75: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	68, // 76: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 77: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 78: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 79: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 80: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 81: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 82: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	67, // 83: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	64, // 84: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	69, // 85: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	77, // [77:86] is the sub-list for method output_type
+	68, // [68:77] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -6954,15 +7082,15 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_Batch)(nil),
 	}
 	file_protocol_v1_workpulling_proto_msgTypes[39].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[51].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[53].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[52].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
