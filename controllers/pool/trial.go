@@ -37,12 +37,9 @@ func (t trial) next(s Snapshot, mayBegin bool, now time.Time, length time.Durati
 
 // observeTrial adds a trial worker to the desired ones. It returns true if the trial begins now.
 func (o *observation) observeTrial(t *trial) bool {
-	limit := o.pool.Spec.Autoscaling.MaxReplicas
-	if len(o.autoscalers) > 0 {
-		limit = summarizeHPA(&o.autoscalers[0]).maxReplicas
-	}
+	_, limit := o.autoscalingRange()
 	s, before := &o.snapshot, *t
-	*t = t.next(*s, s.desired() < int(limit) && !o.flowsAreEmpty(), o.now, trialTime+o.startTime)
-	s.Desired = max(s.Desired, min(t.size, int(limit)))
+	*t = t.next(*s, s.desired() < limit && !o.flowsAreEmpty(), o.now, trialTime+o.startTime)
+	s.Desired = max(s.Desired, min(t.size, limit))
 	return t.size > 0 && before.size == 0
 }

@@ -112,7 +112,7 @@ type Stats struct {
 	Dropped map[string]uint64
 	// Executions are by pool. They leave out revisions that have long had no worker.
 	Executions map[string]Executions
-	// Rollouts is for the operator. Its contents can change between releases.
+	// Rollouts is what the operator paces rollouts by.
 	Rollouts revisions.Report
 
 	Bindings []BindingStats
