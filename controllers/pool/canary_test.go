@@ -150,6 +150,8 @@ func TestAPoolThatCannotGrowPassesDeployTools(t *testing.T) {
 	}{{0, 4, true}, {2, 4, true}, {3, 4, false}, {0, 0, false}} {
 		o := observed(snapshotOf(4, make1("a"), make1("b")))
 		o.snapshot.quotaFull = true
+		o.snapshot.peakReady = 3 // it has lost room during its rollout
+		o.snapshot.maxReplicas = int(tc.maxReplicas)
 		o.pool.Spec.Autoscaling = v1alpha1.AutoscalingSpec{MinReplicas: &tc.minReplicas, MaxReplicas: tc.maxReplicas}
 		status, _ := makeStatus(o, flowstate.New(v1alpha1.ReasonQuotaExceeded, "full", "raise it"))
 		is := func(kind string) bool { return meta.IsStatusConditionTrue(status.Conditions, kind) }

@@ -169,3 +169,11 @@ func (o *observation) countRegistered() (registered, busy *int32) {
 	}
 	return registered, busy
 }
+
+// asWarning returns FlowAccepted for status.problems, where Ready comes first if no flow is left.
+func asWarning(accepted conditions.Condition) conditions.Condition {
+	if accepted.Problem.Found() {
+		accepted.Problem = accepted.Problem.AsWarning()
+	}
+	return accepted
+}

@@ -46,7 +46,9 @@ func (s Snapshot) nextPeak(t workerCounts) int {
 
 // rolledOut reports whether the newest revision runs in all the workers that there is room for.
 func (s Snapshot) rolledOut(t workerCounts) bool {
-	full := t.ready > 0 && s.awaitsRoom() && t.ready == count(s.Workers, placed) && t.ready >= s.peakReady
+	// Others can take the room of a replaced worker, and an autoscaled pool has no claim to it.
+	replaced := t.ready >= s.peakReady || s.maxReplicas > 0
+	full := t.ready > 0 && s.awaitsRoom() && t.ready == count(s.Workers, placed) && replaced
 	return t.outdated == 0 && s.PausedAt == "" && !s.canary.holds() && (t.ready >= s.desired() || full || s.reachesJobLimit())
 }
 

@@ -91,7 +91,7 @@ func makeStatus(o *observation, refusal flowstate.Problem) (v1alpha1.WorkerPoolS
 	changed := conditions.Set(&status.Conditions, o.pool.Generation, ready, accepted, progressing, scaling, draining, covers)
 	lastReachable, _ := conditions.Find(status.Conditions, status.Problems, v1alpha1.ConditionWorkersReachable)
 	status.Problems = conditions.Problems(ready, cmp.Or(o.reachable, lastReachable), scaling, draining, covers,
-		o.metadataFailure(), conditions.Condition{Problem: o.restartPending()})
+		asWarning(accepted), o.metadataFailure(), conditions.Condition{Problem: o.restartPending()})
 	if failure := o.recentFailure(); failure.Found() {
 		disrupted := conditions.TrueWith(v1alpha1.ConditionWorkersDisrupted, failure.AsWarning())
 		changed = append(changed, conditions.Set(&status.Conditions, o.pool.Generation, disrupted)...)
