@@ -41,7 +41,7 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 	if len(deletion) == 0 || !slices.Contains(o.flow.Finalizers, v1alpha1.FinalizerFlow) {
 		deletion = []Diagnosis{o.finalizers("the flow", o.flow, v1alpha1.FinalizerFlow)}
 	}
-	paused, pools := o.poolProblems()
+	paused, pools := o.poolProblems(len(stalls) > 0)
 	// A pool says more about a broken worker than the producer does, but may know only an earlier one.
 	if slices.ContainsFunc(pools, hasReason(v1alpha1.ReasonWorkerBroken)) {
 		warnings = slices.DeleteFunc(warnings, hasReason(v1alpha1.ReasonWorkerBroken))
@@ -188,9 +188,11 @@ var troubleOfSources = map[string]metav1.ConditionStatus{
 }
 
 // poolProblems returns the pools whose every job fails, and what else is wrong with the pools.
-func (o observation) poolProblems() (paused, others []Diagnosis) {
+// Unless this flow is stalled, a pool of several flows is paused for another one.
+func (o observation) poolProblems(stalled bool) (paused, others []Diagnosis) {
 	for _, pool := range o.pools {
 		name := "pool " + pool.Name
+		affected := stalled || len(pool.Spec.Flows) <= 1
 		if pool.DeletionTimestamp != nil && !slices.Contains(pool.Finalizers, v1alpha1.FinalizerPool) {
 			others = append(others, o.finalizers(name, pool, v1alpha1.FinalizerPool))
 			continue
@@ -200,7 +202,7 @@ func (o observation) poolProblems() (paused, others []Diagnosis) {
 			case isDeletion(p):
 				others = append(others, o.ofPool(pool, p.Causing(name+" is being deleted")))
 			case p.Severity == v1alpha1.SeverityTransient: // such as a scale-up
-			case p.Severity == v1alpha1.SeverityError && p.Reason == v1alpha1.ReasonRevisionPaused:
+			case p.Severity == v1alpha1.SeverityError && p.Reason == v1alpha1.ReasonRevisionPaused && affected:
 				paused = append(paused, o.ofPool(pool, p.Causing(name+" is paused")))
 			case p.Severity == v1alpha1.SeverityError && ptr.Deref(pool.Status.Ready, 0) < pool.DesiredReplicas():
 				others = append(others, o.ofPool(pool, p.Causing(name+" is short of workers").AsWarning()))

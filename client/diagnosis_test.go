@@ -160,6 +160,14 @@ var diagnoses = map[string]struct {
 		},
 		"Error RevisionPaused: Pool p is paused: every job fails; fix the handler. Also JobsDeadLettered.",
 	},
+	"an outage of the pool's other flow": {
+		func(o *observation) {
+			o.failPool(1, v1alpha1.ReasonRevisionPaused, "jobs of g fail", "fix the handler")
+			o.pools[0].Spec.Flows = []string{"f", "g"}
+			o.pools[0].Spec.Replicas = new(int32(1))
+		},
+		"Warning RevisionPaused: Pool p needs attention: jobs of g fail; fix the handler.",
+	},
 	"a dead letter": {
 		func(o *observation) { o.report.Counts.DeadLetters = 1 },
 		"Warning JobsDeadLettered: 1 job is a dead letter; read why with `workpulling dead-letters list f -n shop`, then redrive or drop.",

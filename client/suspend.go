@@ -13,7 +13,7 @@ import (
 const suspendTimeout = 2 * time.Minute
 
 // SuspendDispatch is like Suspend, but the flow stores new jobs while its backlog has room. It
-// returns when the producer has stopped handing out jobs, or ErrUnsupported if the producer or the
+// returns when the producer stores jobs and starts none, or ErrUnsupported if the producer or the
 // CRD is too old.
 func (f *Flow) SuspendDispatch(ctx context.Context) error {
 	r, err := f.report(ctx)
@@ -24,7 +24,11 @@ func (f *Flow) SuspendDispatch(ctx context.Context) error {
 		return errorf(ErrUnsupported, "flow %s cannot store jobs while suspended, because its producer is of an older release; "+
 			"upgrade it, or suspend the flow without accepting jobs", f.name)
 	}
-	return f.client.backend.suspendDispatch(ctx, f.name, f.awaitSuspendedDispatch)
+	if err := f.client.backend.suspendDispatch(ctx, f.name, f.awaitSuspendedDispatch); err != nil {
+		return err
+	}
+	return f.awaitReport(ctx, func(r report) bool { return !r.IntakeClosed },
+		errorf(ErrUnavailable, "flow %s starts no job, but still refuses new ones; check that it is not being deleted, and that the operator is running", f.name))
 }
 
 func (f *Flow) report(ctx context.Context) (report, error) {
@@ -33,9 +37,15 @@ func (f *Flow) report(ctx context.Context) (report, error) {
 
 // awaitSuspendedDispatch asks the producer, because an older operator silently ignores the field.
 func (f *Flow) awaitSuspendedDispatch(ctx context.Context) error {
+	return f.awaitReport(ctx, func(r report) bool { return ptr.Deref(r.SuspendDispatch, false) },
+		errorf(ErrUnavailable, "spec.suspendDispatch of flow %s is set, but its producer has not confirmed that, so jobs may still start; "+
+			"check that the producer and the operator are running, and upgrade an older operator", f.name))
+}
+
+func (f *Flow) awaitReport(ctx context.Context, shows func(report) bool, timedOut error) error {
 	clock := f.client.clock
 	for start := clock.Now(); clock.Since(start) < suspendTimeout; {
-		if r, err := f.report(ctx); err == nil && ptr.Deref(r.SuspendDispatch, false) {
+		if r, err := f.report(ctx); err == nil && shows(r) {
 			return nil
 		}
 		select {
@@ -44,6 +54,5 @@ func (f *Flow) awaitSuspendedDispatch(ctx context.Context) error {
 		case <-clock.After(time.Second):
 		}
 	}
-	return errorf(ErrUnavailable, "spec.suspendDispatch of flow %s is set, but its producer has not confirmed that, so jobs may still start; "+
-		"check that the producer and the operator are running, and upgrade an older operator", f.name)
+	return timedOut
 }

@@ -434,6 +434,7 @@ paths:
                   blockedKeys: {type: integer, minimum: 0, description: 'Keys whose jobs wait behind a dead letter.'}
                   keepsResults: {type: boolean}
                   suspendDispatch: {type: boolean, description: 'Whether spec.suspendDispatch is in force. Older producers omit it.'}
+                  intakeClosed: {type: boolean, description: 'Set while a suspension or a deletion makes the flow refuse new jobs. Older producers omit it.'}
                   pendingCallbacks: {type: integer, minimum: 0}
                   problems:
                     type: array

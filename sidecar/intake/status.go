@@ -58,6 +58,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	}
 	if i.options.DispatchSuspended != nil {
 		view.SuspendDispatch = new(i.options.DispatchSuspended())
+		view.IntakeClosed = !stats.Intake.Open
 	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()

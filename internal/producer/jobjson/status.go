@@ -18,6 +18,8 @@ type Status struct {
 	LoweredLimits    []string `json:"loweredLimits,omitempty"`
 	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
 	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
+	// IntakeClosed is set while a suspension or a deletion makes the flow refuse new jobs.
+	IntakeClosed bool `json:"intakeClosed,omitempty"`
 	// Problems is nil only from the release f4f183ce, which has the fields below instead.
 	Problems []flowstate.Problem `json:"problems"`
 

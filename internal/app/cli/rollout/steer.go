@@ -154,5 +154,10 @@ func notes(pool *v1alpha1.WorkerPool) (list []string) {
 	if _, applied := pool.Annotations[corev1.LastAppliedConfigAnnotation]; applied {
 		list = append(list, "the pool was made with kubectl apply: change your manifest too, or the next apply brings its template back")
 	}
+	if slices.ContainsFunc(pool.ManagedFields, func(e metav1.ManagedFieldsEntry) bool {
+		return e.Operation == metav1.ManagedFieldsOperationApply && e.Subresource == ""
+	}) {
+		list = append(list, "the pool is applied on the server, as by Helm 4: add --force-conflicts to the next upgrade or apply that changes the same fields")
+	}
 	return list
 }

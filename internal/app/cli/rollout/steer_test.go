@@ -484,3 +484,11 @@ func (w writer) Write(p []byte) (int, error) {
 	w(string(p))
 	return len(p), nil
 }
+
+func TestUndoWarnsOfConflictsWithServerSideApply(t *testing.T) {
+	var pool v1alpha1.WorkerPool
+	pool.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "helm", Operation: metav1.ManagedFieldsOperationApply}}
+	if got := notes(&pool); len(got) != 1 || !strings.Contains(got[0], "--force-conflicts") {
+		t.Errorf("notes: %q", got)
+	}
+}
