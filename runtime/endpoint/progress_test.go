@@ -46,7 +46,7 @@ func TestAHungGoHandlerLeavesTheOtherWorkerFree(t *testing.T) {
 		worker.Reconfigure(delivery.ConsumerConfig{Concurrency: 1, HandlerTimeout: 200 * time.Millisecond})
 	}
 	submit(t, f, 0, 1)
-	eventually(t, "the stall is reported", func() bool { return strings.Contains(f.stats(t).Stall, "job 1 is not retried") })
+	eventually(t, "the stall is reported", func() bool { return strings.Contains(f.stats(t).Stall, `job "job-00000" is not retried`) })
 	submit(t, f, 1, 10)
 	eventually(t, "the other jobs finish", func() bool { return c.finished() == 10 })
 }
