@@ -18,6 +18,7 @@ type dispatchView struct {
 	returned     map[queue.JobRef]int     // came back untouched and wait for another worker; the attempt that they wait for
 	retried      map[queue.JobRef]bool    // they have failed or were delayed, which need not have used an attempt
 	reconfigured bool                     // the memory budget has changed since it booted
+	sampled      bool                     // a paused worker has had a trial job
 }
 
 func newDispatchView(v *controllerView) *dispatchView {
@@ -115,18 +116,21 @@ func (v *dispatchView) dispatched(b *bindingView, d protocol.Delivery) {
 }
 
 // checkOrder is B-165: what came back untouched goes before everything that was stored later. It can be seen from outside
-// where all payloads are in memory. Retries, probes and samples have an order of their own.
+// where all payloads are in memory. Retries, trial jobs and the jobs that follow a trial have an order of their own.
 func (v *dispatchView) checkOrder() {
 	dispatches := v.dispatches
 	v.dispatches = v.dispatches[:0]
 	for _, d := range dispatches {
 		delete(v.returned, d.ref)
+		if len(v.returned) > 0 && !v.sampled {
+			v.sampled = v.pausedAlone(d.binding)
+		}
 	}
 	for earlier, waitsFor := range v.returned {
 		for _, d := range dispatches {
 			_, held := v.p.machine.Holds(earlier)
 			if held && earlier.StoreSeq < d.ref.StoreSeq && waitsFor == 1 && v.p.config.MemoryBytes >= 1<<20 && !v.reconfigured &&
-				v.w.features == nil && v.stats().Pauses == 0 && !v.pausedAlone(d.binding) {
+				v.w.features == nil && v.stats().Pauses == 0 && !v.sampled {
 				v.w.violate("order", "%s dispatches %v before %v, which came back", v.p.name, d.ref, earlier)
 				return
 			}
