@@ -207,7 +207,12 @@ func (d *scenarioRun) checkOutage() {
 	length := 20*time.Second + d.length/4
 	probes := 6 + int(length/probeLast)
 	pauses := 1 + d.outageSuccesses // of jobs that began earlier
-	if limit := pauses * (breakerFailures + d.size + probes); d.outageAttempts > limit {
+	unspared := d.attempts - max(3, d.attempts/2)
+	tried := 0
+	for _, j := range d.jobs {
+		tried += oneIf(len(j.tries) > 1)
+	}
+	if limit := pauses*(breakerFailures+d.size) + tried*unspared; d.outageAttempts > limit {
 		d.t.Errorf("the outage has used %d attempts, more than %d", d.outageAttempts, limit)
 	}
 	samples := int(min(length, sweepAfter)/sampleFast + max(0, length-sweepAfter)/sampleSlow)
