@@ -72,7 +72,7 @@ func (r Rerun) explain(acts []Act) Reason {
 	if status := r.Before.Status; status != 0 && !r.Before.Good() {
 		return ReasonFailed
 	}
-	if r.timedOut() {
+	if r.timedOut(acts) {
 		return ReasonSlow
 	}
 	hit := func(about func(Act) bool) Reason {
@@ -104,10 +104,19 @@ func (r Rerun) explain(acts []Act) Reason {
 	}
 }
 
-// timedOut reports whether the run before ended, and had passed the handler timeout when the next began.
-func (r Rerun) timedOut() bool {
-	took := time.Duration(min(r.Before.Ended, r.Run.Began) - r.Before.Began)
-	return r.Before.Status != 0 && !prober.Long(r.ID) && took >= prober.HandlerTimeout-timeoutSlack
+// timedOut reports whether the run before had passed the handler timeout when the next began. It must
+// have ended, or have lost its app just after that.
+func (r Rerun) timedOut(acts []Act) bool {
+	killedLater := slices.ContainsFunc(acts, func(a Act) bool {
+		return slices.Contains(a.Killed, r.Before.Worker) && a.From > r.Run.Began && time.Duration(a.From-r.Run.Began) < aftermath
+	})
+	until := r.Run.Began
+	if r.Before.Status != 0 {
+		until = min(r.Before.Ended, until)
+	} else if !killedLater {
+		return false
+	}
+	return !prober.Long(r.ID) && time.Duration(until-r.Before.Began) >= prober.HandlerTimeout-timeoutSlack
 }
 
 // longAndPlanned reports whether a long job started again during a planned change. Such a job spans

@@ -97,3 +97,14 @@ func TestNothingExcusesAPlannedChangeThatRepeatsALongJob(t *testing.T) {
 		}
 	}
 }
+
+func TestASlowRunCanBeKilledAfterItsRetryBegan(t *testing.T) {
+	retried := prober.Moment(prober.HandlerTimeout)
+	runs := map[string][]prober.Run{"j": {{Worker: "a", Began: 1}, {Worker: "b", Began: retried}}}
+	for killedAt, want := range map[prober.Moment]Reason{retried + 1: ReasonSlow, 10 * retried: Unexplained} {
+		kill := Act{Kind: KillApp, From: killedAt, To: killedAt, Workers: []string{"a"}, Killed: []string{"a"}}
+		if got := Reruns("f", runs, []Act{kill})[0].Reason; got != want {
+			t.Errorf("killed at %v: %q, want %q", killedAt, got, want)
+		}
+	}
+}
