@@ -8,14 +8,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/client-go/rest"
+
+	"github.com/workpulling/workpulling/internal/testkit"
 )
 
 func TestSuspendDispatchNeedsTheProducersConfirmation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
 		const off, on = `200 {"suspendDispatch":false}`, `200 {"suspendDispatch":true}`
 		flow, _ := script("200 {}")
 		if err := flow.SuspendDispatch(t.Context()); !errors.Is(err, ErrUnsupported) {
