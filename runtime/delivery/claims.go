@@ -88,6 +88,9 @@ func (r *recovery) resumeClaimed(b *binding, j *job, attempt int) {
 	case !b.roomToAdopt():
 		r.drop("claim-span")
 	default:
+		if j.wasDeadLetter && j.answered { // its latest try has ended, so this one can be from before the redrive
+			j.earlierTry = true
+		}
 		r.jobs.withdraw(j)
 		r.jobs.unload(j)
 		r.bindings.adopt(b, j)

@@ -214,3 +214,25 @@ func TestARejectionThatIsClaimedAgainDoesNotUndoARedrive(t *testing.T) {
 	w.advance(5 * time.Second)
 	w.equal("starts and dead letters", []int{len(a.starts), int(w.ctl.Stats().DeadLetters)}, []int{2, 0})
 }
+
+func TestATryFromBeforeARedriveUsesNoLaterAttempt(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 2 })
+	a := w.worker("a", nil)
+	w.submit(w.producer(10), "", 1)
+	a.finish("1", protocol.Nacked)
+	w.advance(2 * time.Second)
+	a.dead = true // it is silent during attempt 2
+	w.advance(15 * time.Second)
+	b := w.worker("b", nil)
+	row, err := w.queue.Redrive(t.Context(), w.ctl.epoch, w.settled[0].Ref, "test")
+	w.equal("error", err, nil)
+	w.step(Redriven{Epoch: w.ctl.epoch, Row: row})
+	w.run()
+	b.finish("1", protocol.Nacked)
+	a.dead = false
+	a.connect()
+	w.run()
+	a.finish("1", protocol.Nacked)
+	w.advance(100 * time.Millisecond)
+	w.equal("adopted and dead letters", []any{w.ctl.Stats().Adopted, w.ctl.Stats().DeadLetters}, []any{1, 0})
+}

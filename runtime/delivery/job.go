@@ -42,7 +42,7 @@ type job struct {
 	dispatched  bool // by this process
 	mayHaveRun  bool // one of those deliveries may have started
 	answered    bool // the worker has settled the latest delivery
-	earlierTry  bool // redriven and not dispatched since, so any claimed try is from before
+	earlierTry  bool // a claimed try is from before a redrive
 	redelivered bool // the current delivery is not the first
 	dirty       bool // its counters or unwritten parts wait for a batch
 	recounted   bool // its counters have changed, and that is not durable yet
@@ -56,6 +56,8 @@ type job struct {
 	redriven    bool // and not read since: it may have ended before the Redriven event arrived
 	recalled    bool // from the one place that a shared worker keeps for the flow
 	backedOff   bool // it counts in jobTable.backedOff
+
+	wasDeadLetter bool // this Controller has redriven it
 }
 
 func newJobOf(meta backlog.Meta, body protocol.Job) *job {

@@ -149,6 +149,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	r.settler.uncountDeadLetter(row.StoreSeq)
 	j := newJobOf(backlog.MetaOfRow(row), protocol.Job{MessageID: row.MessageID})
 	j.earlierTry = true
+	j.wasDeadLetter = true
 	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)
 	r.jobs.requeue(j)
