@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"iter"
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/container"
@@ -168,3 +169,14 @@ const (
 	lost fate = true  // the worker is gone: what it started counts as a try
 	kept fate = false // the worker did nothing wrong
 )
+
+// runningJobs lists the unsettled jobs whose start the worker has reported, oldest first.
+func (b *binding) runningJobs() iter.Seq[*job] {
+	return func(yield func(*job) bool) {
+		for seq := b.slots.First(); seq <= min(b.started, b.current); seq++ {
+			if j := b.slots.At(seq); j != nil && j.place == bound && !yield(j) {
+				return
+			}
+		}
+	}
+}

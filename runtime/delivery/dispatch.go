@@ -113,7 +113,7 @@ func (d *dispatcher) turnLength() int {
 // give takes a job from the backlog, assigns it to a binding, and sends it.
 func (d *dispatcher) give(now Now, b *binding, j *job, kind failures.Trial) {
 	d.jobs.backlog.Take(j)
-	d.jobs.unpause(j)
+	d.jobs.removeFromPaused(j)
 	j.task = j.taskOfBody()
 	j.redelivered = j.dispatched || j.Reloaded
 	if j.dispatched || j.Attempts+j.Uncounted > 0 {

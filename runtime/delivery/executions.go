@@ -57,11 +57,7 @@ func (c *Controller) executions(now Now, pools map[string]Executions) map[string
 }
 
 func (e *Executions) addRunning(now Now, b *binding) {
-	for seq := b.slots.First(); seq <= min(b.started, b.current); seq++ {
-		j := b.slots.At(seq)
-		if j == nil || j.place != bound {
-			continue
-		}
+	for j := range b.runningJobs() {
 		for i := 0; i < len(e.RunningFor) && now-j.startedAt >= time.Second<<i; i++ {
 			e.RunningFor[i]++
 		}

@@ -136,14 +136,14 @@ func (t *jobTable) forget(j *job) {
 	t.backlog.Vacate(j)
 	delete(t.byID, j.Body.MessageID)
 	j.place = nowhere
-	t.unpause(j)
+	t.removeFromPaused(j)
 	t.backedOff -= oneIf(j.backedOff)
 }
 
 // withdraw takes a job that find returned out of the backlog.
 func (t *jobTable) withdraw(j *job) {
 	t.backlog.Remove(j)
-	t.unpause(j)
+	t.removeFromPaused(j)
 	t.byID[j.Body.MessageID] = j // a packed job was not there yet
 }
 
@@ -229,4 +229,22 @@ func (t *jobTable) unload(j *job) {
 	t.headerBytes -= int64(j.headerBytes)
 	j.headerBytes = 0
 	j.Unload()
+}
+
+// holds implements Controller.Holds.
+func (t *jobTable) holds(ref queue.JobRef) (queue.JobRef, bool) {
+	if j := t.named(ref.MessageID); j != nil {
+		return j.Ref(), true
+	}
+	if t.backlog.Holds(ref.StoreSeq) {
+		return ref, true
+	}
+	return queue.JobRef{}, false
+}
+
+// setAside delays a waiting job at no cost in attempts, and frees its payload.
+func (t *jobTable) setAside(j *job, until Now) {
+	t.backlog.Take(j)
+	t.unload(j)
+	t.delay(j, until)
 }

@@ -73,7 +73,11 @@ func (f *failedCalls) current(now Now, jobs *jobTable) bool {
 	if f.last.StoreSeq == 0 {
 		return false
 	}
-	return now-f.lastAt < outageMemory || jobs.named(f.last.MessageID) != nil || jobs.backlog.Holds(f.last.StoreSeq)
+	if now-f.lastAt < outageMemory {
+		return true
+	}
+	_, unfinished := jobs.holds(f.last)
+	return unfinished
 }
 
 // outage returns Stats.Outage. A call from before the failures says nothing about their cause.
@@ -84,8 +88,8 @@ func (c *Controller) outage() bool {
 	}
 	startedBy := c.now - max(workingAfter, workingFactor*f.longest)
 	for _, b := range c.roster.ring {
-		for seq := b.slots.First(); seq <= min(b.started, b.current); seq++ {
-			if j := b.slots.At(seq); j != nil && j.place == bound && j.startedAt >= f.firstAt && j.startedAt <= startedBy {
+		for j := range b.runningJobs() {
+			if j.startedAt >= f.firstAt && j.startedAt <= startedBy {
 				return false
 			}
 		}

@@ -36,9 +36,7 @@ func (d *dispatcher) receiverFor(j *job) *binding {
 
 // postponeOversize sets a job aside at no cost in attempts, so that the jobs behind it go on.
 func (d *dispatcher) postponeOversize(now Now, j *job) {
-	d.jobs.backlog.Take(j)
-	d.jobs.unload(j)
-	d.jobs.delay(j, now+oversizeRetry)
+	d.jobs.setAside(j, now+oversizeRetry)
 	d.oversize = append(d.oversize, oversizeJob{job: j, sentAt: j.sentAt, attempts: j.Attempts})
 }
 

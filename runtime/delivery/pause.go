@@ -38,8 +38,8 @@ type jobSet map[*job]bool
 
 func bySequence(a, b *job) int { return cmp.Compare(a.Seq, b.Seq) }
 
-// unpause takes a job that starts or ends out of the sets.
-func (p *pausedJobs) unpause(j *job) {
+// removeFromPaused takes a job that starts or ends out of the sets.
+func (p *pausedJobs) removeFromPaused(j *job) {
 	delete(p.spared, j)
 	delete(p.withheld, j)
 }
@@ -61,7 +61,7 @@ func (t *jobTable) resume(jobs jobSet) {
 }
 
 func (t *jobTable) resumeJob(j *job) {
-	t.unpause(j)
+	t.removeFromPaused(j)
 	if t.live(j) && j.cancel == notCancelled {
 		t.runNow(j)
 	}
@@ -84,16 +84,14 @@ func (d *dispatcher) withhold(now Now, r *failures.Revision, j *job) {
 	if len(d.jobs.withheld) >= withholdAtOnce {
 		d.breakers.policy.SkipTrial(now, r, j.Key)
 	}
-	d.jobs.backlog.Take(j)
-	d.jobs.unload(j)
-	d.jobs.delay(j, now+withholdFor)
+	d.jobs.setAside(j, now+withholdFor)
 	d.jobs.withheld[j] = true
 }
 
 // withholdsKeyTrial reports whether j would be the trial of a failing key in an outage, and must not.
 func (d *dispatcher) withholdsKeyTrial(now Now, r *failures.Revision, j *job) bool {
 	policy := d.breakers.policy
-	return j.Key != 0 && d.jobs.backlog.Failing(j.Key) && policy.Withholds(now, r, j.taskOfBody()) && policy.Outage(now)
+	return j.Key != 0 && d.jobs.backlog.Failing(j.Key) && policy.Withholds(now, r, j.taskOfBody()) && policy.AllRevisionsSpare(now)
 }
 
 // releaseWithheld makes all withheld jobs due after an outage. Until then it requests the newest one
@@ -103,12 +101,12 @@ func (d *dispatcher) releaseWithheld(now Now) {
 		return
 	}
 	policy := d.breakers.policy
-	if !policy.Outage(now) {
+	if !policy.AllRevisionsSpare(now) {
 		d.jobs.resume(d.jobs.withheld)
 		return
 	}
-	if len(d.jobs.requested) == 0 && policy.SingleStartDue(now) {
-		policy.CountSingleStart(now)
+	if len(d.jobs.requested) == 0 && policy.OneAttemptTrialDue(now) {
+		policy.CountOneAttemptTrial(now)
 		j := slices.MaxFunc(slices.Collect(maps.Keys(d.jobs.withheld)), bySequence)
 		d.jobs.resumeJob(j)
 		d.jobs.request(j.Ref())

@@ -153,7 +153,7 @@ func (r *recovery) redriven(now Now, row queue.Row) {
 	j.redriven, j.hasHistory = true, true
 	r.jobs.track(j)
 	r.jobs.requeue(j)
-	if r.settler.breakers.policy.Outage(now) { // otherwise many jobs of a failing key could pass the others
+	if r.settler.breakers.policy.AllRevisionsSpare(now) { // otherwise many jobs of a failing key could pass the others
 		r.jobs.request(j.Ref())
 	}
 	r.jobs.backlog.RemoveDeadLetter(j.Seq)

@@ -27,14 +27,15 @@ func (c *Controller) rolloutReport(previous revisions.Report) revisions.Report {
 		return cmp.Or(cmp.Compare(a.Pool, b.Pool), cmp.Compare(a.Revision, b.Revision))
 	})
 	for _, b := range c.roster.ring {
-		for seq := b.slots.First(); b.draining && seq <= min(b.started, b.current); seq++ {
-			if j := b.slots.At(seq); j != nil && j.place == bound {
-				if report.AwaitedJobs == nil {
-					report.AwaitedJobs = map[string]string{}
-				}
-				report.AwaitedJobs[b.worker.PodUID] = j.Ref().MessageID
-				break
+		if !b.draining {
+			continue
+		}
+		for j := range b.runningJobs() {
+			if report.AwaitedJobs == nil {
+				report.AwaitedJobs = map[string]string{}
 			}
+			report.AwaitedJobs[b.worker.PodUID] = j.Ref().MessageID
+			break
 		}
 	}
 	return report

@@ -51,7 +51,7 @@ func (d *dispatcher) dispatchSamples(now Now) {
 			switch policy := d.breakers.policy; {
 			case !policy.Withholds(now, r, j.taskOfBody()):
 				d.giveTrial(now, r, failures.Sample, j)
-			case policy.Outage(now):
+			case policy.AllRevisionsSpare(now):
 				d.withhold(now, r, j)
 			default: // another worker will run it
 				r.SkipSample(now)

@@ -11,15 +11,7 @@ import (
 
 // Holds returns the job that is stored and, as far as this Controller knows, not durably settled.
 // It looks up the ref's MessageID, and for a packed job its sequence.
-func (c *Controller) Holds(ref queue.JobRef) (queue.JobRef, bool) {
-	if j := c.jobs.named(ref.MessageID); j != nil {
-		return j.Ref(), true
-	}
-	if c.jobs.backlog.Holds(ref.StoreSeq) {
-		return ref, true
-	}
-	return queue.JobRef{}, false
-}
+func (c *Controller) Holds(ref queue.JobRef) (queue.JobRef, bool) { return c.jobs.holds(ref) }
 
 // Phase is Stats().Phase, for callers that ask often.
 func (c *Controller) Phase() Phase { return c.phase }

@@ -24,8 +24,8 @@ const (
 	// spareDiscount. A large backlog thus outlasts a long outage, and a few bad jobs end soon.
 	sparePerAttempt = time.Minute
 	spareDiscount   = 5
-	// maxSingleTasks bounds the tasks that are known to have one attempt.
-	maxSingleTasks = 1024
+	// maxOneAttemptTasks bounds the tasks that are known to have one attempt.
+	maxOneAttemptTasks = 1024
 )
 
 // sparing measures how long a streak spares attempts.
@@ -78,43 +78,46 @@ func (p *Policy) charge(now Now, w *Worker, t Try) Charge {
 // Task identifies a kind of job: it is a hash of the CloudEvents type.
 type Task uint32
 
-// singleAttempts slows the trials of jobs that have one attempt, because each failure ends such a job.
+// oneAttemptTasks slows the trials of jobs that have one attempt, because each failure ends such a job.
 // A handler gives its limit only with a failure, so the limit is assumed for the whole task.
-type singleAttempts struct {
+type oneAttemptTasks struct {
 	tasks  map[Task]bool
-	starts probeSchedule
+	trials probeSchedule
 }
 
-func (s *singleAttempts) learn(task Task, maxAttempts int32) {
+func (s *oneAttemptTasks) learn(task Task, maxAttempts int32) {
 	if maxAttempts != 1 {
 		delete(s.tasks, task)
 		return
 	}
-	if s.tasks == nil || len(s.tasks) == maxSingleTasks {
+	if s.tasks == nil || len(s.tasks) == maxOneAttemptTasks {
 		s.tasks = map[Task]bool{}
 	}
 	s.tasks[task] = true
 }
 
-func (p *Policy) hasOneAttempt(task Task) bool { return p.cfg.MaxAttempts == 1 || p.single.tasks[task] }
+func (p *Policy) hasOneAttempt(task Task) bool {
+	return p.cfg.MaxAttempts == 1 || p.oneAttempt.tasks[task]
+}
 
 // Withholds reports whether a job of that task must not be a sample of r or the trial of a key now.
 func (p *Policy) Withholds(now Now, r *Revision, task Task) bool {
-	due := r.spares() && p.SingleStartDue(now)
+	due := r.spares() && p.OneAttemptTrialDue(now)
 	return p.hasOneAttempt(task) && !due
 }
 
-// SingleStartDue reports whether a job with one attempt may be a trial now.
-func (p *Policy) SingleStartDue(now Now) bool { return p.single.starts.due(now) }
+// OneAttemptTrialDue reports whether a job with one attempt may be a trial now.
+func (p *Policy) OneAttemptTrialDue(now Now) bool { return p.oneAttempt.trials.due(now) }
 
-// CountSingleStart delays the next such trial. It does not wait for the end of this one, which may
+// CountOneAttemptTrial delays the next such trial. It does not wait for the end of this one, which may
 // run for hours.
-func (p *Policy) CountSingleStart(now Now) {
-	p.single.starts.waitFor(now, max(probeFirst, 2*p.single.starts.wait))
+func (p *Policy) CountOneAttemptTrial(now Now) {
+	p.oneAttempt.trials.waitFor(now, max(probeFirst, 2*p.oneAttempt.trials.wait))
 }
 
-// Outage reports whether the flow has available workers, and all their revisions spare attempts.
-func (p *Policy) Outage(now Now) bool {
+// AllRevisionsSpare reports whether the flow has available workers, and all their revisions spare
+// attempts. Any job that starts now is then likely to fail.
+func (p *Policy) AllRevisionsSpare(now Now) bool {
 	return slices.ContainsFunc(p.workers, func(w *Worker) bool { return w.available(now) }) &&
 		!p.anyAvailable(now, func(w *Worker) bool { return !w.revision.spares() })
 }

@@ -5,15 +5,28 @@ import (
 	"time"
 )
 
-// A success shows that the app works, so the jobs that were delivered before it and still fail are to
-// blame themselves. Their failures pause nothing. One success can be a cache hit in an outage, though,
-// so it cannot blame a whole backlog.
+// This file tells bad jobs from an outage.
+//
+// A success shows that the app works. A job that was first delivered before it, and still fails, is
+// therefore blamed: its failures are its own, and pause nothing.
+//
+// One success can also be a cache hit in an outage, so it blames only a limited number of jobs. If more
+// have failed, an outage is suspected and none is blamed. The outage is confirmed when one of those jobs
+// succeeds after all.
 
 const (
 	// minBlameLimit is how many failed jobs any success can blame.
 	minBlameLimit = 10
-	// A job fails differently if its first try took at least longTry, and soonerFactor times as long
-	// as any retry.
+	// blameLimitGrowth multiplies the limit each time that it is too low, so that a flow of mostly bad
+	// jobs ends after a few successes.
+	blameLimitGrowth = 2
+	// After a success has blamed n jobs, the limit is at least blameHeadroom times n, because the
+	// number of bad jobs between two good ones varies.
+	blameHeadroom = 4
+	// blameLimitDecay returns the limit to its minimum when bad jobs have become rare.
+	blameLimitDecay = 0.875
+
+	// longTry and soonerFactor are the thresholds of retriesFailSooner.
 	longTry      = time.Second
 	soonerFactor = 10
 )
@@ -38,90 +51,108 @@ func later(a, b position) position {
 	return a
 }
 
-// cohort is a group of jobs that have begun to fail since a success last blamed any.
-type cohort struct {
+// failedGroup counts the jobs that have begun to fail since a success last blamed any.
+type failedGroup struct {
 	jobs   int
 	oldest position
-	// doubtedAt is the dispatch of the first success that found them too many to blame, or 0.
-	doubtedAt Now
-	// metOutage says that one of them has succeeded since. Their failures until doubtedAt are then
-	// forgotten, because a second outage would otherwise end them all.
-	metOutage bool
+	// outageSuspectedAt is the dispatch of the first success that found too many jobs to blame, or 0.
+	outageSuspectedAt Now
+	outageConfirmed   bool
 }
 
-// blame is what the successes of a revision say about the jobs that fail on it.
-type blame struct {
-	succeededAt Now
-	newest      position // the latest delivery that has succeeded
-	upTo        position // jobs that were first delivered before it are to blame
-	sampled     int64    // the highest store sequence of a sample that has succeeded
-
-	unblamed *cohort // nil if it would be empty
-	limit    int     // how many jobs the next success can blame, if above minBlameLimit
+// memberSucceeded confirms a suspected outage. It ignores one that was over before the first sweep:
+// that leaves most of a backlog untried, and the untried jobs reveal the next outage.
+func (g *failedGroup) memberSucceeded() {
+	if g.outageSuspectedAt > g.oldest.sentAt+sweepAfter {
+		g.outageConfirmed = true
+	}
 }
 
-// succeed blames the jobs before a success, unless they are too many. Each such success doubles the
-// limit, which also follows the size of recent cohorts, so that a flow of mostly bad jobs ends.
-func (b *blame) succeed(now Now, t Try) {
+// blameTracker decides which of the jobs that fail on one revision are blamed.
+type blameTracker struct {
+	succeededAt   Now
+	newestSuccess position
+	newestSample  int64    // the highest store sequence of a sample that has succeeded
+	blamedBefore  position // jobs that were first delivered before it are blamed
+
+	unblamed *failedGroup // nil if it would be empty
+	limit    int          // how many jobs the next success can blame, if above minBlameLimit
+}
+
+// recordSuccess blames the jobs that were delivered before t, unless they are too many.
+func (b *blameTracker) recordSuccess(now Now, t Try) {
 	at := position{t.SentAt, t.Seq}
 	b.succeededAt = now
-	b.newest = later(b.newest, at)
+	b.newestSuccess = later(b.newestSuccess, at)
 	if t.Trial == Sample && t.Key == 0 {
-		b.sampled = max(b.sampled, t.Seq)
+		b.newestSample = max(b.newestSample, t.Seq)
 	}
-	// Before its first sweep, an outage leaves most of a backlog untried, and those jobs show the next one.
-	if t.Job != nil && t.Job.cohort != nil && t.Job.cohort.doubtedAt > t.Job.cohort.oldest.sentAt+sweepAfter {
-		t.Job.cohort.metOutage = true
+	if t.Job != nil && t.Job.group != nil {
+		t.Job.group.memberSucceeded()
 	}
-	switch c, limit := b.unblamed, max(b.limit, minBlameLimit); {
-	case c == nil || c.metOutage:
-		b.advance(0)
-	case at.before(c.oldest): // it says nothing about those jobs
-		b.upTo = later(b.upTo, at)
-	case c.jobs <= limit:
-		b.advance(c.jobs)
+	group := b.unblamed
+	limit := max(b.limit, minBlameLimit)
+	switch {
+	case group == nil || group.outageConfirmed:
+		b.closeGroup(0)
+	case at.before(group.oldest): // an older delivery says nothing about the group
+		b.blamedBefore = later(b.blamedBefore, at)
+	case group.jobs <= limit:
+		b.closeGroup(group.jobs)
 	default:
-		b.limit = 2 * limit
-		c.doubtedAt = cmp.Or(c.doubtedAt, t.SentAt)
+		b.limit = blameLimitGrowth * limit
+		group.outageSuspectedAt = cmp.Or(group.outageSuspectedAt, t.SentAt)
 	}
 }
 
-func (b *blame) advance(blamed int) {
-	b.upTo = b.newest
+// closeGroup blames the jobs before the newest success, and adapts the limit to the number of bad ones.
+func (b *blameTracker) closeGroup(badJobs int) {
+	b.blamedBefore = b.newestSuccess
 	b.unblamed = nil
-	b.limit = max(b.limit*7/8, 4*blamed)
+	b.limit = max(int(blameLimitDecay*float64(b.limit)), blameHeadroom*badJobs)
 }
 
-// fail notes a failure, and reports whether the job is to blame for it.
-func (b *blame) fail(t Try) (jobsFault bool) {
+// recordFailure notes a failure, and reports whether the job is blamed for it.
+func (b *blameTracker) recordFailure(t Try) (blamed bool) {
 	j := t.Job
-	if j.cohort != nil && j.cohort.metOutage && j.previousSentAt < j.cohort.doubtedAt {
-		j.cohort = nil
-		j.firstSentAt = t.SentAt
-		j.metOutage = true
-	}
+	j.forgetConfirmedOutage(t.SentAt)
 	first := position{j.firstSentAt, t.Seq}
-	if first.before(b.upTo) {
-		if j.restored { // its first delivery is unknown
-			return b.unblamed == nil || b.unblamed.doubtedAt == 0
-		}
-		cutOffByOutage := j.firstAt >= b.succeededAt && j.failsDifferently()
-		return !cutOffByOutage
+	if first.before(b.blamedBefore) {
+		return !b.outageExplains(j)
 	}
 	if b.unblamed == nil {
-		b.unblamed = &cohort{oldest: first}
+		b.unblamed = &failedGroup{oldest: first}
 	}
-	if j.cohort != b.unblamed {
-		j.cohort = b.unblamed
-		j.cohort.jobs++
+	if j.group != b.unblamed {
+		j.group = b.unblamed
+		j.group.jobs++
 	}
-	// A pause changes the order of jobs, so a few bad ones can come last although a good one was stored last.
-	reordered := t.Seq < b.sampled || j.metOutage
-	return reordered && j.cohort.jobs <= minBlameLimit
+	// A pause changes the order of jobs, so a few bad ones can come last, with no success to blame them.
+	reordered := t.Seq < b.newestSample || j.survivedOutage
+	return reordered && j.group.jobs <= minBlameLimit
 }
 
-// failsDifferently reports whether the retries no longer get as far as the first try did. A bad job
-// fails in the same way each time.
-func (j *Job) failsDifferently() bool {
+// outageExplains reports whether a job probably fails in an outage, although a later job has succeeded.
+func (b *blameTracker) outageExplains(j *Job) bool {
+	if j.restored { // its first delivery is unknown
+		return b.unblamed != nil && b.unblamed.outageSuspectedAt != 0
+	}
+	ranBesideSuccess := j.firstAt >= b.succeededAt
+	return ranBesideSuccess && j.retriesFailSooner()
+}
+
+// forgetConfirmedOutage makes the try of sentAt the job's first, if the earlier ones failed in an outage.
+// Otherwise the successes after that outage would blame the job, and a second outage would end it.
+func (j *Job) forgetConfirmedOutage(sentAt Now) {
+	if g := j.group; g != nil && g.outageConfirmed && j.previousSentAt < g.outageSuspectedAt {
+		j.group = nil
+		j.firstSentAt = sentAt
+		j.survivedOutage = true
+	}
+}
+
+// retriesFailSooner reports whether the retries no longer get as far as the first try did. That suggests
+// an outage that began during the first try, because a bad job fails in the same way each time.
+func (j *Job) retriesFailSooner() bool {
 	return j.count > 1 && j.firstTook >= max(longTry, soonerFactor*j.longestRetry)
 }

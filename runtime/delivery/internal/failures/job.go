@@ -29,11 +29,12 @@ type Job struct {
 	elsewhere    bool      // an earlier try failed on another worker
 	hungOn       []*Worker // where abandoned tries may still run
 
-	// These are for blame.fail.
+	// These are for the blameTracker.
 	firstSentAt, previousSentAt Now
 	firstTook, longestRetry     time.Duration // in the handler
-	cohort                      *cohort
-	restored, metOutage         bool
+	group                       *failedGroup
+	restored                    bool // see RestoredJob
+	survivedOutage              bool // see forgetConfirmedOutage
 
 	suspicion suspicion
 	crashedOn *Worker // where the suspicion was last raised
@@ -60,7 +61,7 @@ func (p *Policy) Observe(t Try, s *protocol.Settlement) {
 	j := t.Job
 	if s.MaxAttempts > 0 || s.Outcome == protocol.Nacked && !s.Interrupted { // a timeout or crash says nothing
 		j.maxAttempts = s.MaxAttempts
-		p.single.learn(t.Task, s.MaxAttempts)
+		p.oneAttempt.learn(t.Task, s.MaxAttempts)
 	}
 	if j.count == 1 {
 		j.firstTook = s.Duration

@@ -56,9 +56,9 @@ type Policy struct {
 	pauses    uint64
 	changed   bool // see TakeChange
 
-	keys    keyTrials
-	crashes crashes
-	single  singleAttempts
+	keys       keyTrials
+	crashes    crashes
+	oneAttempt oneAttemptTasks
 }
 
 // New returns a Policy that knows of no failure.
@@ -92,7 +92,7 @@ func (p *Policy) Started(now Now, w *Worker, t Try) {
 	}
 	keyTrial := p.useKeyTrial(now, t.Key)
 	if paced := keyTrial || t.Trial == Sample; paced && w.revision.spares() && p.hasOneAttempt(t.Task) {
-		p.CountSingleStart(now)
+		p.CountOneAttemptTrial(now)
 	}
 	switch r := w.revision; t.Trial {
 	case NoTrial:
@@ -121,7 +121,7 @@ func (p *Policy) Succeeded(now Now, w *Worker, t Try) (resumed bool) {
 	if t.Key != 0 {
 		p.keySucceeded(t.Key)
 	}
-	p.single.starts = probeSchedule{}
+	p.oneAttempt.trials = probeSchedule{}
 	changed := w.succeed(t)
 	r.succeed(now, t, p.flow)
 	if t.Trial == NoTrial {
@@ -147,11 +147,11 @@ func (p *Policy) Failed(now Now, w *Worker, t Try, outcome protocol.Outcome, rea
 		charge = p.charge(now, w, t)
 	}
 	if r.streak.long() || w.streak.long() || r.rejects >= failureRun && r.successes == 0 {
-		worst := revisionPaused
+		maxState := revisionPaused
 		if trusted := now < r.trustedUntil && t.Seq <= r.trustedSeq; trusted && !p.hasOneAttempt(t.Task) {
-			worst = revisionSparing
+			maxState = revisionSparing
 		}
-		p.review(now, r, worst)
+		p.review(now, r, maxState)
 	}
 	for _, other := range slices.Clone(p.onTrial) { // r may have been the reason for its pause
 		if other != r {
@@ -172,7 +172,7 @@ func (p *Policy) countFailure(now Now, w *Worker, t Try) {
 	againstRevision := false
 	if !w.pausedAlone() {
 		p.extendSparing(now, r, t)
-		againstRevision = !r.blame.fail(t)
+		againstRevision = !r.blame.recordFailure(t)
 	}
 	if againstRevision {
 		r.countFailure(t, keyIsFailing)
@@ -219,7 +219,7 @@ func (p *Policy) NextDeadline(now Now) (Now, bool) {
 			see(w.probes.next)
 		}
 	}
-	see(p.single.starts.next)
+	see(p.oneAttempt.trials.next)
 	if p.keys.pace.running {
 		see(p.keys.pace.next, p.keys.pace.sweepAt, p.keys.searchAt)
 	}

@@ -39,7 +39,7 @@ type Revision struct {
 	idleAt  Now // when the last worker left
 
 	successes uint64
-	blame     blame
+	blame     blameTracker
 	reason    string // of the latest failure
 	record
 	verdict
@@ -157,15 +157,15 @@ func (r *Revision) succeed(now Now, t Try, flow Flow) {
 		r.trustedUntil, r.trustedSeq = now+trustFor, flow.NewestJob()
 	}
 	r.successes++
-	r.blame.succeed(now, t)
+	r.blame.recordSuccess(now, t)
 	r.record, r.allFail = record{}, false
 }
 
-// review decides from the evidence the states of r and its workers. worst is revisionWorking, except
-// after a failure; see nextState.
-func (p *Policy) review(now Now, r *Revision, worst revisionState) {
+// review decides from the evidence the states of r and its workers. Only a failure may raise the
+// revision's state, so all other callers pass revisionWorking as maxState.
+func (p *Policy) review(now Now, r *Revision, maxState revisionState) {
 	peers := p.takeCensus(now, r)
-	state := p.nextState(r, peers, worst)
+	state := p.nextState(r, peers, maxState)
 	if state == revisionPaused && r.state != revisionPaused {
 		r.pauseReason = r.reason
 		p.pauses++

@@ -16,10 +16,11 @@ const (
 	revisionPaused
 )
 
-// nextState concludes r's state from the evidence. A streak can raise it as far as worst.
-func (p *Policy) nextState(r *Revision, peers census, worst revisionState) revisionState {
-	worst = max(worst, r.state)
-	failing := worst >= revisionFailing && p.blames(r)
+// nextState concludes r's state from the evidence. The state can stay or fall, but it does not
+// rise above maxState.
+func (p *Policy) nextState(r *Revision, peers census, maxState revisionState) revisionState {
+	maxState = max(maxState, r.state)
+	failing := maxState >= revisionFailing && p.blames(r)
 	sharedStreak := !r.Failing() && peers.failed >= failedWorkers
 	widespread := r.state == revisionPaused || peers.clean == 0 || sharedStreak || r.rejects >= failureRun
 	switch {
@@ -27,7 +28,7 @@ func (p *Policy) nextState(r *Revision, peers census, worst revisionState) revis
 		return revisionPaused
 	case failing:
 		return revisionFailing
-	case worst >= revisionSparing && r.streak.long() && !p.cfg.NeverPause:
+	case maxState >= revisionSparing && r.streak.long() && !p.cfg.NeverPause:
 		return revisionSparing
 	}
 	return revisionWorking
