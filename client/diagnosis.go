@@ -58,6 +58,14 @@ func (o observation) diagnose() (Diagnosis, []Diagnosis) {
 	} else if slices.ContainsFunc(paused, noWorkers.sameAdvice) {
 		noWorkers = Diagnosis{}
 	}
+	// Every node upgrade evicts workers, so that must not hide a failing job.
+	evicted := func(d Diagnosis) bool { return d.Reason == v1alpha1.ReasonPodEvicted && d.Health == HealthWarning }
+	for _, d := range pools {
+		if evicted(d) {
+			warnings = append(warnings, d)
+		}
+	}
+	pools = slices.DeleteFunc(pools, evicted)
 	var found []Diagnosis
 	for _, d := range slices.Concat(deletion, stopping, []Diagnosis{o.noStatus(), o.suspended()}, paused,
 		[]Diagnosis{noWorkers}, stalls, failing, pools, warnings, hindered, []Diagnosis{o.producerUnreachable()}) {

@@ -128,6 +128,15 @@ var diagnoses = map[string]struct {
 		"Warning WorkerBroken: Pool p needs attention: worker p-1 on node n is broken: it fails jobs that its peers finish, " +
 			"so it gets only trial jobs (last failure: 500); repair the node.",
 	},
+	"a failing job after a node drain": {
+		func(o *observation) {
+			o.report.Problems = []flowstate.Problem{flowstate.New(v1alpha1.ReasonJobFailing, "a job fails", "cancel it").AsWarning()}
+			p := flowstate.New(v1alpha1.ReasonPodEvicted, "a pod was evicted", "wait").AsWarning()
+			o.pools[0].Status.Problems = []v1alpha1.Problem{p.ToAPI()}
+			o.pools[0].Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionWorkersDisrupted, Reason: p.Reason, Message: p.Message()}}
+		},
+		"Warning JobFailing: A job fails; cancel it.",
+	},
 	"a successor that is broken too": {
 		func(o *observation) {
 			o.report.Problems = []flowstate.Problem{flowstate.BrokenWorker("p-2", "500", 1, "wait")}

@@ -136,7 +136,7 @@ func disruption(pod *corev1.Pod) flowstate.Problem {
 			return problem(v1alpha1.ReasonPodEvicted, "preempted", c.Message, "give the template a higher priorityClassName, or add nodes")
 		}
 		return problem(v1alpha1.ReasonPodEvicted, "evicted from node "+pod.Spec.NodeName, c.Reason+": "+c.Message,
-			"check the node unless this was planned, and let long jobs save checkpoints")
+			"a planned drain needs no action, because it waits for running jobs; otherwise check the node, and let long jobs save checkpoints")
 	}
 	// Containers always restart, so only the kubelet ends a pod that was not deleted.
 	if IsTerminal(pod) && (pod.Status.Reason != "" || pod.DeletionTimestamp == nil) {
