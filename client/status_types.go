@@ -101,6 +101,9 @@ type Live struct {
 	Sources          []Source `json:"sources,omitempty"`
 	// LoweredLimits explain each size limit of the spec that the producer's memory limit lowers.
 	LoweredLimits []string `json:"loweredLimits,omitempty"`
+	// Tasks is nil until a job with a type has run.
+	Tasks     *Tasks     `json:"tasks,omitempty"`
+	Schedules []Schedule `json:"schedules,omitempty"`
 }
 
 // AtBrokers counts the messages that wait at the brokers of all sources, as far as that is known.

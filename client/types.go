@@ -36,6 +36,12 @@ type (
 	RunningJob = jobjson.RunningJob
 	// Source is a job source, as it last reported to the producer.
 	Source = jobjson.Source
+	// Tasks describes a flow's attempts by CloudEvents type.
+	Tasks = jobjson.Tasks
+	// Task counts the attempts of one type.
+	Task = jobjson.Task
+	// Schedule is the state of one of a flow's spec.schedules.
+	Schedule = jobjson.Schedule
 	// Page is a part of a list: Items, oldest first, and Next, the after of the following page or 0 at
 	// the end. An empty page can have a successor.
 	Page[T any] jobjson.Page[T]

@@ -63,6 +63,9 @@ type ControllerConfig struct {
 	// StrictKeys runs the jobs of a key one at a time, in store order. A dead letter then blocks its
 	// key, unless SkipDeadLetters is set.
 	StrictKeys, SkipDeadLetters bool
+	// KeyByType stores a job without a key under its CloudEvents type, if it has one. Do not combine it
+	// with the other settings for keys.
+	KeyByType bool
 	// MaxConcurrency is the most jobs that run at once, StartsPerSecond the most that start (0 = no limit).
 	MaxConcurrency  int
 	StartsPerSecond float64

@@ -1,8 +1,6 @@
 package delivery
 
 import (
-	"hash/fnv"
-
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -18,6 +16,8 @@ type Failure struct {
 	At     Now
 	// DeadLettered is true if the job will not be tried again.
 	DeadLettered bool
+	// Type is the CloudEvents type. It is empty if the job has none, or if an earlier producer began the try.
+	Type string
 }
 
 // failureHistory is what the Controller remembers about a job that has failed. It is not stored.
@@ -36,13 +36,6 @@ func (j *job) Failures() int {
 }
 
 func (j *job) isSuspect() bool { return j.history != nil && j.history.Suspect() }
-
-// taskOfBody returns the task of a job whose payload is in memory.
-func (j *job) taskOfBody() failures.Task {
-	hash := fnv.New32a()
-	hash.Write([]byte(j.Body.Headers[protocol.HeaderCloudEvent+"type"]))
-	return failures.Task(hash.Sum32())
-}
 
 // try describes the job's latest delivery to the failure policy.
 func (j *job) try() failures.Try {
@@ -67,6 +60,7 @@ func (s *settler) recordFailure(now Now, j *job, p *pod) {
 	j.Postponed = false
 	j.history.Failed(now, p.health, j.sentAt)
 	j.history.last = Failure{Ref: j.Ref(), Attempt: j.attempt(), Worker: p.worker.PodName, Reason: j.reason, At: now}
+	j.history.last.Type, _ = j.taskName()
 }
 
 // reportFailure passes the recorded failure to the host.

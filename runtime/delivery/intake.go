@@ -192,7 +192,7 @@ func (in *intake) produced(now Now, e *endpoint, m protocol.Produced, digest que
 	}
 	h := in.spare.Get()
 	*h = handshake{endpoint: e, session: in.session, token: m.Token, job: m.Job, id: m.Job.MessageID, digest: digest, since: now}
-	h.schedule, h.limitedKey, h.replacement = m.Schedule, key, replaced
+	h.schedule, h.limitedKey, h.replacement = in.scheduleOf(&m), key, replaced
 	if key != 0 {
 		in.storingByKey[key]++
 	}

@@ -20,11 +20,12 @@ const (
 type job struct {
 	backlog.Entry[*job]
 
-	binding   *binding // while bound, and while settling until the worker is released
-	workerSeq int64    // in the binding
-	last      uint64   // number of the pod that failed it last: the next try prefers another one
-	sentAt    Now      // of the latest dispatch
-	startedAt Now      // when the worker reported the start of that delivery; sentAt until then
+	binding   *binding      // while bound, and while settling until the worker is released
+	workerSeq int64         // in the binding
+	last      uint64        // number of the pod that failed it last: the next try prefers another one
+	sentAt    Now           // of the latest dispatch
+	startedAt Now           // when the worker reported the start of that delivery; sentAt until then
+	task      failures.Task // set by a dispatch, because the headers may leave memory
 	reason    string
 	history   *failureHistory // nil until a try fails
 	unwritten *unwritten      // nil for most jobs
@@ -32,8 +33,7 @@ type job struct {
 	headerBytes  int32 // while it is loaded, if memory is bounded
 	chargedBytes int32 // its part of binding.bytes
 
-	resendIndex int32         // 1 + its index in fetcher.resends, 0 outside
-	task        failures.Task // set by a dispatch, because the headers may leave memory
+	resendIndex int32 // 1 + its index in fetcher.resends, 0 outside
 	place       place
 	cancel      cancelState
 	trial       failures.Trial // of the current delivery

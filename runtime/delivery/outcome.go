@@ -64,6 +64,7 @@ func (s *settler) recordAttempt(now Now, j *job, p *pod, m protocol.Settlement) 
 	if m.OutOfMemory {
 		p.outOfMemoryUntil = now + outOfMemoryFor
 	}
+	s.reportAttempt(now, j, p, &m)
 	plain := m.Outcome == protocol.Confirmed && !j.hasHistory && j.Attempts == 0 && !s.keepsResults()
 	if plain || !s.capabilities.Has(protocol.CanInspect) {
 		return

@@ -1,6 +1,9 @@
 package delivery
 
-import "github.com/workpulling/workpulling/runtime/protocol"
+import (
+	"github.com/workpulling/workpulling/internal/runtime/tasks"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
 
 // Todo is what the host of a Controller must do after a step, in the order of Actions. What there is to do for every single job stands in
 // a list of its own, one for each kind, and a mark without content holds its place among the Actions: the lists are used again and again,
@@ -12,6 +15,9 @@ type Todo struct {
 	Settled []JobSettled
 	// Failures are the tries that failed in this step, for the log. They have no mark among Actions.
 	Failures []Failure
+	// Attempts are all tries that ended in this step, for statistics. Their Wait is only an upper bound,
+	// because the Controller does not know when a job was stored.
+	Attempts []tasks.Attempt
 }
 
 type (
@@ -44,6 +50,8 @@ func (t *Todo) reset() {
 	clear(t.Actions)
 	clear(t.Stored)
 	clear(t.Settled)
+	clear(t.Attempts)
+	t.Attempts = t.Attempts[:0]
 	clear(t.Failures)
 	t.Failures = t.Failures[:0]
 	t.Actions, t.Stored, t.Settled = t.Actions[:0], t.Stored[:0], t.Settled[:0]

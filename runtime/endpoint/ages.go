@@ -1,17 +1,19 @@
 package endpoint
 
 import (
-	"slices"
 	"sort"
 	"time"
 )
 
-// maxAges bounds the samples. At the limit, every second sample of the older half is dropped, so
-// only old ages lose precision.
-const maxAges = 4096
+const (
+	// maxAges bounds the samples. At the limit, thin drops those that old ages do not need.
+	maxAges = 4096
+	// An age is too high by at most a millisecond plus one part in agePrecision.
+	agePrecision = 50
+)
 
-// ages estimates when a store sequence was stored, from the first sequence of each second. It uses
-// the wall clock and serves only statistics.
+// ages estimates when a store sequence was stored, from the first sequence of each millisecond. It
+// uses the wall clock and serves only statistics.
 type ages struct{ samples []ageSample }
 
 type ageSample struct {
@@ -22,25 +24,28 @@ type ageSample struct {
 func (a *ages) add(seq int64, at time.Time) {
 	if n := len(a.samples); n > 0 {
 		newest := a.samples[n-1]
-		if seq <= newest.seq || at.Sub(newest.at) < time.Second {
+		if seq <= newest.seq || at.Sub(newest.at) < time.Millisecond {
 			return
 		}
-		if n == maxAges {
-			a.thin()
+		if n >= maxAges {
+			a.thin(at)
 		}
 	}
 	a.samples = append(a.samples, ageSample{seq, at})
 }
 
-func (a *ages) thin() {
-	half := len(a.samples) / 2
-	kept := a.samples[:0]
-	for i, sample := range a.samples {
-		if i >= half || i%2 == 0 {
-			kept = append(kept, sample)
+// thin drops each sample whose neighbours are close together for their age. Fewer than 3,000 remain.
+func (a *ages) thin(now time.Time) {
+	last := len(a.samples) - 1
+	kept := a.samples[:1]
+	for i := 1; i < last; i++ {
+		next := a.samples[i+1].at
+		if next.Sub(kept[len(kept)-1].at) > now.Sub(next)/agePrecision {
+			kept = append(kept, a.samples[i])
 		}
 	}
-	a.samples = slices.Clip(kept)
+	kept = append(kept, a.samples[last])
+	a.samples = kept
 }
 
 // of returns how long ago seq was stored. It returns 0 for sequence 0, which means no job.

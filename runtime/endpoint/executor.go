@@ -170,6 +170,7 @@ func (p *Producer) noteAges(result queue.Result) {
 	for _, stored := range result.Stores {
 		if stored.Verdict == protocol.StoredNew {
 			p.ages.add(stored.StoreSeq, now)
+			return // the others have the same time
 		}
 	}
 }

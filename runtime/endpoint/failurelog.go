@@ -25,7 +25,7 @@ func newFailureLog(log logr.Logger, listener func(delivery.Failure, int)) failur
 	if listener == nil {
 		listener = func(f delivery.Failure, suppressed int) {
 			log.Info("job failed", "messageID", f.Ref.MessageID, "attempt", f.Attempt, "worker", f.Worker,
-				"reason", f.Reason, "deadLettered", f.DeadLettered, "suppressed", suppressed)
+				"reason", f.Reason, "deadLettered", f.DeadLettered, "suppressed", suppressed, "type", f.Type)
 		}
 	}
 	return failureLog{listener: listener, limiter: rate.NewLimiter(rate.Every(time.Second), failureLogBurst)}

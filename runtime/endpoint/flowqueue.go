@@ -19,6 +19,7 @@ type flowQueue struct {
 	capabilities   atomic.Uint32
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
+	tasks          *taskRecorder
 }
 
 func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilities) {
@@ -58,6 +59,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobSta
 }
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	q.tasks.beforeWrite(ctx, &batch)
 	result, err := q.Apply(ctx, epoch, batch)
 	q.batches.Applied(&batch, err)
 	q.omittedResults.Add(uint64(result.OmittedResults))

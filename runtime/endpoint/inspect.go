@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -22,7 +23,8 @@ const (
 // jobQueries describes jobs by combining the queue's records with the Controller's state.
 type jobQueries struct {
 	*controllerState
-	queue *flowQueue
+	queue   *flowQueue
+	results *resultKeeper
 }
 
 func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails, error) {
@@ -30,11 +32,16 @@ func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails
 	if err == nil {
 		err = jq.addHeldAttempts(ctx, &stored)
 	}
-	if err != nil || stored.Status != queue.StatusStored {
+	if err != nil {
 		return JobDetails{JobDetails: stored}, err
 	}
-	progress, err := jq.progress(ctx, stored.JobRef)
-	return JobDetails{JobDetails: stored, JobProgress: progress}, err
+	jobs := []JobSummary{{JobInfo: stored.JobInfo}}
+	_ = jq.addTypes(ctx, jobs) // a look-up must not fail for lack of the type
+	details := detailsOf(stored, jobs[0])
+	if stored.Status == queue.StatusStored {
+		details.JobProgress, err = jq.progress(ctx, stored.JobRef)
+	}
+	return details, err
 }
 
 func (jq *jobQueries) progress(ctx context.Context, ref queue.JobRef) (JobProgress, error) {
@@ -119,7 +126,7 @@ func (jq *jobQueries) list(ctx context.Context, q JobQuery) (JobPage, error) {
 	if isPhase(q.State) || q.State == queue.StatusStored {
 		read = jq.listStored
 	}
-	if q.IDPrefix != "" {
+	if q.IDPrefix != "" || q.Type != "" || !q.Since.IsZero() {
 		q.Limit = maxPage // so that a small limit does not take a request for every few jobs
 	}
 	page, err := read(ctx, q)
@@ -146,10 +153,14 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	if err != nil {
 		return JobPage{}, err
 	}
-	return JobPage{Jobs: jobs, Next: next}, nil
+	page := JobPage{Jobs: q.selectByTypeAndTime(jobs), Next: next}
+	if listsConfirmed := q.State == "" || q.State == queue.StatusConfirmed; listsConfirmed && jq.results.enabled() {
+		return jq.addForgotten(ctx, q, page)
+	}
+	return page, nil
 }
 
-// summarize adds what the Controller knows about the stored jobs.
+// summarize adds what the Controller knows about the stored jobs, and the types.
 func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]JobSummary, error) {
 	jobs := make([]JobSummary, len(infos))
 	if err := jq.loop.call(ctx, func() {
@@ -164,7 +175,7 @@ func (jq *jobQueries) summarize(ctx context.Context, infos []queue.JobInfo) ([]J
 	}); err != nil {
 		return nil, err
 	}
-	return jobs, nil
+	return jobs, jq.addTypes(ctx, jobs)
 }
 
 // listStored lists jobs from the Controller, which alone knows their phases.
@@ -192,6 +203,10 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	if err := jq.loop.call(ctx, func() { jq.addExcusedFailures(page.Jobs) }); err != nil {
 		return JobPage{}, err
 	}
+	if err := jq.addTypes(ctx, page.Jobs); err != nil {
+		return JobPage{}, err
+	}
+	page.Jobs = q.selectByTypeAndTime(page.Jobs)
 	return page, nil
 }
 
@@ -211,6 +226,16 @@ func (q JobQuery) matches(info queue.JobInfo) bool {
 	return (q.Key == "" || info.Schedule.Key == q.Key) && strings.HasPrefix(info.MessageID, q.IDPrefix)
 }
 
+// matchesTypeAndTime checks the rest of the query, which needs addTypes.
+func (q JobQuery) matchesTypeAndTime(job JobSummary) bool {
+	old := job.StoredAt.Before(q.Since) && job.EndedAt.Before(q.Since) && job.Since.Before(q.Since)
+	return !old && (q.Type == "" || q.Type == cmp.Or(job.Type, cloudevents.DefaultType))
+}
+
+func (q JobQuery) selectByTypeAndTime(jobs []JobSummary) []JobSummary {
+	return slices.DeleteFunc(jobs, func(job JobSummary) bool { return !q.matchesTypeAndTime(job) })
+}
+
 func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {
 	return JobSummary{JobInfo: info, Phase: listed.Phase, BlockedBy: listed.BlockedBy, Worker: listed.Worker, DelayReason: listed.DelayReason}
 }
@@ -220,11 +245,7 @@ func describeEach[T any](ctx context.Context, q *flowQueue, items []T, seqOf fun
 	if err := q.require(protocol.CanInspect); err != nil || len(items) == 0 {
 		return nil, err
 	}
-	seqs := make([]int64, len(items))
-	for i, item := range items {
-		seqs[i] = seqOf(item)
-	}
-	infos, err := q.DescribeJobs(ctx, seqs)
+	infos, err := q.DescribeJobs(ctx, mapped(items, seqOf))
 	return infos, queueError("describing jobs", err)
 }
 

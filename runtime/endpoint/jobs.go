@@ -19,17 +19,26 @@ type JobQuery struct {
 	After int64
 	// Limit is the most jobs of one page.
 	Limit int
+	// Type is a CloudEvents type. The default type also selects the jobs without one.
+	Type string
+	// Since selects the jobs that were stored or have ended at that time or later.
+	Since time.Time
 }
 
 // JobSummary is one job of a list.
 type JobSummary struct {
 	queue.JobInfo
-	// The other fields are empty unless the job's status is queue.StatusStored.
+	// Phase, BlockedBy and DelayReason are empty unless the job's status is queue.StatusStored.
 	Phase     delivery.JobPhase
 	BlockedBy string
-	Worker    string
+	// Worker holds the job, or has finished it.
+	Worker string
 	// DelayReason says why the handler delayed a job that now waits. It is not stored.
 	DelayReason string
+	// Type is the CloudEvents type, or empty for the default. StartedAt is that of the successful attempt.
+	// A finished job has these and its Worker only while its summary is kept.
+	Type               string
+	StartedAt, EndedAt time.Time
 }
 
 // JobPage is one page of a list. It can be empty and still have a successor.
@@ -43,6 +52,9 @@ type JobPage struct {
 type JobDetails struct {
 	queue.JobDetails
 	JobProgress
+	// These are as in JobSummary.
+	Type               string
+	StartedAt, EndedAt time.Time
 }
 
 // KeySummary describes the stored jobs of one key.

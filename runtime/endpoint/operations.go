@@ -61,6 +61,16 @@ func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, e
 	return p.queries.inspect(ctx, messageID)
 }
 
+// InspectResult is Inspect for a job whose id is forgotten and whose result is kept. It has the errors of Result.
+func (p *Producer) InspectResult(ctx context.Context, messageID string) (JobDetails, error) {
+	return p.queries.inspectResult(ctx, messageID)
+}
+
+// JobTypes returns the JobSummary.Type of each job, whatever its state.
+func (p *Producer) JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error) {
+	return p.queries.types(ctx, refs)
+}
+
 // ListJobs returns one page of jobs in store order, 100 by default and at most 1,000. An unknown
 // state is an error that wraps protocol.ErrInvalid.
 func (p *Producer) ListJobs(ctx context.Context, q JobQuery) (JobPage, error) {

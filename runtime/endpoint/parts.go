@@ -42,11 +42,13 @@ func (p *Producer) buildParts() {
 		Queue: p.queue, Epoch: p.queue.currentEpoch, Storing: p.storing, OnCallbacks: p.wakeCallbacks,
 		SweepEvery: sweepRounds * o.CompactEvery, Clock: o.Clock, Log: o.Log,
 	})
+	p.queue.tasks = newTaskRecorder(m)
+	p.queue.tasks.configure(o.Config)
 	p.compactor = compactor{maintenance: m, onRegressed: p.QueueAnswers}
 	p.orphans = orphanTracker{maintenance: m, minAge: o.OrphanAge, countEvery: o.OrphansEvery}
 	p.room = roomWatcher{maintenance: m, controllerState: state, step: p.step}
 	p.results = resultKeeper{maintenance: m, bounds: o.Results, trim: make(chan struct{}, 1)}
-	p.queries = jobQueries{controllerState: state, queue: p.queue}
+	p.queries = jobQueries{controllerState: state, queue: p.queue, results: &p.results}
 	p.requests = jobRequests{jobQueries: &p.queries, step: p.step}
 	p.deadLetters = deadLetters{
 		controllerState: state, step: p.step, queue: p.queue, executor: p.executor, noteOutcomes: p.noteOutcomes,

@@ -191,6 +191,7 @@ func NewProducer(options ProducerOptions) *Producer {
 func (p *Producer) Run(ctx context.Context) error {
 	defer p.executor.end()
 	p.executor.running.Go(func() { p.queue.batches.Run(p.executor.base) })
+	defer p.queue.tasks.stop(ctx)
 	tasks, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -199,6 +200,7 @@ func (p *Producer) Run(ctx context.Context) error {
 	background.Go(func() { p.orphans.run(tasks) })
 	background.Go(func() { p.room.run(tasks) })
 	background.Go(func() { p.results.run(tasks) })
+	background.Go(func() { p.queue.tasks.run(tasks) })
 	if p.tracer != nil {
 		defer p.recordFailures()()
 	}
@@ -252,6 +254,7 @@ func (p *Producer) end() {
 func (p *Producer) Reconfigure(config delivery.ControllerConfig) {
 	p.loop.post(func() {
 		p.config = config
+		p.queue.tasks.configure(config)
 		p.step(delivery.Reconfigure{Config: config})
 	})
 }
@@ -406,6 +409,9 @@ func (p *Producer) act() {
 }
 
 func (p *Producer) executeAll(todo *delivery.Todo) {
+	if len(todo.Attempts) > 0 {
+		p.queue.tasks.record(todo.Attempts, &p.ages)
+	}
 	for _, f := range todo.Failures {
 		p.failureLog.add(p.options.Clock.Now(), f)
 	}

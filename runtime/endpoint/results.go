@@ -126,8 +126,9 @@ func (k *resultKeeper) readMany(ctx context.Context, ids []string, maxBytes int6
 // trimPause keeps a flow whose results are at their bound from following each write with a trim.
 const trimPause = 100 * time.Millisecond
 
-// run keeps the stored results within their bounds, until ctx ends.
+// run keeps the stored results within their bounds and removes stale summaries, until ctx ends.
 func (k *resultKeeper) run(ctx context.Context) {
+	sweptAt := k.clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,6 +141,12 @@ func (k *resultKeeper) run(ctx context.Context) {
 			if removed, err = k.trimOnce(ctx); err != nil {
 				k.log.V(1).Info("trimming the results failed", "cause", err.Error())
 			}
+		}
+		if err == nil && k.clock.Since(sweptAt) >= k.interval {
+			if err := k.queue.tasks.summaries.Sweep(ctx, k.queue.currentEpoch()); err != nil {
+				k.log.V(1).Info("removing stale summaries of jobs failed", "cause", err.Error())
+			}
+			sweptAt = k.clock.Now()
 		}
 		sleep(ctx, k.clock, trimPause)
 	}

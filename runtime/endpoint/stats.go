@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/protocol/wire"
@@ -17,6 +18,8 @@ type ProducerStats struct {
 	delivery.Stats
 	// TroubledKeys lacks a name while the queue cannot be read.
 	TroubledKeys delivery.TroubledKeys
+	// Tasks counts the attempts of this process by CloudEvents type.
+	Tasks tasks.Report
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
@@ -56,6 +59,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 	var unnamed []int64
 	if err := p.loop.call(ctx, func() {
 		stats = p.snapshot()
+		stats.Tasks = p.queue.tasks.report(p.config)
 		if stats.Phase == delivery.PhaseRunning {
 			stats.TroubledKeys, unnamed = p.controller.TroubledKeys()
 		}

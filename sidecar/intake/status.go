@@ -47,7 +47,7 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 			Stored: stats.Accepted, Confirmed: stats.Confirmed, FailedAttempts: stats.Nacked, DeadLettered: stats.DeadLettered, Cancelled: stats.Cancelled,
 		},
 		WaitSeconds: seconds(stats.OldestBacklogAge), BacklogFull: stats.BacklogFull, BlockedKeys: stats.BlockedKeys,
-		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)),
+		KeepsResults: s.Producer.KeepsResults(), Workers: make([]jobjson.Worker, len(workers)), Tasks: tasksView(stats.Tasks),
 	}
 	if !report.QueueAvailable {
 		view.QueueProblem, view.QueueLacksMemory = report.QueueMessage, report.QueueCode == runtimeconfig.QueueNoMemory

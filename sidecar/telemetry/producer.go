@@ -30,6 +30,7 @@ type Producer struct {
 	stalled, suspended, maxJobs, maxBytes, regressed, timedOut                                                    *prometheus.Desc
 	awaited, adopted, claimed                                                                                     *prometheus.Desc
 	accepted, confirmed, deadLettered, redelivered, nacked, handedBack, dropped, refused                          *prometheus.Desc
+	taskAttempts, taskDuration, taskWait                                                                          *prometheus.Desc
 	failingKeys, fullKeys, delaying                                                                               *prometheus.Desc
 	jobs, wantedSlots, blockedKeys, cancelled, expired, results, resultBytes, resultsOmitted                      *prometheus.Desc
 }
@@ -101,6 +102,10 @@ func NewProducer(stats func(context.Context) (endpoint.ProducerStats, error)) *P
 		results:        desc("results", "Stored results."),
 		resultBytes:    desc("result_bytes", "Size of the stored results, as spec.results.maxBytes counts it."),
 		resultsOmitted: desc("omitted_results_total", "Confirmed jobs whose result was too large, found no room in the queue or was not returned by the worker."),
+
+		taskAttempts: desc("task_attempts_total", "Ended attempts by CloudEvents type and outcome: confirmed, nacked, rejected, abandoned or delayed.", "type", "outcome"),
+		taskDuration: desc("task_duration_seconds", "Run time of successful and failed attempts by CloudEvents type, in buckets up to 24 hours.", "type"),
+		taskWait:     desc("task_wait_seconds", "Time from when a job was due to the start of its first attempt, by CloudEvents type.", "type"),
 	}
 	p.all = all
 	return p
@@ -156,6 +161,7 @@ func (p *Producer) emit(s endpoint.ProducerStats, out chan<- prometheus.Metric) 
 	}
 	gauge(p.regressed, float64(regressedJobs(s.Failure)))
 	p.emitPolicies(s, gauge, count)
+	p.emitTasks(s.Tasks, out)
 	count(p.accepted, s.Accepted)
 	count(p.confirmed, s.Confirmed)
 	count(p.deadLettered, s.DeadLettered)

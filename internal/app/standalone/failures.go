@@ -12,6 +12,9 @@ import (
 // jobFailed shows a failed attempt, whatever the log level is.
 func (s *Screen) jobFailed(flow string, f delivery.Failure, suppressed int) {
 	text := fmt.Sprintf("%s: job %s failed on %s, attempt %d: %s", flow, f.Ref.MessageID, cmp.Or(f.Worker, "the producer"), f.Attempt, f.Reason)
+	if f.Type != "" {
+		text += " (task " + f.Type + ")"
+	}
 	if f.DeadLettered {
 		text += "; it is now a dead letter"
 	}

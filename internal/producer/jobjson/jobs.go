@@ -7,10 +7,12 @@ import (
 	"encoding/hex"
 	"strings"
 	"time"
+
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 )
 
 // DefaultType is the CloudEvents type of a job that was submitted without one.
-const DefaultType = "dev.workpulling.job"
+const DefaultType = cloudevents.DefaultType
 
 // Job describes a job without its payload.
 type Job struct {

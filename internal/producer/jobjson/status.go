@@ -16,6 +16,9 @@ type Status struct {
 	Workers          []Worker `json:"workers"`
 	Sources          []Source `json:"sources,omitempty"`
 	LoweredLimits    []string `json:"loweredLimits,omitempty"`
+	// Tasks is nil until a job with a type has run.
+	Tasks     *Tasks     `json:"tasks,omitempty"`
+	Schedules []Schedule `json:"schedules,omitempty"`
 	// SuspendDispatch is the setting in force. It is nil from producers that lack it.
 	SuspendDispatch *bool `json:"suspendDispatch,omitempty"`
 	// IntakeClosed is set while a suspension or a deletion makes the flow refuse new jobs.

@@ -46,10 +46,9 @@ func (s Service) describeFirst(ctx context.Context, ids ...string) (job endpoint
 		return job, err
 	}
 	for _, id := range ids {
-		switch result, err := producer.Result(ctx, id); {
+		switch kept, err := producer.InspectResult(ctx, id); {
 		case err == nil:
-			job.JobRef, job.Status, job.Submitter = result.JobRef, queue.StatusConfirmed, result.Submitter
-			return job, nil
+			return kept, nil
 		case !errors.Is(err, endpoint.ErrNotFound) && !errors.Is(err, endpoint.ErrResultsOff) && !errors.Is(err, errors.ErrUnsupported):
 			return job, err
 		}

@@ -27,6 +27,7 @@ type Store interface {
 	queue.CallbackKeeper
 	queue.MetadataKeeper
 	ResultReader
+	TypeReader
 }
 
 // ErrNotImplemented is the errors.ErrUnsupported of a method that the back-end lacks.

@@ -3833,8 +3833,9 @@ type FlowStats struct {
 	// operator_unreachable is set once the producer has had no connection to the operator for 30 seconds.
 	OperatorUnreachable bool `protobuf:"varint,86,opt,name=operator_unreachable,json=operatorUnreachable,proto3" json:"operator_unreachable,omitempty"`
 	// revisions are sorted by pool and name. reports_revisions is false in the reports of earlier releases.
-	Revisions        []*RevisionRecord `protobuf:"bytes,95,rep,name=revisions,proto3" json:"revisions,omitempty"`
-	ReportsRevisions bool              `protobuf:"varint,96,opt,name=reports_revisions,json=reportsRevisions,proto3" json:"reports_revisions,omitempty"`
+	Revisions        []*RevisionRecord  `protobuf:"bytes,95,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	ReportsRevisions bool               `protobuf:"varint,96,opt,name=reports_revisions,json=reportsRevisions,proto3" json:"reports_revisions,omitempty"`
+	ScheduleProblems []*ScheduleProblem `protobuf:"bytes,100,rep,name=schedule_problems,json=scheduleProblems,proto3" json:"schedule_problems,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4371,6 +4372,13 @@ func (x *FlowStats) GetReportsRevisions() bool {
 		return x.ReportsRevisions
 	}
 	return false
+}
+
+func (x *FlowStats) GetScheduleProblems() []*ScheduleProblem {
+	if x != nil {
+		return x.ScheduleProblems
+	}
+	return nil
 }
 
 // RevisionRecord is what a revision of a pool has done for the flow since the producer started.
@@ -6263,7 +6271,7 @@ var File_protocol_v1_workpulling_proto protoreflect.FileDescriptor
 
 const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
-	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\"\xd5\x02\n" +
+	"\x1dprotocol/v1/workpulling.proto\x12\x0eworkpulling.v1\x1a\x1bprotocol/v1/schedules.proto\"\xd5\x02\n" +
 	"\vWorkerFrame\x12>\n" +
 	"\bregister\x18\x01 \x01(\v2 .workpulling.v1.RegisterConsumerH\x00R\bregister\x123\n" +
 	"\arequest\x18\x02 \x01(\v2\x17.workpulling.v1.RequestH\x00R\arequest\x12'\n" +
@@ -6579,7 +6587,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vExtendedJob\x12\x12\n" +
 	"\x04flow\x18\x01 \x01(\tR\x04flow\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"\xed\x18\n" +
+	"message_id\x18\x02 \x01(\tR\tmessageId\"\xbb\x19\n" +
 	"\tFlowStats\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04flow\x18\x02 \x01(\tR\x04flow\x12\x19\n" +
@@ -6660,7 +6668,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"failingJob\x121\n" +
 	"\x14operator_unreachable\x18V \x01(\bR\x13operatorUnreachable\x12<\n" +
 	"\trevisions\x18_ \x03(\v2\x1e.workpulling.v1.RevisionRecordR\trevisions\x12+\n" +
-	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x1aY\n" +
+	"\x11reports_revisions\x18` \x01(\bR\x10reportsRevisions\x12L\n" +
+	"\x11schedule_problems\x18d \x03(\v2\x1f.workpulling.v1.ScheduleProblemR\x10scheduleProblems\x1aY\n" +
 	"\x0fExecutionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.workpulling.v1.ExecutionsR\x05value:\x028\x01\"\xc6\x01\n" +
@@ -6949,6 +6958,7 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*ScaleNumbers)(nil),             // 70: workpulling.v1.ScaleNumbers
 	nil,                              // 71: workpulling.v1.Job.HeadersEntry
 	nil,                              // 72: workpulling.v1.FlowStats.ExecutionsEntry
+	(*ScheduleProblem)(nil),          // 73: workpulling.v1.ScheduleProblem
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
@@ -7013,35 +7023,36 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	49, // 59: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
 	48, // 60: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
 	47, // 61: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
-	56, // 62: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	57, // 63: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	65, // 64: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	70, // 65: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	70, // 66: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	50, // 67: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 68: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 69: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 70: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 71: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 72: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 73: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	66, // 74: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 75: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	68, // 76: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 77: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 78: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 79: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 80: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 81: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 82: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	67, // 83: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	64, // 84: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	69, // 85: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	77, // [77:86] is the sub-list for method output_type
-	68, // [68:77] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	73, // 62: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
+	56, // 63: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	57, // 64: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	65, // 65: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	70, // 66: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	70, // 67: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	50, // 68: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 69: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 70: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	39, // 71: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	40, // 72: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	42, // 73: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	43, // 74: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	66, // 75: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	46, // 76: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	68, // 77: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 78: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 79: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	44, // 80: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	41, // 81: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	44, // 82: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	44, // 83: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	67, // 84: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	64, // 85: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	69, // 86: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	78, // [78:87] is the sub-list for method output_type
+	69, // [69:78] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -7049,6 +7060,7 @@ func file_protocol_v1_workpulling_proto_init() {
 	if File_protocol_v1_workpulling_proto != nil {
 		return
 	}
+	file_protocol_v1_schedules_proto_init()
 	file_protocol_v1_workpulling_proto_msgTypes[0].OneofWrappers = []any{
 		(*WorkerFrame_Register)(nil),
 		(*WorkerFrame_Request)(nil),

@@ -136,8 +136,18 @@ func encodeJob(job protocol.Job) []byte {
 }
 
 func decodeJob(fields []byte) (protocol.Job, error) {
+	job, payload, ok := decodeJobHead(fields)
+	if !ok || len(payload) == 0 {
+		return protocol.Job{}, fmt.Errorf("%w: fields", errRecord)
+	}
+	job.Payload = slices.Clone(payload)
+	return job, nil
+}
+
+// decodeJobHead decodes the id and the headers of a job, and returns the bytes that follow them.
+func decodeJobHead(fields []byte) (job protocol.Job, rest []byte, ok bool) {
 	r := newReader(fields)
-	job := protocol.Job{MessageID: r.Text()}
+	job.MessageID = r.Text()
 	if n := r.Count(); n > 0 && n <= protocol.MaxHeaders {
 		job.Headers = make(map[string]string, n)
 		for range n {
@@ -146,11 +156,7 @@ func decodeJob(fields []byte) (protocol.Job, error) {
 	} else if n > protocol.MaxHeaders {
 		r.Failed = true
 	}
-	if r.Failed || job.MessageID == "" || len(r.Rest) == 0 {
-		return protocol.Job{}, fmt.Errorf("%w: fields", errRecord)
-	}
-	job.Payload = slices.Clone(r.Rest)
-	return job, nil
+	return job, r.Rest, !r.Failed && job.MessageID != ""
 }
 
 // partKey is where a part of a job or of an attachment lives. The prefix of a job is its seqKey.

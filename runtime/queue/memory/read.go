@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -89,4 +90,19 @@ func (q *Queue) read(ctx context.Context, reader func()) error {
 	}
 	reader()
 	return nil
+}
+
+// ReadTypes returns the CloudEvents type of each stored job or dead letter, without reading its
+// payload. The type is empty for any other sequence, and for a job that has none of its own.
+func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
+	types := make([]string, len(seqs))
+	err := q.read(ctx, func() {
+		for i, seq := range seqs {
+			if r := q.rows.unsettled(seq); r != nil {
+				head := record{headers: r.headers}
+				types[i] = cloudevents.TypeOf(head.job().Headers)
+			}
+		}
+	})
+	return types, err
 }

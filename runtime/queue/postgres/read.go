@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 	"github.com/workpulling/workpulling/runtime/queue/internal/ledger"
@@ -164,4 +165,15 @@ func collect[T any](ctx context.Context, q *Queue, scan pgx.RowToFunc[T], sql st
 		return nil, q.classifyError(ctx, fmt.Errorf("reading: %w", err))
 	}
 	return found, nil
+}
+
+// ReadTypes returns the CloudEvents type of each stored job or dead letter, without reading its
+// payload. The type is empty for any other sequence, and for a job that has none of its own.
+func (q *Queue) ReadTypes(ctx context.Context, seqs []int64) ([]string, error) {
+	return collect(ctx, q, func(row pgx.CollectableRow) (string, error) {
+		var b body
+		err := row.Scan(&b.headers)
+		headers, _ := b.decodeHeaders() // ReadJobs reports damage
+		return cloudevents.TypeOf(headers), err
+	}, q.statements().readHeaders, q.flow, seqs)
 }

@@ -26,7 +26,7 @@ type statements struct {
 	deleteOtherWorkers, addWorkers, workers          string
 	addAudit, trimAudit, audit                       string
 	allJobs                                          string
-	readJobs, lookup                                 string
+	readJobs, readHeaders, lookup                    string
 	deadLetters, orphans                             string
 	fenceAll, dropJobs, dropIDs                      string
 	dropSettlements                                  string
@@ -176,6 +176,8 @@ func statementsOf(schema string, features bool) statements {
 
 		readJobs: in(`SELECT j.* FROM unnest($2::bigint[]) AS u (n) CROSS JOIN LATERAL (
 			SELECT seq, message_id, headers, payload, body_sum, {{checkpoint|NULL::bytea}} FROM $S.jobs WHERE $BY_SEQ) AS j`),
+		readHeaders: in(`SELECT j.headers FROM unnest($2::bigint[]) WITH ORDINALITY AS u (n, place) LEFT JOIN LATERAL (
+			SELECT headers FROM $S.jobs WHERE $BY_SEQ) AS j ON true ORDER BY u.place`),
 		lookup:      in(`SELECT e.*, ` + isAccepted + ` FROM (SELECT $2::bytea) AS u (id) CROSS JOIN LATERAL $OF_ID`),
 		deadLetters: in(`SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND status = 2 ORDER BY flow, seq LIMIT $3`),
 		orphans: in(`(SELECT $JOB FROM $S.jobs WHERE flow = $1 AND seq > $2 AND NOT accepted AND stored_at < $3

@@ -3,6 +3,7 @@ package failures
 import (
 	"slices"
 	"time"
+	"unique"
 )
 
 // Charge says what a failure costs its job.
@@ -75,8 +76,8 @@ func (p *Policy) charge(now Now, w *Worker, t Try) Charge {
 	return Counted
 }
 
-// Task identifies a kind of job: it is a hash of the CloudEvents type.
-type Task uint32
+// Task identifies a kind of job: it is the CloudEvents type. The zero value is an unknown one.
+type Task = unique.Handle[string]
 
 // oneAttemptTasks slows the trials of jobs that have one attempt, because each failure ends such a job.
 // A handler gives its limit only with a failure, so the limit is assumed for the whole task.

@@ -186,7 +186,7 @@ func (p *Policy) WantsProbe(now Now, r *Revision) bool {
 
 // WantsSample reports whether a sample is due. A failing revision gets none while another one works.
 func (p *Policy) WantsSample(now Now, r *Revision) bool {
-	if p.cfg.MaxAttempts == 1 && p.Withholds(now, r, 0) { // whichever job it would be
+	if p.cfg.MaxAttempts == 1 && p.Withholds(now, r, Task{}) { // whichever job it would be
 		return false
 	}
 	return r.pace.running && r.pace.due(now) && (!r.Failing() || p.RateLimited(r))

@@ -1,0 +1,15 @@
+package cloudevents
+
+// DefaultType is the type of a job that was submitted without one.
+const DefaultType = "dev.workpulling.job"
+
+// TypeHeader holds the type among a job's headers.
+const TypeHeader = "ce-type"
+
+// TypeOf returns the type in a job's headers, or "" if it has none of its own.
+func TypeOf(headers map[string]string) string {
+	if name := headers[TypeHeader]; name != DefaultType {
+		return name
+	}
+	return ""
+}

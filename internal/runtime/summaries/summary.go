@@ -1,0 +1,96 @@
+// Package summaries remembers what a queue forgets about a finished job, such as its type. The latest
+// summaries are in memory. Those of jobs with a result or a callback are also stored as the queue's
+// metadata, which earlier releases ignore.
+//
+// Invariants:
+//   - No job waits for its summary, which is written shortly after the job's end. Any summary can
+//     therefore be missing.
+//   - A summary is stored only after its job has ended. It is stale once the job has neither a result
+//     nor a pending callback, and a sweep then removes it.
+//   - Memory use does not depend on the number of stored summaries.
+package summaries
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// Summary describes a finished job. Its JSON form is stored, with short names because each job has one.
+type Summary struct {
+	Seq    int64  `json:"-"`
+	ID     string `json:"id"`
+	Type   string `json:"t,omitzero"`
+	Worker string `json:"w,omitzero"`
+	// StartedAt and EndedAt are those of the successful attempt.
+	StoredAt  Time `json:"at,omitzero"`
+	StartedAt Time `json:"s,omitzero"`
+	EndedAt   Time `json:"e,omitzero"`
+
+	// Only a stored summary has these.
+	Key          string            `json:"k,omitzero"`
+	Priority     protocol.Priority `json:"p,omitzero"`
+	Attempts     int               `json:"a,omitzero"`
+	PayloadBytes int               `json:"b,omitzero"`
+}
+
+// Time is in Unix microseconds, or 0 if it is unknown.
+type Time int64
+
+// TimeOf converts a time that is not zero.
+func TimeOf(t time.Time) Time { return Time(t.UnixMicro()) }
+
+// Time returns the zero time for an unknown one.
+func (t Time) Time() time.Time {
+	if t == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(int64(t)).UTC()
+}
+
+// Ref identifies the job.
+func (s *Summary) Ref() queue.JobRef { return queue.JobRef{MessageID: s.ID, StoreSeq: s.Seq} }
+
+// Info returns what the queue knew about a confirmed job before it forgot the id.
+func (s *Summary) Info() queue.JobInfo {
+	return queue.JobInfo{Status: queue.StatusConfirmed, Row: queue.Row{
+		JobRef: s.Ref(), Accepted: true, Attempts: s.Attempts, PayloadBytes: s.PayloadBytes, StoredAt: s.StoredAt.Time(),
+		Schedule: protocol.Schedule{Key: s.Key, Priority: s.Priority},
+	}}
+}
+
+func (s *Summary) addInfo(info *queue.JobInfo) {
+	s.Key = info.Schedule.Key
+	s.Priority = info.Schedule.Priority
+	s.Attempts = info.Attempts
+	s.PayloadBytes = info.PayloadBytes
+	if !info.StoredAt.IsZero() {
+		s.StoredAt = TimeOf(info.StoredAt)
+	}
+}
+
+// keyPrefix stands for "finished". The keys are in store order.
+const keyPrefix = "f/"
+
+func keyOf(seq int64) string { return fmt.Sprintf("%s%016x", keyPrefix, max(seq, 0)) }
+
+func (s *Summary) encode() queue.Metadata {
+	value, _ := json.Marshal(s, jsontext.AllowInvalidUTF8(true)) // no field can fail
+	return queue.Metadata{Key: keyOf(s.Seq), Value: value}
+}
+
+// decode returns a summary without an ID if the value is absent or damaged.
+func decode(m queue.Metadata) (s Summary) {
+	if m.Value != nil && json.Unmarshal(m.Value, &s) != nil {
+		s = Summary{}
+	}
+	s.Seq, _ = strconv.ParseInt(strings.TrimPrefix(m.Key, keyPrefix), 16, 64)
+	return s
+}

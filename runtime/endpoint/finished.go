@@ -1,0 +1,138 @@
+package endpoint
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/workpulling/workpulling/internal/runtime/store"
+	"github.com/workpulling/workpulling/internal/runtime/summaries"
+	"github.com/workpulling/workpulling/runtime/queue"
+)
+
+// This file adds to the queue's records what they lack: types, and the summaries of finished jobs.
+
+// maxSummaryPages bounds the summaries that one page of a list examines.
+const maxSummaryPages = 40
+
+func (j *JobSummary) addSummary(s *summaries.Summary) {
+	j.Type = s.Type
+	j.Worker = s.Worker
+	j.StartedAt = s.StartedAt.Time()
+	j.EndedAt = s.EndedAt.Time()
+	if j.StoredAt.IsZero() {
+		j.StoredAt = s.StoredAt.Time()
+	}
+}
+
+// addTypes gives each job its type, and a settled one the rest of its summary.
+func (jq *jobQueries) addTypes(ctx context.Context, jobs []JobSummary) error {
+	var live, settled []*JobSummary
+	for i := range jobs {
+		if summaries.Settled(jobs[i].Status) {
+			settled = append(settled, &jobs[i])
+		} else {
+			live = append(live, &jobs[i])
+		}
+	}
+	refOf := func(j *JobSummary) queue.JobRef { return j.JobRef }
+	types, err := jq.queue.ReadTypes(ctx, sequences(mapped(live, refOf)))
+	if err != nil {
+		return queueError("reading the types of jobs", err)
+	}
+	keeper := jq.queue.tasks.summaries
+	for i, job := range live {
+		job.Type = cmp.Or(types[i], keeper.InMemory(job.JobRef).Type) // it may have ended meanwhile
+	}
+	found, err := keeper.Find(ctx, mapped(settled, refOf))
+	for i, job := range settled {
+		job.addSummary(&found[i])
+	}
+	return queueError("reading the summaries of jobs", err)
+}
+
+// types implements Producer.JobTypes.
+func (jq *jobQueries) types(ctx context.Context, refs []queue.JobRef) ([]string, error) {
+	types, err := jq.queue.ReadTypes(ctx, sequences(refs))
+	if err != nil || !slices.Contains(types, "") {
+		return types, queueError("reading the types of jobs", err)
+	}
+	found, err := jq.queue.tasks.summaries.Find(ctx, refs)
+	for i := range types {
+		types[i] = cmp.Or(types[i], found[i].Type)
+	}
+	return types, queueError("reading the summaries of jobs", err)
+}
+
+// inspectResult implements Producer.InspectResult.
+func (jq *jobQueries) inspectResult(ctx context.Context, messageID string) (JobDetails, error) {
+	result, err := jq.results.read(ctx, messageID)
+	if err != nil {
+		return JobDetails{}, err
+	}
+	found, _ := jq.queue.tasks.summaries.Read(ctx, []queue.JobRef{result.JobRef}) // the summary is optional
+	job := JobSummary{JobInfo: found[0].Info()}
+	job.JobRef = result.JobRef
+	job.addSummary(&found[0])
+	return detailsOf(queue.JobDetails{Submitter: result.Submitter}, job), nil
+}
+
+func detailsOf(stored queue.JobDetails, job JobSummary) JobDetails {
+	stored.JobInfo = job.JobInfo
+	return JobDetails{JobDetails: stored, JobProgress: JobProgress{Worker: job.Worker}, Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt}
+}
+
+// addForgotten adds to a page of the queue's jobs those of which only the result and the summary are
+// left. It shortens the page if it cannot examine all summaries in its range.
+func (jq *jobQueries) addForgotten(ctx context.Context, q JobQuery, page JobPage) (JobPage, error) {
+	listed := map[int64]bool{}
+	for _, job := range page.Jobs {
+		listed[job.StoreSeq] = true
+	}
+	before := cmp.Or(page.Next, math.MaxInt64-1) + 1
+	after := q.After
+	for range maxSummaryPages {
+		found, next, err := jq.queue.tasks.summaries.List(ctx, after, before)
+		if err != nil {
+			return JobPage{}, queueError("listing finished jobs", err)
+		}
+		kept, err := jq.withResults(ctx, q, slices.DeleteFunc(found, func(s summaries.Summary) bool { return listed[s.Seq] }))
+		if err != nil {
+			return JobPage{}, err
+		}
+		page.Jobs = append(page.Jobs, kept...)
+		after = next
+		if next == 0 || len(page.Jobs)-len(listed) >= q.Limit {
+			break
+		}
+	}
+	if after != 0 {
+		page.Next = after
+		page.Jobs = slices.DeleteFunc(page.Jobs, func(job JobSummary) bool { return job.StoreSeq > after })
+	}
+	slices.SortFunc(page.Jobs, func(a, b JobSummary) int { return cmp.Compare(a.StoreSeq, b.StoreSeq) })
+	return page, nil
+}
+
+// withResults returns the jobs that match the query and whose result is kept.
+func (jq *jobQueries) withResults(ctx context.Context, q JobQuery, found []summaries.Summary) (kept []JobSummary, _ error) {
+	var matching []JobSummary
+	for i := range found {
+		job := JobSummary{JobInfo: found[i].Info()}
+		job.addSummary(&found[i])
+		if q.matches(job.JobInfo) && q.matchesTypeAndTime(job) {
+			matching = append(matching, job)
+		}
+	}
+	if len(matching) == 0 {
+		return nil, nil
+	}
+	results, err := jq.results.readMany(ctx, mapped(matching, func(j JobSummary) string { return j.MessageID }), store.WithoutBodies)
+	for i, result := range results {
+		if result.JobRef == matching[i].JobRef {
+			kept = append(kept, matching[i])
+		}
+	}
+	return kept, err
+}
