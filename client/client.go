@@ -18,6 +18,9 @@ type Options struct {
 	// ServiceAccount replaces the accounts of the three roles. The caller needs the rights to request
 	// its token and to forward a port to the producer.
 	ServiceAccount string
+	// FallBackToMountedToken is for submitting from a pod in which `workpulling connect` has mounted a
+	// token. If the caller may not use the submitter role, the Client sends that token to the flow's Service.
+	FallBackToMountedToken bool
 }
 
 // Client reaches the flows of one namespace or one standalone run.

@@ -67,6 +67,9 @@ func ForCluster(config *rest.Config, namespace string, options Options) (*Client
 	if err := cmp.Or(v1alpha1.AddToScheme(scheme), coreErr, authenticationErr, customErr, loginErr); err != nil {
 		return nil, errorf(ErrInvalid, "the cluster's configuration cannot be used: %v", err)
 	}
+	if options.FallBackToMountedToken && options.ServiceAccount == "" {
+		c.mounted = findMountedToken(runtimeconfig.TokenFile, runtimeconfig.CAFile)
+	}
 	return &Client{backend: c, clock: clock.RealClock{}, namespace: namespace}, nil
 }
 
@@ -80,6 +83,7 @@ type cluster struct {
 	authentication rest.Interface
 	custom         rest.Interface
 	login          http.RoundTripper
+	mounted        *mountedToken // nil unless the Options ask for it
 
 	mu       sync.Mutex
 	username string
@@ -182,7 +186,7 @@ func (c *cluster) user(ctx context.Context) (string, error) {
 	return c.username, nil
 }
 
-func (c *cluster) send(flow string, role access.Role, request *http.Request) (*http.Response, error) {
+func (c *cluster) sendThroughAPIServer(flow string, role access.Role, request *http.Request) (*http.Response, error) {
 	token, err := c.tokenFor(request.Context(), flow, role)
 	if err != nil {
 		return nil, err

@@ -135,7 +135,7 @@ var diagnoses = map[string]struct {
 			o.pools[0].Status.Problems = []v1alpha1.Problem{p.ToAPI()}
 			o.pools[0].Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionWorkersDisrupted, Reason: p.Reason, Message: p.Message()}}
 		},
-		"Warning JobFailing: A job fails; cancel it.",
+		"Warning JobFailing: A job fails; cancel it. Also PodEvicted.",
 	},
 	"a successor that is broken too": {
 		func(o *observation) {

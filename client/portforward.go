@@ -45,19 +45,27 @@ func (c *cluster) transport(flow string) *http.Transport {
 	l := cmp.Or(c.links[flow], &link{})
 	if c.links[flow] = l; l.transport == nil {
 		turn := l.resets
-		l.transport = &http.Transport{
-			DialTLSContext:    func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, flow, turn) },
-			ForceAttemptHTTP2: true, MaxConnsPerHost: 1, IdleConnTimeout: time.Minute,
-			HTTP2: &http.HTTP2Config{SendPingTimeout: 10 * time.Second, PingTimeout: 10 * time.Second},
-		}
+		l.transport = producerTransport()
+		l.transport.DialTLSContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx, flow, turn) }
 	}
 	return l.transport
+}
+
+// producerTransport keeps one connection, and notices when its peer is gone.
+func producerTransport() *http.Transport {
+	return &http.Transport{
+		ForceAttemptHTTP2: true, MaxConnsPerHost: 1, IdleConnTimeout: time.Minute,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 10 * time.Second, PingTimeout: 10 * time.Second},
+	}
 }
 
 func (c *cluster) reset(flow string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.tokens)
+	if c.mounted != nil {
+		go c.mounted.service.CloseIdleConnections()
+	}
 	if l := c.links[flow]; l != nil && l.transport != nil {
 		go l.transport.CloseIdleConnections() // closing writes to a peer that may be gone
 		l.transport = nil
@@ -66,6 +74,9 @@ func (c *cluster) reset(flow string) {
 }
 
 func (c *cluster) close() {
+	if c.mounted != nil {
+		c.mounted.service.CloseIdleConnections()
+	}
 	c.mu.Lock()
 	flows := slices.Collect(maps.Keys(c.links))
 	c.mu.Unlock()

@@ -1,7 +1,9 @@
 # Submits the lines of a ConfigMap to the flow documents every night, as one job each.
+# For a single job with a fixed payload, use the flow's spec.schedules instead.
 # Set the image to the operator's, then apply it beside flow.yaml:
 #
 #   kubectl -n workpulling-samples apply -f config/samples/cronjob.yaml
+#   workpulling connect documents --cronjob nightly -n workpulling-samples | sh
 #   kubectl -n workpulling-samples create job now --from=cronjob/nightly
 apiVersion: batch/v1
 kind: CronJob
@@ -17,7 +19,6 @@ spec:
       backoffLimit: 4
       template:
         spec:
-          serviceAccountName: nightly
           restartPolicy: Never
           securityContext:
             runAsNonRoot: true
@@ -28,7 +29,7 @@ spec:
               image: workpulling/workpulling:dev
               command: [/workpulling/workpulling, submit, documents, --lines, /jobs/jobs.txt]
               # A retried pod has the same Job and adds nothing twice. The next run has another.
-              args: [--batch-id=$(JOB_UID), --service-account=nightly]
+              args: [--batch-id=$(JOB_UID)]
               env:
                 - name: JOB_UID
                   valueFrom:
@@ -61,48 +62,3 @@ data:
   jobs.txt: |
     the sales report
     the stock report
----
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: nightly
----
-# The least that submitting to one flow needs. The ClusterRole workpulling-submitter covers every
-# flow of the namespace instead; with it, leave out --service-account.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: nightly
-rules:
-  - apiGroups: ["workpulling.dev"]
-    resources: ["workpullingflows/jobs"]
-    resourceNames: ["documents"]
-    verbs: ["create"] # --wait also needs get
-  - apiGroups: ["workpulling.dev"]
-    resources: ["workpullingflows"]
-    resourceNames: ["documents"]
-    verbs: ["get"]
-  - apiGroups: [""]
-    resources: ["configmaps"]
-    resourceNames: ["workpulling-ca"]
-    verbs: ["get"]
-  - apiGroups: [""]
-    resources: ["serviceaccounts/token"]
-    resourceNames: ["nightly"]
-    verbs: ["create"]
-  - apiGroups: [""]
-    resources: ["pods/portforward"]
-    resourceNames: ["documents-producer-0"] # list every replica of the producer
-    verbs: ["get", "create"]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: nightly
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: nightly
-subjects:
-  - kind: ServiceAccount
-    name: nightly

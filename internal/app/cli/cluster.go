@@ -74,6 +74,18 @@ func (f *clusterFlags) given() (name string) {
 	return name
 }
 
+// isOwnPod reports whether no flag or kubeconfig names a cluster or a user, so that the pod's own apply.
+func (f *clusterFlags) isOwnPod() bool {
+	named := os.Getenv(clientcmd.RecommendedConfigPathEnvVar) != ""
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		if flag.Changed && flag.Name != "namespace" && flag.Name != clientcmd.FlagTimeout {
+			named = true
+		}
+	})
+	raw, err := f.loader().RawConfig()
+	return !named && err == nil && len(raw.Contexts) == 0
+}
+
 // config is how to reach the cluster, and the namespace.
 func (f *clusterFlags) config() (*rest.Config, string, error) {
 	loader := f.loader()

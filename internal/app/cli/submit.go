@@ -35,7 +35,7 @@ type submitFlags struct {
 }
 
 func submitCommand() *cobra.Command {
-	var f submitFlags
+	f := submitFlags{target: targetFlags{submits: true}}
 	cmd := &cobra.Command{
 		Use:   "submit FLOW [--lines | --csv] [FILE...]",
 		Short: "Submit files, lines or CSV rows as jobs",

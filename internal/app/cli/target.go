@@ -22,6 +22,8 @@ type targetFlags struct {
 	cluster              clusterFlags
 	data, serviceAccount string
 	standalone           func() bool
+	// submits is set for a command that needs only the rights that `connect` grants.
+	submits bool
 }
 
 // add registers the flags for cmd and its subcommands.
@@ -52,7 +54,7 @@ func (f *targetFlags) connect() (*client.Client, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return client.ForCluster(config, namespace, client.Options{ServiceAccount: f.serviceAccount})
+	return client.ForCluster(config, namespace, client.Options{ServiceAccount: f.serviceAccount, FallBackToMountedToken: f.submits && f.cluster.isOwnPod()})
 }
 
 // clusterFlag returns the name of a flag that is set and makes sense only for a cluster, or "".

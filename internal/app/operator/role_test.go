@@ -77,15 +77,10 @@ func TestRoles(t *testing.T) {
 
 // isForAccess matches the exceptions of docs/operate/access.md: people act as the three role accounts, and the
 // operator may have the right to forward ports, in a role of its own, so that it can grant it to those.
-// The CronJob sample acts as itself, towards one producer.
 func isForAccess(where string, rule rbacv1.PolicyRule) bool {
 	switch where + ": " + strings.Join(rule.Verbs, ",") + " " + strings.Join(rule.Resources, ",") {
 	case "config/access/forwarder.yaml: get,create pods/portforward":
 		return true
-	case "config/samples/cronjob.yaml: create serviceaccounts/token":
-		return slices.Equal(rule.ResourceNames, []string{"nightly"})
-	case "config/samples/cronjob.yaml: get,create pods/portforward":
-		return slices.Equal(rule.ResourceNames, []string{"documents-producer-0"})
 	case "config/access/roles.yaml: create serviceaccounts/token", "config/access/roles.yaml: impersonate serviceaccounts":
 		accounts := []string{access.Viewer.Name(), access.Submitter.Name(), access.Admin.Name()}
 		return len(rule.ResourceNames) > 0 && !slices.ContainsFunc(rule.ResourceNames, func(name string) bool { return !slices.Contains(accounts, name) })
