@@ -16,6 +16,7 @@ import (
 	"github.com/workpulling/workpulling/internal/app/scaler"
 	"github.com/workpulling/workpulling/internal/operator/certs"
 	"github.com/workpulling/workpulling/internal/operator/metrics"
+	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/internal/source"
 	"github.com/workpulling/workpulling/runtime/delivery"
@@ -58,6 +59,7 @@ func registerProducer(r registry) {
 	r.MustRegister(telemetry.NewProducer(func(context.Context) (endpoint.ProducerStats, error) {
 		return endpoint.ProducerStats{
 			Stats: delivery.Stats{Dropped: map[string]uint64{"a": 1}, Bindings: make([]delivery.BindingStats, 1)}, Refused: map[transport.Label]uint64{transport.LabelForbidden: 1},
+			Tasks: tasks.Report{Rows: make([]tasks.Row, 1)},
 		}, nil
 	}))
 	telemetry.NewAnswers(r).Count(201)
