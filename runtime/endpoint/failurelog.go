@@ -24,8 +24,12 @@ type failureLog struct {
 func newFailureLog(log logr.Logger, listener func(delivery.Failure, int)) failureLog {
 	if listener == nil {
 		listener = func(f delivery.Failure, suppressed int) {
-			log.Info("job failed", "messageID", f.Ref.MessageID, "attempt", f.Attempt, "worker", f.Worker,
-				"reason", f.Reason, "deadLettered", f.DeadLettered, "suppressed", suppressed, "type", f.Type)
+			line := log
+			if f.Type != "" {
+				line = log.WithValues("type", f.Type)
+			}
+			line.Info("job failed", "messageID", f.Ref.MessageID, "attempt", f.Attempt, "worker", f.Worker,
+				"reason", f.Reason, "deadLettered", f.DeadLettered, "suppressed", suppressed)
 		}
 	}
 	return failureLog{listener: listener, limiter: rate.NewLimiter(rate.Every(time.Second), failureLogBurst)}

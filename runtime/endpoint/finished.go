@@ -54,6 +54,10 @@ func (jq *jobQueries) addTypes(ctx context.Context, jobs []JobSummary) error {
 
 // types implements Producer.JobTypes.
 func (jq *jobQueries) types(ctx context.Context, refs []queue.JobRef) ([]string, error) {
+	recent := mapped(refs, jq.queue.tasks.summaries.InMemory)
+	if !slices.Contains(recent, summaries.Summary{}) { // so that a prompt callback costs no read
+		return mapped(recent, func(s summaries.Summary) string { return s.Type }), nil
+	}
 	types, err := jq.queue.ReadTypes(ctx, sequences(refs))
 	if err != nil || !slices.Contains(types, "") {
 		return types, queueError("reading the types of jobs", err)

@@ -37,6 +37,7 @@ type outcome struct {
 	ID        string    `json:"id"`
 	Sequence  int64     `json:"sequence"`
 	Key       string    `json:"key,omitempty"`
+	Type      string    `json:"type,omitempty"`
 	State     string    `json:"state"`
 	Attempts  int       `json:"attempts"`
 	Reason    string    `json:"reason,omitempty"`
@@ -45,12 +46,12 @@ type outcome struct {
 }
 
 // encode returns the body for an outcome. kept is the job's result, or nil.
-func encode(options Options, c queue.Callback, kept *result) ([]byte, error) {
+func encode(options Options, c queue.Callback, jobType string, kept *result) ([]byte, error) {
 	if c.Status == queue.StatusBatchCompleted {
 		return encodeCompletion(options, c)
 	}
 	return marshal(outcome{
-		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key,
+		Namespace: options.Namespace, Flow: options.Flow, ID: c.MessageID, Sequence: c.StoreSeq, Key: c.Key, Type: jobType,
 		State: c.Status, Attempts: c.Attempts, Reason: c.Reason, At: c.At.UTC(), Result: kept,
 	})
 }

@@ -66,8 +66,9 @@ type read struct {
 // attempt is one request.
 type attempt struct {
 	queue.Callback
-	scan  *pacedScan
-	began time.Time
+	jobType string
+	scan    *pacedScan
+	began   time.Time
 }
 
 // answer is what became of an attempt. The zero value is a delivery.
@@ -140,7 +141,7 @@ func (s *scheduler) start(now time.Time) (attempts []attempt) {
 				scan.notBefore = now.Add(outageInterval)
 			}
 			s.started[c.Number], s.highestStarted = true, max(s.highestStarted, c.Number)
-			attempts = append(attempts, attempt{c, scan, now})
+			attempts = append(attempts, attempt{Callback: c, scan: scan, began: now})
 		}
 	}
 	return attempts

@@ -128,6 +128,10 @@ func (f *fixture) Results(_ context.Context, ids []string, maxBytes int64) (resu
 	return results, nil
 }
 
+func (*fixture) JobTypes(_ context.Context, refs []queue.JobRef) ([]string, error) {
+	return slices.Repeat([]string{"send"}, len(refs)), nil
+}
+
 func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -384,7 +388,7 @@ func FuzzRetryAfter(f *testing.F) {
 func TestTheCompletionOfABatchHasItsCounts(t *testing.T) {
 	const counts = `"total":3,"counts":{"stored":0,"confirmed":2,"deadLettered":1,"dropped":0,"cancelled":0}`
 	c := queue.Callback{JobRef: queue.JobRef{MessageID: "ann|may", StoreSeq: 7}, Status: queue.StatusBatchCompleted, Reason: "{" + counts + "}", At: time.Unix(0, 0)}
-	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, nil)
+	body, err := encode(Options{Namespace: "shop", Flow: "orders"}, c, "", nil)
 	want := `{"namespace":"shop","flow":"orders","id":"ann|may","batch":"may","state":"complete",` + counts + `,"at":"1970-01-01T00:00:00Z"}` + "\n"
 	if diff := cmp.Diff(want, string(body)) + cmp.Diff("dev.workpulling.batch.completed", eventType(c)); err != nil || diff != "" {
 		t.Errorf("error %v (-want +got):\n%s", err, diff)
@@ -408,7 +412,7 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 		Number: 3, JobRef: queue.JobRef{MessageID: "größe 1", StoreSeq: 7}, Status: queue.StatusDeadLettered,
 		Attempts: 2, Reason: "broken", Key: "acme", At: time.Unix(1, 0),
 	}
-	body, err := encode(s.options, callback, nil)
+	body, err := encode(s.options, callback, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -425,4 +429,15 @@ func TestTheRequestIsACloudEventAndIsNotRedirected(t *testing.T) {
 	if diff := cmp.Diff(want, <-requests); diff != "" {
 		t.Errorf("request (-want +got):\n%s", diff)
 	}
+}
+
+func TestAnOutcomeNamesItsTask(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		f := start(t, func(string, string) (int, error) { return http.StatusOK, nil })
+		f.finish("job", 1)
+		f.after(time.Second)
+		if !bytes.Contains(f.lastBody, []byte(`"type":"send"`)) {
+			t.Errorf("the body is %s", f.lastBody)
+		}
+	})
 }

@@ -3,7 +3,9 @@ package queuetest
 import (
 	"bytes"
 	"errors"
+	"strings"
 
+	"github.com/workpulling/workpulling/internal/runtime/store"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -11,6 +13,22 @@ import (
 var payloads = []scenario{
 	{string(FlippedPayloadBit), func(f *fixture) { damagedPayload(f, FlippedPayloadBit) }},
 	{string(MissingPayloadPart), func(f *fixture) { damagedPayload(f, MissingPayloadPart) }},
+	{"types are read from the headers", func(f *fixture) {
+		requests := requestsOf("long-headers", "dead", "untyped", "confirmed")
+		requests[0].Job.Headers = map[string]string{"ce-a": strings.Repeat("x", 5000), "ce-type": "mail"}
+		requests[1].Job.Headers = map[string]string{"ce-type": "charge"}
+		requests[2].Job.Headers = nil
+		requests[3].Job.Headers = requests[1].Job.Headers
+		f.apply(queue.Batch{Stores: requests})
+		f.deadLetter("failed", ref("dead", 2))
+		f.confirm(ref("confirmed", 4))
+		for range 2 {
+			types, err := store.From(f.q).ReadTypes(f.Context(), []int64{2, 99, 4, 1, 3})
+			f.fails("reading types", err, nil)
+			f.equal("types", types, []string{"charge", "", "", "mail", ""})
+			f.reopen()
+		}
+	}},
 	{"only a payload above the base limit raises the format", func(f *fixture) {
 		if _, ok := f.q.(queue.Versioned); !ok {
 			f.t.Skip("the format of this back-end does not change")
