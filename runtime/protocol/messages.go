@@ -286,14 +286,21 @@ type Settlement struct {
 	// AskedReplacement says that the handler asked for its worker to be replaced. The outcome is then
 	// Confirmed, Rejected or Nacked, and a failure uses an attempt unless the worker is to blame.
 	AskedReplacement bool
-	// MaxAttempts qualifies Nacked: the handler's own limit for this job, or 0. It can only lower the flow's.
+	// MaxAttempts qualifies Nacked and Abandoned: the handler's own limit for this job, or 0. It can only lower the flow's.
 	MaxAttempts int32
+	// Backoff qualifies Nacked and Abandoned. It is nil unless the handler has declared one.
+	Backoff *Backoff
+	// SharedCrash qualifies Interrupted: the job did not run alone, so only the flow's limits apply.
+	SharedCrash bool
 	// Duration is how long the handler ran, or 0 if that is unknown.
 	Duration time.Duration
 	// Output is nil for a success unless the delivery had a MaxResultBytes, and for a failure without
 	// an answer. It is also nil if the handler has omitted its result, and Reason then says why.
 	Output *Output
 }
+
+// Backoff bounds the growing wait after a failed attempt. A field that is 0 keeps the flow's value.
+type Backoff struct{ Initial, Max time.Duration }
 
 // Ack carries settlements, batched within one round trip or 5 ms. It is repeated by resend until the
 // controller's Settled watermark covers it.
@@ -321,6 +328,9 @@ type Delivery struct {
 	Attempt int
 	// Redelivered is true when the job was dispatched before, counted or not, or may have been before the producer restarted.
 	Redelivered bool
+	// LastAttempt says that the flow's limit allows no counted attempt after this one. Producers up to
+	// the release 83b9bf36 never set it.
+	LastAttempt bool
 	// Ticket lets the worker claim the job at a later registration.
 	Ticket Ticket
 	Job    Job

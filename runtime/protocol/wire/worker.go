@@ -76,6 +76,9 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		if s.Output != nil {
 			cost += len(s.Output.ContentType) + len(s.Output.Body) + 30
 		}
+		if s.Backoff != nil {
+			cost += 30
+		}
 		if size > 0 && size+cost > MaxFrameBytes {
 			next()
 		}
@@ -86,6 +89,10 @@ func encodeAck(m protocol.Ack) []*pb.WorkerFrame {
 		out.Reason, out.RetryAfterMilliseconds, out.Interrupted = reason, milliseconds(s.RetryAfter), s.Interrupted
 		out.OutOfMemory, out.AskedReplacement, out.MaxAttempts = s.OutOfMemory, s.AskedReplacement, s.MaxAttempts
 		out.DurationMilliseconds, out.Output = milliseconds(s.Duration), encodeOutput(s.Output)
+		out.SharedCrash = s.SharedCrash
+		if b := s.Backoff; b != nil {
+			out.Backoff = &pb.Backoff{InitialMilliseconds: milliseconds(b.Initial), MaxMilliseconds: milliseconds(b.Max)}
+		}
 	}
 	return frames
 }
@@ -168,11 +175,27 @@ func decodeSettlement(s *pb.Settlement) (protocol.Settlement, error) {
 	if err != nil {
 		return protocol.Settlement{}, err
 	}
+	backoff, err := decodeBackoff(s.GetBackoff())
+	if err != nil {
+		return protocol.Settlement{}, err
+	}
 	out := protocol.Settlement{
 		WorkerSeq: s.GetWorkerSeq(), MessageID: s.GetMessageId(), Attempt: int(s.GetAttempt()), Outcome: protocol.Outcome(s.GetOutcome()),
 		Reason: protocol.ClipReason(s.GetReason()), RetryAfter: after, Interrupted: s.GetInterrupted(),
 		Duration: ran, Output: decodeOutput(s.GetOutput()), Drained: s.GetDrained(), OutOfMemory: s.GetOutOfMemory(),
-		AskedReplacement: s.GetAskedReplacement(), MaxAttempts: s.GetMaxAttempts(),
+		AskedReplacement: s.GetAskedReplacement(), MaxAttempts: s.GetMaxAttempts(), Backoff: backoff, SharedCrash: s.GetSharedCrash(),
 	}
 	return out, out.Validate()
+}
+
+func decodeBackoff(b *pb.Backoff) (*protocol.Backoff, error) {
+	if b == nil {
+		return nil, nil
+	}
+	initial, err := duration("initial back-off", b.GetInitialMilliseconds())
+	if err != nil {
+		return nil, err
+	}
+	longest, err := duration("maximum back-off", b.GetMaxMilliseconds())
+	return &protocol.Backoff{Initial: initial, Max: longest}, err
 }
