@@ -2249,8 +2249,12 @@ type Settlement struct {
 	OutOfMemory bool `protobuf:"varint,25,opt,name=out_of_memory,json=outOfMemory,proto3" json:"out_of_memory,omitempty"`
 	// asked_replacement says that the handler asked for its worker to be replaced.
 	AskedReplacement bool `protobuf:"varint,30,opt,name=asked_replacement,json=askedReplacement,proto3" json:"asked_replacement,omitempty"`
-	// max_attempts qualifies a nack: the handler's own limit for this job, or 0.
-	MaxAttempts   int32 `protobuf:"varint,31,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// max_attempts qualifies a nack or a timeout: the handler's own limit for this job, or 0.
+	MaxAttempts int32 `protobuf:"varint,31,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// backoff qualifies a nack or a timeout, if the handler has declared one.
+	Backoff *Backoff `protobuf:"bytes,32,opt,name=backoff,proto3" json:"backoff,omitempty"`
+	// shared_crash qualifies interrupted: the job did not run alone, so only the flow's limits apply.
+	SharedCrash   bool `protobuf:"varint,33,opt,name=shared_crash,json=sharedCrash,proto3" json:"shared_crash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2376,6 +2380,73 @@ func (x *Settlement) GetMaxAttempts() int32 {
 	return 0
 }
 
+func (x *Settlement) GetBackoff() *Backoff {
+	if x != nil {
+		return x.Backoff
+	}
+	return nil
+}
+
+func (x *Settlement) GetSharedCrash() bool {
+	if x != nil {
+		return x.SharedCrash
+	}
+	return false
+}
+
+// Backoff bounds the growing wait after a failed attempt. A field that is 0 keeps the flow's value.
+type Backoff struct {
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	InitialMilliseconds int64                  `protobuf:"varint,1,opt,name=initial_milliseconds,json=initialMilliseconds,proto3" json:"initial_milliseconds,omitempty"`
+	MaxMilliseconds     int64                  `protobuf:"varint,2,opt,name=max_milliseconds,json=maxMilliseconds,proto3" json:"max_milliseconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *Backoff) Reset() {
+	*x = Backoff{}
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backoff) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backoff) ProtoMessage() {}
+
+func (x *Backoff) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backoff.ProtoReflect.Descriptor instead.
+func (*Backoff) Descriptor() ([]byte, []int) {
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Backoff) GetInitialMilliseconds() int64 {
+	if x != nil {
+		return x.InitialMilliseconds
+	}
+	return 0
+}
+
+func (x *Backoff) GetMaxMilliseconds() int64 {
+	if x != nil {
+		return x.MaxMilliseconds
+	}
+	return 0
+}
+
 // Output is a handler's answer: the result of a success, or the start of a failure's answer.
 type Output struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -2389,7 +2460,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2401,7 +2472,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[23]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2414,7 +2485,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{23}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Output) GetContentType() string {
@@ -2448,7 +2519,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2531,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[24]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2544,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{24}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Progress) GetPercent() float64 {
@@ -2507,7 +2578,7 @@ type JobReport struct {
 
 func (x *JobReport) Reset() {
 	*x = JobReport{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2590,7 @@ func (x *JobReport) String() string {
 func (*JobReport) ProtoMessage() {}
 
 func (x *JobReport) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[25]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2603,7 @@ func (x *JobReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobReport.ProtoReflect.Descriptor instead.
 func (*JobReport) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{25}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JobReport) GetBindingId() string {
@@ -2603,7 +2674,7 @@ type CheckpointAck struct {
 
 func (x *CheckpointAck) Reset() {
 	*x = CheckpointAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2686,7 @@ func (x *CheckpointAck) String() string {
 func (*CheckpointAck) ProtoMessage() {}
 
 func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[26]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2699,7 @@ func (x *CheckpointAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointAck.ProtoReflect.Descriptor instead.
 func (*CheckpointAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{26}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CheckpointAck) GetBindingId() string {
@@ -2664,7 +2735,7 @@ type CancelJobs struct {
 
 func (x *CancelJobs) Reset() {
 	*x = CancelJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2747,7 @@ func (x *CancelJobs) String() string {
 func (*CancelJobs) ProtoMessage() {}
 
 func (x *CancelJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[27]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2760,7 @@ func (x *CancelJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobs.ProtoReflect.Descriptor instead.
 func (*CancelJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{27}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelJobs) GetBindingId() string {
@@ -2726,7 +2797,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2809,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[28]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2822,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{28}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Ack) GetBindingId() string {
@@ -2800,7 +2871,7 @@ type SettledAck struct {
 
 func (x *SettledAck) Reset() {
 	*x = SettledAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2883,7 @@ func (x *SettledAck) String() string {
 func (*SettledAck) ProtoMessage() {}
 
 func (x *SettledAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[29]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2896,7 @@ func (x *SettledAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledAck.ProtoReflect.Descriptor instead.
 func (*SettledAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{29}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SettledAck) GetBindingId() string {
@@ -2863,13 +2934,15 @@ type Delivery struct {
 	Checkpoint              []byte `protobuf:"bytes,9,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// expires_unix_nanoseconds is the job's expiry, or 0 if this delivery is not subject to one.
 	ExpiresUnixNanoseconds int64 `protobuf:"varint,10,opt,name=expires_unix_nanoseconds,json=expiresUnixNanoseconds,proto3" json:"expires_unix_nanoseconds,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// last_attempt says that the flow's limit allows no counted attempt after this one.
+	LastAttempt   bool `protobuf:"varint,11,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +2954,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[30]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +2967,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{30}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Delivery) GetWorkerSeq() int64 {
@@ -2967,6 +3040,13 @@ func (x *Delivery) GetExpiresUnixNanoseconds() int64 {
 	return 0
 }
 
+func (x *Delivery) GetLastAttempt() bool {
+	if x != nil {
+		return x.LastAttempt
+	}
+	return false
+}
+
 type SequencedMessage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BindingId     string                 `protobuf:"bytes,1,opt,name=binding_id,json=bindingId,proto3" json:"binding_id,omitempty"`
@@ -2977,7 +3057,7 @@ type SequencedMessage struct {
 
 func (x *SequencedMessage) Reset() {
 	*x = SequencedMessage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3069,7 @@ func (x *SequencedMessage) String() string {
 func (*SequencedMessage) ProtoMessage() {}
 
 func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[31]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3082,7 @@ func (x *SequencedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SequencedMessage.ProtoReflect.Descriptor instead.
 func (*SequencedMessage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{31}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SequencedMessage) GetBindingId() string {
@@ -3029,7 +3109,7 @@ type HandBack struct {
 
 func (x *HandBack) Reset() {
 	*x = HandBack{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3121,7 @@ func (x *HandBack) String() string {
 func (*HandBack) ProtoMessage() {}
 
 func (x *HandBack) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[32]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3134,7 @@ func (x *HandBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandBack.ProtoReflect.Descriptor instead.
 func (*HandBack) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{32}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HandBack) GetBindingId() string {
@@ -3081,7 +3161,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3173,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[33]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3186,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{33}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Drain) GetBindingId() string {
@@ -3138,7 +3218,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3150,7 +3230,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[34]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3163,7 +3243,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{34}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Heartbeat) GetBindingId() string {
@@ -3213,7 +3293,7 @@ type BindingEnded struct {
 
 func (x *BindingEnded) Reset() {
 	*x = BindingEnded{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3305,7 @@ func (x *BindingEnded) String() string {
 func (*BindingEnded) ProtoMessage() {}
 
 func (x *BindingEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[35]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3318,7 @@ func (x *BindingEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingEnded.ProtoReflect.Descriptor instead.
 func (*BindingEnded) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{35}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BindingEnded) GetBindingId() string {
@@ -3277,7 +3357,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3369,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[36]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3382,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{36}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
 }
 
 type CordonIfIdleRequest struct {
@@ -3315,7 +3395,7 @@ type CordonIfIdleRequest struct {
 
 func (x *CordonIfIdleRequest) Reset() {
 	*x = CordonIfIdleRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3407,7 @@ func (x *CordonIfIdleRequest) String() string {
 func (*CordonIfIdleRequest) ProtoMessage() {}
 
 func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[37]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3420,7 @@ func (x *CordonIfIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleRequest.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{37}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CordonIfIdleRequest) GetExpectedPodUid() string {
@@ -3360,7 +3440,7 @@ type CordonIfIdleReply struct {
 
 func (x *CordonIfIdleReply) Reset() {
 	*x = CordonIfIdleReply{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3452,7 @@ func (x *CordonIfIdleReply) String() string {
 func (*CordonIfIdleReply) ProtoMessage() {}
 
 func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[38]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3465,7 @@ func (x *CordonIfIdleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonIfIdleReply.ProtoReflect.Descriptor instead.
 func (*CordonIfIdleReply) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{38}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CordonIfIdleReply) GetCordoned() bool {
@@ -3417,7 +3497,7 @@ type StartDrainRequest struct {
 
 func (x *StartDrainRequest) Reset() {
 	*x = StartDrainRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3509,7 @@ func (x *StartDrainRequest) String() string {
 func (*StartDrainRequest) ProtoMessage() {}
 
 func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[39]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3522,7 @@ func (x *StartDrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartDrainRequest.ProtoReflect.Descriptor instead.
 func (*StartDrainRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{39}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StartDrainRequest) GetExpectedPodUid() string {
@@ -3475,7 +3555,7 @@ type UncordonRequest struct {
 
 func (x *UncordonRequest) Reset() {
 	*x = UncordonRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3567,7 @@ func (x *UncordonRequest) String() string {
 func (*UncordonRequest) ProtoMessage() {}
 
 func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[40]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3580,7 @@ func (x *UncordonRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonRequest.ProtoReflect.Descriptor instead.
 func (*UncordonRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{40}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UncordonRequest) GetExpectedPodUid() string {
@@ -3537,7 +3617,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3629,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[41]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3642,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{41}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WorkerStatus) GetPodUid() string {
@@ -3674,7 +3754,7 @@ type ExtendedJob struct {
 
 func (x *ExtendedJob) Reset() {
 	*x = ExtendedJob{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3766,7 @@ func (x *ExtendedJob) String() string {
 func (*ExtendedJob) ProtoMessage() {}
 
 func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[42]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3779,7 @@ func (x *ExtendedJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendedJob.ProtoReflect.Descriptor instead.
 func (*ExtendedJob) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{42}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ExtendedJob) GetFlow() string {
@@ -3842,7 +3922,7 @@ type FlowStats struct {
 
 func (x *FlowStats) Reset() {
 	*x = FlowStats{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +3934,7 @@ func (x *FlowStats) String() string {
 func (*FlowStats) ProtoMessage() {}
 
 func (x *FlowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[43]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +3947,7 @@ func (x *FlowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStats.ProtoReflect.Descriptor instead.
 func (*FlowStats) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{43}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FlowStats) GetNamespace() string {
@@ -4399,7 +4479,7 @@ type RevisionRecord struct {
 
 func (x *RevisionRecord) Reset() {
 	*x = RevisionRecord{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4491,7 @@ func (x *RevisionRecord) String() string {
 func (*RevisionRecord) ProtoMessage() {}
 
 func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[44]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4504,7 @@ func (x *RevisionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevisionRecord.ProtoReflect.Descriptor instead.
 func (*RevisionRecord) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{44}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RevisionRecord) GetPool() string {
@@ -4481,7 +4561,7 @@ type BatchSize struct {
 
 func (x *BatchSize) Reset() {
 	*x = BatchSize{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4573,7 @@ func (x *BatchSize) String() string {
 func (*BatchSize) ProtoMessage() {}
 
 func (x *BatchSize) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[45]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4586,7 @@ func (x *BatchSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchSize.ProtoReflect.Descriptor instead.
 func (*BatchSize) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{45}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BatchSize) GetName() string {
@@ -4546,7 +4626,7 @@ type TroubledKeys struct {
 
 func (x *TroubledKeys) Reset() {
 	*x = TroubledKeys{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4558,7 +4638,7 @@ func (x *TroubledKeys) String() string {
 func (*TroubledKeys) ProtoMessage() {}
 
 func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[46]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4571,7 +4651,7 @@ func (x *TroubledKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TroubledKeys.ProtoReflect.Descriptor instead.
 func (*TroubledKeys) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{46}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TroubledKeys) GetFailing() string {
@@ -4625,7 +4705,7 @@ type Executions struct {
 
 func (x *Executions) Reset() {
 	*x = Executions{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4717,7 @@ func (x *Executions) String() string {
 func (*Executions) ProtoMessage() {}
 
 func (x *Executions) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[47]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4730,7 @@ func (x *Executions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executions.ProtoReflect.Descriptor instead.
 func (*Executions) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{47}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Executions) GetCount() uint64 {
@@ -4694,7 +4774,7 @@ type OldSnapshot struct {
 
 func (x *OldSnapshot) Reset() {
 	*x = OldSnapshot{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4706,7 +4786,7 @@ func (x *OldSnapshot) String() string {
 func (*OldSnapshot) ProtoMessage() {}
 
 func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[48]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4719,7 +4799,7 @@ func (x *OldSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldSnapshot.ProtoReflect.Descriptor instead.
 func (*OldSnapshot) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{48}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OldSnapshot) GetHolder() string {
@@ -4751,7 +4831,7 @@ type VolumeUsage struct {
 
 func (x *VolumeUsage) Reset() {
 	*x = VolumeUsage{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +4843,7 @@ func (x *VolumeUsage) String() string {
 func (*VolumeUsage) ProtoMessage() {}
 
 func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[49]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4776,7 +4856,7 @@ func (x *VolumeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeUsage.ProtoReflect.Descriptor instead.
 func (*VolumeUsage) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{49}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *VolumeUsage) GetSizeBytes() int64 {
@@ -4825,7 +4905,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4917,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[50]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4930,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{50}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *QueuePosition) GetRecoverNonce() int64 {
@@ -4879,7 +4959,7 @@ type QueueLoss struct {
 
 func (x *QueueLoss) Reset() {
 	*x = QueueLoss{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +4971,7 @@ func (x *QueueLoss) String() string {
 func (*QueueLoss) ProtoMessage() {}
 
 func (x *QueueLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[51]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +4984,7 @@ func (x *QueueLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoss.ProtoReflect.Descriptor instead.
 func (*QueueLoss) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{51}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *QueueLoss) GetRecoverNonce() int64 {
@@ -4966,7 +5046,7 @@ type SourceStatus struct {
 
 func (x *SourceStatus) Reset() {
 	*x = SourceStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4978,7 +5058,7 @@ func (x *SourceStatus) String() string {
 func (*SourceStatus) ProtoMessage() {}
 
 func (x *SourceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[52]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4991,7 +5071,7 @@ func (x *SourceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStatus.ProtoReflect.Descriptor instead.
 func (*SourceStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{52}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SourceStatus) GetName() string {
@@ -5125,7 +5205,7 @@ type SourceJobs struct {
 
 func (x *SourceJobs) Reset() {
 	*x = SourceJobs{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5217,7 @@ func (x *SourceJobs) String() string {
 func (*SourceJobs) ProtoMessage() {}
 
 func (x *SourceJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[53]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5230,7 @@ func (x *SourceJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceJobs.ProtoReflect.Descriptor instead.
 func (*SourceJobs) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{53}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SourceJobs) GetUnfinished() int64 {
@@ -5207,7 +5287,7 @@ type SourceConsumer struct {
 
 func (x *SourceConsumer) Reset() {
 	*x = SourceConsumer{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5219,7 +5299,7 @@ func (x *SourceConsumer) String() string {
 func (*SourceConsumer) ProtoMessage() {}
 
 func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[54]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5232,7 +5312,7 @@ func (x *SourceConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceConsumer.ProtoReflect.Descriptor instead.
 func (*SourceConsumer) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{54}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SourceConsumer) GetName() string {
@@ -5272,7 +5352,7 @@ type JobCounts struct {
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5364,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[55]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5377,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{55}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JobCounts) GetScheduled() int64 {
@@ -5375,7 +5455,7 @@ type StrandedQueue struct {
 
 func (x *StrandedQueue) Reset() {
 	*x = StrandedQueue{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5387,7 +5467,7 @@ func (x *StrandedQueue) String() string {
 func (*StrandedQueue) ProtoMessage() {}
 
 func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[56]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5400,7 +5480,7 @@ func (x *StrandedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQueue.ProtoReflect.Descriptor instead.
 func (*StrandedQueue) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{56}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StrandedQueue) GetQueueId() string {
@@ -5438,7 +5518,7 @@ type FencedIncarnation struct {
 
 func (x *FencedIncarnation) Reset() {
 	*x = FencedIncarnation{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5530,7 @@ func (x *FencedIncarnation) String() string {
 func (*FencedIncarnation) ProtoMessage() {}
 
 func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[57]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5543,7 @@ func (x *FencedIncarnation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencedIncarnation.ProtoReflect.Descriptor instead.
 func (*FencedIncarnation) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{57}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FencedIncarnation) GetEpoch() uint64 {
@@ -5500,7 +5580,7 @@ type PausedRevision struct {
 
 func (x *PausedRevision) Reset() {
 	*x = PausedRevision{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +5592,7 @@ func (x *PausedRevision) String() string {
 func (*PausedRevision) ProtoMessage() {}
 
 func (x *PausedRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[58]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +5605,7 @@ func (x *PausedRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PausedRevision.ProtoReflect.Descriptor instead.
 func (*PausedRevision) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{58}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PausedRevision) GetPool() string {
@@ -5569,7 +5649,7 @@ type QuarantinedWorker struct {
 
 func (x *QuarantinedWorker) Reset() {
 	*x = QuarantinedWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5581,7 +5661,7 @@ func (x *QuarantinedWorker) String() string {
 func (*QuarantinedWorker) ProtoMessage() {}
 
 func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[59]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5594,7 +5674,7 @@ func (x *QuarantinedWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedWorker.ProtoReflect.Descriptor instead.
 func (*QuarantinedWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{59}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *QuarantinedWorker) GetPodUid() string {
@@ -5656,7 +5736,7 @@ type BoundWorker struct {
 
 func (x *BoundWorker) Reset() {
 	*x = BoundWorker{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5668,7 +5748,7 @@ func (x *BoundWorker) String() string {
 func (*BoundWorker) ProtoMessage() {}
 
 func (x *BoundWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[60]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5681,7 +5761,7 @@ func (x *BoundWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundWorker.ProtoReflect.Descriptor instead.
 func (*BoundWorker) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{60}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BoundWorker) GetPodUid() string {
@@ -5802,7 +5882,7 @@ type FlowStatsAck struct {
 
 func (x *FlowStatsAck) Reset() {
 	*x = FlowStatsAck{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5814,7 +5894,7 @@ func (x *FlowStatsAck) String() string {
 func (*FlowStatsAck) ProtoMessage() {}
 
 func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[61]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5827,7 +5907,7 @@ func (x *FlowStatsAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowStatsAck.ProtoReflect.Descriptor instead.
 func (*FlowStatsAck) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{61}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FlowStatsAck) GetWatermark() string {
@@ -5865,7 +5945,7 @@ type WorkerFailure struct {
 
 func (x *WorkerFailure) Reset() {
 	*x = WorkerFailure{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5877,7 +5957,7 @@ func (x *WorkerFailure) String() string {
 func (*WorkerFailure) ProtoMessage() {}
 
 func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[62]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5890,7 +5970,7 @@ func (x *WorkerFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerFailure.ProtoReflect.Descriptor instead.
 func (*WorkerFailure) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{62}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WorkerFailure) GetPodUid() string {
@@ -5929,7 +6009,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5941,7 +6021,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[63]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5954,7 +6034,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{63}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
 }
 
 type MemberStatus struct {
@@ -5971,7 +6051,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5983,7 +6063,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[64]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5996,7 +6076,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{64}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MemberStatus) GetPodUid() string {
@@ -6035,7 +6115,7 @@ type WatchScaleMetricsRequest struct {
 
 func (x *WatchScaleMetricsRequest) Reset() {
 	*x = WatchScaleMetricsRequest{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6047,7 +6127,7 @@ func (x *WatchScaleMetricsRequest) String() string {
 func (*WatchScaleMetricsRequest) ProtoMessage() {}
 
 func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[65]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6060,7 +6140,7 @@ func (x *WatchScaleMetricsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchScaleMetricsRequest.ProtoReflect.Descriptor instead.
 func (*WatchScaleMetricsRequest) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{65}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
 }
 
 type ScaleMetricsUpdate struct {
@@ -6079,7 +6159,7 @@ type ScaleMetricsUpdate struct {
 
 func (x *ScaleMetricsUpdate) Reset() {
 	*x = ScaleMetricsUpdate{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +6171,7 @@ func (x *ScaleMetricsUpdate) String() string {
 func (*ScaleMetricsUpdate) ProtoMessage() {}
 
 func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[66]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +6184,7 @@ func (x *ScaleMetricsUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleMetricsUpdate.ProtoReflect.Descriptor instead.
 func (*ScaleMetricsUpdate) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{66}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ScaleMetricsUpdate) GetFull() bool {
@@ -6162,7 +6242,7 @@ type ScaleNumbers struct {
 
 func (x *ScaleNumbers) Reset() {
 	*x = ScaleNumbers{}
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6174,7 +6254,7 @@ func (x *ScaleNumbers) String() string {
 func (*ScaleNumbers) ProtoMessage() {}
 
 func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_v1_workpulling_proto_msgTypes[67]
+	mi := &file_protocol_v1_workpulling_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6187,7 +6267,7 @@ func (x *ScaleNumbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleNumbers.ProtoReflect.Descriptor instead.
 func (*ScaleNumbers) Descriptor() ([]byte, []int) {
-	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{67}
+	return file_protocol_v1_workpulling_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ScaleNumbers) GetKind() string {
@@ -6443,7 +6523,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\vterminating\x18\x14 \x01(\bR\vterminating\x12\x1f\n" +
 	"\vhang_policy\x18\x15 \x01(\tR\n" +
 	"hangPolicy\x12\x18\n" +
-	"\areplace\x18\x1e \x01(\rR\areplace\"\xfe\x03\n" +
+	"\areplace\x18\x1e \x01(\rR\areplace\"\xd4\x04\n" +
 	"\n" +
 	"Settlement\x12\x1d\n" +
 	"\n" +
@@ -6460,7 +6540,12 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\x06output\x18\t \x01(\v2\x16.workpulling.v1.OutputR\x06output\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12+\n" +
 	"\x11asked_replacement\x18\x1e \x01(\bR\x10askedReplacement\x12!\n" +
-	"\fmax_attempts\x18\x1f \x01(\x05R\vmaxAttempts\"S\n" +
+	"\fmax_attempts\x18\x1f \x01(\x05R\vmaxAttempts\x121\n" +
+	"\abackoff\x18  \x01(\v2\x17.workpulling.v1.BackoffR\abackoff\x12!\n" +
+	"\fshared_crash\x18! \x01(\bR\vsharedCrash\"g\n" +
+	"\aBackoff\x121\n" +
+	"\x14initial_milliseconds\x18\x01 \x01(\x03R\x13initialMilliseconds\x12)\n" +
+	"\x10max_milliseconds\x18\x02 \x01(\x03R\x0fmaxMilliseconds\"S\n" +
 	"\x06Output\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
@@ -6507,7 +6592,7 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x03R\x04upTo\x12\x14\n" +
-	"\x05above\x18\x03 \x03(\x03R\x05above\"\x81\x03\n" +
+	"\x05above\x18\x03 \x03(\x03R\x05above\"\xa4\x03\n" +
 	"\bDelivery\x12\x1d\n" +
 	"\n" +
 	"worker_seq\x18\x01 \x01(\x03R\tworkerSeq\x12\x1b\n" +
@@ -6522,7 +6607,8 @@ const file_protocol_v1_workpulling_proto_rawDesc = "" +
 	"checkpoint\x18\t \x01(\fR\n" +
 	"checkpoint\x128\n" +
 	"\x18expires_unix_nanoseconds\x18\n" +
-	" \x01(\x03R\x16expiresUnixNanoseconds\"k\n" +
+	" \x01(\x03R\x16expiresUnixNanoseconds\x12!\n" +
+	"\flast_attempt\x18\v \x01(\bR\vlastAttempt\"k\n" +
 	"\x10SequencedMessage\x12\x1d\n" +
 	"\n" +
 	"binding_id\x18\x01 \x01(\tR\tbindingId\x128\n" +
@@ -6883,7 +6969,7 @@ func file_protocol_v1_workpulling_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_v1_workpulling_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_protocol_v1_workpulling_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(StoreVerdict)(0),                // 0: workpulling.v1.StoreVerdict
 	(ClaimState)(0),                  // 1: workpulling.v1.ClaimState
@@ -6911,72 +6997,73 @@ var file_protocol_v1_workpulling_proto_goTypes = []any{
 	(*Request)(nil),                  // 23: workpulling.v1.Request
 	(*Slots)(nil),                    // 24: workpulling.v1.Slots
 	(*Settlement)(nil),               // 25: workpulling.v1.Settlement
-	(*Output)(nil),                   // 26: workpulling.v1.Output
-	(*Progress)(nil),                 // 27: workpulling.v1.Progress
-	(*JobReport)(nil),                // 28: workpulling.v1.JobReport
-	(*CheckpointAck)(nil),            // 29: workpulling.v1.CheckpointAck
-	(*CancelJobs)(nil),               // 30: workpulling.v1.CancelJobs
-	(*Ack)(nil),                      // 31: workpulling.v1.Ack
-	(*SettledAck)(nil),               // 32: workpulling.v1.SettledAck
-	(*Delivery)(nil),                 // 33: workpulling.v1.Delivery
-	(*SequencedMessage)(nil),         // 34: workpulling.v1.SequencedMessage
-	(*HandBack)(nil),                 // 35: workpulling.v1.HandBack
-	(*Drain)(nil),                    // 36: workpulling.v1.Drain
-	(*Heartbeat)(nil),                // 37: workpulling.v1.Heartbeat
-	(*BindingEnded)(nil),             // 38: workpulling.v1.BindingEnded
-	(*GetStatusRequest)(nil),         // 39: workpulling.v1.GetStatusRequest
-	(*CordonIfIdleRequest)(nil),      // 40: workpulling.v1.CordonIfIdleRequest
-	(*CordonIfIdleReply)(nil),        // 41: workpulling.v1.CordonIfIdleReply
-	(*StartDrainRequest)(nil),        // 42: workpulling.v1.StartDrainRequest
-	(*UncordonRequest)(nil),          // 43: workpulling.v1.UncordonRequest
-	(*WorkerStatus)(nil),             // 44: workpulling.v1.WorkerStatus
-	(*ExtendedJob)(nil),              // 45: workpulling.v1.ExtendedJob
-	(*FlowStats)(nil),                // 46: workpulling.v1.FlowStats
-	(*RevisionRecord)(nil),           // 47: workpulling.v1.RevisionRecord
-	(*BatchSize)(nil),                // 48: workpulling.v1.BatchSize
-	(*TroubledKeys)(nil),             // 49: workpulling.v1.TroubledKeys
-	(*Executions)(nil),               // 50: workpulling.v1.Executions
-	(*OldSnapshot)(nil),              // 51: workpulling.v1.OldSnapshot
-	(*VolumeUsage)(nil),              // 52: workpulling.v1.VolumeUsage
-	(*QueuePosition)(nil),            // 53: workpulling.v1.QueuePosition
-	(*QueueLoss)(nil),                // 54: workpulling.v1.QueueLoss
-	(*SourceStatus)(nil),             // 55: workpulling.v1.SourceStatus
-	(*SourceJobs)(nil),               // 56: workpulling.v1.SourceJobs
-	(*SourceConsumer)(nil),           // 57: workpulling.v1.SourceConsumer
-	(*JobCounts)(nil),                // 58: workpulling.v1.JobCounts
-	(*StrandedQueue)(nil),            // 59: workpulling.v1.StrandedQueue
-	(*FencedIncarnation)(nil),        // 60: workpulling.v1.FencedIncarnation
-	(*PausedRevision)(nil),           // 61: workpulling.v1.PausedRevision
-	(*QuarantinedWorker)(nil),        // 62: workpulling.v1.QuarantinedWorker
-	(*BoundWorker)(nil),              // 63: workpulling.v1.BoundWorker
-	(*FlowStatsAck)(nil),             // 64: workpulling.v1.FlowStatsAck
-	(*WorkerFailure)(nil),            // 65: workpulling.v1.WorkerFailure
-	(*LookRequest)(nil),              // 66: workpulling.v1.LookRequest
-	(*MemberStatus)(nil),             // 67: workpulling.v1.MemberStatus
-	(*WatchScaleMetricsRequest)(nil), // 68: workpulling.v1.WatchScaleMetricsRequest
-	(*ScaleMetricsUpdate)(nil),       // 69: workpulling.v1.ScaleMetricsUpdate
-	(*ScaleNumbers)(nil),             // 70: workpulling.v1.ScaleNumbers
-	nil,                              // 71: workpulling.v1.Job.HeadersEntry
-	nil,                              // 72: workpulling.v1.FlowStats.ExecutionsEntry
-	(*ScheduleProblem)(nil),          // 73: workpulling.v1.ScheduleProblem
+	(*Backoff)(nil),                  // 26: workpulling.v1.Backoff
+	(*Output)(nil),                   // 27: workpulling.v1.Output
+	(*Progress)(nil),                 // 28: workpulling.v1.Progress
+	(*JobReport)(nil),                // 29: workpulling.v1.JobReport
+	(*CheckpointAck)(nil),            // 30: workpulling.v1.CheckpointAck
+	(*CancelJobs)(nil),               // 31: workpulling.v1.CancelJobs
+	(*Ack)(nil),                      // 32: workpulling.v1.Ack
+	(*SettledAck)(nil),               // 33: workpulling.v1.SettledAck
+	(*Delivery)(nil),                 // 34: workpulling.v1.Delivery
+	(*SequencedMessage)(nil),         // 35: workpulling.v1.SequencedMessage
+	(*HandBack)(nil),                 // 36: workpulling.v1.HandBack
+	(*Drain)(nil),                    // 37: workpulling.v1.Drain
+	(*Heartbeat)(nil),                // 38: workpulling.v1.Heartbeat
+	(*BindingEnded)(nil),             // 39: workpulling.v1.BindingEnded
+	(*GetStatusRequest)(nil),         // 40: workpulling.v1.GetStatusRequest
+	(*CordonIfIdleRequest)(nil),      // 41: workpulling.v1.CordonIfIdleRequest
+	(*CordonIfIdleReply)(nil),        // 42: workpulling.v1.CordonIfIdleReply
+	(*StartDrainRequest)(nil),        // 43: workpulling.v1.StartDrainRequest
+	(*UncordonRequest)(nil),          // 44: workpulling.v1.UncordonRequest
+	(*WorkerStatus)(nil),             // 45: workpulling.v1.WorkerStatus
+	(*ExtendedJob)(nil),              // 46: workpulling.v1.ExtendedJob
+	(*FlowStats)(nil),                // 47: workpulling.v1.FlowStats
+	(*RevisionRecord)(nil),           // 48: workpulling.v1.RevisionRecord
+	(*BatchSize)(nil),                // 49: workpulling.v1.BatchSize
+	(*TroubledKeys)(nil),             // 50: workpulling.v1.TroubledKeys
+	(*Executions)(nil),               // 51: workpulling.v1.Executions
+	(*OldSnapshot)(nil),              // 52: workpulling.v1.OldSnapshot
+	(*VolumeUsage)(nil),              // 53: workpulling.v1.VolumeUsage
+	(*QueuePosition)(nil),            // 54: workpulling.v1.QueuePosition
+	(*QueueLoss)(nil),                // 55: workpulling.v1.QueueLoss
+	(*SourceStatus)(nil),             // 56: workpulling.v1.SourceStatus
+	(*SourceJobs)(nil),               // 57: workpulling.v1.SourceJobs
+	(*SourceConsumer)(nil),           // 58: workpulling.v1.SourceConsumer
+	(*JobCounts)(nil),                // 59: workpulling.v1.JobCounts
+	(*StrandedQueue)(nil),            // 60: workpulling.v1.StrandedQueue
+	(*FencedIncarnation)(nil),        // 61: workpulling.v1.FencedIncarnation
+	(*PausedRevision)(nil),           // 62: workpulling.v1.PausedRevision
+	(*QuarantinedWorker)(nil),        // 63: workpulling.v1.QuarantinedWorker
+	(*BoundWorker)(nil),              // 64: workpulling.v1.BoundWorker
+	(*FlowStatsAck)(nil),             // 65: workpulling.v1.FlowStatsAck
+	(*WorkerFailure)(nil),            // 66: workpulling.v1.WorkerFailure
+	(*LookRequest)(nil),              // 67: workpulling.v1.LookRequest
+	(*MemberStatus)(nil),             // 68: workpulling.v1.MemberStatus
+	(*WatchScaleMetricsRequest)(nil), // 69: workpulling.v1.WatchScaleMetricsRequest
+	(*ScaleMetricsUpdate)(nil),       // 70: workpulling.v1.ScaleMetricsUpdate
+	(*ScaleNumbers)(nil),             // 71: workpulling.v1.ScaleNumbers
+	nil,                              // 72: workpulling.v1.Job.HeadersEntry
+	nil,                              // 73: workpulling.v1.FlowStats.ExecutionsEntry
+	(*ScheduleProblem)(nil),          // 74: workpulling.v1.ScheduleProblem
 }
 var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	16, // 0: workpulling.v1.WorkerFrame.register:type_name -> workpulling.v1.RegisterConsumer
 	23, // 1: workpulling.v1.WorkerFrame.request:type_name -> workpulling.v1.Request
-	31, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
-	36, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
-	37, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	28, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
+	32, // 2: workpulling.v1.WorkerFrame.ack:type_name -> workpulling.v1.Ack
+	37, // 3: workpulling.v1.WorkerFrame.drain:type_name -> workpulling.v1.Drain
+	38, // 4: workpulling.v1.WorkerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	29, // 5: workpulling.v1.WorkerFrame.report:type_name -> workpulling.v1.JobReport
 	18, // 6: workpulling.v1.ControllerFrame.registration_ack:type_name -> workpulling.v1.RegistrationAck
 	22, // 7: workpulling.v1.ControllerFrame.registration_refused:type_name -> workpulling.v1.RegistrationRefused
-	34, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
-	32, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
-	35, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
-	37, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
-	38, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
+	35, // 8: workpulling.v1.ControllerFrame.sequenced:type_name -> workpulling.v1.SequencedMessage
+	33, // 9: workpulling.v1.ControllerFrame.settled:type_name -> workpulling.v1.SettledAck
+	36, // 10: workpulling.v1.ControllerFrame.hand_back:type_name -> workpulling.v1.HandBack
+	38, // 11: workpulling.v1.ControllerFrame.heartbeat:type_name -> workpulling.v1.Heartbeat
+	39, // 12: workpulling.v1.ControllerFrame.ended:type_name -> workpulling.v1.BindingEnded
 	20, // 13: workpulling.v1.ControllerFrame.claims_ended:type_name -> workpulling.v1.ClaimsEnded
-	30, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
-	29, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
+	31, // 14: workpulling.v1.ControllerFrame.cancel:type_name -> workpulling.v1.CancelJobs
+	30, // 15: workpulling.v1.ControllerFrame.checkpoint_ack:type_name -> workpulling.v1.CheckpointAck
 	11, // 16: workpulling.v1.ProducerFrame.produced:type_name -> workpulling.v1.Produced
 	13, // 17: workpulling.v1.ProducerFrame.stored_ack:type_name -> workpulling.v1.StoredAck
 	7,  // 18: workpulling.v1.ProducerFrame.batch:type_name -> workpulling.v1.ProducerBatch
@@ -6989,70 +7076,71 @@ var file_protocol_v1_workpulling_proto_depIdxs = []int32{
 	11, // 25: workpulling.v1.ProducerBatch.produced:type_name -> workpulling.v1.Produced
 	12, // 26: workpulling.v1.GrantBatch.stored:type_name -> workpulling.v1.Stored
 	15, // 27: workpulling.v1.GrantBatch.delivery_confirmed:type_name -> workpulling.v1.DeliveryConfirmed
-	71, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
+	72, // 28: workpulling.v1.Job.headers:type_name -> workpulling.v1.Job.HeadersEntry
 	9,  // 29: workpulling.v1.Produced.job:type_name -> workpulling.v1.Job
 	0,  // 30: workpulling.v1.Stored.verdict:type_name -> workpulling.v1.StoreVerdict
 	17, // 31: workpulling.v1.RegisterConsumer.claims:type_name -> workpulling.v1.Claim
 	1,  // 32: workpulling.v1.Claim.state:type_name -> workpulling.v1.ClaimState
-	26, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
+	27, // 33: workpulling.v1.Claim.output:type_name -> workpulling.v1.Output
 	19, // 34: workpulling.v1.RegistrationAck.adopted:type_name -> workpulling.v1.Adopted
 	21, // 35: workpulling.v1.ClaimsEnded.ended:type_name -> workpulling.v1.ClaimRef
 	24, // 36: workpulling.v1.Request.slots:type_name -> workpulling.v1.Slots
 	2,  // 37: workpulling.v1.Settlement.outcome:type_name -> workpulling.v1.Outcome
-	26, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
-	27, // 39: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
-	25, // 40: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
-	24, // 41: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
-	9,  // 42: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
-	33, // 43: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
-	24, // 44: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
-	44, // 45: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
-	45, // 46: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
-	63, // 47: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
-	61, // 48: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
-	62, // 49: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
-	60, // 50: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
-	59, // 51: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
-	58, // 52: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
-	55, // 53: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
-	53, // 54: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
-	54, // 55: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
-	52, // 56: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
-	51, // 57: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
-	72, // 58: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
-	49, // 59: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
-	48, // 60: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
-	47, // 61: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
-	73, // 62: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
-	56, // 63: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
-	57, // 64: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
-	65, // 65: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
-	70, // 66: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
-	70, // 67: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
-	50, // 68: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
-	3,  // 69: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
-	5,  // 70: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
-	39, // 71: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
-	40, // 72: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
-	42, // 73: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
-	43, // 74: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
-	66, // 75: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
-	46, // 76: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
-	68, // 77: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
-	4,  // 78: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
-	6,  // 79: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
-	44, // 80: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
-	41, // 81: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
-	44, // 82: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
-	44, // 83: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
-	67, // 84: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
-	64, // 85: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
-	69, // 86: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
-	78, // [78:87] is the sub-list for method output_type
-	69, // [69:78] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	27, // 38: workpulling.v1.Settlement.output:type_name -> workpulling.v1.Output
+	26, // 39: workpulling.v1.Settlement.backoff:type_name -> workpulling.v1.Backoff
+	28, // 40: workpulling.v1.JobReport.progress:type_name -> workpulling.v1.Progress
+	25, // 41: workpulling.v1.Ack.settlements:type_name -> workpulling.v1.Settlement
+	24, // 42: workpulling.v1.Ack.slots:type_name -> workpulling.v1.Slots
+	9,  // 43: workpulling.v1.Delivery.job:type_name -> workpulling.v1.Job
+	34, // 44: workpulling.v1.SequencedMessage.deliveries:type_name -> workpulling.v1.Delivery
+	24, // 45: workpulling.v1.Heartbeat.slots:type_name -> workpulling.v1.Slots
+	45, // 46: workpulling.v1.CordonIfIdleReply.status:type_name -> workpulling.v1.WorkerStatus
+	46, // 47: workpulling.v1.WorkerStatus.extended_job:type_name -> workpulling.v1.ExtendedJob
+	64, // 48: workpulling.v1.FlowStats.workers:type_name -> workpulling.v1.BoundWorker
+	62, // 49: workpulling.v1.FlowStats.paused_revisions:type_name -> workpulling.v1.PausedRevision
+	63, // 50: workpulling.v1.FlowStats.quarantined_workers:type_name -> workpulling.v1.QuarantinedWorker
+	61, // 51: workpulling.v1.FlowStats.fenced:type_name -> workpulling.v1.FencedIncarnation
+	60, // 52: workpulling.v1.FlowStats.stranded_queues:type_name -> workpulling.v1.StrandedQueue
+	59, // 53: workpulling.v1.FlowStats.jobs:type_name -> workpulling.v1.JobCounts
+	56, // 54: workpulling.v1.FlowStats.sources:type_name -> workpulling.v1.SourceStatus
+	54, // 55: workpulling.v1.FlowStats.position:type_name -> workpulling.v1.QueuePosition
+	55, // 56: workpulling.v1.FlowStats.last_loss:type_name -> workpulling.v1.QueueLoss
+	53, // 57: workpulling.v1.FlowStats.volume:type_name -> workpulling.v1.VolumeUsage
+	52, // 58: workpulling.v1.FlowStats.old_snapshot:type_name -> workpulling.v1.OldSnapshot
+	73, // 59: workpulling.v1.FlowStats.executions:type_name -> workpulling.v1.FlowStats.ExecutionsEntry
+	50, // 60: workpulling.v1.FlowStats.troubled_keys:type_name -> workpulling.v1.TroubledKeys
+	49, // 61: workpulling.v1.FlowStats.largest_batches:type_name -> workpulling.v1.BatchSize
+	48, // 62: workpulling.v1.FlowStats.revisions:type_name -> workpulling.v1.RevisionRecord
+	74, // 63: workpulling.v1.FlowStats.schedule_problems:type_name -> workpulling.v1.ScheduleProblem
+	57, // 64: workpulling.v1.SourceStatus.jobs:type_name -> workpulling.v1.SourceJobs
+	58, // 65: workpulling.v1.SourceStatus.consumer:type_name -> workpulling.v1.SourceConsumer
+	66, // 66: workpulling.v1.FlowStatsAck.worker_failures:type_name -> workpulling.v1.WorkerFailure
+	71, // 67: workpulling.v1.ScaleMetricsUpdate.subjects:type_name -> workpulling.v1.ScaleNumbers
+	71, // 68: workpulling.v1.ScaleMetricsUpdate.gone:type_name -> workpulling.v1.ScaleNumbers
+	51, // 69: workpulling.v1.FlowStats.ExecutionsEntry.value:type_name -> workpulling.v1.Executions
+	3,  // 70: workpulling.v1.WorkPulling.Pull:input_type -> workpulling.v1.WorkerFrame
+	5,  // 71: workpulling.v1.WorkPulling.Produce:input_type -> workpulling.v1.ProducerFrame
+	40, // 72: workpulling.v1.WorkerControl.GetStatus:input_type -> workpulling.v1.GetStatusRequest
+	41, // 73: workpulling.v1.WorkerControl.CordonIfIdle:input_type -> workpulling.v1.CordonIfIdleRequest
+	43, // 74: workpulling.v1.WorkerControl.StartDrain:input_type -> workpulling.v1.StartDrainRequest
+	44, // 75: workpulling.v1.WorkerControl.Uncordon:input_type -> workpulling.v1.UncordonRequest
+	67, // 76: workpulling.v1.ProducerMember.Look:input_type -> workpulling.v1.LookRequest
+	47, // 77: workpulling.v1.FlowStatsCollector.Report:input_type -> workpulling.v1.FlowStats
+	69, // 78: workpulling.v1.ScaleMetrics.Watch:input_type -> workpulling.v1.WatchScaleMetricsRequest
+	4,  // 79: workpulling.v1.WorkPulling.Pull:output_type -> workpulling.v1.ControllerFrame
+	6,  // 80: workpulling.v1.WorkPulling.Produce:output_type -> workpulling.v1.GrantFrame
+	45, // 81: workpulling.v1.WorkerControl.GetStatus:output_type -> workpulling.v1.WorkerStatus
+	42, // 82: workpulling.v1.WorkerControl.CordonIfIdle:output_type -> workpulling.v1.CordonIfIdleReply
+	45, // 83: workpulling.v1.WorkerControl.StartDrain:output_type -> workpulling.v1.WorkerStatus
+	45, // 84: workpulling.v1.WorkerControl.Uncordon:output_type -> workpulling.v1.WorkerStatus
+	68, // 85: workpulling.v1.ProducerMember.Look:output_type -> workpulling.v1.MemberStatus
+	65, // 86: workpulling.v1.FlowStatsCollector.Report:output_type -> workpulling.v1.FlowStatsAck
+	70, // 87: workpulling.v1.ScaleMetrics.Watch:output_type -> workpulling.v1.ScaleMetricsUpdate
+	79, // [79:88] is the sub-list for method output_type
+	70, // [70:79] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_workpulling_proto_init() }
@@ -7093,16 +7181,16 @@ func file_protocol_v1_workpulling_proto_init() {
 		(*GrantFrame_DeliveryConfirmed)(nil),
 		(*GrantFrame_Batch)(nil),
 	}
-	file_protocol_v1_workpulling_proto_msgTypes[39].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[52].OneofWrappers = []any{}
-	file_protocol_v1_workpulling_proto_msgTypes[54].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[40].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[53].OneofWrappers = []any{}
+	file_protocol_v1_workpulling_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_v1_workpulling_proto_rawDesc), len(file_protocol_v1_workpulling_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -521,7 +521,7 @@ type Welcome struct {
 	Concurrency uint32 `protobuf:"varint,4,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	// max_frame_bytes is the largest frame that the sidecar takes.
 	MaxFrameBytes uint32 `protobuf:"varint,5,opt,name=max_frame_bytes,json=maxFrameBytes,proto3" json:"max_frame_bytes,omitempty"`
-	// capabilities name the optional features of the sidecar, such as cancel, results and checkpoints.
+	// capabilities name the optional features of the sidecar, such as cancel, results, checkpoints and limits.
 	Capabilities  []string `protobuf:"bytes,6,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -625,8 +625,10 @@ type Delivery struct {
 	Checkpoint []byte `protobuf:"bytes,11,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// max_result_bytes is the largest result that the flow keeps, or 0 if it keeps none.
 	MaxResultBytes uint32 `protobuf:"varint,12,opt,name=max_result_bytes,json=maxResultBytes,proto3" json:"max_result_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// last_attempt says that the flow's limit allows no counted attempt after this one. It is false if that is unknown.
+	LastAttempt   bool `protobuf:"varint,13,opt,name=last_attempt,json=lastAttempt,proto3" json:"last_attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
@@ -741,6 +743,13 @@ func (x *Delivery) GetMaxResultBytes() uint32 {
 		return x.MaxResultBytes
 	}
 	return 0
+}
+
+func (x *Delivery) GetLastAttempt() bool {
+	if x != nil {
+		return x.LastAttempt
+	}
+	return false
 }
 
 // Header is one of a delivery.
@@ -976,8 +985,10 @@ type Report struct {
 	Checkpoint []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3,oneof" json:"checkpoint,omitempty"`
 	// checkpoint_no_wait asks for the reply pending at once. The sidecar then stores the newest checkpoint as soon as it can.
 	CheckpointNoWait bool `protobuf:"varint,5,opt,name=checkpoint_no_wait,json=checkpointNoWait,proto3" json:"checkpoint_no_wait,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// limits are sent as the attempt starts. A sidecar without the capability limits ignores them.
+	Limits        *Limits `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -1045,6 +1056,85 @@ func (x *Report) GetCheckpointNoWait() bool {
 	return false
 }
 
+func (x *Report) GetLimits() *Limits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// Limits are those of a delivery's task. A field that is 0 keeps the value of the flow or the pool.
+type Limits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// max_attempts can only lower the flow's limit.
+	MaxAttempts uint32 `protobuf:"varint,1,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// timeout_milliseconds counts from the start of the attempt, and can only lower the pool's timeout.
+	TimeoutMilliseconds uint32 `protobuf:"varint,2,opt,name=timeout_milliseconds,json=timeoutMilliseconds,proto3" json:"timeout_milliseconds,omitempty"`
+	// The wait after a failure doubles from initial_backoff_milliseconds to max_backoff_milliseconds, and is a day at most.
+	InitialBackoffMilliseconds uint32 `protobuf:"varint,3,opt,name=initial_backoff_milliseconds,json=initialBackoffMilliseconds,proto3" json:"initial_backoff_milliseconds,omitempty"`
+	MaxBackoffMilliseconds     uint32 `protobuf:"varint,4,opt,name=max_backoff_milliseconds,json=maxBackoffMilliseconds,proto3" json:"max_backoff_milliseconds,omitempty"`
+	unknownFields              protoimpl.UnknownFields
+	sizeCache                  protoimpl.SizeCache
+}
+
+func (x *Limits) Reset() {
+	*x = Limits{}
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limits) ProtoMessage() {}
+
+func (x *Limits) ProtoReflect() protoreflect.Message {
+	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limits.ProtoReflect.Descriptor instead.
+func (*Limits) Descriptor() ([]byte, []int) {
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Limits) GetMaxAttempts() uint32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *Limits) GetTimeoutMilliseconds() uint32 {
+	if x != nil {
+		return x.TimeoutMilliseconds
+	}
+	return 0
+}
+
+func (x *Limits) GetInitialBackoffMilliseconds() uint32 {
+	if x != nil {
+		return x.InitialBackoffMilliseconds
+	}
+	return 0
+}
+
+func (x *Limits) GetMaxBackoffMilliseconds() uint32 {
+	if x != nil {
+		return x.MaxBackoffMilliseconds
+	}
+	return 0
+}
+
 // Progress is shown when somebody looks the job up. A percent of 0 and an empty message keep the earlier values.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1060,7 +1150,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1162,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[10]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1175,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{10}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Progress) GetPercent() float64 {
@@ -1124,7 +1214,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1226,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[11]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1239,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{11}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckpointReply) GetDeliveryId() uint64 {
@@ -1186,7 +1276,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1288,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_protocol_app_v1_app_proto_msgTypes[12]
+	mi := &file_protocol_app_v1_app_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1301,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{12}
+	return file_protocol_app_v1_app_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Refusal) GetDeliveryId() uint64 {
@@ -1271,7 +1361,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\x04pool\x18\x03 \x01(\tR\x04pool\x12 \n" +
 	"\vconcurrency\x18\x04 \x01(\rR\vconcurrency\x12&\n" +
 	"\x0fmax_frame_bytes\x18\x05 \x01(\rR\rmaxFrameBytes\x12\"\n" +
-	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\x9b\x03\n" +
+	"\fcapabilities\x18\x06 \x03(\tR\fcapabilities\"\xbe\x03\n" +
 	"\bDelivery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -1288,7 +1378,8 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\v \x01(\fR\n" +
 	"checkpoint\x12(\n" +
-	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\"0\n" +
+	"\x10max_result_bytes\x18\f \x01(\rR\x0emaxResultBytes\x12!\n" +
+	"\flast_attempt\x18\r \x01(\bR\vlastAttempt\"0\n" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"i\n" +
@@ -1307,7 +1398,7 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\voutput_size\x18\a \x01(\x03R\n" +
 	"outputSize\x12\"\n" +
 	"\rout_of_memory\x18\x19 \x01(\bR\voutOfMemory\x12%\n" +
-	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\x85\x02\n" +
+	"\x0ereplace_worker\x18\x1e \x01(\bR\rreplaceWorker\"\xb9\x02\n" +
 	"\x06Report\x12\x1f\n" +
 	"\vdelivery_id\x18\x01 \x01(\x04R\n" +
 	"deliveryId\x128\n" +
@@ -1316,8 +1407,14 @@ const file_protocol_app_v1_app_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x04 \x01(\fH\x00R\n" +
 	"checkpoint\x88\x01\x01\x12,\n" +
-	"\x12checkpoint_no_wait\x18\x05 \x01(\bR\x10checkpointNoWaitB\r\n" +
-	"\v_checkpoint\"c\n" +
+	"\x12checkpoint_no_wait\x18\x05 \x01(\bR\x10checkpointNoWait\x122\n" +
+	"\x06limits\x18\x06 \x01(\v2\x1a.workpulling.app.v1.LimitsR\x06limitsB\r\n" +
+	"\v_checkpoint\"\xda\x01\n" +
+	"\x06Limits\x12!\n" +
+	"\fmax_attempts\x18\x01 \x01(\rR\vmaxAttempts\x121\n" +
+	"\x14timeout_milliseconds\x18\x02 \x01(\rR\x13timeoutMilliseconds\x12@\n" +
+	"\x1cinitial_backoff_milliseconds\x18\x03 \x01(\rR\x1ainitialBackoffMilliseconds\x128\n" +
+	"\x18max_backoff_milliseconds\x18\x04 \x01(\rR\x16maxBackoffMilliseconds\"c\n" +
 	"\bProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12#\n" +
@@ -1364,7 +1461,7 @@ func file_protocol_app_v1_app_proto_rawDescGZIP() []byte {
 }
 
 var file_protocol_app_v1_app_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_protocol_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_protocol_app_v1_app_proto_goTypes = []any{
 	(CancelReason)(0),       // 0: workpulling.app.v1.CancelReason
 	(Result)(0),             // 1: workpulling.app.v1.Result
@@ -1379,9 +1476,10 @@ var file_protocol_app_v1_app_proto_goTypes = []any{
 	(*Cancellation)(nil),    // 10: workpulling.app.v1.Cancellation
 	(*Outcome)(nil),         // 11: workpulling.app.v1.Outcome
 	(*Report)(nil),          // 12: workpulling.app.v1.Report
-	(*Progress)(nil),        // 13: workpulling.app.v1.Progress
-	(*CheckpointReply)(nil), // 14: workpulling.app.v1.CheckpointReply
-	(*Refusal)(nil),         // 15: workpulling.app.v1.Refusal
+	(*Limits)(nil),          // 13: workpulling.app.v1.Limits
+	(*Progress)(nil),        // 14: workpulling.app.v1.Progress
+	(*CheckpointReply)(nil), // 15: workpulling.app.v1.CheckpointReply
+	(*Refusal)(nil),         // 16: workpulling.app.v1.Refusal
 }
 var file_protocol_app_v1_app_proto_depIdxs = []int32{
 	4,  // 0: workpulling.app.v1.AppFrame.hello:type_name -> workpulling.app.v1.Hello
@@ -1390,21 +1488,22 @@ var file_protocol_app_v1_app_proto_depIdxs = []int32{
 	7,  // 3: workpulling.app.v1.SidecarFrame.welcome:type_name -> workpulling.app.v1.Welcome
 	8,  // 4: workpulling.app.v1.SidecarFrame.deliveries:type_name -> workpulling.app.v1.Delivery
 	10, // 5: workpulling.app.v1.SidecarFrame.cancellations:type_name -> workpulling.app.v1.Cancellation
-	15, // 6: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
-	14, // 7: workpulling.app.v1.SidecarFrame.checkpoint_replies:type_name -> workpulling.app.v1.CheckpointReply
+	16, // 6: workpulling.app.v1.SidecarFrame.refusals:type_name -> workpulling.app.v1.Refusal
+	15, // 7: workpulling.app.v1.SidecarFrame.checkpoint_replies:type_name -> workpulling.app.v1.CheckpointReply
 	6,  // 8: workpulling.app.v1.SidecarFrame.drain:type_name -> workpulling.app.v1.DrainNotice
 	9,  // 9: workpulling.app.v1.Delivery.headers:type_name -> workpulling.app.v1.Header
 	0,  // 10: workpulling.app.v1.Cancellation.reason:type_name -> workpulling.app.v1.CancelReason
 	1,  // 11: workpulling.app.v1.Outcome.result:type_name -> workpulling.app.v1.Result
-	13, // 12: workpulling.app.v1.Report.progress:type_name -> workpulling.app.v1.Progress
-	2,  // 13: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
-	3,  // 14: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
-	5,  // 15: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
-	15, // [15:16] is the sub-list for method output_type
-	14, // [14:15] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	14, // 12: workpulling.app.v1.Report.progress:type_name -> workpulling.app.v1.Progress
+	13, // 13: workpulling.app.v1.Report.limits:type_name -> workpulling.app.v1.Limits
+	2,  // 14: workpulling.app.v1.Refusal.code:type_name -> workpulling.app.v1.RefusalCode
+	3,  // 15: workpulling.app.v1.Worker.Work:input_type -> workpulling.app.v1.AppFrame
+	5,  // 16: workpulling.app.v1.Worker.Work:output_type -> workpulling.app.v1.SidecarFrame
+	16, // [16:17] is the sub-list for method output_type
+	15, // [15:16] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_protocol_app_v1_app_proto_init() }
@@ -1420,7 +1519,7 @@ func file_protocol_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_protocol_app_v1_app_proto_rawDesc), len(file_protocol_app_v1_app_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
