@@ -138,7 +138,12 @@ func (c *Consumer) resume(now Now, e *entry) {
 		c.attach(e, r)
 	case r != nil && r.abandoned:
 		e.identity = r.identity
-		c.settle(now, e, protocol.Abandoned, "the handler ran past its timeout", 0)
+		said := protocol.Settlement{Outcome: protocol.Abandoned, Reason: "the handler ran past its timeout"}
+		r.addLimits(&said)
+		if try := c.unsuccessful[id]; try.held == r.held && try.settlement.Outcome == protocol.Abandoned {
+			said = try.settlement // it has the exact reason
+		}
+		c.settleWith(now, e, said)
 	case ok && done.identity.storeSeq == storeSeq:
 		delete(c.producer.confirmed.jobs, id)
 		e.identity = done.identity

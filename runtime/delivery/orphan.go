@@ -49,6 +49,7 @@ func (g *ConsumerGroup) endOrphan(r *run) {
 func (g *ConsumerGroup) endOrphans() {
 	for _, r := range g.running.ordered() {
 		if r.orphan {
+			g.running.noteCrash()
 			g.endOrphan(r)
 		}
 	}

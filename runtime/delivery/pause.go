@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/runtime/delivery/internal/failures"
+	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
@@ -69,13 +70,13 @@ func (t *jobTable) resumeJob(j *job) {
 
 // retrySpared stores the job as due, whatever its back-off. A restarted producer then sees many jobs
 // fail together, and pauses before one of them has used up its attempts.
-func (s *settler) retrySpared(now Now, j *job) {
-	longest := s.cfg.BackoffMax
+func (s *settler) retrySpared(now Now, j *job, wait protocol.Backoff) {
+	longest := wait.Max
 	if !j.Ranked() {
-		longest = min(longest, max(s.cfg.BackoffInitial, maxSparedBackoff))
+		longest = min(longest, max(wait.Initial, maxSparedBackoff))
 	}
 	s.storeNotBefore(j, now)
-	s.jobs.backOff(j, now+backoff(s.random, s.cfg.BackoffInitial, longest, j.history.Count()))
+	s.jobs.backOff(j, now+backoff(s.random, wait.Initial, longest, j.history.Count()))
 	s.jobs.spared[j] = true
 }
 

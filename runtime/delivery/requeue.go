@@ -62,7 +62,7 @@ func (s *settler) crashed(now Now, j *job, p *pod) {
 	s.breakers.policy.Lost(&j.history.Job)
 	defer s.reportFailure(j)
 	if j.attempt() > immediateRetries || s.onLastAttempt(j) {
-		s.failed(now, j)
+		s.failed(now, j, s.backoffRange(nil))
 		return
 	}
 	j.Attempts++
@@ -95,6 +95,25 @@ func (s *settler) retryUncounted(now Now, j *job, wait time.Duration) {
 		return
 	}
 	s.retryAfter(now, j, wait)
+}
+
+// maxTaskBackoff bounds the back-off that a handler can declare.
+const maxTaskBackoff = 24 * time.Hour
+
+// backoffRange completes a handler's back-off, which may be nil, with the flow's.
+func (s *settler) backoffRange(declared *protocol.Backoff) protocol.Backoff {
+	wait := protocol.Backoff{Initial: s.cfg.BackoffInitial, Max: s.cfg.BackoffMax}
+	if declared == nil {
+		return wait
+	}
+	if declared.Initial > 0 {
+		wait.Initial = min(declared.Initial, maxTaskBackoff)
+		wait.Max = max(wait.Max, wait.Initial)
+	}
+	if declared.Max > 0 {
+		wait.Max = min(declared.Max, maxTaskBackoff)
+	}
+	return wait
 }
 
 func (s *settler) jobBackoff(n int) time.Duration {

@@ -21,6 +21,7 @@ type retrySetup struct {
 	keys           int // that the jobs take in turn
 	strict         bool
 	memory         int64
+	limits         TaskLimits // that every handler declares
 }
 
 // retryRun plays jobs through sound workers at the default back-off. A job's id begins with its task.
@@ -78,6 +79,9 @@ func (r *retryRun) handle(w *testWorker, d protocol.Delivery) {
 	id := d.Job.MessageID
 	task, _, _ := strings.Cut(id, "-")
 	r.calls++
+	if r.setup.limits != (TaskLimits{}) {
+		w.declare(id, r.setup.limits)
+	}
 	r.runs[id]++
 	w.starts = w.starts[:0] // hours of them would fill the memory
 	down := func() bool { return r.down && task != "cached" }

@@ -19,6 +19,8 @@ type running struct {
 	abandoned, overdue int
 	// idleSince is when the last handler ended.
 	idleSince Now
+	// lastAtCrash is the newest run that had started when a crash of the app was last noticed.
+	lastAtCrash RunID
 }
 
 // run is one invocation of the handler.
@@ -33,13 +35,16 @@ type run struct {
 	abandoned      bool
 	overdue        bool
 	orphan         bool
-	limit          time.Duration // of its start, whatever it is changed to meanwhile
+	limit          time.Duration // the pool's timeout at its start, whatever it is changed to meanwhile
 	timeout        *timer
 	startedAt      Now
 	maxResultBytes int
 	cancelled      bool
 	forced         bool // timeout is that of a forced cancellation
 	extended       bool
+	taskTimeout    bool         // the declared timeout has lowered the first deadline
+	sharedCrash    bool         // see protocol.Settlement
+	declared       *TaskLimits  // nil until the handler declares limits
 	reports        *reports     // nil until the handler reports something
 	outcome        *heldOutcome // nil until the handler has ended
 }
@@ -168,9 +173,9 @@ func (c *Consumer) abandon(now Now, r *run) {
 	c.flushCheckpoint(now, r)
 	r.abandoned = true
 	c.running.abandoned++
-	reason := "the handler ran past its timeout of " + (r.timeout.at - r.startedAt).Round(time.Millisecond).String()
+	reason := r.timeoutReason()
 	c.endReports(now, r)
-	c.timers.set(r.timeout, now+HangGrace(r.limit))
+	c.timers.set(r.timeout, now+r.hangGrace())
 	c.emit(CancelHandler{Run: r.id, Forced: r.forced})
 	if r.forced {
 		reason = "the cancellation was forced"
@@ -180,6 +185,7 @@ func (c *Consumer) abandon(now Now, r *run) {
 		}
 	}
 	said := protocol.Settlement{Outcome: protocol.Abandoned, Reason: reason, Duration: now - r.startedAt}
+	r.addLimits(&said)
 	if e := r.entry; e != nil {
 		r.entry = nil
 		c.detached++
@@ -194,6 +200,11 @@ func (c *Consumer) handlerDone(now Now, r *run, ev HandlerDone) {
 		return // the app has restarted after its answer
 	}
 	c.group.usage.noteAnswer(&ev)
+	if ev.Interrupted {
+		// A handler that asks for a new worker has named itself as the cause.
+		r.sharedCrash = !ev.AskedReplacement && !c.running.crashedAlone(r)
+		c.running.noteCrash()
+	}
 	if !c.holdOutcome(now, r, &ev) {
 		c.settleRun(now, r, ev, now)
 	}
@@ -227,6 +238,9 @@ func (c *Consumer) settleRun(now Now, r *run, ev HandlerDone, endedAt Now) {
 	// An app may react to a cancellation by closing its connection, which is no crash.
 	said.Interrupted = (said.Interrupted || ev.Interrupted) && outcome == protocol.Nacked && !r.cancelled
 	said.OutOfMemory = ev.OutOfMemory
+	if outcome == protocol.Nacked {
+		r.addLimits(&said)
+	}
 	if e := r.entry; e != nil {
 		c.settleWith(now, e, said)
 		return

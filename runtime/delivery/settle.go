@@ -107,10 +107,10 @@ func (s *settler) settle(now Now, b *binding, m protocol.Settlement) {
 		s.nacked++
 		s.bindings.release(b, j)
 		if charge != failures.Counted {
-			s.retryExcused(now, j, charge)
+			s.retryExcused(now, j, charge, s.backoffRange(m.Backoff))
 			return
 		}
-		s.failed(now, j)
+		s.failed(now, j, s.backoffRange(m.Backoff))
 	case protocol.Delayed:
 		s.bindings.release(b, j)
 		if m.Drained {
@@ -180,7 +180,7 @@ func (s *settler) onLastAttempt(j *job) bool {
 }
 
 // failed counts a try and decides what comes next: a back-off or the dead letters.
-func (s *settler) failed(now Now, j *job) {
+func (s *settler) failed(now Now, j *job, wait protocol.Backoff) {
 	last := s.onLastAttempt(j)
 	j.Attempts++
 	if last {
@@ -188,20 +188,20 @@ func (s *settler) failed(now Now, j *job) {
 		return
 	}
 	s.writes.queueCounters(j)
-	s.retryAfter(now, j, s.jobBackoff(int(j.Attempts)))
+	s.retryAfter(now, j, backoff(s.random, wait.Initial, wait.Max, int(j.Attempts)))
 }
 
 // retryExcused retries a job whose failure used no attempt. The scheduler chooses the samples
 // with a key or priority, and only a growing back-off keeps it from choosing the same ones again.
-func (s *settler) retryExcused(now Now, j *job, charge failures.Charge) {
+func (s *settler) retryExcused(now Now, j *job, charge failures.Charge, wait protocol.Backoff) {
 	s.excused++
 	switch {
 	case charge == failures.Spared:
-		s.retrySpared(now, j)
+		s.retrySpared(now, j, wait)
 	case j.Ranked():
-		s.retryAfter(now, j, s.jobBackoff(j.history.Count()))
+		s.retryAfter(now, j, backoff(s.random, wait.Initial, wait.Max, j.history.Count()))
 	default:
-		s.retryAfter(now, j, s.jobBackoff(1))
+		s.retryAfter(now, j, backoff(s.random, wait.Initial, wait.Max, 1))
 	}
 }
 

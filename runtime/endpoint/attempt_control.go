@@ -91,6 +91,23 @@ func (t Attempt) ExtendTimeout(by time.Duration) {
 	}
 }
 
+// DeclareLimits applies the limits of the job's task to this attempt, and returns once they hold. The
+// results are those of delivery.ConsumerGroup.DeclareLimits. The worker also logs the warning.
+func (t Attempt) DeclareLimits(limits delivery.TaskLimits) (warning string, ok bool) {
+	if t.a == nil {
+		return "", false
+	}
+	w := t.a.host
+	_ = w.loop.call(context.Background(), func() { // ok stays false if the worker has stopped
+		warning, ok = w.group.DeclareLimits(w.loop.last, t.a.run, limits)
+		if warning != "" && w.timeoutLog.due(w.options.Clock.Now()) {
+			w.log.Error(errors.New(warning), "a task gets less time than it declares")
+		}
+		w.act()
+	})
+	return warning, ok
+}
+
 func (t Attempt) post(event delivery.ConsumerEvent) {
 	w := t.a.host
 	w.loop.post(func() { w.step(event) })

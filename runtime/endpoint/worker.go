@@ -140,6 +140,7 @@ type Worker struct {
 	results     mailbox[*runner] // finished runners; safe for concurrent use
 	take        func()           // takeResults
 	unstored    resultWaiters
+	timeoutLog  logLimiter // of lines about a task's timeout that is above the pool's
 
 	mu         sync.Mutex
 	drained    chan struct{}

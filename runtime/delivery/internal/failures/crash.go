@@ -67,7 +67,10 @@ func (j *Job) Survived() { j.suspicion = unsuspected }
 func (j *Job) EndWait(now Now) { j.waitUntil = now }
 
 // Lost notes that the try which Job.Failed has recorded ended with its worker.
-func (p *Policy) Lost(j *Job) { p.suspect(j, lostOnce) }
+func (p *Policy) Lost(j *Job) {
+	j.collateral = true
+	p.suspect(j, lostOnce)
+}
 
 // suspect raises the suspicion after a try that ended with its process, unless the worker is to blame.
 func (p *Policy) suspect(j *Job, first suspicion) {

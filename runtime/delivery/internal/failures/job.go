@@ -23,6 +23,8 @@ type Job struct {
 	firstAt, failedAt Now
 	streak            streakID // the latest one that it has failed in
 	maxAttempts       int32    // the limit that its handler has given last, or 0
+	// collateral says that the latest try ended with its worker, or in a crash beside other jobs.
+	collateral bool
 	// The latest try was dispatched to failedOn at failedSentAt.
 	failedOn     *Worker
 	failedSentAt Now
@@ -59,7 +61,8 @@ func (j *Job) Failed(now Now, w *Worker, sentAt Now) {
 // Observe notes how the worker has settled the try that Failed has recorded.
 func (p *Policy) Observe(t Try, s *protocol.Settlement) {
 	j := t.Job
-	if s.MaxAttempts > 0 || s.Outcome == protocol.Nacked && !s.Interrupted { // a timeout or crash says nothing
+	j.collateral = s.SharedCrash
+	if s.MaxAttempts > 0 || s.Outcome == protocol.Nacked && !s.Interrupted { // a timeout or crash without a limit says nothing
 		j.maxAttempts = s.MaxAttempts
 		p.oneAttempt.learn(t.Task, s.MaxAttempts)
 	}
@@ -81,16 +84,27 @@ func (p *Policy) Observe(t Try, s *protocol.Settlement) {
 	}
 }
 
-// MaxAttempts returns how many attempts a job may use, or 0 for any number: the lower of its
-// flow's limit and its handler's.
+// MaxAttempts returns the limit of attempts that applies to the job's latest failure, or 0 for none.
 func (p *Policy) MaxAttempts(j *Job) int {
+	if j.collateral {
+		return p.cfg.MaxAttempts
+	}
+	return p.ownLimit(j)
+}
+
+// ownLimit returns the limit for a failure of the job itself: the lower of its flow's and its handler's.
+func (p *Policy) ownLimit(j *Job) int {
 	if own := int(j.maxAttempts); own > 0 && (own < p.cfg.MaxAttempts || p.cfg.MaxAttempts == 0) {
 		return own
 	}
 	return p.cfg.MaxAttempts
 }
 
-func (p *Policy) isLastAttempt(j *Job, used int32) bool { return int(used) == p.MaxAttempts(j)-1 }
+// isLastAttempt also holds beyond the handler's limit, where collateral failures can take a job.
+func (p *Policy) isLastAttempt(j *Job, used int32) bool {
+	limit := p.ownLimit(j)
+	return limit > 0 && int(used) >= limit-1
+}
 
 // Count returns how often the job has failed.
 func (j *Job) Count() int { return j.count }

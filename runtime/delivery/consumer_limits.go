@@ -1,0 +1,96 @@
+package delivery
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// TaskLimits are what a handler declares as an attempt starts. A field that is 0 keeps the value of the
+// flow or the pool. The worker applies the timeout, and sends the rest only with a failure.
+type TaskLimits struct {
+	// MaxAttempts can only lower the flow's limit.
+	MaxAttempts int32
+	// Timeout counts from the start of the attempt, and can only lower its first deadline.
+	Timeout time.Duration
+	Backoff protocol.Backoff
+}
+
+// DeclareLimits replaces the limits of a running handler. Act must follow, as after Take. It returns a
+// warning if the timeout is above the pool's, and false if the attempt is over.
+func (g *ConsumerGroup) DeclareLimits(now Now, id RunID, limits TaskLimits) (warning string, ok bool) {
+	r := g.run(id)
+	if r == nil || r.abandoned {
+		return "", false
+	}
+	r.declared = &limits
+	deadline := r.startedAt + min(limits.Timeout, math.MaxInt64-r.startedAt)
+	sooner := !r.timeout.armed() || deadline < r.timeout.at
+	if limits.Timeout > 0 && sooner && !r.extended {
+		r.taskTimeout = true
+		r.forced = false // the timeout now comes before a forced cancellation
+		g.timers.set(r.timeout, max(now, deadline))
+	}
+	return r.timeoutWarning(), true
+}
+
+// timeoutWarning returns the remedy for a declared timeout that is above the pool's, or "".
+func (r *run) timeoutWarning() string {
+	if r.declared == nil || r.limit == 0 || r.declared.Timeout <= r.limit {
+		return ""
+	}
+	return fmt.Sprintf("the task's timeout of %v is above the pool's %v, which applies; raise timeoutSeconds under spec.handler of the pool",
+		r.declared.Timeout, r.limit)
+}
+
+// timeoutReason says whose timeout the handler has just passed.
+func (r *run) timeoutReason() string {
+	allowed := (r.timeout.at - r.startedAt).Round(time.Millisecond).String()
+	if r.taskTimeout {
+		return "the handler ran past its task's timeout of " + allowed
+	}
+	reason := "the handler ran past its timeout of " + allowed
+	if warning := r.timeoutWarning(); warning != "" {
+		return reason + ": " + warning
+	}
+	return reason
+}
+
+// hangGrace follows the pool's timeout. Otherwise a task with a timeout of a second would restart its
+// worker by taking three.
+func (r *run) hangGrace() time.Duration {
+	if r.limit == 0 && r.taskTimeout {
+		return HangGrace(math.MaxInt64)
+	}
+	return HangGrace(r.limit)
+}
+
+// addLimits completes the settlement of a failure or a timeout. That of a shared crash has no limits,
+// because older producers would apply them.
+func (r *run) addLimits(s *protocol.Settlement) {
+	s.SharedCrash = r.sharedCrash && s.Interrupted
+	if r.declared == nil || s.SharedCrash {
+		return
+	}
+	s.MaxAttempts = cmp.Or(s.MaxAttempts, r.declared.MaxAttempts)
+	if r.declared.Backoff != (protocol.Backoff{}) {
+		s.Backoff = &r.declared.Backoff
+	}
+}
+
+// noteCrash records that a handler has ended with its app. Broken connections are noticed one by one,
+// so the last of the current runs would otherwise seem to have been alone.
+func (r *running) noteCrash() { r.lastAtCrash = r.last }
+
+// crashedAlone reports whether no other handler can have caused the crash that has interrupted a run.
+func (r *running) crashedAlone(interrupted *run) bool {
+	for _, other := range r.byRun {
+		if other != interrupted && other.outcome == nil {
+			return false
+		}
+	}
+	return interrupted.id > r.lastAtCrash
+}
