@@ -26,7 +26,7 @@ type flow struct {
 	worker   *endpoint.Worker
 }
 
-func newFlow(t *testing.T, h endpoint.Handler, timeout time.Duration) *flow {
+func newFlow(t *testing.T, h endpoint.Handler, timeout time.Duration, edits ...func(*machine.ControllerConfig)) *flow {
 	t.Helper()
 	store, err := memory.New(memory.Options{})
 	if err != nil {
@@ -34,6 +34,9 @@ func newFlow(t *testing.T, h endpoint.Handler, timeout time.Duration) *flow {
 	}
 	config := machine.DefaultControllerConfig()
 	config.BackoffInitial, config.MaxResultBytes = time.Millisecond, resultLimit
+	for _, edit := range edits {
+		edit(&config)
+	}
 	f := &flow{t: t, producer: endpoint.NewProducer(endpoint.ProducerOptions{
 		Config: config, Queue: store, Intake: machine.SetIntake{Open: true, Dispatch: true}, HandOver: true,
 		Results: queue.ResultBounds{MaxAge: time.Hour, MaxBytes: 1 << 20}, CreditWait: testkit.Timeout,

@@ -37,6 +37,7 @@ func (a *attempt) write(out *appv1.Delivery, namespace string, left time.Duratio
 	out.Namespace = namespace
 	out.Flow = a.flow
 	out.Attempt = int32(d.Attempt)
+	out.LastAttempt = d.LastAttempt
 	out.Redelivered = d.Redelivered
 	out.StoreSequence = d.StoreSeq
 	out.Headers = forwardedHeaders(d.Job.Headers, expiryOf(d))

@@ -76,3 +76,16 @@ func FuzzProgress(f *testing.F) {
 		}
 	})
 }
+
+func FuzzLimits(f *testing.F) {
+	f.Add(`{"maxAttempts":3,"timeoutSeconds":0.5,"initialBackoffSeconds":0,"maxBackoffSeconds":600}`)
+	f.Add(`{"maxAttempts":2147483648,"timeoutSeconds":1e300,"initialBackoffSeconds":1e10}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		limits, _ := parseLimits(strings.NewReader(body))
+		wait := limits.Backoff
+		inverted := wait.Max != 0 && wait.Max < wait.Initial
+		if limits.MaxAttempts < 0 || limits.Timeout < 0 || wait.Initial < 0 || inverted {
+			t.Errorf("accepted %+v", limits)
+		}
+	})
+}

@@ -27,7 +27,7 @@ const (
 
 	// cancellationWait ends a long poll before the default timeouts of common HTTP clients.
 	cancellationWait = 25 * time.Second
-	maxProgressBody  = 16 << 10
+	maxJSONBody      = 16 << 10
 
 	pendingText = "the checkpoint is not durable yet; the worker stores the newest one as soon as the queue answers"
 )
@@ -91,6 +91,7 @@ func (s *reportServer) listen(host string) error {
 		return fmt.Errorf("listening for the handler's reports: %w", err)
 	}
 	mux := http.NewServeMux()
+	mux.HandleFunc("PUT /{token}/limits", s.putLimits)
 	mux.HandleFunc("POST /{token}/progress", s.postProgress)
 	mux.HandleFunc("GET /{token}/checkpoint", s.getCheckpoint)
 	mux.HandleFunc("PUT /{token}/checkpoint", s.putCheckpoint)
@@ -186,7 +187,7 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	report, err := parseProgress(http.MaxBytesReader(w, r.Body, maxProgressBody))
+	report, err := parseProgress(http.MaxBytesReader(w, r.Body, maxJSONBody))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/workpulling/workpulling/internal/testkit"
+	machine "github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/sidecar/handler"
 )
@@ -24,7 +25,7 @@ type heldRequest struct {
 	answer chan<- func(http.ResponseWriter)
 }
 
-func httpFlow(t *testing.T, timeout, disconnectAfter time.Duration) (*flow, <-chan heldRequest) {
+func httpFlow(t *testing.T, timeout, disconnectAfter time.Duration, edits ...func(*machine.ControllerConfig)) (*flow, <-chan heldRequest) {
 	t.Helper()
 	requests := make(chan heldRequest, 10)
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -40,7 +41,7 @@ func httpFlow(t *testing.T, timeout, disconnectAfter time.Duration) (*flow, <-ch
 	t.Cleanup(app.Close)
 	h := handler.New(t.Context(), "/flow", target(t, app.Listener.Addr().String()), nil)
 	h.DisconnectAfter = func() time.Duration { return disconnectAfter }
-	return newFlow(t, h, timeout), requests
+	return newFlow(t, h, timeout, edits...), requests
 }
 
 func respond(status int, body string) func(http.ResponseWriter) {

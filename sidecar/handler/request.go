@@ -84,6 +84,9 @@ func (c *connection) appendHead(to []byte, d *protocol.Delivery) (head []byte, o
 	to = appendHeader(to, HeaderAttempt, strconv.Itoa(d.Attempt))
 	to = appendHeader(to, HeaderStoreSequence, strconv.FormatInt(d.StoreSeq, 10))
 	to = appendHeader(to, HeaderRedelivered, strconv.FormatBool(d.Redelivered))
+	if d.LastAttempt {
+		to = appendHeader(to, headerLastAttempt, "true")
+	}
 	if flow := c.handler.flow; flow != "" {
 		to = appendHeader(to, headerFlow, Attribute(flow))
 	}

@@ -318,7 +318,7 @@ func (s *Streams) welcome() *appv1.Welcome {
 	return &appv1.Welcome{
 		Version: AppVersion, Namespace: s.options.Namespace, Pool: s.options.Pool,
 		Concurrency: uint32(max(s.options.Concurrency(), 0)), MaxFrameBytes: MaxAppFrameBytes,
-		Capabilities: (protocol.CanCancel | protocol.CanKeepResults | protocol.CanCheckpoint).Names(),
+		Capabilities: append((protocol.CanCancel | protocol.CanKeepResults | protocol.CanCheckpoint).Names(), capabilityLimits),
 	}
 }
 

@@ -31,6 +31,9 @@ type checkpoints struct {
 func (st *stream) report(report *appv1.Report) error {
 	control, err := st.acceptReport(report)
 	// These calls may wait for the worker's loop, so they hold no lock.
+	if limits := report.GetLimits(); limits != nil {
+		control.DeclareLimits(limitsOf(limits))
+	}
 	if p := report.GetProgress(); p != nil {
 		control.UpdateProgress(membersOf(p))
 	}

@@ -139,7 +139,7 @@ func TestTheAppSeesTheWholeDelivery(t *testing.T) {
 	})
 	app := apptest.Start(t, path)
 	want := &appv1.Welcome{Version: 1, Namespace: "shop", Pool: "resize", Concurrency: 7, MaxFrameBytes: 12 << 20,
-		Capabilities: []string{"cancel", "results", "checkpoints"}}
+		Capabilities: []string{"cancel", "results", "checkpoints", "limits"}}
 	if diff := cmp.Diff(want, app.Welcome, protocmp.Transform()); diff != "" {
 		t.Errorf("welcome (-want +got):\n%s", diff)
 	}
