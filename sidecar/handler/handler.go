@@ -36,8 +36,9 @@ const (
 	headerFlow = "X-Workpulling-Flow"
 	// headerMaxAttempts gives a failed job a lower limit than its flow's.
 	headerMaxAttempts = "Workpulling-Max-Attempts"
-	// headerLastAttempt is sent with the last counted attempt that the flow allows.
-	headerLastAttempt = "Workpulling-Last-Attempt"
+	// headerLastAttempt is sent with the last counted attempt that the flow allows. It has the prefix
+	// of headerFlow for the same reason.
+	headerLastAttempt = "X-Workpulling-Last-Attempt"
 	// headerResultOmitted says why a success has no result.
 	headerResultOmitted = "Workpulling-Result-Omitted"
 

@@ -79,7 +79,7 @@ func TestHTTPHandlerIsToldOfTheLastAttempt(t *testing.T) {
 	var got [][]string
 	for range 2 {
 		request := <-requests
-		got = append(got, request.Header.Values("Workpulling-Last-Attempt"))
+		got = append(got, request.Header.Values("X-Workpulling-Last-Attempt"))
 		call(t, http.MethodPut, request.url("/limits"), `{"initialBackoffSeconds":0}`, http.StatusOK)
 		request.answer <- respond(http.StatusInternalServerError, "")
 	}

@@ -51,7 +51,8 @@ func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobTimesOut, fmt.Sprintf("job %q keeps exceeding its handler's timeout", s.GetTimingOutJob()),
-		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s, let the handler extend its timeout, or cancel the job", s.GetTimingOutPool())).
+		fmt.Sprintf("raise timeoutSeconds under spec.handler of pool %s or the task's own timeout, whichever is lower, "+
+			"let the handler extend its timeout, or cancel the job", s.GetTimingOutPool())).
 		about(Subject{Job: s.GetTimingOutJob()})
 }
 
