@@ -269,7 +269,7 @@ func (g *ConsumerGroup) Status(now Now) ConsumerStatus {
 		Registered: len(g.flows) > 0, Dropped: map[string]uint64{},
 		Cordoned: g.cordoned, Draining: g.draining, Drained: g.drained, AppReady: g.appReady, IdleSince: g.running.idleSince,
 		Orphaned: g.running.orphans, TrackedProducers: len(g.dedup.entries), EvictedProducers: g.dedup.evicted, IdleProducers: g.dedup.swept,
-		RestartWanted: g.restartWanted(), Replace: g.replaceCause(), HandlerTimeout: g.cfg.HandlerTimeout,
+		RestartWanted: g.restartWanted(), Replace: g.replaceCause(), HandlerTimeout: g.cfg.HandlerTimeout, Concurrency: g.cfg.Concurrency,
 	}
 	if g.draining {
 		sum.DrainingFor = now - g.drainAt

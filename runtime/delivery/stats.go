@@ -200,6 +200,8 @@ type ConsumerStatus struct {
 	Draining bool
 	Drained  bool
 	AppReady bool
+	// Concurrency is how many handlers can run at once, over all flows.
+	Concurrency int
 	// HandlerTimeout is the timeout of the next handler.
 	HandlerTimeout time.Duration
 	// DrainingFor is how long ago the drain began; 0 without one.

@@ -11,9 +11,9 @@ import (
 type Worker struct {
 	status func() delivery.ConsumerStatus
 
-	registered, ready, draining, running, buffered, unsettled  *prometheus.Desc
-	started, settled, duplicates, dropped                      *prometheus.Desc
-	orphaned, tracked, forgotten, rivals, older, hung, timeout *prometheus.Desc
+	registered, ready, draining, running, buffered, unsettled         *prometheus.Desc
+	started, settled, duplicates, dropped                             *prometheus.Desc
+	orphaned, tracked, forgotten, rivals, older, hung, timeout, slots *prometheus.Desc
 }
 
 // NewWorker returns a collector that reads status.
@@ -28,6 +28,7 @@ func NewWorker(status func() delivery.ConsumerStatus) *Worker {
 		draining:   desc("draining", "1 while the worker is cordoned or drains."),
 		running:    desc("running_jobs", "Handlers in progress, abandoned ones included.", "flow"),
 		hung:       desc("hung_handlers", "Handlers that are past their timeout and have not answered.", "flow"),
+		slots:      desc("slots", "Handlers that the worker can run at once. All its flows share them.", "flow"),
 		timeout:    desc("handler_timeout_seconds", "The pool's handler timeout.", "flow"),
 		buffered:   desc("buffered_jobs", "Deliveries held and not started.", "flow"),
 		unsettled:  desc("unsettled_jobs", "Running, buffered, and settlements that the controller has not taken over.", "flow"),
@@ -47,7 +48,7 @@ func NewWorker(status func() delivery.ConsumerStatus) *Worker {
 func (w *Worker) Describe(out chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		w.registered, w.ready, w.draining, w.running, w.buffered, w.unsettled, w.started, w.settled, w.duplicates, w.dropped,
-		w.orphaned, w.tracked, w.forgotten, w.rivals, w.older, w.hung, w.timeout,
+		w.orphaned, w.tracked, w.forgotten, w.rivals, w.older, w.hung, w.timeout, w.slots,
 	} {
 		out <- desc
 	}
@@ -74,6 +75,7 @@ func (w *Worker) Collect(out chan<- prometheus.Metric) {
 		gauge(w.registered, flag(f.Registered), f.Flow)
 		gauge(w.running, float64(f.Running), f.Flow)
 		gauge(w.hung, float64(f.Hung), f.Flow)
+		gauge(w.slots, float64(s.Concurrency), f.Flow)
 		gauge(w.timeout, s.HandlerTimeout.Seconds(), f.Flow)
 		gauge(w.buffered, float64(f.Buffered), f.Flow)
 		gauge(w.unsettled, float64(f.Unsettled), f.Flow)
