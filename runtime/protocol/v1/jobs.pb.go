@@ -307,7 +307,7 @@ func (x *GetJobRequest) GetMessageId() string {
 	return ""
 }
 
-// JobStatus describes a job without its payload. A list leaves out the last three fields.
+// JobStatus describes a job without its payload. A list leaves out progress, history and checkpoint_bytes.
 type JobStatus struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
@@ -317,7 +317,7 @@ type JobStatus struct {
 	// phase is that of a stored job: scheduled, blocked, runnable or running.
 	Phase     string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
 	BlockedBy string `protobuf:"bytes,5,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
-	// worker is the pod that holds the job.
+	// worker is the pod that holds the job, or has finished it.
 	Worker string `protobuf:"bytes,6,opt,name=worker,proto3" json:"worker,omitempty"`
 	// attempts counts the failed attempts.
 	Attempts int32 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
@@ -334,8 +334,14 @@ type JobStatus struct {
 	// history has the last ten attempts, oldest first.
 	History         []*FinishedAttempt `protobuf:"bytes,17,rep,name=history,proto3" json:"history,omitempty"`
 	CheckpointBytes int64              `protobuf:"varint,18,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// type is the CloudEvents type, or empty for the default.
+	Type string `protobuf:"bytes,19,opt,name=type,proto3" json:"type,omitempty"`
+	// started_at is that of the successful attempt. A finished job has type, worker and these times only
+	// while its summary is kept.
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -492,6 +498,27 @@ func (x *JobStatus) GetCheckpointBytes() int64 {
 		return x.CheckpointBytes
 	}
 	return 0
+}
+
+func (x *JobStatus) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *JobStatus) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *JobStatus) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
 }
 
 // ReportedProgress is what the running attempt last reported.
@@ -714,7 +741,8 @@ func (x *JobOutput) GetSize() int64 {
 // JobFilter selects one page of jobs. An empty field matches every job.
 type JobFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// state is a state or a phase.
+	// state is a state or a phase. With type or since, put "v2:" before it, even if it is empty. Producers
+	// up to the release 83b9bf36 would ignore those fields, and refuse such a state.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Key   string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	// after is the next of the previous page.
@@ -723,7 +751,11 @@ type JobFilter struct {
 	Limit int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// id_prefix is the start of the full id. Producers up to the release f4f183ce ignore it; see
 	// ListJobsResponse.id_prefix and CancelMatchingJobsRequest.prefix_filter.
-	IdPrefix      string `protobuf:"bytes,5,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	IdPrefix string `protobuf:"bytes,5,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	// type is a CloudEvents type. dev.workpulling.job selects the jobs without one.
+	Type string `protobuf:"bytes,6,opt,name=type,proto3" json:"type,omitempty"`
+	// since selects the jobs that were stored or have ended at that time or later.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -791,6 +823,20 @@ func (x *JobFilter) GetIdPrefix() string {
 		return x.IdPrefix
 	}
 	return ""
+}
+
+func (x *JobFilter) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *JobFilter) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
 }
 
 type ListJobsRequest struct {
@@ -1343,7 +1389,7 @@ func (x *CancelJobResponse) GetHangPolicy() string {
 
 type CancelMatchingJobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// filter needs a state or a key. The state stored matches every unfinished job.
+	// filter must not be empty. The state stored matches every unfinished job.
 	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	Reason string     `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// prefix_filter takes the place of filter, which must have no id_prefix. A producer that would
@@ -1670,7 +1716,9 @@ type DeadLetter struct {
 	Attempts     int32                  `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Reason       string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// since is when the job became a dead letter.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
+	// type is as in JobStatus.
+	Type          string `protobuf:"bytes,7,opt,name=type,proto3" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1745,6 +1793,13 @@ func (x *DeadLetter) GetSince() *timestamppb.Timestamp {
 		return x.Since
 	}
 	return nil
+}
+
+func (x *DeadLetter) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
 }
 
 type DeadLetterRequest struct {
@@ -1861,7 +1916,7 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\fcapabilities\x18\x01 \x03(\tR\fcapabilities\".\n" +
 	"\rGetJobRequest\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\"\xa9\x05\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId\"\xaf\x06\n" +
 	"\tJobStatus\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1a\n" +
@@ -1884,7 +1939,11 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x10cancel_requested\x18\x0f \x01(\bR\x0fcancelRequested\x12<\n" +
 	"\bprogress\x18\x10 \x01(\v2 .workpulling.v1.ReportedProgressR\bprogress\x129\n" +
 	"\ahistory\x18\x11 \x03(\v2\x1f.workpulling.v1.FinishedAttemptR\ahistory\x12)\n" +
-	"\x10checkpoint_bytes\x18\x12 \x01(\x03R\x0fcheckpointBytes\"r\n" +
+	"\x10checkpoint_bytes\x18\x12 \x01(\x03R\x0fcheckpointBytes\x12\x12\n" +
+	"\x04type\x18\x13 \x01(\tR\x04type\x129\n" +
+	"\n" +
+	"started_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x125\n" +
+	"\bended_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\"r\n" +
 	"\x10ReportedProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12*\n" +
@@ -1901,13 +1960,15 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\tJobOutput\x12!\n" +
 	"\fcontent_type\x18\x01 \x01(\tR\vcontentType\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x03R\x04size\"|\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"\xc2\x01\n" +
 	"\tJobFilter\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x03R\x05after\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12\x1b\n" +
-	"\tid_prefix\x18\x05 \x01(\tR\bidPrefix\"D\n" +
+	"\tid_prefix\x18\x05 \x01(\tR\bidPrefix\x12\x12\n" +
+	"\x04type\x18\x06 \x01(\tR\x04type\x120\n" +
+	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"D\n" +
 	"\x0fListJobsRequest\x121\n" +
 	"\x06filter\x18\x01 \x01(\v2\x19.workpulling.v1.JobFilterR\x06filter\"r\n" +
 	"\x10ListJobsResponse\x12-\n" +
@@ -1966,7 +2027,7 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"l\n" +
 	"\x17ListDeadLettersResponse\x12=\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x1a.workpulling.v1.DeadLetterR\vdeadLetters\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x03R\x04next\"\xd2\x01\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next\"\xe6\x01\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
@@ -1975,7 +2036,8 @@ const file_protocol_v1_jobs_proto_rawDesc = "" +
 	"\rpayload_bytes\x18\x03 \x01(\x03R\fpayloadBytes\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\x05R\battempts\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x120\n" +
-	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"J\n" +
+	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x12\n" +
+	"\x04type\x18\a \x01(\tR\x04type\"J\n" +
 	"\x11DeadLetterRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x16\n" +
@@ -2058,50 +2120,53 @@ var file_protocol_v1_jobs_proto_depIdxs = []int32{
 	33, // 4: workpulling.v1.JobStatus.stored_at:type_name -> google.protobuf.Timestamp
 	7,  // 5: workpulling.v1.JobStatus.progress:type_name -> workpulling.v1.ReportedProgress
 	8,  // 6: workpulling.v1.JobStatus.history:type_name -> workpulling.v1.FinishedAttempt
-	33, // 7: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
-	33, // 8: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
-	34, // 9: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
-	9,  // 10: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
-	10, // 11: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	6,  // 12: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
-	15, // 13: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
-	31, // 14: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
-	34, // 15: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
-	10, // 16: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
-	10, // 17: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
-	27, // 18: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
-	33, // 19: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
-	3,  // 20: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
-	5,  // 21: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
-	11, // 22: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
-	13, // 23: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
-	16, // 24: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
-	18, // 25: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
-	19, // 26: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
-	21, // 27: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
-	23, // 28: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
-	25, // 29: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
-	28, // 30: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	28, // 31: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
-	0,  // 32: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
-	4,  // 33: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
-	6,  // 34: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
-	12, // 35: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
-	14, // 36: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
-	17, // 37: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
-	9,  // 38: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
-	20, // 39: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
-	22, // 40: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
-	24, // 41: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
-	26, // 42: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
-	29, // 43: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	29, // 44: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
-	1,  // 45: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
-	33, // [33:46] is the sub-list for method output_type
-	20, // [20:33] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	33, // 7: workpulling.v1.JobStatus.started_at:type_name -> google.protobuf.Timestamp
+	33, // 8: workpulling.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	33, // 9: workpulling.v1.ReportedProgress.at:type_name -> google.protobuf.Timestamp
+	33, // 10: workpulling.v1.FinishedAttempt.started_at:type_name -> google.protobuf.Timestamp
+	34, // 11: workpulling.v1.FinishedAttempt.duration:type_name -> google.protobuf.Duration
+	9,  // 12: workpulling.v1.FinishedAttempt.output:type_name -> workpulling.v1.JobOutput
+	33, // 13: workpulling.v1.JobFilter.since:type_name -> google.protobuf.Timestamp
+	10, // 14: workpulling.v1.ListJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	6,  // 15: workpulling.v1.ListJobsResponse.jobs:type_name -> workpulling.v1.JobStatus
+	15, // 16: workpulling.v1.ListKeysResponse.keys:type_name -> workpulling.v1.KeyStatus
+	31, // 17: workpulling.v1.GetPayloadResponse.headers:type_name -> workpulling.v1.GetPayloadResponse.HeadersEntry
+	34, // 18: workpulling.v1.GetResultRequest.wait:type_name -> google.protobuf.Duration
+	10, // 19: workpulling.v1.CancelMatchingJobsRequest.filter:type_name -> workpulling.v1.JobFilter
+	10, // 20: workpulling.v1.CancelMatchingJobsRequest.prefix_filter:type_name -> workpulling.v1.JobFilter
+	27, // 21: workpulling.v1.ListDeadLettersResponse.dead_letters:type_name -> workpulling.v1.DeadLetter
+	33, // 22: workpulling.v1.DeadLetter.since:type_name -> google.protobuf.Timestamp
+	3,  // 23: workpulling.v1.Jobs.GetCapabilities:input_type -> workpulling.v1.GetCapabilitiesRequest
+	5,  // 24: workpulling.v1.Jobs.GetJob:input_type -> workpulling.v1.GetJobRequest
+	11, // 25: workpulling.v1.Jobs.ListJobs:input_type -> workpulling.v1.ListJobsRequest
+	13, // 26: workpulling.v1.Jobs.ListKeys:input_type -> workpulling.v1.ListKeysRequest
+	16, // 27: workpulling.v1.Jobs.GetPayload:input_type -> workpulling.v1.GetPayloadRequest
+	18, // 28: workpulling.v1.Jobs.GetResult:input_type -> workpulling.v1.GetResultRequest
+	19, // 29: workpulling.v1.Jobs.CancelJob:input_type -> workpulling.v1.CancelJobRequest
+	21, // 30: workpulling.v1.Jobs.CancelMatchingJobs:input_type -> workpulling.v1.CancelMatchingJobsRequest
+	23, // 31: workpulling.v1.Jobs.RunJob:input_type -> workpulling.v1.RunJobRequest
+	25, // 32: workpulling.v1.DeadLetters.ListDeadLetters:input_type -> workpulling.v1.ListDeadLettersRequest
+	28, // 33: workpulling.v1.DeadLetters.RedriveDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	28, // 34: workpulling.v1.DeadLetters.DropDeadLetter:input_type -> workpulling.v1.DeadLetterRequest
+	0,  // 35: workpulling.v1.Replacements.ReplaceJob:input_type -> workpulling.v1.ReplaceJobRequest
+	4,  // 36: workpulling.v1.Jobs.GetCapabilities:output_type -> workpulling.v1.GetCapabilitiesResponse
+	6,  // 37: workpulling.v1.Jobs.GetJob:output_type -> workpulling.v1.JobStatus
+	12, // 38: workpulling.v1.Jobs.ListJobs:output_type -> workpulling.v1.ListJobsResponse
+	14, // 39: workpulling.v1.Jobs.ListKeys:output_type -> workpulling.v1.ListKeysResponse
+	17, // 40: workpulling.v1.Jobs.GetPayload:output_type -> workpulling.v1.GetPayloadResponse
+	9,  // 41: workpulling.v1.Jobs.GetResult:output_type -> workpulling.v1.JobOutput
+	20, // 42: workpulling.v1.Jobs.CancelJob:output_type -> workpulling.v1.CancelJobResponse
+	22, // 43: workpulling.v1.Jobs.CancelMatchingJobs:output_type -> workpulling.v1.CancelMatchingJobsResponse
+	24, // 44: workpulling.v1.Jobs.RunJob:output_type -> workpulling.v1.RunJobResponse
+	26, // 45: workpulling.v1.DeadLetters.ListDeadLetters:output_type -> workpulling.v1.ListDeadLettersResponse
+	29, // 46: workpulling.v1.DeadLetters.RedriveDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	29, // 47: workpulling.v1.DeadLetters.DropDeadLetter:output_type -> workpulling.v1.DeadLetterResponse
+	1,  // 48: workpulling.v1.Replacements.ReplaceJob:output_type -> workpulling.v1.ReplaceJobResponse
+	36, // [36:49] is the sub-list for method output_type
+	23, // [23:36] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_protocol_v1_jobs_proto_init() }
