@@ -144,7 +144,7 @@ func (c jobClient) ForceCancel(ctx context.Context, id, reason string) (Cancella
 	return done, callError(ctx, err)
 }
 
-// CancelJobs cancels one page of jobs. The filter needs a State, a Key, an IDPrefix or a Batch;
+// CancelJobs cancels one page of jobs. The filter must not be empty;
 // StateStored matches every unfinished job.
 func (c jobClient) CancelJobs(ctx context.Context, filter JobFilter, reason string) (BulkCancellation, error) {
 	ctx, release := c.life.bound(ctx)
@@ -172,6 +172,8 @@ type DeadLetter struct {
 	// Reason and Since say why and when the job became a dead letter.
 	Reason string
 	Since  time.Time
+	// Type is as in JobStatus.
+	Type string
 }
 
 // ListDeadLetters returns one page of the dead letters with a sequence above after. next is the after
@@ -182,7 +184,7 @@ func (c jobClient) ListDeadLetters(ctx context.Context, after int64, limit int) 
 	for _, l := range response.GetDeadLetters() {
 		page = append(page, DeadLetter{
 			ID: l.GetMessageId(), Sequence: l.GetSequence(), PayloadBytes: int(l.GetPayloadBytes()),
-			Attempts: int(l.GetAttempts()), Reason: l.GetReason(), Since: timeOf(l.GetSince()),
+			Attempts: int(l.GetAttempts()), Reason: l.GetReason(), Since: timeOf(l.GetSince()), Type: l.GetType(),
 		})
 	}
 	return page, response.GetNext(), callError(ctx, err)
@@ -234,7 +236,7 @@ type JobStatus struct {
 	Sequence int64
 	// Phase is empty unless State is StateStored.
 	State, Phase State
-	// BlockedBy says what holds a blocked job back, and Worker which worker has the job.
+	// BlockedBy says what holds a blocked job back, and Worker which worker has the job or has finished it.
 	BlockedBy, Worker string
 	// Attempts counts the failed attempts. Reason says why the last one failed, or why the job is a
 	// dead letter.
@@ -245,6 +247,10 @@ type JobStatus struct {
 	StoredAt        time.Time
 	PayloadBytes    int
 	CancelRequested bool
+	// Type is the CloudEvents type, or empty for the default. StartedAt is that of the successful attempt.
+	// A finished job has these fields and its Worker only while its summary is kept.
+	Type               string
+	StartedAt, EndedAt time.Time
 
 	// The other fields are set only by Lookup. Progress is what the running attempt last reported.
 	Progress        Progress
@@ -291,6 +297,11 @@ type JobFilter struct {
 	After int64
 	// Limit is 100 by default and at most 1,000. For CancelJobs, both are 10,000.
 	Limit int
+	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one. A producer that is too
+	// old for Type or Since does nothing, and the error is ErrUnsupported.
+	Type string
+	// Since selects the jobs that were stored or have ended at that time or later.
+	Since time.Time
 }
 
 // KeyStatus counts the unfinished jobs of one key.
@@ -323,7 +334,11 @@ type BulkCancellation struct {
 }
 
 func (f JobFilter) encode() *pb.JobFilter {
-	return &pb.JobFilter{State: string(f.State), Key: f.Key, IdPrefix: f.IDPrefix, After: f.After, Limit: limit32(f.Limit)}
+	filter := &pb.JobFilter{State: string(f.State), Key: f.Key, IdPrefix: f.IDPrefix, Type: f.Type, After: f.After, Limit: limit32(f.Limit)}
+	if !f.Since.IsZero() {
+		filter.Since = timestamppb.New(f.Since)
+	}
+	return filter
 }
 
 func limit32(limit int) int32 { return int32(min(max(limit, 0), math.MaxInt32)) }
@@ -339,6 +354,7 @@ func jobStatusOf(job *pb.JobStatus) JobStatus {
 		StoredAt: timeOf(job.GetStoredAt()), PayloadBytes: int(job.GetPayloadBytes()), CancelRequested: job.GetCancelRequested(),
 		Progress:        Progress{Percent: progress.GetPercent(), Message: progress.GetMessage(), At: timeOf(progress.GetAt())},
 		CheckpointBytes: int(job.GetCheckpointBytes()),
+		Type:            job.GetType(), StartedAt: timeOf(job.GetStartedAt()), EndedAt: timeOf(job.GetEndedAt()),
 	}
 	for _, a := range job.GetHistory() {
 		status.History = append(status.History, FinishedAttempt{

@@ -33,12 +33,19 @@ type DeadLetterFilter struct {
 	Key string
 	// From and To bound when the job became a dead letter: From <= Since < To.
 	From, To time.Time
+	// Type is as in JobFilter.
+	Type string
 }
 
 // query returns what a producer can check, which for ID, Group and Key is more than the filter matches.
 func (f DeadLetterFilter) query() url.Values {
 	shared, _, _ := strings.Cut(groupOf(f.Group), wildcard)
-	return queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timeText(f.From), "to", timeText(f.To))
+	query := queryOf("id", f.IDPrefix, "reason", cmp.Or(f.Reason, shared), "from", timeText(f.From), "to", timeText(f.To))
+	if f.Type != "" {
+		query.Set("type", f.Type)
+		query.Set("all", "false") // older producers ignore type, but refuse this value
+	}
+	return query
 }
 
 func timeText(at time.Time) string {
@@ -55,6 +62,14 @@ type DeadLetterGroup struct {
 	Count  int    `json:"count"`
 	// Latest is the newest dead letter of the group.
 	Latest DeadLetter `json:"latest"`
+}
+
+// DeadLetterBreakdown is a group with its counts by type.
+type DeadLetterBreakdown struct {
+	DeadLetterGroup
+	// Types is keyed by the values for DeadLetterFilter.Type. It is nil if no job of the group has a type,
+	// or the producer is too old to say.
+	Types map[string]int `json:"types,omitempty"`
 }
 
 const wildcard = "*"
@@ -151,7 +166,17 @@ func (f *Flow) eachPage(ctx context.Context, filter DeadLetterFilter, visit func
 // DeadLetterGroups reads all matching dead letters and groups them by reason, largest group first.
 // If ctx ends early, it returns the groups of what it has read along with the error.
 func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([]DeadLetterGroup, error) {
+	breakdowns, err := f.DeadLetterBreakdowns(ctx, filter)
 	var groups []DeadLetterGroup
+	for _, b := range breakdowns {
+		groups = append(groups, b.DeadLetterGroup)
+	}
+	return groups, err
+}
+
+// DeadLetterBreakdowns is DeadLetterGroups, and also counts each group by type.
+func (f *Flow) DeadLetterBreakdowns(ctx context.Context, filter DeadLetterFilter) ([]DeadLetterBreakdown, error) {
+	var groups []DeadLetterBreakdown
 	index := map[string]int{}
 	err := f.eachPage(ctx, filter, func(letters []DeadLetter) error {
 		for _, letter := range letters {
@@ -159,17 +184,23 @@ func (f *Flow) DeadLetterGroups(ctx context.Context, filter DeadLetterFilter) ([
 			i, known := index[group]
 			if !known {
 				i, index[group] = len(groups), len(groups)
-				groups = append(groups, DeadLetterGroup{Reason: letter.Reason})
+				groups = append(groups, DeadLetterBreakdown{DeadLetterGroup{Reason: letter.Reason}, map[string]int{}})
 			} else if groups[i].Reason != letter.Reason {
 				groups[i].Reason = group
 			}
+			groups[i].Types[cmp.Or(letter.Type, jobjson.DefaultType)]++
 			if groups[i].Count++; !letter.Since.Before(groups[i].Latest.Since) {
 				groups[i].Latest = letter
 			}
 		}
 		return nil
 	})
-	slices.SortStableFunc(groups, func(a, b DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
+	for i, group := range groups {
+		if group.Types[jobjson.DefaultType] == group.Count {
+			groups[i].Types = nil
+		}
+	}
+	slices.SortStableFunc(groups, func(a, b DeadLetterBreakdown) int { return cmp.Compare(b.Count, a.Count) })
 	return groups, err
 }
 

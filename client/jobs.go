@@ -32,10 +32,15 @@ type JobFilter struct {
 	IDPrefix string
 	// Batch names a batch as for Flow.Batch. Its jobs are listed in the order in which they joined it.
 	Batch string
+	// Type is a CloudEvents type; "dev.workpulling.job" selects the jobs without one. A producer that is too
+	// old for Type or Since does nothing, and the error is ErrUnsupported.
+	Type string
+	// Since selects the jobs that were stored or have ended at that time or later.
+	Since time.Time
 }
 
 func (f JobFilter) query() url.Values {
-	return queryOf("state", f.State, "key", f.Key, "id", f.IDPrefix)
+	return queryOf("state", f.State, "key", f.Key, "id", f.IDPrefix, "type", f.Type, "since", timeText(f.Since))
 }
 
 // Cancellation counts the jobs of a request to cancel.

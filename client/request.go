@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -223,6 +224,11 @@ func problemIn(response *http.Response) error {
 	return p.toError()
 }
 
+// unknownFilter matches how the releases up to 83b9bf36 refuse a filter by type or time.
+var unknownFilter = regexp.MustCompile(`(?i)the parameter "(type|since)" is not one of|all is "false"`)
+
+const upgradeAdvice = "restart the run, or in a cluster upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
+
 func (p problem) toError() *Error {
 	e := &Error{
 		Problem: p.Type[strings.LastIndex(p.Type, "/")+1:], Message: strings.TrimSuffix(p.Title+": "+p.Detail, ": "),
@@ -234,8 +240,10 @@ func (p problem) toError() *Error {
 	switch {
 	case e.Problem == "no-such-path", e.Problem == "method-not-allowed":
 		e.Kind = ErrUnsupported
-		e.Message = "the flow's producer is of an older release that cannot do this; restart the run, or in a cluster " +
-			"upgrade the operator and set the flow's spec.runtime.updatePolicy to Rolling"
+		e.Message = "the flow's producer is of an older release that cannot do this; " + upgradeAdvice
+	case unknownFilter.MatchString(p.Detail):
+		e.Kind = ErrUnsupported
+		e.Message = "the flow's producer is of an older release that cannot select by type or time; " + upgradeAdvice
 	case p.Status == http.StatusNotImplemented:
 		e.Kind = ErrUnsupported
 	case p.Status == http.StatusUnauthorized:

@@ -171,6 +171,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/JobLimit'}
@@ -200,6 +202,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/All'}
         - {$ref: '#/components/parameters/After'}
@@ -456,6 +460,8 @@ paths:
                   queueLacksMemory: {type: boolean, description: 'The memory limit of the producer is the cause of queueProblem.'}
                   queueFull: {type: boolean, description: 'The queue has no room for new jobs, or had none within the last minute. queueProblem says why.'}
                   loweredLimits: {type: array, items: {type: string}, description: 'Explains each size limit that the memory limit of the producer lowers.'}
+                  tasks: {$ref: '#/components/schemas/Tasks'}
+                  schedules: {type: array, items: {$ref: '#/components/schemas/Schedule'}}
                   stall: {type: string, description: 'Why jobs do not move although workers are bound.'}
                   callbackFailure: {type: string}
                   sources:
@@ -544,6 +550,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/AllDeadLetters'}
+        - {$ref: '#/components/parameters/TypeFilter'}
         - {$ref: '#/components/parameters/Reason'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/From'}
@@ -575,7 +583,8 @@ paths:
       parameters: &choice
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/Many'}
-        - {$ref: '#/components/parameters/All'}
+        - {$ref: '#/components/parameters/AllDeadLetters'}
+        - {$ref: '#/components/parameters/TypeFilter'}
         - {$ref: '#/components/parameters/Reason'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/From'}
@@ -776,6 +785,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/JobLimit'}
@@ -831,6 +842,8 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
+        - {$ref: '#/components/parameters/TypeFilter'}
+        - {$ref: '#/components/parameters/Since'}
         - {$ref: '#/components/parameters/IDPrefix'}
         - {$ref: '#/components/parameters/After'}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
@@ -1061,6 +1074,23 @@ components:
       in: query
       description: The Workpulling-Key of the jobs.
       schema: {type: string, minLength: 1}
+    TypeFilter:
+      name: type
+      in: query
+      description: The CloudEvents type of the jobs. dev.workpulling.job selects those without one.
+      schema: {type: string, minLength: 1}
+    Since:
+      name: since
+      in: query
+      description: Jobs that were stored or have ended then or later.
+      schema: {type: string, format: date-time}
+    AllDeadLetters:
+      name: all
+      in: query
+      description: >-
+        true takes the place of a filter. Send false with type, so that a producer that would ignore the type refuses the request.
+        A redrive or drop by type and another filter requires that.
+      schema: {enum: ['true', 'false']}
     JobLimit:
       name: limit
       in: query
@@ -1162,7 +1192,7 @@ components:
     Priority: {enum: [high, normal, low]}
     Job:
       type: object
-      description: A list leaves out type, nextTry, progress, checkpointBytes, history and warning.
+      description: A list leaves out nextTry, progress, checkpointBytes, history and warning.
       required: [id, sequence, state, attempts, priority]
       additionalProperties: false
       properties:
@@ -1171,13 +1201,16 @@ components:
         state: {$ref: '#/components/schemas/State'}
         phase: {$ref: '#/components/schemas/Phase'}
         blockedBy: {type: string, description: 'What holds a blocked job back, for people.'}
-        type: {type: string, description: 'The CloudEvents type of an unfinished job or a dead letter, unless it is dev.workpulling.job.'}
+        type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
         batch: {type: string, description: 'With include=batch, the id of its batch, for the owner of that batch and for the verb browse.'}
         delayReason: {type: string, description: 'In a list, why the handler delayed a job that now waits.'}
         attempts: {type: integer, minimum: 0}
         reason: {type: string, description: 'Why it is a dead letter.'}
         warning: {type: string, description: 'Says that the job keeps failing, with a reason and the remedy.'}
-        worker: {type: string, description: 'The pod that holds the job.'}
+        worker: {type: string, description: 'The pod that holds the job, or has finished it.'}
+        startedAt: {type: string, format: date-time, description: 'The start of the successful attempt.'}
+        endedAt: {type: string, format: date-time, description: 'When the job was confirmed, cancelled or dropped.'}
+        durationSeconds: {type: number, minimum: 0, description: 'From startedAt to endedAt.'}
         running: {type: boolean, description: 'The app of that pod has the job.'}
         cancelRequested: {type: boolean}
         key: {type: string}
@@ -1347,11 +1380,49 @@ components:
       required: [type, title, status, detail, instance, id, sequence]
       additionalProperties: false
       properties: *problem
+    Tasks:
+      type: object
+      description: Attempts by CloudEvents type, counted in the memory of the producer. Absent until a job with a type has run.
+      required: [since, items]
+      additionalProperties: false
+      properties:
+        since: {type: string, format: date-time, description: 'When the producer began to count.'}
+        advice: {type: string, description: 'Suggests a setting, for people.'}
+        items:
+          type: array
+          description: Failing tasks come first.
+          items:
+            type: object
+            required: [type, succeeded, failedAttempts, durationSeconds, waitSeconds]
+            additionalProperties: false
+            properties:
+              type: {type: string, description: 'The value other stands for all jobs without a row of their own.'}
+              succeeded: {type: integer, minimum: 0}
+              failedAttempts: {type: integer, minimum: 0}
+              failing: {type: boolean, description: 'The latest three attempts have failed.'}
+              succeededAt: {type: string, format: date-time}
+              failedAt: {type: string, format: date-time}
+              durationSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 attempts.'}
+              waitSeconds: {type: number, minimum: 0, description: 'The median of the latest 32 waits for a first attempt.'}
+    Schedule:
+      type: object
+      required: [name, when]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        type: {type: string}
+        when: {type: string, description: 'The rule, for people.'}
+        next: {type: string, format: date-time, description: 'In the past while the schedule is held up, and absent if it is invalid.'}
+        lastJob: {type: string, description: 'The id of its latest job.'}
+        lastAt: {type: string, format: date-time, description: 'When that job was stored.'}
+        lastState: {$ref: '#/components/schemas/State'}
+        problem: {type: string, description: 'Why the schedule is invalid or held up.'}
     DeadLetter:
       type: object
       required: [id, sequence, payloadBytes, attempts, reason, since]
       additionalProperties: false
       properties:
+        type: {type: string, description: 'The CloudEvents type, unless it is dev.workpulling.job.'}
         id: {type: string}
         sequence: {$ref: '#/components/schemas/Sequence'}
         payloadBytes: {type: integer, minimum: 1}

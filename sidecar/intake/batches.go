@@ -58,7 +58,7 @@ func closeBatch(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
 }
 
 func listBatchJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "after", "limit")
+	q, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "type", "since", "after", "limit")
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (i *Intake) listBatchResults(w http.ResponseWriter, r *http.Request, s jobs
 }
 
 func (i *Intake) cancelBatch(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	q, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "after", "limit")
+	q, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "type", "since", "after", "limit")
 	if err != nil {
 		return err
 	}

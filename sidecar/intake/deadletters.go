@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -25,7 +26,11 @@ func listDeadLetters(w http.ResponseWriter, r *http.Request, s jobs.Service) err
 	if err != nil {
 		return err
 	}
-	writePage(w, letters, next, deadLetterView)
+	items, err := s.DescribeDeadLetters(r.Context(), letters...)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, jobjson.Page[jobjson.DeadLetter]{Items: items, Next: next})
 	return nil
 }
 
@@ -47,7 +52,11 @@ func showDeadLetter(w http.ResponseWriter, r *http.Request, s jobs.Service) erro
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, typeJSON, deadLetterView(letter))
+	items, err := s.DescribeDeadLetters(r.Context(), letter)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, typeJSON, items[0])
 	return nil
 }
 
@@ -95,7 +104,11 @@ func (i *Intake) decideMany(decision jobs.Decision) action {
 			return err
 		}
 		if !explicit {
-			return malformed("which ones? Say all=true, or choose by reason, id, from and to")
+			return malformed("which ones? Say all=true, or choose by reason, id, type, from and to")
+		}
+		typeAndMore := filter.Type != "" && filter != jobs.DeadLetterFilter{Type: filter.Type}
+		if typeAndMore && r.URL.Query().Get("all") != "false" {
+			return malformed("add all=false to combine type with other filters, so that an older producer refuses the request instead of ignoring the type")
 		}
 		after, limit, err := pageOf(r, defaultBulk, jobs.MaxScan)
 		if err != nil {

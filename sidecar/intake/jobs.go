@@ -2,7 +2,6 @@ package intake
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -102,34 +101,11 @@ func (i *Intake) lookUp(w http.ResponseWriter, r *http.Request, s jobs.Service) 
 	}
 	view := detailView(job)
 	view.Warning = s.Warning(r.Context(), job.JobDetails)
-	detailed := r.URL.Query().Get("include") == "batch"
-	if detailed {
+	if r.URL.Query().Get("include") == "batch" {
 		view.Batch = s.BatchOf(r.Context(), job.JobRef)
-	}
-	if detailed || job.PayloadBytes <= requestBytes { // a client that polls must not read a large payload each time
-		view.Type = i.typeOf(r.Context(), s.Flow, job.JobInfo)
 	}
 	writeJSON(w, http.StatusOK, typeJSON, view)
 	return nil
-}
-
-// typeOf returns a job's type, or "" if it is the default or unknown. A queue keeps the type with the
-// payload, so it ends with the job, and reading it takes memory. A look-up must not fail for that.
-func (i *Intake) typeOf(ctx context.Context, flow jobs.Flow, job queue.JobInfo) string {
-	if job.PayloadBytes == 0 || job.Status != queue.StatusStored && job.Status != queue.StatusDeadLettered {
-		return ""
-	}
-	if size := min(int64(job.PayloadBytes), i.options.MemoryBytes); size > requestBytes {
-		if !i.memory.TryAcquire(size) {
-			return ""
-		}
-		defer i.memory.Release(size)
-	}
-	stored, err := flow.ReadJob(ctx, job.StoreSeq)
-	if name := stored.Headers[coreAttributes[attributeType].header]; err == nil && stored.MessageID == job.MessageID && name != jobjson.DefaultType {
-		return name
-	}
-	return ""
 }
 
 func showCapabilities(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
@@ -166,11 +142,14 @@ func filterOf(r *http.Request, defaultLimit, maxLimit int64, allowed ...string) 
 	if err != nil || limit == 0 {
 		return endpoint.JobQuery{}, malformed("the parameter limit must be a number in 1…%d", maxLimit)
 	}
-	return endpoint.JobQuery{State: query.Get("state"), Key: query.Get("key"), IDPrefix: query.Get("id"), After: after, Limit: int(limit)}, nil
+	since, err := parseTime(query, "since")
+	return endpoint.JobQuery{
+		State: query.Get("state"), Key: query.Get("key"), IDPrefix: query.Get("id"), Type: query.Get("type"), Since: since, After: after, Limit: int(limit),
+	}, err
 }
 
 func listJobs(w http.ResponseWriter, r *http.Request, s jobs.Service) error {
-	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "after", "limit")
+	filter, err := filterOf(r, jobs.DefaultPage, jobs.MaxPage, "state", "key", "id", "type", "since", "after", "limit")
 	if err != nil {
 		return err
 	}
@@ -273,15 +252,15 @@ func (i *Intake) cancelJobs(w http.ResponseWriter, r *http.Request, s jobs.Servi
 	if r.URL.Query().Has("force") {
 		return malformed("force can restart a worker, so it takes one job at a time; cancel the jobs, and then force those that still run")
 	}
-	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "all", "after", "limit")
+	filter, err := filterOf(r, jobs.MaxScan, jobs.MaxScan, "state", "key", "id", "type", "since", "all", "after", "limit")
 	if err != nil {
 		return err
 	}
-	switch all, filtered := r.URL.Query().Get("all"), filter.State != "" || filter.Key != "" || filter.IDPrefix != ""; {
+	switch all, filtered := r.URL.Query().Get("all"), filter.State != "" || jobs.Narrowed(filter); {
 	case all == "true" && !filtered:
 		filter.State = queue.StatusStored
 	case all != "" || !filtered:
-		return malformed("choose the jobs either by state, key and id, or with all=true")
+		return malformed("choose the jobs either by state, key, id, type and since, or with all=true")
 	}
 	reason, err := reasonOf(w, r)
 	if err != nil {

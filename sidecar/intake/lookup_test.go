@@ -55,7 +55,7 @@ func TestAJobIsFoundWhileItsResultIsKept(t *testing.T) {
 	g.Expect(root.Lookup(ctx, "|u|old")).Error().To(MatchError(workpulling.ErrUnknown))
 }
 
-func TestALookUpHasTheTypeUntilTheJobEnds(t *testing.T) {
+func TestALookUpHasTheType(t *testing.T) {
 	var rights grants
 	rights.verbs.Store(&[]string{"get"})
 	w := newWorld(t, func(_ *endpoint.ProducerOptions, o *intake.Options) { o.Authorizer = &rights })
@@ -66,6 +66,6 @@ func TestALookUpHasTheTypeUntilTheJobEnds(t *testing.T) {
 		{"tester", "GET jobs/s|typed", 200, "!secret"},
 		{"u", "GET jobs/plain", 200, `!"type"`},
 		{"u", "DELETE jobs/s|typed", 200, ""},
-		{"tester", "GET jobs/s|typed", 200, `!"type"`},
+		{"tester", "GET jobs/s|typed", 200, `"type":"t"`},
 	}...)
 }

@@ -106,14 +106,20 @@ func candidateIDs(name string, query url.Values, by transport.Submitter) ([]stri
 // deadLetterFilterOf reads the filter of a query. explicit is true if the query has a filter or
 // all=true.
 func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explicit bool, err error) {
-	filter = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id")}
-	if filter.From, err = parseTime(query.Get("from")); err == nil {
-		filter.To, err = parseTime(query.Get("to"))
+	filter = jobs.DeadLetterFilter{Reason: query.Get("reason"), IDPrefix: query.Get("id"), Type: query.Get("type")}
+	if types, ok := query["type"]; ok && (len(types) > 1 || filter.Type == "") {
+		return filter, false, malformed("the parameter type must have exactly one value")
+	}
+	if filter.From, err = parseTime(query, "from"); err == nil {
+		filter.To, err = parseTime(query, "to")
 	}
 	if err != nil {
 		return filter, false, err
 	}
 	all := query.Get("all")
+	if all == "false" && filter.Type != "" { // older producers ignore type, but refuse this value
+		return filter, true, nil
+	}
 	if all != "" && all != "true" {
 		return filter, false, malformed("all is %q; it can be \"true\" or be left out", all)
 	}
@@ -123,13 +129,14 @@ func deadLetterFilterOf(query url.Values) (filter jobs.DeadLetterFilter, explici
 	return filter, all != "" || filter != (jobs.DeadLetterFilter{}), nil
 }
 
-func parseTime(text string) (time.Time, error) {
+func parseTime(query url.Values, name string) (time.Time, error) {
+	text := query.Get(name)
 	if text == "" {
 		return time.Time{}, nil
 	}
 	at, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {
-		return time.Time{}, malformed("from and to are RFC 3339 time stamps such as 2026-01-31T12:00:00Z")
+		return time.Time{}, malformed("the parameter %s must be an RFC 3339 time stamp such as 2026-01-31T12:00:00Z", name)
 	}
 	return at, nil
 }

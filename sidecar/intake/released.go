@@ -2,6 +2,8 @@ package intake
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/endpoint"
@@ -40,6 +42,13 @@ func (f releasedFlow) Inspect(ctx context.Context, id string) (endpoint.JobDetai
 		}
 	}
 	return endpoint.JobDetails{}, endpoint.ErrUnavailable // the service then answers from Lookup
+}
+
+func (f releasedFlow) JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error) {
+	if f.producer == nil {
+		return nil, fmt.Errorf("%w: to select by type, the intake's Flow must implement ProducerSource", errors.ErrUnsupported)
+	}
+	return f.producer.JobTypes(ctx, refs)
 }
 
 func (f releasedFlow) Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error) {

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/jobs"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -18,6 +19,10 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 		Worker: job.Worker, Running: job.Phase == delivery.JobRunning, CancelRequested: job.CancelRequested,
 		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(), NotBefore: job.Schedule.NotBefore.UTC(), Expires: job.Schedule.Expires.UTC(),
 		StoredAt: displayTime(job.StoredAt), PayloadBytes: job.PayloadBytes, DelayReason: job.DelayReason,
+		Type: job.Type, StartedAt: displayTime(job.StartedAt), EndedAt: displayTime(job.EndedAt),
+	}
+	if !job.StartedAt.IsZero() {
+		view.DurationSeconds = job.EndedAt.Sub(job.StartedAt).Seconds()
 	}
 	switch job.Status {
 	case queue.StatusDeadLettered:
@@ -30,7 +35,7 @@ func summaryView(job endpoint.JobSummary) jobjson.Job {
 
 // detailView returns the JSON view of a single job, with more fields than summaryView.
 func detailView(job endpoint.JobDetails) jobjson.Job {
-	view := summaryView(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
+	view := summaryView(jobs.SummaryOf(job))
 	view.Running, view.NextTry, view.CheckpointBytes = job.Running, displayTime(job.NextTry), job.CheckpointBytes
 	view.LastFailure = jobjson.Failure{Reason: job.LastFailure, Worker: job.LastWorker, At: displayTime(job.FailedAt)}
 	view.Progress = jobjson.Progress{Percent: job.Reported.Percent, Message: job.Reported.Message, At: displayTime(job.Reported.At)}
@@ -48,12 +53,6 @@ func detailView(job endpoint.JobDetails) jobjson.Job {
 		view.History = append(view.History, attempt)
 	}
 	return view
-}
-
-func deadLetterView(l queue.DeadLetter) jobjson.DeadLetter {
-	return jobjson.DeadLetter{
-		ID: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: l.PayloadBytes, Attempts: l.Attempts, Reason: l.Reason, Since: l.Since,
-	}
 }
 
 // writePage answers with the view of each item.

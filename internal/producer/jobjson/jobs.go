@@ -27,7 +27,7 @@ type Job struct {
 	Attempts int `json:"attempts"`
 	// Reason says why the job is a dead letter.
 	Reason string `json:"reason,omitempty"`
-	// Worker holds the job at the moment. Running is true once its app has the job.
+	// Worker holds the job, or has finished it. Running is true once its app has the job.
 	Worker          string    `json:"worker,omitempty"`
 	Running         bool      `json:"running,omitempty"`
 	CancelRequested bool      `json:"cancelRequested,omitempty"`
@@ -40,6 +40,13 @@ type Job struct {
 	LastFailure     Failure   `json:"lastFailure,omitzero"`
 	// DelayReason says why the handler delayed a job that now waits. Only a list sets it; otherwise see History.
 	DelayReason string `json:"delayReason,omitempty"`
+	// Type is the CloudEvents type. It is empty for the default type.
+	Type string `json:"type,omitempty"`
+	// StartedAt and DurationSeconds are those of the successful attempt. A finished job has these fields,
+	// its Type and its Worker only while its summary is kept.
+	StartedAt       time.Time `json:"startedAt,omitzero"`
+	EndedAt         time.Time `json:"endedAt,omitzero"`
+	DurationSeconds float64   `json:"durationSeconds,omitempty"`
 
 	// The other fields are not set in a list. NextTry is when the job's back-off ends.
 	NextTry         time.Time `json:"nextTry,omitzero"`
@@ -49,8 +56,6 @@ type Job struct {
 	History []Attempt `json:"history,omitempty"`
 	// Warning says, with a reason and the remedy, that the job keeps failing.
 	Warning string `json:"warning,omitempty"`
-	// Type is the CloudEvents type of an unfinished job or a dead letter. It is empty for the default type.
-	Type string `json:"type,omitempty"`
 	// Batch is the id of the job's batch. It is set only on request.
 	Batch string `json:"batch,omitempty"`
 }
@@ -121,6 +126,8 @@ type DeadLetter struct {
 	Attempts     int       `json:"attempts"`
 	Reason       string    `json:"reason"`
 	Since        time.Time `json:"since"`
+	// Type is as in Job.
+	Type string `json:"type,omitempty"`
 }
 
 // Page is a part of a list, oldest first.

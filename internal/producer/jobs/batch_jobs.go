@@ -35,7 +35,7 @@ var (
 	})
 )
 
-// member is a job of a batch. Of one that the queue has forgotten, it has only the id and the state.
+// member is a job of a batch. Of one that the queue has forgotten, it has the id, the state and any summary.
 type member struct {
 	endpoint.JobSummary
 	position int64
@@ -50,7 +50,7 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 		status = queue.StatusStored
 	}
 	size := int64(MaxPage)
-	if q.State == "" && q.Key == "" && q.IDPrefix == "" {
+	if q.State == "" && !Narrowed(q) {
 		size = min(size, int64(q.Limit))
 	}
 	for next = q.After; next < b.Size; next += size {
@@ -62,24 +62,18 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 			return nil, 0, batchError(err)
 		}
 		var candidates []member
-		var sequences []int64
 		for i, m := range records {
 			if cmp.Or(status, m.State) == m.State && strings.HasPrefix(m.ID, q.IDPrefix) {
 				candidate := member{position: next + int64(i) + 1, foreign: m.Foreign, file: m.File}
 				candidate.JobRef, candidate.Status = m.Ref(), m.State
-				candidates, sequences = append(candidates, candidate), append(sequences, m.Sequence)
+				candidates = append(candidates, candidate)
 			}
 		}
-		current, err := s.Producer.DescribeJobs(ctx, sequences)
-		if err != nil {
+		if err := s.describeMembers(ctx, candidates); err != nil {
 			return nil, 0, err
 		}
-		for i, m := range candidates {
-			if m.MessageID != "" && current[i].MessageID == m.MessageID {
-				m.JobSummary = current[i]
-			}
-			inState := q.State == "" || q.State == m.Status || q.State == string(m.Phase) || q.State == jobjson.StateRetrying && retrying(m.JobSummary)
-			if inState && (q.Key == "" || q.Key == m.Schedule.Key) {
+		for _, m := range candidates {
+			if matchesMember(q, m.JobSummary) {
 				page = append(page, m)
 			}
 			if len(page) == q.Limit {
@@ -88,6 +82,35 @@ func (s Service) scanBatch(ctx context.Context, b *batches.Batch, q endpoint.Job
 		}
 	}
 	return page, 0, nil
+}
+
+// describeMembers adds what the queue still has of each job: its record, or else its summary.
+func (s Service) describeMembers(ctx context.Context, members []member) error {
+	sequences := make([]int64, len(members))
+	for i, m := range members {
+		sequences[i] = m.StoreSeq
+	}
+	current, err := s.Producer.DescribeJobs(ctx, sequences)
+	if err != nil {
+		return err
+	}
+	var forgotten []*member
+	var refs []queue.JobRef
+	for i, m := range members {
+		if m.MessageID != "" && current[i].MessageID == m.MessageID {
+			members[i].JobSummary = current[i]
+		} else if m.Status == queue.StatusConfirmed {
+			forgotten = append(forgotten, &members[i])
+			refs = append(refs, m.JobRef)
+		}
+	}
+	summaries, err := s.Producer.DescribeForgotten(ctx, refs)
+	for i, job := range summaries {
+		if job.MessageID != "" {
+			forgotten[i].JobSummary = job
+		}
+	}
+	return err
 }
 
 // BatchJobs returns one page of a batch's jobs, in the order in which they joined it.
@@ -122,7 +145,7 @@ func (s Service) CancelBatch(ctx context.Context, name string, q endpoint.JobQue
 		return endpoint.BulkCancellation{}, err
 	}
 	awaitJoins := s.Producer.Batches().AwaitJoins
-	if q.State == queue.StatusStored && q.Key == "" && q.IDPrefix == "" {
+	if q.State == queue.StatusStored && !Narrowed(q) {
 		awaitJoins = s.Producer.Batches().StopSubmitters
 	}
 	// The members are cancelled in any case, because that may make the room for the others to join.

@@ -78,7 +78,11 @@ func (s *Server) ListBatchJobs(ctx context.Context, r *pb.BatchJobsRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	page, err := service.BatchJobs(ctx, r.GetBatch(), queryOf(r.GetFilter()))
+	q, err := queryOf(r.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	page, err := service.BatchJobs(ctx, r.GetBatch(), q)
 	return pageOf(page, r.GetFilter()), err
 }
 
@@ -88,7 +92,11 @@ func (s *Server) CancelBatch(ctx context.Context, r *pb.BatchJobsRequest) (*pb.C
 	if err != nil {
 		return nil, err
 	}
-	done, err := service.CancelBatch(ctx, r.GetBatch(), queryOf(r.GetFilter()), r.GetReason())
+	q, err := queryOf(r.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	done, err := service.CancelBatch(ctx, r.GetBatch(), q, r.GetReason())
 	return cancellationOf(done), err
 }
 

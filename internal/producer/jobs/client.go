@@ -23,6 +23,7 @@ import (
 
 // missingServices say what a producer without a service cannot do.
 var missingServices = map[string]string{
+	pb.Jobs_ServiceDesc.ServiceName:         "manage jobs; upgrade it",
 	pb.DeadLetters_ServiceDesc.ServiceName:  "manage dead letters over gRPC; upgrade it, or use the command workpulling dead-letters",
 	pb.Replacements_ServiceDesc.ServiceName: "replace jobs; upgrade it",
 	pb.Batches_ServiceDesc.ServiceName:      "keep batches; upgrade it",
@@ -66,8 +67,12 @@ type Client struct {
 
 var errNoIDPrefix = fmt.Errorf("%w: the producer's release is too old to select jobs by id prefix; upgrade it", errors.ErrUnsupported)
 
-// List is ListJobs or ListBatchJobs, but fails if the producer has ignored the id prefix.
+// List is ListJobs or ListBatchJobs, but fails if the producer does not know a part of the filter.
 func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
+	return withGuard(filter, func(f *pb.JobFilter) (*pb.ListJobsResponse, error) { return c.list(ctx, batch, f) })
+}
+
+func (c Client) list(ctx context.Context, batch string, filter *pb.JobFilter) (*pb.ListJobsResponse, error) {
 	if batch != "" {
 		return c.ListBatchJobs(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter})
 	}
@@ -79,8 +84,14 @@ func (c Client) List(ctx context.Context, batch string, filter *pb.JobFilter) (*
 }
 
 // CancelMatching is CancelMatchingJobs or CancelBatch, but cancels nothing if the producer would ignore
-// the id prefix.
+// a part of the filter.
 func (c Client) CancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
+	return withGuard(filter, func(f *pb.JobFilter) (*pb.CancelMatchingJobsResponse, error) {
+		return c.cancelMatching(ctx, batch, f, reason)
+	})
+}
+
+func (c Client) cancelMatching(ctx context.Context, batch string, filter *pb.JobFilter, reason string) (*pb.CancelMatchingJobsResponse, error) {
 	if batch != "" {
 		return c.CancelBatch(ctx, &pb.BatchJobsRequest{Batch: batch, Filter: filter, Reason: reason})
 	}

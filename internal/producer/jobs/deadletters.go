@@ -35,6 +35,8 @@ type DeadLetterFilter struct {
 	Reason, IDPrefix string
 	// From and To bound when the job became a dead letter: From <= Since < To.
 	From, To time.Time
+	// Type is as in endpoint.JobQuery.
+	Type string
 }
 
 func (f DeadLetterFilter) matches(l queue.DeadLetter) bool {
@@ -57,9 +59,16 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 		if err != nil {
 			return nil, 0, err
 		}
-		for _, letter := range page {
+		types := make([]string, len(page))
+		if filter.Type != "" {
+			types, err = s.typesOf(ctx, page)
+			if err != nil {
+				return nil, 0, err
+			}
+		}
+		for i, letter := range page {
 			after = letter.StoreSeq
-			if filter.matches(letter) {
+			if filter.matches(letter) && matchesType(filter.Type, types[i]) {
 				letters = append(letters, letter)
 			}
 			if len(letters) == limit {
@@ -71,6 +80,31 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 		}
 	}
 	return letters, after, nil
+}
+
+func (s Service) typesOf(ctx context.Context, letters []queue.DeadLetter) ([]string, error) {
+	refs := make([]queue.JobRef, len(letters))
+	for i, letter := range letters {
+		refs[i] = letter.JobRef
+	}
+	return s.Flow.JobTypes(ctx, refs)
+}
+
+// DescribeDeadLetters adds their types to dead letters, unless the Flow knows no types.
+func (s Service) DescribeDeadLetters(ctx context.Context, letters ...queue.DeadLetter) ([]jobjson.DeadLetter, error) {
+	types, err := s.typesOf(ctx, letters)
+	if errors.Is(err, errors.ErrUnsupported) {
+		types = make([]string, len(letters))
+	} else if err != nil {
+		return nil, err
+	}
+	described := make([]jobjson.DeadLetter, len(letters))
+	for i, l := range letters {
+		described[i] = jobjson.DeadLetter{
+			ID: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: l.PayloadBytes, Attempts: l.Attempts, Reason: l.Reason, Since: l.Since, Type: types[i],
+		}
+	}
+	return described, nil
 }
 
 // DeadLetter returns the dead letter with a sequence.

@@ -33,6 +33,14 @@ func (s Service) LookUp(ctx context.Context, wait time.Duration, ids ...string) 
 	return job, err
 }
 
+// SummaryOf returns the part of a job's details that a list has too.
+func SummaryOf(job endpoint.JobDetails) endpoint.JobSummary {
+	return endpoint.JobSummary{
+		JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker,
+		Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt,
+	}
+}
+
 // describeFirst describes the first job among ids. It reads results only if the queue has forgotten
 // every id, so that they add nothing to the cost of looking up a known job.
 func (s Service) describeFirst(ctx context.Context, ids ...string) (job endpoint.JobDetails, err error) {

@@ -65,7 +65,7 @@ func (s *Server) GetJob(ctx context.Context, r *pb.GetJobRequest) (*pb.JobStatus
 		return nil, err
 	}
 	job, err := service.LookUp(ctx, 0, r.GetMessageId())
-	status := statusOf(endpoint.JobSummary{JobInfo: job.JobInfo, Phase: job.Phase, BlockedBy: job.BlockedBy, Worker: job.Worker})
+	status := statusOf(SummaryOf(job))
 	status.CheckpointBytes = int64(job.CheckpointBytes)
 	if reported := job.Reported; !reported.At.IsZero() {
 		status.Progress = &pb.ReportedProgress{Percent: reported.Percent, Message: reported.Message, At: timestamp(reported.At)}
@@ -85,7 +85,11 @@ func (s *Server) ListJobs(ctx context.Context, r *pb.ListJobsRequest) (*pb.ListJ
 	if err != nil {
 		return nil, err
 	}
-	page, err := service.Jobs(ctx, queryOf(r.GetFilter()))
+	q, err := queryOf(r.GetFilter())
+	if err != nil {
+		return nil, err
+	}
+	page, err := service.Jobs(ctx, q)
 	return pageOf(page, r.GetFilter()), err
 }
 
@@ -149,7 +153,11 @@ func (s *Server) CancelMatchingJobs(ctx context.Context, r *pb.CancelMatchingJob
 	if r.GetFilter().GetIdPrefix() != "" || r.GetFilter() != nil && r.GetPrefixFilter() != nil {
 		return nil, fmt.Errorf("%w: send a filter with an id_prefix as prefix_filter, and leave filter out", protocol.ErrInvalid)
 	}
-	done, err := service.CancelMany(ctx, queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter())), r.GetReason())
+	q, err := queryOf(cmp.Or(r.GetPrefixFilter(), r.GetFilter()))
+	if err != nil {
+		return nil, err
+	}
+	done, err := service.CancelMany(ctx, q, r.GetReason())
 	return cancellationOf(done), err
 }
 
@@ -179,11 +187,15 @@ func (s *Server) ListDeadLetters(ctx context.Context, r *pb.ListDeadLettersReque
 		return nil, err
 	}
 	letters, next, err := service.DeadLetters(ctx, DeadLetterFilter{}, cursorOf(r.GetAfter()), pageLimit(int(r.GetLimit())))
+	if err != nil {
+		return nil, err
+	}
+	described, err := service.DescribeDeadLetters(ctx, letters...)
 	response := &pb.ListDeadLettersResponse{Next: next}
-	for _, l := range letters {
+	for _, l := range described {
 		response.DeadLetters = append(response.DeadLetters, &pb.DeadLetter{
-			MessageId: l.MessageID, Sequence: l.StoreSeq, PayloadBytes: int64(l.PayloadBytes),
-			Attempts: int32(l.Attempts), Reason: l.Reason, Since: timestamp(l.Since),
+			MessageId: l.ID, Sequence: l.Sequence, PayloadBytes: int64(l.PayloadBytes),
+			Attempts: int32(l.Attempts), Reason: l.Reason, Since: timestamp(l.Since), Type: l.Type,
 		})
 	}
 	return response, err
@@ -213,10 +225,6 @@ func (s *Server) decide(ctx context.Context, rights Rights, decision Decision, r
 
 func cursorOf(after int64) int64 { return min(max(after, 0), protocol.MaxSequence) }
 
-func queryOf(f *pb.JobFilter) endpoint.JobQuery {
-	return endpoint.JobQuery{State: f.GetState(), Key: f.GetKey(), IDPrefix: f.GetIdPrefix(), After: cursorOf(f.GetAfter()), Limit: int(f.GetLimit())}
-}
-
 func pageOf(page endpoint.JobPage, filter *pb.JobFilter) *pb.ListJobsResponse {
 	response := &pb.ListJobsResponse{Next: page.Next, IdPrefix: filter.GetIdPrefix()}
 	for _, job := range page.Jobs {
@@ -236,6 +244,7 @@ func statusOf(job endpoint.JobSummary) *pb.JobStatus {
 		Key: job.Schedule.Key, Priority: job.Schedule.Priority.String(),
 		NotBefore: timestamp(job.Schedule.NotBefore), Expires: timestamp(job.Schedule.Expires), StoredAt: timestamp(job.StoredAt),
 		PayloadBytes: int64(job.PayloadBytes), CancelRequested: job.CancelRequested,
+		Type: job.Type, StartedAt: timestamp(job.StartedAt), EndedAt: timestamp(job.EndedAt),
 	}
 }
 

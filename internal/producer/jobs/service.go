@@ -26,6 +26,7 @@ type Flow interface {
 	Progress(ctx context.Context, ref queue.JobRef) (endpoint.JobProgress, error)
 	Wait(ctx context.Context, ref queue.JobRef) (endpoint.Settled, error)
 	ListDeadLetters(ctx context.Context, after int64, limit int) ([]queue.DeadLetter, error)
+	JobTypes(ctx context.Context, refs []queue.JobRef) ([]string, error)
 	ReadJob(ctx context.Context, seq int64) (protocol.Job, error)
 	Redrive(ctx context.Context, ref queue.JobRef, audit string) error
 	Drop(ctx context.Context, ref queue.JobRef, audit string) error
@@ -145,13 +146,13 @@ func (s Service) Cancel(ctx context.Context, reason string, force bool, ids ...s
 
 // CancelMany cancels one page of jobs. A query without a filter is refused as a likely mistake.
 func (s Service) CancelMany(ctx context.Context, q endpoint.JobQuery, reason string) (endpoint.BulkCancellation, error) {
-	if q.State == "" && q.Key == "" && q.IDPrefix == "" {
+	if q.State == "" && !Narrowed(q) {
 		return endpoint.BulkCancellation{}, fmt.Errorf(
-			"%w: choose the jobs by state, key or id prefix; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
+			"%w: choose the jobs by state, key, type, time or id prefix; the state %s matches every unfinished job", protocol.ErrInvalid, queue.StatusStored)
 	}
 	done, err := s.Producer.CancelJobs(ctx, q, s.Caller.audit(reason))
 	if err == nil {
-		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "idPrefix", q.IDPrefix,
+		s.logDecision("Jobs were cancelled", reason, "state", q.State, "key", q.Key, "idPrefix", q.IDPrefix, "type", q.Type,
 			"cancelled", done.Cancelled, "requested", done.Requested)
 	}
 	return done, err
