@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/overview"
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
@@ -23,8 +25,9 @@ func deadLettersCommand() *cobra.Command {
   workpulling dead-letters redrive orders --reason timeout --since 2h --dry-run
   workpulling dead-letters redrive orders --reason timeout --since 2h
 
-  # One customer's
+  # One customer's, or one task's
   workpulling dead-letters redrive orders --key acme
+  workpulling dead-letters redrive orders --type send_mail
 
   workpulling dead-letters redrive orders --all --note 'fixed in 1.4.2'`,
 	}
@@ -68,9 +71,10 @@ func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (c
 	flags.StringVar(&filter.Group, "group", "", "only the group that list shows with this `reason`")
 	flags.StringVar(&filter.IDPrefix, "id-prefix", "", "only those whose full id starts with this text")
 	flags.StringVar(&filter.Key, "key", "", "only those with this key")
+	flags.StringVar(&filter.Type, "type", "", "only those "+typeUsage)
 	flags.Var(pastTime{&filter.From}, "since", "only those that failed since this time, or within this duration")
 	flags.Var(pastTime{&filter.To}, "before", "only those that failed before this time, or longer ago than this duration")
-	return func() error { return refuseEmpty(cmd, "reason", "group", "id-prefix", "key") }
+	return func() error { return refuseEmpty(cmd, "reason", "group", "id-prefix", "key", "type") }
 }
 
 func listDeadLettersCommand(target *targetFlags) *cobra.Command {
@@ -103,36 +107,61 @@ func listDeadLettersCommand(target *targetFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return printPage(cmd, out, client.Page[client.DeadLetterGroup]{Items: groups}, "dead letters", listGroups)
+		return printPage(cmd, out, client.Page[client.DeadLetterBreakdown]{Items: groups}, "dead letters", listGroups)
 	})
 	return cmd
 }
 
 func listDeadLetters(letters []client.DeadLetter) table {
-	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON"}}
+	t := table{{"ID", "FAILED", "ATTEMPTS", "REASON", "TYPE"}}
 	for _, letter := range letters {
-		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), letter.Reason)
+		t.add(letter.ID, age(letter.Since)+" ago", fmt.Sprint(letter.Attempts), letter.Reason, letter.Type)
 	}
 	return t.compact()
 }
 
-func listGroups(groups []client.DeadLetterGroup) table {
-	t := table{{"COUNT", "REASON", "LATEST", "FAILED", "ITS RESPONSE"}}
+func listGroups(groups []client.DeadLetterBreakdown) table {
+	t := table{{"COUNT", "REASON", "LATEST", "FAILED", "ITS RESPONSE", "TYPES"}}
 	for _, g := range groups {
 		var response string
 		if reason := g.Latest.Reason; reason != g.Reason { // shows what the wildcards stand for
 			response = strings.TrimPrefix(reason, protocol.WithoutResponse(reason)+"; response: ")
 		}
-		t.add(fmt.Sprint(g.Count), g.Reason, g.Latest.ID, age(g.Latest.Since)+" ago", response)
+		t.add(fmt.Sprint(g.Count), g.Reason, g.Latest.ID, age(g.Latest.Since)+" ago", response, typeCounts(g.Types))
 	}
 	return t.compact()
 }
 
+func typeCounts(counts map[string]int) string {
+	const maxTypes = 5
+	var parts []string
+	for _, name := range overview.CommonTypes(counts, maxTypes) {
+		parts = append(parts, fmt.Sprintf("%d %s", counts[name], name))
+	}
+	return strings.Join(parts, ", ") + unlessZero(", and %d more in -o json", len(counts)-len(parts))
+}
+
+// mergeGroup adds a group to another with the same reason.
+func mergeGroup(into *client.DeadLetterBreakdown, g client.DeadLetterBreakdown) {
+	if into.Types == nil && g.Types != nil {
+		into.Types = map[string]int{jobjson.DefaultType: into.Count}
+	} else if into.Types != nil && g.Types == nil {
+		into.Types[jobjson.DefaultType] += g.Count
+	}
+	for name, count := range g.Types {
+		into.Types[name] += count
+	}
+	into.Count += g.Count
+	if g.Latest.Since.After(into.Latest.Since) {
+		into.Latest = g.Latest
+	}
+}
+
 // findGroups returns the groups of the dead letters that any of the filters matches.
-func findGroups(ctx context.Context, flow *client.Flow, filters []client.DeadLetterFilter) ([]client.DeadLetterGroup, error) {
-	all := []client.DeadLetterGroup{}
+func findGroups(ctx context.Context, flow *client.Flow, filters []client.DeadLetterFilter) ([]client.DeadLetterBreakdown, error) {
+	all := []client.DeadLetterBreakdown{}
 	for i, filter := range filters {
-		groups, err := flow.DeadLetterGroups(ctx, filter)
+		groups, err := flow.DeadLetterBreakdowns(ctx, filter)
 		if err != nil {
 			return nil, err
 		} else if i == 0 {
@@ -140,11 +169,11 @@ func findGroups(ctx context.Context, flow *client.Flow, filters []client.DeadLet
 			continue
 		}
 		for _, g := range groups {
-			at := slices.IndexFunc(all, func(known client.DeadLetterGroup) bool { return known.Reason == g.Reason })
+			at := slices.IndexFunc(all, func(known client.DeadLetterBreakdown) bool { return known.Reason == g.Reason })
 			if at < 0 {
 				all = append(all, g)
-			} else if all[at].Count += g.Count; g.Latest.Since.After(all[at].Latest.Since) {
-				all[at].Latest = g.Latest
+			} else {
+				mergeGroup(&all[at], g)
 			}
 		}
 	}
@@ -163,10 +192,10 @@ type decision struct {
 
 // decisionReport is what a decision matched and did.
 type decisionReport struct {
-	Groups  []client.DeadLetterGroup `json:"groups"`
-	Matched int                      `json:"matched"`
-	Done    int                      `json:"done"`
-	DryRun  bool                     `json:"dryRun,omitempty"`
+	Groups  []client.DeadLetterBreakdown `json:"groups"`
+	Matched int                          `json:"matched"`
+	Done    int                          `json:"done"`
+	DryRun  bool                         `json:"dryRun,omitempty"`
 }
 
 func (d *decision) bind(cmd *cobra.Command, target *targetFlags) {

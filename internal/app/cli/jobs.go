@@ -32,7 +32,9 @@ submitted yourself, the part after the last "|" is enough.`,
 	return cmd
 }
 
-// addJobFilter registers --state, --key, --id-prefix and --batch-id. It returns a function that checks
+const typeUsage = "of this task or CloudEvents type; " + jobjson.DefaultType + " selects those without one"
+
+// addJobFilter registers --state, --key, --type, --id-prefix and --batch-id. It returns a function that checks
 // them, and turns the word for a state into its value in the API.
 func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string) (check func() error) {
 	words := make([]string, len(states))
@@ -42,6 +44,7 @@ func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string)
 	known := strings.Join(words, ", ")
 	cmd.Flags().StringVar(&filter.State, "state", "", "only jobs in this state: "+known)
 	cmd.Flags().StringVar(&filter.Key, "key", "", "only jobs with this key")
+	cmd.Flags().StringVar(&filter.Type, "type", "", "only jobs "+typeUsage)
 	cmd.Flags().StringVar(&filter.IDPrefix, "id-prefix", "", "only jobs whose full id starts with this text")
 	cmd.Flags().StringVar(&filter.Batch, "batch-id", "", "only jobs of this `batch`")
 	must(cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)))
@@ -51,7 +54,7 @@ func addJobFilter(cmd *cobra.Command, filter *client.JobFilter, states []string)
 		} else if filter.State != "" && !slices.Contains(states, filter.State) {
 			return usagef("--state %s: choose one of %s", filter.State, known)
 		}
-		return refuseEmpty(cmd, "state", "key", "id-prefix", "batch-id")
+		return refuseEmpty(cmd, "state", "key", "type", "id-prefix", "batch-id")
 	}
 }
 
@@ -67,10 +70,14 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
   # The jobs that have failed and will run again, with the reason
   workpulling jobs list orders --state retrying
 
+  # What one task has done in the last hour
+  workpulling jobs list orders --type send_mail --since 1h
+
   # Every unfinished job of one customer
   workpulling jobs list orders --state unfinished --key acme --limit 0`,
 	}
 	checkFilter := addJobFilter(cmd, &filter, jobStates)
+	cmd.Flags().Var(pastTime{&filter.Since}, "since", "only jobs that were stored or have ended since this time, or within this duration")
 	pages.add(cmd)
 	out.add(cmd)
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, _ []string) error {
@@ -81,7 +88,12 @@ func listJobsCommand(target *targetFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return printPage(cmd, out, page, "jobs", listJobs)
+		err = printPage(cmd, out, page, "jobs", listJobs)
+		hasHistory := slices.ContainsFunc(page.Items, func(job client.Job) bool { return job.State == queue.StatusConfirmed })
+		if hasHistory && page.Next != 0 && filter.Since.IsZero() && out.format == "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "The oldest jobs come first. For current ones, use --since 10m or --state unfinished.")
+		}
+		return err
 	})
 	return cmd
 }
@@ -215,7 +227,7 @@ func cancelCommand(target *targetFlags) *cobra.Command {
 	force := cmd.Flags().Bool("force", false, "apply the pool's hangPolicy to running handlers at once, which can restart workers; needs IDs")
 	cmd.RunE = target.withFlow(func(cmd *cobra.Command, flow *client.Flow, args []string) (err error) {
 		ctx, ids, report := cmd.Context(), distinct(args[1:]), cancellation{DryRun: flags.dryRun}
-		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state, --key, --id-prefix or --batch-id")); err != nil {
+		if err := cmp.Or(checkFilter(), flags.checkSelection(ids, filter != client.JobFilter{}, "--state, --key, --type, --id-prefix or --batch-id")); err != nil {
 			return err
 		}
 		verb, cancelOne := "Cancel", flow.Cancel

@@ -10,13 +10,21 @@ import (
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 )
 
+// listJobs gets new columns at the end, because scripts count the released ones.
 func listJobs(jobs []client.Job) table {
-	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON"}}
+	t := table{{"ID", "STATE", "KEY", "PRIORITY", "AGE", "FAILURES", "WORKER", "REASON", "TYPE", "TOOK"}}
 	for _, job := range jobs {
 		t.add(job.ID, jobjson.Word(cmp.Or(job.Phase, job.State)), job.Key, unusualPriority(job), age(job.StoredAt), unlessZero("%d", job.Attempts), job.Worker,
-			cmp.Or(job.Reason, job.BlockedBy, unlessZero("delayed: %s", job.DelayReason), job.LastFailure.Reason))
+			cmp.Or(job.Reason, job.BlockedBy, unlessZero("delayed: %s", job.DelayReason), job.LastFailure.Reason), job.Type, jobDuration(job))
 	}
 	return t.compact()
+}
+
+func jobDuration(job client.Job) string {
+	if job.StartedAt.IsZero() {
+		return ""
+	}
+	return span(job.DurationSeconds)
 }
 
 func unusualPriority(job client.Job) string {
@@ -42,6 +50,9 @@ func describeJob(job client.Job) string {
 	t.addField("Key", job.Key)
 	t.addField("Priority", unusualPriority(job))
 	t.addField("Stored", moment(job.StoredAt))
+	t.addField("Started", moment(job.StartedAt))
+	t.addField("Ended", moment(job.EndedAt))
+	t.addField("Took", jobDuration(job))
 	if job.Phase == "scheduled" && job.NextTry.IsZero() {
 		t.addField("Not before", moment(job.NotBefore))
 	}

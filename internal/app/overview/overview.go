@@ -1,4 +1,4 @@
-// Package overview lists a namespace's flows for the command line and the console.
+// Package overview prepares the lists of flows and types that the command line and the console share.
 package overview
 
 import (
