@@ -106,7 +106,7 @@ func cancelled(c client.Cancellation, err error) (outcome, error) {
 // decide redrives or drops one dead letter, or those before a cut-off.
 func decide(ctx context.Context, r *http.Request, verb string, apply decision) (outcome, error) {
 	query := r.URL.Query()
-	filter := client.DeadLetterFilter{ID: query.Get("id"), Group: query.Get("group")}
+	filter := client.DeadLetterFilter{ID: query.Get("id"), Group: query.Get("group"), Type: query.Get("type")}
 	if filter.ID == "" {
 		var err error
 		if filter.To, err = time.Parse(time.RFC3339Nano, query.Get("before")); err != nil || filter.To.IsZero() {

@@ -24,7 +24,7 @@ type batchPage struct {
 
 func (s *Server) batchView(r *http.Request) (string, any) {
 	query := r.URL.Query()
-	filter := client.JobFilter{Batch: query.Get("id"), State: query.Get("state"), Key: query.Get("key")}
+	filter := client.JobFilter{Batch: query.Get("id"), State: query.Get("state"), Key: query.Get("key"), Type: query.Get("type")}
 	page := batchPage{jobsPage: jobsPage{flowPage: s.flowPage(r, "batches"), Filter: jobFilter{filter}, Place: placeOf(r)}}
 	flow := s.client.Flow(page.Flow)
 	page.Batch = cached(r.Context(), s.cache, cacheKey{page.Flow, "batch", filter.Batch}, lookup, func(ctx context.Context) (client.Batch, error) {
@@ -43,7 +43,8 @@ func (s *Server) batchView(r *http.Request) (string, any) {
 
 // Link is like that of a jobsPage.
 func (p batchPage) Link(pairs ...string) string {
-	return link(p.Flow, "batch", append([]string{"id", p.Filter.Batch, "state", p.Filter.State, "key", p.Filter.Key, "order", p.Place.Order}, pairs...)...)
+	f := p.Filter
+	return link(p.Flow, "batch", append([]string{"id", f.Batch, "state", f.State, "key", f.Key, "type", f.Type, "order", p.Place.Order}, pairs...)...)
 }
 
 // Unfinished is false, because this page offers no selection of jobs.

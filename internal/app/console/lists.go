@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/client"
+	"github.com/workpulling/workpulling/internal/app/overview"
 )
 
 const (
 	pageSize  = 50
 	maxGroups = 20
+	// maxTypes bounds the rows below one group.
+	maxTypes = 10
 )
 
 var (
@@ -75,16 +78,17 @@ func jobFilterOf(r *http.Request) jobFilter {
 	query := r.URL.Query()
 	return jobFilter{client.JobFilter{
 		State: cmp.Or(query.Get("state"), "stored"), Key: query.Get("key"), IDPrefix: query.Get("prefix"), Batch: query.Get("batch"),
+		Type: query.Get("type"),
 	}}
 }
 
 // Link returns the path of a page or an action with the filter. The pairs add to it or replace parts.
 func (f jobFilter) Link(flow, page string, pairs ...string) string {
-	return link(flow, page, append([]string{"state", f.State, "key", f.Key, "prefix", f.IDPrefix, "batch", f.Batch}, pairs...)...)
+	return link(flow, page, append([]string{"state", f.State, "key", f.Key, "prefix", f.IDPrefix, "batch", f.Batch, "type", f.Type}, pairs...)...)
 }
 
 // Narrowed reports whether the filter selects by more than the state.
-func (f jobFilter) Narrowed() bool { return f.Key != "" || f.IDPrefix != "" || f.Batch != "" }
+func (f jobFilter) Narrowed() bool { return f.JobFilter != client.JobFilter{State: f.State} }
 
 // place says which page of a list is shown.
 type place struct {
@@ -130,7 +134,9 @@ func fillPage[T any](s *Server, after int64, list lister[T]) (client.Page[T], er
 type deadLettersPage struct {
 	flowPage
 	// Group is the reason whose dead letters are listed, or empty for all.
-	Group   string
+	Group string
+	// Type, unless empty, limits the whole page: its groups, its list and its actions.
+	Type    string
 	Place   place
 	Groups  answer[deadLetterGroups]
 	Letters answer[client.Page[client.DeadLetter]]
@@ -138,7 +144,7 @@ type deadLettersPage struct {
 
 // Link is like that of a jobsPage.
 func (p deadLettersPage) Link(pairs ...string) string {
-	return link(p.Flow, "dead-letters", append([]string{"order", p.Place.Order, "group", p.Group}, pairs...)...)
+	return link(p.Flow, "dead-letters", append([]string{"order", p.Place.Order, "group", p.Group, "type", p.Type}, pairs...)...)
 }
 
 // Next returns the cursor of the following page, or 0.
@@ -153,7 +159,26 @@ type deadLetterGroups struct {
 	CountedAt time.Time
 }
 
-type deadLetterGroup struct{ client.DeadLetterGroup }
+type deadLetterGroup struct{ client.DeadLetterBreakdown }
+
+// CommonTypes returns the types that get a row.
+func (g deadLetterGroup) CommonTypes() []string { return overview.CommonTypes(g.Types, maxTypes) }
+
+// OtherTypes counts the types without a row.
+func (g deadLetterGroup) OtherTypes() int { return max(len(g.Types)-maxTypes, 0) }
+
+// deadLetterRow is what the buttons of one row act on. An empty Type stands for all.
+type deadLetterRow struct {
+	Flow, Denied, Reason, Type, Cutoff string
+	Count                              int
+}
+
+// Row returns the part of a group that has a type, or all of it for "".
+func (p deadLettersPage) Row(g deadLetterGroup, jobType string) deadLetterRow {
+	return deadLetterRow{
+		Flow: p.Flow, Denied: p.Denied.Manage, Reason: g.Reason, Type: jobType, Cutoff: g.Cutoff(), Count: cmp.Or(g.Types[jobType], g.Count),
+	}
+}
 
 // Cutoff limits an action to the dead letters that were counted for the question.
 func (g deadLetterGroup) Cutoff() string {
@@ -161,8 +186,8 @@ func (g deadLetterGroup) Cutoff() string {
 }
 
 func (s *Server) deadLettersView(r *http.Request) (string, any) {
-	page := deadLettersPage{flowPage: s.flowPage(r, "dead-letters"), Group: r.URL.Query().Get("group"), Place: placeOf(r)}
-	flow, filter, at := s.client.Flow(page.Flow), client.DeadLetterFilter{Group: page.Group}, page.Place
+	page := deadLettersPage{flowPage: s.flowPage(r, "dead-letters"), Group: r.URL.Query().Get("group"), Type: r.URL.Query().Get("type"), Place: placeOf(r)}
+	flow, filter, at := s.client.Flow(page.Flow), client.DeadLetterFilter{Group: page.Group, Type: page.Type}, page.Place
 	key := cacheKey{page.Flow, "dead-letters", r.URL.RawQuery}
 	page.Letters = cached(r.Context(), s.cache, key, scan, func(ctx context.Context) (client.Page[client.DeadLetter], error) {
 		return readPage(s, key, at, func(after int64, limit int) (client.Page[client.DeadLetter], error) {
@@ -172,14 +197,14 @@ func (s *Server) deadLettersView(r *http.Request) (string, any) {
 			return flow.DeadLetters(ctx, filter, after, limit)
 		}, cutBySequence(func(letter client.DeadLetter) int64 { return letter.Sequence }))
 	})
-	page.Groups = cached(r.Context(), s.cache, cacheKey{flow: page.Flow, kind: "groups"}, scan, func(ctx context.Context) (deadLetterGroups, error) {
-		groups, err := flow.DeadLetterGroups(ctx, client.DeadLetterFilter{})
+	page.Groups = cached(r.Context(), s.cache, cacheKey{page.Flow, "groups", filter.Type}, scan, func(ctx context.Context) (deadLetterGroups, error) {
+		groups, err := flow.DeadLetterBreakdowns(ctx, client.DeadLetterFilter{Type: filter.Type})
 		return summarizeGroups(groups, s.clock.Now()), err
 	})
 	return "dead-letters", page
 }
 
-func summarizeGroups(groups []client.DeadLetterGroup, now time.Time) deadLetterGroups {
+func summarizeGroups(groups []client.DeadLetterBreakdown, now time.Time) deadLetterGroups {
 	summary := deadLetterGroups{OtherReasons: max(len(groups)-maxGroups, 0), CountedAt: now}
 	for i, group := range groups {
 		if i < maxGroups {

@@ -22,8 +22,10 @@ func pagesWith(text string) map[string]any {
 	status := client.Status{
 		Name: "a", Diagnosis: client.Diagnosis{Cause: strings.ReplaceAll(text, "`", "")}, Counts: &client.Counts{}, Pools: []client.Pool{{Name: "a", Scaling: text, Problem: text}},
 		Live: &client.Live{
-			Workers: []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
-			Sources: []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
+			Workers:   []client.Worker{{Name: text, Slots: 1, Busy: 1, Jobs: []client.RunningJob{{ID: text}}}},
+			Tasks:     &client.Tasks{Advice: text, Items: []client.Task{{Type: text, Failing: true}}},
+			Schedules: []client.Schedule{{Name: text, Type: text, When: text, LastJob: text, LastState: "confirmed", Problem: text}},
+			Sources:   []client.Source{{Name: "a", State: text, Message: text, Depth: ptr.To[int64](1200), SetAside: 2, SetAsideMessage: text}},
 		},
 	}
 	page := flowPage{Flow: "a", Status: answer[flowStatus]{Value: flowStatus{Status: status}}}
@@ -33,11 +35,13 @@ func pagesWith(text string) map[string]any {
 	}
 	overview := overviewPage{flowPage: page, Keys: answer[[]client.Key]{Value: []client.Key{{Key: text, DeadLetter: 1, Failing: true}}}}
 	overview.addWorkers(status.Live.Workers)
-	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text, Batch: text}}}
+	jobs := jobsPage{flowPage: page, Filter: jobFilter{client.JobFilter{State: "stored", Key: text, IDPrefix: text, Batch: text, Type: text}}}
 	jobs.Jobs.Value.Items = []client.Job{job}
 	letters := deadLettersPage{flowPage: page, Group: text}
-	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text}}
-	letters.Groups.Value = summarizeGroups([]client.DeadLetterGroup{{Reason: text, Count: 1}}, epoch)
+	letters.Letters.Value.Items = []client.DeadLetter{{ID: text, Reason: text, Type: text}}
+	letters.Groups.Value = summarizeGroups([]client.DeadLetterBreakdown{
+		{DeadLetterGroup: client.DeadLetterGroup{Reason: text, Count: 3}, Types: map[string]int{text: 2, text + "2": 1}},
+	}, epoch)
 	batches := batchesPage{flowPage: page}
 	batches.Batches.Value.Items = []client.Batch{{ID: text, Name: text, State: "open", Total: 2, Counts: client.BatchCounts{Stored: 1, DeadLettered: 1}}}
 	batches.Batches.Value.Items[0].Blocked, batches.Batches.Value.Items[0].Warning = text, text
@@ -83,6 +87,28 @@ func structureOf(t *testing.T, name string, data any) (elements []string, text s
 		}
 	}
 	return elements, words.String()
+}
+
+func TestActionsOnDeadLettersCarryTheirType(t *testing.T) {
+	for pageType, want := range map[string][]string{
+		"":  {"/", "a/", "a/a", "a/a2"},
+		"a": {"/a", "a/a"},
+	} {
+		page := pagesWith("a")["dead-letters"].(deadLettersPage)
+		page.Group = ""
+		page.Type = pageType
+		for _, action := range []string{"redrive", "drop"} {
+			var got []string
+			for _, rest := range strings.Split(htmlOf(t, "dead-letters", page), `data-action="/flows/a/`+action+"?")[1:] {
+				raw, _, _ := strings.Cut(rest, `"`)
+				query, _ := url.ParseQuery(html.UnescapeString(raw))
+				got = append(got, query.Get("group")+"/"+query.Get("type"))
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s on the page of type %q (-want +got):\n%s", action, pageType, diff)
+			}
+		}
+	}
 }
 
 func FuzzTextStaysText(f *testing.F) {
