@@ -69,22 +69,11 @@ func (jq *jobQueries) types(ctx context.Context, refs []queue.JobRef) ([]string,
 	return types, queueError("reading the summaries of jobs", err)
 }
 
-// inspectResult implements Producer.InspectResult.
-func (jq *jobQueries) inspectResult(ctx context.Context, messageID string) (JobDetails, error) {
-	result, err := jq.results.read(ctx, messageID)
-	if err != nil {
-		return JobDetails{}, err
-	}
-	found, _ := jq.queue.tasks.summaries.Read(ctx, []queue.JobRef{result.JobRef}) // the summary is optional
-	job := JobSummary{JobInfo: found[0].Info()}
-	job.JobRef = result.JobRef
-	job.addSummary(&found[0])
-	return detailsOf(queue.JobDetails{Submitter: result.Submitter}, job), nil
-}
-
-func detailsOf(stored queue.JobDetails, job JobSummary) JobDetails {
-	stored.JobInfo = job.JobInfo
-	return JobDetails{JobDetails: stored, JobProgress: JobProgress{Worker: job.Worker}, Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt}
+// forgottenJob describes a job by its stored summary alone.
+func forgottenJob(s summaries.Summary) JobSummary {
+	job := JobSummary{JobInfo: s.Info()}
+	job.addSummary(&s)
+	return job
 }
 
 // addForgotten adds to a page of the queue's jobs those of which only the result and the summary are
@@ -121,14 +110,7 @@ func (jq *jobQueries) addForgotten(ctx context.Context, q JobQuery, page JobPage
 
 // withResults returns the jobs that match the query and whose result is kept.
 func (jq *jobQueries) withResults(ctx context.Context, q JobQuery, found []summaries.Summary) (kept []JobSummary, _ error) {
-	var matching []JobSummary
-	for i := range found {
-		job := JobSummary{JobInfo: found[i].Info()}
-		job.addSummary(&found[i])
-		if q.matches(job.JobInfo) && q.matchesTypeAndTime(job) {
-			matching = append(matching, job)
-		}
-	}
+	matching := q.filter(mapped(found, forgottenJob))
 	if len(matching) == 0 {
 		return nil, nil
 	}

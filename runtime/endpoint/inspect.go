@@ -37,7 +37,10 @@ func (jq *jobQueries) inspect(ctx context.Context, messageID string) (JobDetails
 	}
 	jobs := []JobSummary{{JobInfo: stored.JobInfo}}
 	_ = jq.addTypes(ctx, jobs) // a look-up must not fail for lack of the type
-	details := detailsOf(stored, jobs[0])
+	job := jobs[0]
+	details := JobDetails{JobDetails: stored, Type: job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt}
+	details.JobInfo = job.JobInfo
+	details.Worker = job.Worker
 	if stored.Status == queue.StatusStored {
 		details.JobProgress, err = jq.progress(ctx, stored.JobRef)
 	}
@@ -149,11 +152,11 @@ func (jq *jobQueries) scanJobs(ctx context.Context, q JobQuery) (JobPage, error)
 	if err != nil {
 		return JobPage{}, queueError("listing jobs", err)
 	}
-	jobs, err := jq.summarize(ctx, slices.DeleteFunc(infos, func(info queue.JobInfo) bool { return !q.matches(info) }))
+	jobs, err := jq.summarize(ctx, slices.DeleteFunc(infos, func(info queue.JobInfo) bool { return !q.matchesKeyAndID(info) }))
 	if err != nil {
 		return JobPage{}, err
 	}
-	page := JobPage{Jobs: q.selectByTypeAndTime(jobs), Next: next}
+	page := JobPage{Jobs: q.filter(jobs), Next: next}
 	if listsConfirmed := q.State == "" || q.State == queue.StatusConfirmed; listsConfirmed && jq.results.enabled() {
 		return jq.addForgotten(ctx, q, page)
 	}
@@ -196,7 +199,7 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	page := JobPage{Next: next}
 	for i, info := range infos {
 		// The job may have ended meanwhile, and two keys may have one hash.
-		if info.Status == queue.StatusStored && q.matches(info) {
+		if info.Status == queue.StatusStored && q.matchesKeyAndID(info) {
 			page.Jobs = append(page.Jobs, summaryOf(info, listed[i]))
 		}
 	}
@@ -206,7 +209,7 @@ func (jq *jobQueries) listStored(ctx context.Context, q JobQuery) (JobPage, erro
 	if err := jq.addTypes(ctx, page.Jobs); err != nil {
 		return JobPage{}, err
 	}
-	page.Jobs = q.selectByTypeAndTime(page.Jobs)
+	page.Jobs = q.filter(page.Jobs)
 	return page, nil
 }
 
@@ -220,20 +223,20 @@ func (jq *jobQueries) addExcusedFailures(jobs []JobSummary) {
 	}
 }
 
-// matches reports whether a job has the key and the id prefix. No index knows the ids, so a prefix
+// matchesKeyAndID reports whether a job has the key and the id prefix. No index knows the ids, so a prefix
 // thins a page out after it is read.
-func (q JobQuery) matches(info queue.JobInfo) bool {
+func (q JobQuery) matchesKeyAndID(info queue.JobInfo) bool {
 	return (q.Key == "" || info.Schedule.Key == q.Key) && strings.HasPrefix(info.MessageID, q.IDPrefix)
 }
 
-// matchesTypeAndTime checks the rest of the query, which needs addTypes.
-func (q JobQuery) matchesTypeAndTime(job JobSummary) bool {
+// Matches reports whether a job fits the query's Key, IDPrefix, Type and Since.
+func (q JobQuery) Matches(job JobSummary) bool {
 	old := job.StoredAt.Before(q.Since) && job.EndedAt.Before(q.Since) && job.Since.Before(q.Since)
-	return !old && (q.Type == "" || q.Type == cmp.Or(job.Type, cloudevents.DefaultType))
+	return !old && q.matchesKeyAndID(job.JobInfo) && cloudevents.Selects(q.Type, job.Type)
 }
 
-func (q JobQuery) selectByTypeAndTime(jobs []JobSummary) []JobSummary {
-	return slices.DeleteFunc(jobs, func(job JobSummary) bool { return !q.matchesTypeAndTime(job) })
+func (q JobQuery) filter(jobs []JobSummary) []JobSummary {
+	return slices.DeleteFunc(jobs, func(job JobSummary) bool { return !q.Matches(job) })
 }
 
 func summaryOf(info queue.JobInfo, listed delivery.ListedJob) JobSummary {

@@ -61,9 +61,11 @@ func (p *Producer) Inspect(ctx context.Context, messageID string) (JobDetails, e
 	return p.queries.inspect(ctx, messageID)
 }
 
-// InspectResult is Inspect for a job whose id is forgotten and whose result is kept. It has the errors of Result.
-func (p *Producer) InspectResult(ctx context.Context, messageID string) (JobDetails, error) {
-	return p.queries.inspectResult(ctx, messageID)
+// DescribeForgotten returns the summaries of confirmed jobs that DescribeJobs no longer finds. A job
+// without one has an empty MessageID.
+func (p *Producer) DescribeForgotten(ctx context.Context, refs []queue.JobRef) ([]JobSummary, error) {
+	found, err := p.queue.tasks.summaries.Read(ctx, refs)
+	return mapped(found, forgottenJob), queueError("reading the summaries of jobs", err)
 }
 
 // JobTypes returns the JobSummary.Type of each job, whatever its state.

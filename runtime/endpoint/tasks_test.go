@@ -120,8 +120,9 @@ func TestAJobIsListedAsLongAsItsResultIsKept(t *testing.T) {
 			f.start(t)
 		}
 		<-time.After(time.Second)
-		job, err := f.producer.InspectResult(t.Context(), "a")
+		found, err := f.producer.DescribeForgotten(t.Context(), []queue.JobRef{{MessageID: "a", StoreSeq: 1}})
 		f.must(err)
+		job := found[0]
 		since := func(at time.Time) time.Duration { return at.Sub(began).Round(time.Second) }
 		if got := fmt.Sprint(since(job.StoredAt), since(job.StartedAt), since(job.EndedAt)); got != "0s 2s 5s" || job.Worker == "" {
 			t.Errorf("stored, started and ended at %s, on the worker %q", got, job.Worker)

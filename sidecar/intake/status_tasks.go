@@ -29,7 +29,7 @@ func tasksView(report tasks.Report) *jobjson.Tasks {
 	}
 	view.Items = append(view.Items, working...)
 	if name := report.NeedsOwnKey; name != "" {
-		view.Advice = fmt.Sprintf("The task %s fails while others succeed. Set spec.keys.defaultKey to Type, so that it is slowed alone.", name)
+		view.Advice = fmt.Sprintf("The task %s fails while others succeed. Set spec.keys.defaultKey to Type, so that it does not hold them up.", name)
 	}
 	return view
 }

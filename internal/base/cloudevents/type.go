@@ -1,5 +1,7 @@
 package cloudevents
 
+import "cmp"
+
 // DefaultType is the type of a job that was submitted without one.
 const DefaultType = "dev.workpulling.job"
 
@@ -12,4 +14,9 @@ func TypeOf(headers map[string]string) string {
 		return name
 	}
 	return ""
+}
+
+// Selects reports whether a filter matches a result of TypeOf. An empty filter matches all.
+func Selects(filter, jobType string) bool {
+	return filter == "" || filter == cmp.Or(jobType, DefaultType)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
 	"github.com/workpulling/workpulling/internal/producer/jobjson"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -68,7 +69,7 @@ func (s Service) DeadLetters(ctx context.Context, filter DeadLetterFilter, after
 		}
 		for i, letter := range page {
 			after = letter.StoreSeq
-			if filter.matches(letter) && matchesType(filter.Type, types[i]) {
+			if filter.matches(letter) && cloudevents.Selects(filter.Type, types[i]) {
 				letters = append(letters, letter)
 			}
 			if len(letters) == limit {

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -19,17 +18,11 @@ func Narrowed(q endpoint.JobQuery) bool {
 	return q.Key != "" || q.IDPrefix != "" || q.Type != "" || !q.Since.IsZero()
 }
 
-func matchesType(want, jobType string) bool {
-	return want == "" || want == cmp.Or(jobType, jobjson.DefaultType)
-}
-
-// matchesMember checks a batch's job against all of a query but the id prefix.
+// matchesMember checks a batch's job against a query.
 func matchesMember(q endpoint.JobQuery, job endpoint.JobSummary) bool {
 	retries := q.State == jobjson.StateRetrying && retrying(job)
 	inState := q.State == "" || q.State == job.Status || q.State == string(job.Phase) || retries
-	hasKey := q.Key == "" || q.Key == job.Schedule.Key
-	old := job.StoredAt.Before(q.Since) && job.EndedAt.Before(q.Since) && job.Since.Before(q.Since)
-	return inState && hasKey && !old && matchesType(q.Type, job.Type)
+	return inState && q.Matches(job)
 }
 
 // stateGuard starts the state of a gRPC filter with a type or a time. Older producers ignore unknown

@@ -54,14 +54,26 @@ func (s Service) describeFirst(ctx context.Context, ids ...string) (job endpoint
 		return job, err
 	}
 	for _, id := range ids {
-		switch kept, err := producer.InspectResult(ctx, id); {
+		switch result, err := producer.Result(ctx, id); {
 		case err == nil:
-			return kept, nil
+			return describeResult(ctx, producer, result), nil
 		case !errors.Is(err, endpoint.ErrNotFound) && !errors.Is(err, endpoint.ErrResultsOff) && !errors.Is(err, errors.ErrUnsupported):
 			return job, err
 		}
 	}
 	return job, err
+}
+
+// describeResult describes a job of which only the result, and perhaps the summary, is left.
+func describeResult(ctx context.Context, producer *endpoint.Producer, result queue.StoredResult) endpoint.JobDetails {
+	found, _ := producer.DescribeForgotten(ctx, []queue.JobRef{result.JobRef}) // an error leaves the summary empty
+	job := found[0]
+	job.JobRef = result.JobRef
+	return endpoint.JobDetails{
+		JobDetails:  queue.JobDetails{JobInfo: job.JobInfo, Submitter: result.Submitter},
+		JobProgress: endpoint.JobProgress{Worker: job.Worker},
+		Type:        job.Type, StartedAt: job.StartedAt, EndedAt: job.EndedAt,
+	}
 }
 
 // describe returns all that is known about a job. If the details are unavailable, for example because
