@@ -26,6 +26,7 @@ class Intake(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         self.server.bodies.append(self.rfile.read(int(self.headers.get("content-length", 0))))
+        self.server.paths.append(self.path)
         self.server.requests.append(self.headers)
         if answer := self.server.answers.pop(0) if self.server.answers else (202, {}, '{"id": "a"}'):
             self.send_response(answer[0])
@@ -41,6 +42,7 @@ class Intake(http.server.BaseHTTPRequestHandler):
 def intake(*answers, tls=None):
     with http.server.HTTPServer(("127.0.0.1", 0), Intake) as server:
         server.answers, server.requests, server.bodies = list(answers), [], []
+        server.paths = []
         server.url = f"http{'s' * bool(tls)}://127.0.0.1:{server.server_port}"
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
@@ -292,3 +294,14 @@ def test_callbacks():
         headers[chance.choice(list(headers))] = "".join(chance.choices("v1, .9²٣é\ud800", k=chance.randrange(30)))
         with pytest.raises(workpulling.InvalidSignature):
             verify_callback(b"{}", headers, new)
+
+
+def test_a_type_is_any_printable_text():
+    with intake() as server:
+        client = Client("f", url=server.url)
+        for type in ("", " a", "a\n", print):
+            for call in (client.submit, client.map):
+                with pytest.raises(workpulling.InvalidRequest, match="the type"):
+                    call([1], type=type)
+        client.submit(1, type="é/a")
+    assert [request["workpulling-type"] for request in server.requests] == ["%C3%A9%2Fa"]

@@ -61,8 +61,9 @@ def echo(annotation, received):
 
 
 def deliver(app, type, payload):
-    headers = JOB | {"ce-type": type, "x-workpulling-flow": "shop"}
-    return post(app, headers=headers, content=payload if isinstance(payload, bytes) else json.dumps(payload))
+    with intake((200, {}, "{}")) as sidecar:
+        headers = JOB | {"ce-type": type, "x-workpulling-flow": "shop", "workpulling-job-url": sidecar.url}
+        return post(app, headers=headers, content=payload if isinstance(payload, bytes) else json.dumps(payload))
 
 
 @pytest.fixture(params=["with Pydantic", "without Pydantic"])

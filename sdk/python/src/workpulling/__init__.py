@@ -21,6 +21,7 @@ from ._errors import (
     WorkpullingError,
 )
 from ._job import Job, current_job
+from ._listing import JobCounts
 from ._operations import JobStatus
 from ._tasks import App, Task
 from ._worker import Worker, worker
@@ -40,6 +41,7 @@ __all__ = [
     "InvalidSignature",
     "Job",
     "JobCancelled",
+    "JobCounts",
     "JobFailed",
     "JobHandle",
     "JobStatus",

@@ -1,10 +1,11 @@
-"""The plain and the async client. Both only run the steps of _operations and _map."""
+"""The plain and the async client. Both only run the steps of _operations, _listing and _map."""
 
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Self, Unpack, cast
 
 from ._connection import AsyncConnection, Connection, Location, checked_name
+from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
 from ._operations import Flow, JobOptions, JobStatus, outcome_of
 from ._values import encode_payload
@@ -37,6 +38,7 @@ class Client:
         self,
         payload: object,
         *,
+        type: str | None = None,
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
@@ -44,10 +46,11 @@ class Client:
     ) -> "JobHandle":
         """Returns once the job is stored. Repeating the call with the same id stores no second job.
 
-        The job joins the batch with the name in batch. After timeout seconds, the call raises Unavailable.
+        type is the name of the job's task. The job joins the batch with the name in batch.
+        After timeout seconds, the call raises Unavailable.
         """
         return self.job(
-            self._connection.run(self._flow.submit(encode_payload(payload), None, id, batch, timeout, **options))
+            self._connection.run(self._flow.submit(encode_payload(payload), type, id, batch, timeout, **options))
         )
 
     def job(self, id: str) -> "JobHandle":
@@ -58,13 +61,14 @@ class Client:
         self,
         payloads: Iterable[object],
         *,
+        type: str | None = None,
         batch: str | None = None,
         resume: bool = False,
         window: int = 10_000,
         **options: Unpack[JobOptions],
     ) -> "Results":
         """Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError."""
-        return Results(BatchRun(self._flow, payloads, batch, resume, window, options), self._connection)
+        return Results(BatchRun(self._flow, payloads, batch, resume, window, options, type), self._connection)
 
     def close_batch(self, name: str) -> None:
         """Says that no more jobs follow, so that the batch completes when its jobs have ended. It can be empty."""
@@ -77,6 +81,18 @@ class Client:
             items, after = self._connection.run(self._flow.batch_page(name, after))
             for item in items:
                 yield item["id"], outcome_of(item)
+
+    def counts(self) -> JobCounts:
+        """Counts the flow's unfinished jobs and dead letters. The account needs the verb browse."""
+        return self._connection.run(count_jobs(self._flow))
+
+    def jobs(self, **filter: Unpack[JobFilter]) -> Iterator[JobStatus]:
+        """Yields the flow's jobs, oldest first, and reads pages as you iterate. The account needs the verb browse."""
+        query = query_of(filter)
+        after: int | None = 0
+        while after is not None:
+            jobs, after = self._connection.run(job_page(self._flow, query, after))
+            yield from jobs
 
     def close(self) -> None:
         self._connection.close()
@@ -145,13 +161,14 @@ class AsyncClient:
         self,
         payload: object,
         *,
+        type: str | None = None,
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
         **options: Unpack[JobOptions],
     ) -> "AsyncJobHandle":
         return self.job(
-            await self._connection.run(self._flow.submit(encode_payload(payload), None, id, batch, timeout, **options))
+            await self._connection.run(self._flow.submit(encode_payload(payload), type, id, batch, timeout, **options))
         )
 
     def job(self, id: str) -> "AsyncJobHandle":
@@ -161,12 +178,13 @@ class AsyncClient:
         self,
         payloads: Iterable[object],
         *,
+        type: str | None = None,
         batch: str | None = None,
         resume: bool = False,
         window: int = 10_000,
         **options: Unpack[JobOptions],
     ) -> "AsyncResults":
-        return AsyncResults(BatchRun(self._flow, payloads, batch, resume, window, options), self._connection)
+        return AsyncResults(BatchRun(self._flow, payloads, batch, resume, window, options, type), self._connection)
 
     async def close_batch(self, name: str) -> None:
         await self._connection.run(self._flow.close_batch(name))
@@ -177,6 +195,17 @@ class AsyncClient:
             items, after = await self._connection.run(self._flow.batch_page(name, after))
             for item in items:
                 yield item["id"], outcome_of(item)
+
+    async def counts(self) -> JobCounts:
+        return await self._connection.run(count_jobs(self._flow))
+
+    async def jobs(self, **filter: Unpack[JobFilter]) -> AsyncIterator[JobStatus]:
+        query = query_of(filter)
+        after: int | None = 0
+        while after is not None:
+            jobs, after = await self._connection.run(job_page(self._flow, query, after))
+            for job in jobs:
+                yield job
 
     async def close(self) -> None:
         await self._connection.close()

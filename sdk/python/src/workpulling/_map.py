@@ -24,7 +24,7 @@ from ._errors import (
     error_of,
 )
 from ._job import DEFAULT_TYPE, log
-from ._operations import PAGE_JOBS, Flow, JobOptions, option_headers, outcome_of
+from ._operations import PAGE_JOBS, Flow, JobOptions, checked_text, option_headers, outcome_of
 from ._task_codec import TaskCodec
 from ._values import encode_payload
 from ._warning import WarningLog
@@ -63,6 +63,7 @@ class BatchRun:
         resume: bool,
         window: int,
         options: JobOptions,
+        type: str | None = None,
         task: TaskCodec | None = None,
     ) -> None:
         if isinstance(payloads, str | bytes | dict):
@@ -76,6 +77,7 @@ class BatchRun:
         self._name = quote(self.batch, safe="")
         self._payloads = enumerate(payloads, 1)
         self._window = window
+        self._type = DEFAULT_TYPE if type is None else checked_text("type", type)
         self._task = task
         self._content_type = options.get("content_type")
         self._replaces = options.get("replace")
@@ -199,7 +201,7 @@ class BatchRun:
 
     def _take(self, count: int) -> None:
         size, until = 0, time.monotonic() + _CHUNK_SECONDS
-        type, encode = (self._task.name, self._task.encode_call) if self._task else (DEFAULT_TYPE, encode_payload)
+        encode = self._task.encode_call if self._task else encode_payload
         for number, payload in self._payloads:
             entry, self._empty = _Entry(b""), False
             self._entries.append(entry)
@@ -208,7 +210,7 @@ class BatchRun:
             except (TypeError, ValueError) as error:
                 entry.outcome = InvalidRequest(f"payload {number}: {error}")
             else:
-                event = {"specversion": "1.0", "type": type, "source": f"batches/{self._name}"}
+                event = {"specversion": "1.0", "type": self._type, "source": f"batches/{self._name}"}
                 event |= {"id": str(number), "datacontenttype": self._content_type or content_type}
                 entry.event = _codec.to_json(event | {"data_base64": base64.b64encode(body).decode()})
                 self._unsent.append(entry)

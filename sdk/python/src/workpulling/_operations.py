@@ -42,6 +42,9 @@ _WARNING_SECONDS = 10
 _UNAUTHORIZED_RETRIES = 4
 PAGE_JOBS = 1000
 
+State = Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
+Phase = Literal["scheduled", "blocked", "runnable", "running"]
+
 
 def _job_path(id: str) -> str:
     return f"jobs/{quote(id, safe='')}"
@@ -49,6 +52,17 @@ def _job_path(id: str) -> str:
 
 def _batch_path(name: str) -> str:
     return f"batches/{quote(name, safe='')}"
+
+
+def checked_text(name: str, text: str) -> str:
+    """Refuses text that a header would change or cannot carry."""
+    if not isinstance(text, str) or not text or text != text.strip() or not text.isprintable():
+        raise InvalidRequest(f"the {name} {text!r} must be printable text without spaces around it")
+    return text
+
+
+def _time_of(text: str | None) -> datetime.datetime | None:
+    return datetime.datetime.fromisoformat(text) if text else None
 
 
 class JobOptions(TypedDict, total=False):
@@ -89,13 +103,21 @@ class JobStatus:
     """A job as its flow sees it. attempts counts the failed ones, and details is the intake's whole answer."""
 
     id: str
-    state: Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
-    phase: Literal["scheduled", "blocked", "runnable", "running"] | None
+    state: State
+    phase: Phase | None
     attempts: int
     reason: str | None
     percent: float | None
     message: str | None
     details: Mapping[str, Any] = dataclasses.field(repr=False)
+    type: str | None = None
+    key: str | None = None
+    worker: str | None = None
+    stored_at: datetime.datetime | None = None
+    started_at: datetime.datetime | None = None
+    ended_at: datetime.datetime | None = None
+    duration: float | None = None
+    """The seconds that the last attempt of a finished job took."""
 
     @classmethod
     def _of(cls, job: Mapping[str, Any]) -> "JobStatus":
@@ -110,6 +132,13 @@ class JobStatus:
             progress.get("percent"),
             progress.get("message"),
             job,
+            type=job.get("type"),
+            key=job.get("key"),
+            worker=job.get("worker"),
+            stored_at=_time_of(job.get("storedAt")),
+            started_at=_time_of(job.get("startedAt")),
+            ended_at=_time_of(job.get("endedAt")),
+            duration=job.get("durationSeconds"),
         )
 
 
@@ -206,9 +235,7 @@ class Flow:
     ) -> Steps[str]:
         """Takes a body with its content type, and returns the job's message id."""
         deadline = None if timeout is None else time.monotonic() + timeout
-        key = uuid.uuid4().hex if id is None else str(id)
-        if not key or key != key.strip() or not key.isprintable():  # a header would change or refuse it
-            raise InvalidRequest(f"the id {key!r} must be printable text without spaces around it")
+        key = uuid.uuid4().hex if id is None else checked_text("id", str(id))
         body, content_type = payload
         headers = option_headers(options)
         headers |= {"Idempotency-Key": key, "Content-Type": options.get("content_type") or content_type}
@@ -217,7 +244,7 @@ class Flow:
                 raise InvalidRequest("the name of a batch must not be empty")
             headers["Workpulling-Batch"] = quote(batch, safe="")
         if type is not None:
-            headers["Workpulling-Type"] = quote(type, safe="")
+            headers["Workpulling-Type"] = quote(checked_text("type", type), safe="")
         try:
             response = yield from self.send(Request("POST", "jobs", headers, body, deadline=deadline), key, deadline)
         except InvalidRequest as error:

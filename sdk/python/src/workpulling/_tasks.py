@@ -13,6 +13,7 @@ from ._connection import Location, Steps
 from ._errors import Delay, Reject, UnknownTask, WorkpullingError
 from ._hooks import Around
 from ._job import DEFAULT_TYPE, Job, log
+from ._limits import Duration, limits_of
 from ._map import BatchRun
 from ._operations import JobOptions, option_headers
 from ._task_codec import TaskCodec, UnknownArgument
@@ -56,7 +57,10 @@ class Task(Generic[P, R, Returned]):
         timeout: float | None = None,
         **options: Unpack[JobOptions],
     ) -> Self:
-        """Returns a copy of the task that submits with these options of Client.submit."""
+        """Returns a copy of the task that submits with these options of Client.submit.
+
+        timeout limits the submitting call. The timeout of App.task limits an attempt.
+        """
         option_headers(options)  # refuses unknown ones
         if options.get("content_type"):
             raise TypeError("a task's payload is JSON, so it takes no content_type")
@@ -150,7 +154,9 @@ class Task(Generic[P, R, Returned]):
         self._codec.check_arity(len(iterables))
         empty = all(isinstance(iterable, Sized) and not len(iterable) for iterable in iterables)
         calls = () if empty else zip(*iterables, strict=True)
-        return BatchRun(client._flow, calls, options.pop("batch", None), resume, window, options, self._codec)
+        return BatchRun(
+            client._flow, calls, options.pop("batch", None), resume, window, options, self.name, self._codec
+        )
 
 
 class _Decorator(Protocol):
@@ -196,25 +202,54 @@ class App(_Service):
 
     @overload
     def task(
-        self, function: Callable[P, Coroutine[Any, Any, R]], /, *, name: str | None = None, attempts: int | None = None
+        self,
+        function: Callable[P, Coroutine[Any, Any, R]],
+        /,
+        *,
+        name: str | None = None,
+        attempts: int | None = None,
+        timeout: Duration | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
     ) -> Task[P, R, Coroutine[Any, Any, R]]: ...
     @overload
     def task(
-        self, function: Callable[P, R], /, *, name: str | None = None, attempts: int | None = None
+        self,
+        function: Callable[P, R],
+        /,
+        *,
+        name: str | None = None,
+        attempts: int | None = None,
+        timeout: Duration | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
     ) -> Task[P, R, R]: ...
     @overload
-    def task(self, /, *, name: str | None = None, attempts: int | None = None) -> _Decorator: ...
     def task(
-        self, function: Callable[..., Any] | None = None, /, *, name: str | None = None, attempts: int | None = None
+        self,
+        /,
+        *,
+        name: str | None = None,
+        attempts: int | None = None,
+        timeout: Duration | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
+    ) -> _Decorator: ...
+    def task(
+        self,
+        function: Callable[..., Any] | None = None,
+        /,
+        *,
+        name: str | None = None,
+        attempts: int | None = None,
+        timeout: Duration | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
     ) -> Any:
         """Makes a task of a plain or async function. name is the function's by default.
 
-        attempts lowers the flow's limit for this task.
+        attempts lowers the flow's limit for this task, and timeout the seconds that the pool gives an attempt.
+        backoff is the first and the longest pause before a retry, in seconds.
         """
-        if attempts is not None and (type(attempts) is not int or attempts < 1):
-            raise ValueError("attempts must be a whole number of at least 1")
+        limits = limits_of(attempts, timeout, backoff)
         if function is None:
-            return functools.partial(self.task, name=name, attempts=attempts)
+            return functools.partial(self.task, name=name, attempts=attempts, timeout=timeout, backoff=backoff)
         if not callable(function):
             raise TypeError(f"task takes a function; to name one, write task(name={function!r})")
         name = getattr(function, "__name__", "") if name is None else name
@@ -231,7 +266,7 @@ class App(_Service):
                 raise self._delay(str(error), Delay) from None
 
         process = process_of(function, lambda arguments, _: functools.partial(function, **arguments), self._around)
-        self._routes[name] = Route(decode, process, task._codec.dump_result, attempts)
+        self._routes[name] = Route(decode, process, task._codec.dump_result, limits)
         self._codecs.append(task._codec)
         self._async_handlers.add(inspect.iscoroutinefunction(function))
         return task

@@ -15,6 +15,7 @@ from ._answer import Answer, Dump, answer_of
 from ._errors import Cancelled
 from ._hooks import Around, caller_of
 from ._job import Job, running
+from ._limits import Limits, LimitSender
 from ._logs import prepare_output
 from ._process import call, restore_signals_in_children, warn_of_blocked_loop
 from ._signature import Handler, parameters_of
@@ -37,7 +38,7 @@ class Route(NamedTuple):
     decode: _codec.Decoder
     process: Process
     dump: Dump | None = None
-    attempts: int | None = None
+    limits: Limits | None = None
 
 
 class _Service(abc.ABC):
@@ -45,6 +46,7 @@ class _Service(abc.ABC):
 
     def __init__(self, startup: Startup | None) -> None:
         self._startup = startup
+        self._limit_sender = LimitSender()
         self._started = False
         self._starting = asyncio.Lock()
         self._variables: dict[contextvars.ContextVar[Any], object] = {}  # as startup has left them
@@ -143,12 +145,15 @@ class _Service(abc.ABC):
                 for variable, setting in self._variables.items():
                     variable.set(setting)
                 running.set(job)
-                decode, process, dump, attempts = self._route(job)
+                decode, process, dump, limits = self._route(job)
+                if limits is not None:  # before decode, which runs the app's validators
+                    attempts = limits.attempts
+                    await self._limit_sender.declare(limits, job)
                 payload = decode(body, job.headers.get("content-type", ""))
                 if "workpulling-checkpoint-bytes" in job.headers:
                     await asyncio.to_thread(job._load_checkpoint)
                 value = await process(payload, job)
-            except Exception as error:
+            except (Exception, Cancelled) as error:
                 value = error
             finally:
                 watch.cancel()

@@ -42,6 +42,7 @@ class Outcome:
 class _Options(TypedDict, total=False):
     id: str
     attempt: int
+    last_attempt: bool
     key: str
     flow: str
     checkpoint: object
@@ -64,6 +65,7 @@ class _RecordedJob(Job):
             }
         )
         self.checkpoint = json.loads(_codec.to_json(options.get("checkpoint")))
+        self.last_attempt = options.get("last_attempt", False)
         self.reports: list[Progress] = []
         self._cancelled = options.get("cancelled", False)
         self._draining = options.get("draining", False)

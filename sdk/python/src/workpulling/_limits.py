@@ -1,0 +1,96 @@
+"""The limits of a task, and their declaration to the sidecar as an attempt starts."""
+
+import datetime
+from typing import NamedTuple
+
+from ._codec import JSON, decode_result, to_json
+from ._errors import Cancelled
+from ._job import Job, log
+from ._sidecar import SidecarConnections
+
+Duration = float | datetime.timedelta
+
+_MIN_SECONDS = 0.001
+_MAX_SECONDS = 86400
+_FAILED = "job %r runs without its task's limits, because PUT /limits failed: %s"
+_OLD_SIDECAR = (
+    "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; "
+    "upgrade Workpulling, and restart the pool's workers"
+)
+
+
+class Limits(NamedTuple):
+    attempts: int | None
+    has_durations: bool
+    declaration: bytes
+
+
+def limits_of(
+    attempts: int | None, timeout: Duration | None, backoff: tuple[Duration, Duration] | None
+) -> Limits | None:
+    """Returns None for a task without limits, and raises ValueError for a wrong one."""
+    members: dict[str, float] = {}
+    if attempts is not None:
+        if type(attempts) is not int or attempts < 1:
+            raise ValueError("attempts must be a whole number of at least 1")
+        members["maxAttempts"] = attempts
+    if timeout is not None:
+        members["timeoutSeconds"] = _seconds("timeout", timeout)
+    if backoff is not None:
+        if not isinstance(backoff, tuple | list) or len(backoff) != 2:
+            raise ValueError("backoff must be the first and the longest pause in seconds, such as (10, 600)")
+        first, longest = (_seconds("each pause of backoff", pause) for pause in backoff)
+        if first > longest:
+            raise ValueError("backoff must start with the shorter pause, such as (10, 600)")
+        members |= {"initialBackoffSeconds": first, "maxBackoffSeconds": longest}
+    return Limits(attempts, timeout is not None or backoff is not None, to_json(members)) if members else None
+
+
+def _seconds(name: str, value: Duration) -> float:
+    seconds = value.total_seconds() if isinstance(value, datetime.timedelta) else value
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not _MIN_SECONDS <= seconds <= _MAX_SECONDS:
+        raise ValueError(f"{name} must be a number of seconds from {_MIN_SECONDS} to {_MAX_SECONDS}")
+    return seconds
+
+
+class LimitSender:
+    """Declares the limits of one worker's tasks."""
+
+    def __init__(self) -> None:
+        self._unsupported = False
+        self._warned: set[str] = set()
+        self._connections = SidecarConnections()
+
+    async def declare(self, limits: Limits, job: Job) -> None:
+        """Returns once the sidecar has answered, or raises Cancelled if the attempt is over."""
+        if limits.attempts is not None and job.attempt >= limits.attempts:
+            job.last_attempt = True
+        url = job.headers.get("workpulling-job-url")  # run_job has none
+        if url and not self._unsupported:
+            await self._send(f"{url}/limits", limits, job)
+        if self._unsupported and limits.has_durations:
+            self._warn_once(_OLD_SIDECAR, _OLD_SIDECAR)
+
+    async def _send(self, url: str, limits: Limits, job: Job) -> None:
+        try:
+            status, body = await self._connections.put(url, limits.declaration)
+        except OSError as error:
+            log.warning(_FAILED, job.id, error)
+            return
+        match status:
+            case 200:
+                answer = decode_result(body, JSON)
+                if isinstance(answer, dict) and answer.get("warning"):
+                    self._warn_once(job.type, f"task {job.type}: {answer['warning']}")
+            case 404:
+                self._unsupported = True
+            case 410:
+                job._cancel()
+                raise Cancelled("the attempt ended before its task started")
+            case _:
+                log.warning(_FAILED, job.id, body.decode(errors="replace").strip())
+
+    def _warn_once(self, subject: str, warning: str) -> None:
+        if subject not in self._warned:
+            self._warned.add(subject)
+            log.warning("%s", warning)

@@ -1,0 +1,80 @@
+"""Counts and lists the jobs of a flow."""
+
+import dataclasses
+import datetime
+import re
+from typing import Literal, TypedDict
+from urllib.parse import urlencode
+
+import httpx
+
+from ._connection import Request, Steps
+from ._errors import AccessDenied, InvalidRequest, Unavailable
+from ._operations import Flow, JobStatus, Phase, State
+
+
+@dataclasses.dataclass(frozen=True)
+class JobCounts:
+    """The unfinished jobs of a flow by phase, and its dead letters."""
+
+    scheduled: int
+    blocked: int
+    runnable: int
+    running: int
+    dead_letters: int
+
+
+class JobFilter(TypedDict, total=False):
+    """Selects the jobs that match all members. since is a time, or how long ago, in seconds or as a timedelta."""
+
+    state: State | Phase | Literal["retrying"] | None
+    type: str | None
+    key: str | None
+    since: float | datetime.timedelta | datetime.datetime | None
+
+
+def query_of(filter: JobFilter) -> dict[str, str]:
+    if unknown := filter.keys() - JobFilter.__annotations__.keys():
+        raise TypeError(f"unknown option {min(unknown)}")
+    query = {name: str(value) for name, value in filter.items() if value is not None}
+    since = filter.get("since")
+    if isinstance(since, int | float):
+        since = datetime.timedelta(seconds=since)
+    if isinstance(since, datetime.timedelta):
+        since = datetime.datetime.now(datetime.UTC) - since
+    if isinstance(since, datetime.datetime):
+        query["since"] = since.astimezone(datetime.UTC).isoformat()
+    return query
+
+
+def count_jobs(flow: Flow) -> Steps[JobCounts]:
+    status = (yield from _browse(flow, "status")).json()
+    if (counts := status.get("counts")) is None:
+        raise Unavailable(f"flow {flow.name} has no counts in the state {status['state']}; try again later")
+    return JobCounts(*(counts[name] for name in ("scheduled", "blocked", "runnable", "running", "deadLetters")))
+
+
+def job_page(flow: Flow, query: dict[str, str], after: int) -> Steps[tuple[list[JobStatus], int | None]]:
+    """Returns a page, which can be empty, and the position of the next one if there is one."""
+    try:
+        page = (yield from _browse(flow, "jobs?" + urlencode(query | {"after": str(after)}))).json()
+    except InvalidRequest as error:
+        if not (unknown := re.search(r'parameter "(type|since)" is not one of', str(error))):
+            raise
+        advice = f"the producer of flow {flow.name} is too old for the filter {unknown[1]}; upgrade the flow"
+        raise InvalidRequest(advice, problem=error.problem) from None
+    return [JobStatus._of(job) for job in page["items"]], page.get("next")
+
+
+def _browse(flow: Flow, path: str) -> Steps[httpx.Response]:
+    try:
+        return (yield from flow.send(Request("GET", path)))
+    except AccessDenied as error:
+        if error.problem != "forbidden":
+            raise
+        advice = (
+            f"to count and list jobs, run `kubectl create role browse-{flow.name} --verb=browse "
+            f"--resource=workpullingflows/jobs --resource-name={flow.name}` in the flow's namespace, "
+            "and bind that role to the app's ServiceAccount"
+        )
+        raise AccessDenied(f"{error}; {advice}", problem=error.problem) from None

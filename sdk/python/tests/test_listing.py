@@ -1,0 +1,53 @@
+"""Counts and lists, against a scripted intake."""
+
+import asyncio
+import datetime
+import json
+from urllib.parse import parse_qs
+
+import pytest
+from test_client import intake
+
+from workpulling import AccessDenied, AsyncClient, Client, InvalidRequest, Unavailable
+
+NOON = datetime.datetime(2030, 1, 2, 12, tzinfo=datetime.UTC)
+JOB = {"id": "a", "state": "confirmed", "attempts": 0}
+SUMMARY = {"type": "send", "worker": "w", "endedAt": "2030-01-02T12:00:00.000000001Z", "durationSeconds": 1.5}
+PAGES = [
+    (200, {}, json.dumps(page))
+    for page in ({"items": [JOB], "next": 4}, {"items": [], "next": 9}, {"items": [JOB | SUMMARY]})
+]
+
+
+def test_jobs_reads_pages_on_demand_and_past_an_empty_one():
+    with intake(*PAGES) as server:
+        jobs = Client("f", url=server.url).jobs(type="a&b", key=None, since=NOON)
+        assert (next(jobs).ended_at, len(server.paths)) == (None, 1)
+        assert [(job.type, job.worker, job.ended_at, job.duration) for job in jobs] == [("send", "w", NOON, 1.5)]
+    assert server.paths[-1] == "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00%2B00%3A00&after=9"
+
+
+@pytest.mark.parametrize("since", [3600, datetime.timedelta(hours=1)])
+def test_an_age_is_the_same_time_on_each_page(since):
+    async def collect():
+        return [job.type async for job in AsyncClient("f", url=server.url).jobs(since=since)]
+
+    with intake(*PAGES) as server:
+        assert asyncio.run(collect()) == [None, "send"]
+    (start,) = {parse_qs(path.partition("?")[2])["since"][0] for path in server.paths}
+    assert (datetime.datetime.now(datetime.UTC) - datetime.datetime.fromisoformat(start)).total_seconds() // 3600 == 1
+
+
+@pytest.mark.parametrize(
+    ("call", "status", "body", "kind", "text"),
+    [
+        ("counts", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
+        ("jobs", 403, {"type": "forbidden"}, AccessDenied, "--verb=browse"),
+        ("jobs", 400, {"detail": 'the parameter "since" is not one of [key]'}, InvalidRequest, "since; upgrade"),
+        ("jobs", 400, {"detail": "no such state"}, InvalidRequest, "^no such state$"),
+        ("counts", 200, {"state": "Loading"}, Unavailable, "Loading; try again"),
+    ],
+)
+def test_a_refusal_names_the_remedy(call, status, body, kind, text):
+    with intake((status, {}, json.dumps(body))) as server, pytest.raises(kind, match=text):
+        list(getattr(Client("f", url=server.url), call)())
