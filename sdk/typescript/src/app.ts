@@ -15,6 +15,7 @@ import { type Content, decodePayload, type StandardSchema } from "./codec.js";
 import { Reject, UnknownTask } from "./errors.js";
 import type { Flow } from "./flow.js";
 import { DEFAULT_TYPE, type Job } from "./job.js";
+import { type LimitOptions, limitsOf } from "./limits.js";
 import { MAP_OPTIONS, type MapOptions, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { encodeInput, NO_INPUT, type Received } from "./values.js";
@@ -22,15 +23,14 @@ import { HttpWorker, type LifecycleOptions, type Route, type Worker } from "./wo
 
 export interface AppOptions extends ClientOptions, LifecycleOptions {}
 
-export interface TaskOptions<Input = unknown> {
-  /** The attempts after which a failing job becomes a dead letter, if the flow allows more. */
-  attempts?: number;
+export interface TaskOptions<Input = unknown> extends LimitOptions {
   /** Checks the input, and can restore values that JSON lacks. It runs in the submitter and in the worker. */
   schema?: StandardSchema<Input>;
 }
 
-type TaskSubmitOptions = Omit<SubmitOptions, "contentType">;
-type TaskMapOptions = Omit<MapOptions, "contentType">;
+type SetByTask = "contentType" | "type";
+type TaskSubmitOptions = Omit<SubmitOptions, SetByTask>;
+type TaskMapOptions = Omit<MapOptions, SetByTask>;
 
 /** A function that can also run as a job. Make one with App.task. Result is what a client receives. */
 export interface Task<Input = unknown, Returned = unknown, Result = Received<Awaited<Returned>>> {
@@ -46,10 +46,10 @@ export interface Task<Input = unknown, Returned = unknown, Result = Received<Awa
   job(id: string): JobHandle<Result>;
 }
 
-const withoutContentType = <Name extends string>(names: readonly Name[]): Exclude<Name, "contentType">[] =>
-  names.filter((name): name is Exclude<Name, "contentType"> => name !== "contentType");
-const TASK_SUBMIT_OPTIONS = withoutContentType(SUBMIT_OPTIONS);
-const TASK_MAP_OPTIONS = withoutContentType(MAP_OPTIONS);
+const forTasks = <Name extends string>(names: readonly Name[]): Exclude<Name, SetByTask>[] =>
+  names.filter((name): name is Exclude<Name, SetByTask> => name !== "contentType" && name !== "type");
+const TASK_SUBMIT_OPTIONS = forTasks(SUBMIT_OPTIONS);
+const TASK_MAP_OPTIONS = forTasks(MAP_OPTIONS);
 const TASK_OPTIONS = [...new Set([...TASK_SUBMIT_OPTIONS, ...TASK_MAP_OPTIONS])];
 
 const ROLLOUT_DELAY_SECONDS = 5;
@@ -105,8 +105,8 @@ export class App implements Worker {
     handler: (input: Input) => Returned,
     options: TaskOptions<Input> = {},
   ): Task<Input, Returned> {
-    checkOptions("task", options, ["attempts", "schema"]);
-    const { attempts, schema } = options;
+    checkOptions("task", options, ["attempts", "timeout", "backoff", "schema"]);
+    const { schema } = options;
     if (!isPrintable(name) || name === DEFAULT_TYPE) {
       throw new TypeError(
         `the name of a task must be a printable string without spaces around it, other than ${DEFAULT_TYPE}`,
@@ -118,11 +118,8 @@ export class App implements Worker {
         `task ${name} needs a function of one input; pass an object, and call currentJob() for the job`,
       );
     }
-    if (attempts !== undefined && !(Number.isSafeInteger(attempts) && attempts >= 1)) {
-      throw new RangeError(`the attempts of task ${name} must be a whole number of at least 1`);
-    }
     this.#routes.set(name, {
-      attempts,
+      limits: limitsOf(name, options),
       typed: true,
       process: async (content, job) => {
         const given = job.headers["content-type"] === NO_INPUT.contentType ? undefined : content;
@@ -141,7 +138,11 @@ export class App implements Worker {
     const methods: Pick<Task<Input, Returned>, keyof Task> = {
       submit: async (input, options = {}) => {
         checkOptions("submit", merge(options), TASK_SUBMIT_OPTIONS);
-        return submit(this.#flow, await parts.encode(input), { ...merge(options), contentType: undefined }, parts.type);
+        return submit(this.#flow, await parts.encode(input), {
+          ...merge(options),
+          contentType: undefined,
+          type: parts.type,
+        });
       },
       map: (inputs, options = {}) => {
         checkOptions("map", merge(options), TASK_MAP_OPTIONS);

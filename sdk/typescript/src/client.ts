@@ -18,8 +18,11 @@ import {
   startWait,
   type WaitOptions,
 } from "./flow.js";
+import { DEFAULT_TYPE } from "./job.js";
+import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
 import { MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
 import { checkOptions } from "./options.js";
+import { type JobStatus, statusOf } from "./status.js";
 
 export interface ClientOptions extends Location {
   /** The seconds for which a request without success is repeated. The default is 120. */
@@ -38,35 +41,6 @@ export interface SubmitOptions extends JobOptions {
 }
 
 export const SUBMIT_OPTIONS = ["id", "batch", "timeout", ...JOB_OPTIONS] as const;
-
-/** A job as its flow sees it. */
-export interface JobStatus {
-  id: string;
-  state: "stored" | "confirmed" | "cancelled" | "dead-lettered" | "dropped";
-  phase: "scheduled" | "blocked" | "runnable" | "running" | undefined;
-  /** The attempts that have failed. */
-  attempts: number;
-  reason: string | undefined;
-  percent: number | undefined;
-  message: string | undefined;
-  /** The intake's whole answer. */
-  details: Record<string, unknown>;
-}
-
-function statusOf(answer: unknown): JobStatus {
-  type Parts = Partial<Record<"progress" | "lastFailure", Partial<JobStatus>>>;
-  const {
-    id,
-    state,
-    phase,
-    attempts,
-    reason,
-    progress: { percent, message } = {},
-    lastFailure,
-  } = answer as JobStatus & Parts;
-  const details = answer as JobStatus["details"];
-  return { id, state, phase, attempts, reason: reason ?? lastFailure?.reason, percent, message, details };
-}
 
 /** A submitted job. */
 export class JobHandle<Result = unknown> {
@@ -135,17 +109,20 @@ export function isPrintable(text: unknown): boolean {
   return typeof text === "string" && text !== "" && text === text.trim() && !/[\p{Cc}\p{Cs}]/u.test(text);
 }
 
-/** Stores one job. type is the name of its task, if it has one. */
+function checkText(name: string, text: string): void {
+  if (isPrintable(text)) return;
+  throw new InvalidRequest(`the ${name} ${JSON.stringify(text)} must be a printable string without spaces around it`);
+}
+
+/** Stores one job. */
 export async function submit<Result>(
   flow: Flow,
   { body, contentType }: Content,
   options: SubmitOptions,
-  type?: string,
 ): Promise<JobHandle<Result>> {
-  const { id = randomUUID(), batch, timeout, signal } = options;
-  if (!isPrintable(id)) {
-    throw new InvalidRequest(`the id ${JSON.stringify(id)} must be a printable string without spaces around it`);
-  }
+  const { id = randomUUID(), type, batch, timeout, signal } = options;
+  checkText("id", id);
+  if (type !== undefined) checkText("type", type);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
   if (timeout !== undefined && !(timeout > 0)) throw new RangeError("timeout must be more than 0 seconds");
   const headers = optionHeaders(options);
@@ -189,7 +166,20 @@ export class Client<Payload = unknown, Result = unknown> {
   /** Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError. */
   map(payloads: Iterable<Payload> | AsyncIterable<Payload>, options: MapOptions = {}): Results<Result> {
     checkOptions("map", options, MAP_OPTIONS);
-    return new Results(this.#flow, payloads, options);
+    const { type = DEFAULT_TYPE } = options;
+    checkText("type", type);
+    return new Results(this.#flow, payloads, options, { type, encode });
+  }
+
+  /** Counts the flow's unfinished jobs and dead letters. The account needs the verb browse. */
+  async counts(options: CallOptions = {}): Promise<JobCounts> {
+    return countJobs(this.#flow, signalOf("counts", options));
+  }
+
+  /** Yields the flow's jobs, oldest first, and reads pages as you iterate. The account needs the verb browse. */
+  jobs(filter: JobFilter = {}): AsyncGenerator<JobStatus, void> {
+    checkOptions("jobs", filter, ["state", "type", "key", "since", "signal"]);
+    return listJobs(this.#flow, filter);
   }
 
   /** Says that no more jobs follow, so that the batch completes when its jobs have ended. It can be empty. */

@@ -15,6 +15,8 @@ export interface CallOptions {
 
 /** The options that submit and map share. Numbers are seconds. */
 export interface JobOptions extends CallOptions {
+  /** The job's CloudEvents type, which is the name of its task. */
+  type?: string;
   key?: string;
   priority?: "high" | "normal" | "low";
   delay?: number;
@@ -25,6 +27,7 @@ export interface JobOptions extends CallOptions {
 }
 
 export const JOB_OPTIONS = [
+  "type",
   "key",
   "priority",
   "delay",

@@ -17,6 +17,8 @@ export interface Job {
   readonly id: string;
   /** Starts at 1. */
   readonly attempt: number;
+  /** No counted attempt remains after this one. It is false if that is not known. */
+  readonly lastAttempt: boolean;
   readonly key: string | undefined;
   /** The name of the job's flow. An older sidecar does not tell it. */
   readonly flow: string | undefined;
@@ -75,6 +77,7 @@ export class Attempt implements Job {
   readonly id: string;
   readonly attempt: number;
   readonly key: string | undefined;
+  lastAttempt: boolean;
   checkpoint: unknown;
   cancelled = false;
   draining = false;
@@ -101,6 +104,7 @@ export class Attempt implements Job {
   constructor(readonly headers: Job["headers"]) {
     this.id = unescape(headers["ce-workpullingmessageid"] ?? "");
     this.attempt = Number(headers["ce-workpullingattempt"] ?? 1);
+    this.lastAttempt = headers["workpulling-last-attempt"] === "true";
     this.key = headers["workpulling-key"] ? unescape(headers["workpulling-key"]) : undefined;
   }
 

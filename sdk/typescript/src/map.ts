@@ -1,7 +1,7 @@
 // Submits payloads as a batch, and returns their outcomes in order.
 
 import { randomUUID } from "node:crypto";
-import { type Content, decodeResult, encode } from "./codec.js";
+import { type Content, decodeResult } from "./codec.js";
 import type { Request } from "./connection.js";
 import * as errors from "./errors.js";
 import {
@@ -15,7 +15,6 @@ import {
   signalOf,
   sleep,
 } from "./flow.js";
-import { DEFAULT_TYPE } from "./job.js";
 import { WarningLog } from "./warning.js";
 
 export interface MapOptions extends JobOptions {
@@ -106,7 +105,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     flow: Flow,
     payloads: Iterable<unknown> | AsyncIterable<unknown>,
     options: MapOptions,
-    format: JobFormat = { type: DEFAULT_TYPE, encode },
+    format: JobFormat,
   ) {
     if (typeof payloads === "string" || ArrayBuffer.isView(payloads)) {
       throw new TypeError("map takes an array or another iterable of payloads; use submit for one");

@@ -27,6 +27,8 @@ export interface Outcome {
 export interface RunOptions {
   id?: string;
   attempt?: number;
+  /** The attempt is the last that the flow allows. */
+  lastAttempt?: boolean;
   key?: string;
   /** The job's type, which chooses the task of an App. */
   type?: string;
@@ -58,7 +60,17 @@ export async function runJob<Input = unknown>(
   payload: NoInfer<Input>,
   options: RunOptions = {},
 ): Promise<Outcome> {
-  checkOptions("runJob", options, ["id", "attempt", "key", "type", "flow", "checkpoint", "cancelled", "draining"]);
+  checkOptions("runJob", options, [
+    "id",
+    "attempt",
+    "lastAttempt",
+    "key",
+    "type",
+    "flow",
+    "checkpoint",
+    "cancelled",
+    "draining",
+  ]);
   const task = (target as { [TASK]?: TaskParts })[TASK];
   const worker = task?.app ?? target;
   if (!("answer" in worker)) throw new TypeError("pass an App, a task, or what worker or batchedWorker has returned");
@@ -72,6 +84,7 @@ export async function runJob<Input = unknown>(
     "workpulling-key": encodeURIComponent(options.key ?? ""),
   });
   if (options.checkpoint !== undefined) job.checkpoint = JSON.parse(toJson(options.checkpoint));
+  job.lastAttempt = options.lastAttempt ?? false;
   job.cancelled = options.cancelled ?? false;
   job.draining = options.draining ?? false;
   await (worker as HttpWorker).start();

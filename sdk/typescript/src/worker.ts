@@ -8,6 +8,7 @@ import { type Scope, tagConsole, withScope } from "./context.js";
 import { asError, isDelay, isError, responseStatusOf, ResultUnavailable, UnknownTask } from "./errors.js";
 import { reportOf, summaryOf } from "./failure.js";
 import { Attempt, type Job, optional } from "./job.js";
+import { type Limits, LimitSender } from "./limits.js";
 import { checkOptions } from "./options.js";
 import { findUnwritable, isUnfinished, whole } from "./values.js";
 
@@ -41,8 +42,7 @@ export interface Worker {
 /** How a worker runs one kind of job. */
 export interface Route {
   process: (content: Content, job: Attempt) => unknown;
-  /** The job's limit on attempts, if it has its own. */
-  attempts?: number;
+  limits?: Limits;
   /** A client relies on the type of the result, so one that would contradict it is omitted. */
   typed?: boolean;
 }
@@ -77,6 +77,7 @@ function textAnswer(status: number, text = ""): Answer {
 export class HttpWorker implements Worker {
   readonly #routeOf: (job: Job) => Route;
   readonly #options: LifecycleOptions;
+  readonly #limitSender = new LimitSender();
   #starting?: Promise<unknown>;
   #started = false;
 
@@ -147,7 +148,8 @@ export class HttpWorker implements Worker {
       const loading = job.begin();
       if (loading) await loading;
       if (!this.#started) await this.start();
-      const { process } = (route = this.#routeOf(job)); // after startup, which may add tasks
+      const { process, limits } = (route = this.#routeOf(job)); // after startup, which may add tasks
+      if (limits) await this.#limitSender.declare(limits, job);
       const { around } = this.#options;
       outcome = await (around ? runInside(around, job, () => process(content, job)) : process(content, job));
     } catch (thrown) {
@@ -223,8 +225,8 @@ function describeFailure(error: Error, job: Job, route?: Route): Answer {
     return { ...textAnswer(status, summaryOf(error)), headers, error };
   }
   if (!job.cancelled) console.error("workpulling: job %j failed in attempt %d:", job.id, job.attempt, error);
-  // Every failure tells the limit, so that the producer can keep the last attempt for another worker.
-  const headers = route?.attempts ? { "workpulling-max-attempts": route.attempts } : undefined;
+  // An older sidecar learns the limit only from this header.
+  const headers = route?.limits?.attempts ? { "workpulling-max-attempts": route.limits.attempts } : undefined;
   return { ...textAnswer(status, reportOf(error)), headers, error };
 }
 

@@ -287,3 +287,17 @@ test("callbacks", () => {
     refuses({ ...signed(0), [pick(Object.keys(signed(0)))]: text }, current);
   }
 });
+
+test("a type is any printable text", async (t) => {
+  const { url, requests } = await intake(t);
+  const client = new Client("f", { url });
+  for (const type of ["", " a", "a\n"]) {
+    await assert.rejects(client.submit(1, { type }), /the type/);
+    assert.throws(() => client.map([1], { type }), /the type/);
+  }
+  await client.submit(1, { type: "é/a" });
+  assert.deepEqual(
+    requests.map((request) => request["workpulling-type"]),
+    ["%C3%A9%2Fa"],
+  );
+});

@@ -42,8 +42,11 @@ export function recordWarnings(t: TestContext) {
 /** Serves a worker, and returns a function that sends it a job. */
 export async function serve(t: TestContext, { listener }: { listener: http.RequestListener }) {
   const url = `http://${await listen(t, http.createServer(listener))}`;
-  // A job that takes long asks its sidecar for a cancellation.
-  const sidecar = `http://${await listen(t, http.createServer())}`;
+  // The sidecar takes a task's limits, and leaves the poll for a cancellation unanswered.
+  const server = http.createServer((request, response) => {
+    if (request.url === "/limits") response.end("{}");
+  });
+  const sidecar = `http://${await listen(t, server)}`;
   return (headers: Record<string, string> = {}, body?: string) =>
     fetch(url, {
       method: "POST",

@@ -1,0 +1,71 @@
+// Counts and lists the jobs of a flow.
+
+import { AccessDenied, InvalidRequest, Unavailable } from "./errors.js";
+import { type CallOptions, type Flow, jsonOf } from "./flow.js";
+import { type JobStatus, statusOf } from "./status.js";
+
+/** The unfinished jobs of a flow by phase, and its dead letters. */
+export interface JobCounts {
+  scheduled: number;
+  blocked: number;
+  runnable: number;
+  running: number;
+  deadLetters: number;
+}
+
+/** Selects the jobs that match all members. */
+export interface JobFilter extends CallOptions {
+  state?: JobStatus["state"] | JobStatus["phase"] | "retrying";
+  type?: string;
+  key?: string;
+  /** Selects the jobs that were stored or have ended since this time, or in the last so many seconds. */
+  since?: Date | number;
+}
+
+export async function countJobs(flow: Flow, signal?: AbortSignal): Promise<JobCounts> {
+  const { counts, state } = (await browse(flow, "status", signal)) as { counts?: JobCounts; state: string };
+  if (!counts) throw new Unavailable(`flow ${flow.name} has no counts in the state ${state}; try again later`);
+  return counts;
+}
+
+export async function* listJobs(flow: Flow, filter: JobFilter): AsyncGenerator<JobStatus, void> {
+  const { state, type, key, since, signal } = filter;
+  const start = typeof since === "number" ? new Date(Date.now() - 1000 * since) : since;
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries<string | null | undefined>({
+    state,
+    type,
+    key,
+    since: start?.toISOString(),
+  })) {
+    if (value !== undefined && value !== null) query.set(name, value);
+  }
+  // An empty page can have a successor.
+  for (let after: number | undefined = 0; after !== undefined;) {
+    query.set("after", String(after));
+    const page = (await browse(flow, `jobs?${query.toString()}`, signal)) as { items: unknown[]; next?: number };
+    yield* page.items.map(statusOf);
+    after = page.next;
+  }
+}
+
+async function browse(flow: Flow, path: string, signal?: AbortSignal): Promise<unknown> {
+  try {
+    return jsonOf(await flow.send({ method: "GET", path }, { signal }));
+  } catch (error) {
+    if (error instanceof AccessDenied && error.problem === "forbidden") {
+      const advice =
+        `to count and list jobs, run \`kubectl create role browse-${flow.name} --verb=browse ` +
+        `--resource=workpullingflows/jobs --resource-name=${flow.name}\` in the flow's namespace, ` +
+        "and bind that role to the app's ServiceAccount";
+      throw new AccessDenied(`${error.message}; ${advice}`, error);
+    }
+    if (!(error instanceof InvalidRequest)) throw error;
+    const unknown = /parameter "(type|since)" is not one of/.exec(error.message)?.[1];
+    if (!unknown) throw error;
+    throw new InvalidRequest(
+      `the producer of flow ${flow.name} is too old for the filter ${unknown}; upgrade the flow`,
+      error,
+    );
+  }
+}

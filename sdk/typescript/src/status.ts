@@ -1,0 +1,58 @@
+// The status of a job, as a look-up or a list gives it.
+
+/** A job as its flow sees it. */
+export interface JobStatus {
+  id: string;
+  state: "stored" | "confirmed" | "cancelled" | "dead-lettered" | "dropped";
+  phase: "scheduled" | "blocked" | "runnable" | "running" | undefined;
+  /** The attempts that have failed. */
+  attempts: number;
+  reason: string | undefined;
+  percent: number | undefined;
+  message: string | undefined;
+  type?: string;
+  key?: string;
+  worker?: string;
+  storedAt?: Date;
+  startedAt?: Date;
+  endedAt?: Date;
+  /** The seconds that the last attempt of a finished job took. */
+  duration?: number;
+  /** The intake's whole answer. */
+  details: Record<string, unknown>;
+}
+
+interface JobJson extends Pick<
+  JobStatus,
+  "id" | "state" | "phase" | "attempts" | "reason" | "type" | "key" | "worker"
+> {
+  progress?: { percent?: number; message?: string };
+  lastFailure?: { reason?: string };
+  storedAt?: string;
+  startedAt?: string;
+  endedAt?: string;
+  durationSeconds?: number;
+}
+
+const dateOf = (text?: string): Date | undefined => (text ? new Date(text) : undefined);
+
+export function statusOf(answer: unknown): JobStatus {
+  const job = answer as JobJson;
+  return {
+    id: job.id,
+    state: job.state,
+    phase: job.phase,
+    attempts: job.attempts,
+    reason: job.reason ?? job.lastFailure?.reason,
+    percent: job.progress?.percent,
+    message: job.progress?.message,
+    type: job.type,
+    key: job.key,
+    worker: job.worker,
+    storedAt: dateOf(job.storedAt),
+    startedAt: dateOf(job.startedAt),
+    endedAt: dateOf(job.endedAt),
+    duration: job.durationSeconds,
+    details: answer as JobStatus["details"],
+  };
+}

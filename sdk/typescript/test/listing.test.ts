@@ -1,0 +1,41 @@
+// Counts and lists, against a scripted intake.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client } from "../src/index.js";
+import { type Answer, intake } from "./support.js";
+
+test("jobs reads pages on demand, and past an empty one", async (t) => {
+  const noon = new Date("2030-01-02T12:00:00Z");
+  t.mock.method(Date, "now", () => noon.getTime() + 60_000);
+  const summary = { type: "send", worker: "w", endedAt: "2030-01-02T12:00:00.000000001Z", durationSeconds: 1.5 };
+  const pages = [{ items: [{ id: "a" }], next: 4 }, { items: [], next: 9 }, { items: [summary] }];
+  for (const since of [noon, 60]) {
+    const { url, requests } = await intake(
+      t,
+      pages.map((page): Answer => [200, {}, JSON.stringify(page)]),
+    );
+    const seen = [];
+    for await (const job of new Client("f", { url }).jobs({ type: "a&b", key: undefined, since })) {
+      seen.push([requests.length, job.type, job.worker, job.endedAt, job.duration]);
+    }
+    assert.deepEqual(seen, [
+      [1, undefined, undefined, undefined, undefined],
+      [3, "send", "w", noon, 1.5],
+    ]);
+    assert.equal(requests[2]?.path, "/v1/flows/f/jobs?type=a%26b&since=2030-01-02T12%3A00%3A00.000Z&after=9");
+  }
+});
+
+test("a refusal names the remedy", async (t) => {
+  for (const [call, status, body, name, message] of [
+    ["counts", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
+    ["jobs", 403, { type: "forbidden" }, "AccessDenied", /--verb=browse/],
+    ["jobs", 400, { detail: 'the parameter "since" is not one of [key]' }, "InvalidRequest", /since; upgrade/],
+    ["jobs", 400, { detail: "no such state" }, "InvalidRequest", /^no such state$/],
+    ["counts", 200, { state: "Loading" }, "Unavailable", /Loading; try again/],
+  ] as const) {
+    const client = new Client("f", { url: (await intake(t, [[status, {}, JSON.stringify(body)]])).url });
+    await assert.rejects(call === "counts" ? client.counts() : client.jobs().next(), { name, message });
+  }
+});
