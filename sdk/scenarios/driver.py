@@ -2,13 +2,14 @@
 
 import asyncio
 import base64
+import datetime
 import functools
 import json
 import logging
 import os
 import sys
 import threading
-from collections.abc import Coroutine
+from collections.abc import AsyncIterator, Coroutine
 from typing import Any
 
 from workpulling import AsyncClient, AsyncResults, Client, JobStatus, verify_callback
@@ -33,7 +34,7 @@ def settle(value: Any) -> Any:
     return asyncio.run_coroutine_threadsafe(value, loop).result() if isinstance(value, Coroutine) else value
 
 
-async def collect(results: AsyncResults) -> list[object]:
+async def collect(results: AsyncIterator[object]) -> list[object]:
     return [result async for result in results]
 
 
@@ -51,6 +52,12 @@ def perform(request: dict[str, Any]) -> object:
                 settle(results.cancel())
                 return first
             return settle(collect(results)) if isinstance(results, AsyncResults) else list(results)
+        case "counts":
+            counts = settle(client.counts())
+            return vars(counts) | {"deadLetters": counts.dead_letters}
+        case "jobs":
+            jobs = client.jobs(**options)
+            return settle(collect(jobs)) if isinstance(jobs, AsyncIterator) else list(jobs)
         case "warnings":
             return list(warnings)
         case "verify":
@@ -62,6 +69,8 @@ def perform(request: dict[str, Any]) -> object:
 def encode(value: object) -> object:
     if isinstance(value, bytes):
         return {"bytes": base64.b64encode(value).decode()}
+    if isinstance(value, datetime.datetime):
+        return value.isoformat()
     if isinstance(value, JobStatus):
         return vars(value)
     return {"error": type(value).__name__, "message": str(value), "problem": getattr(value, "problem", None)}

@@ -7,7 +7,7 @@ import { Client, verifyCallback, WorkpullingError } from "workpulling";
 interface Request {
   number: number;
   flow: string;
-  call: "submit" | "map" | "verify" | "warnings" | "status" | "wait" | "result" | "cancel";
+  call: "submit" | "map" | "counts" | "jobs" | "verify" | "warnings" | "status" | "wait" | "result" | "cancel";
   argument: unknown;
   options: { retryFor?: number; cancel?: boolean; headers?: Record<string, string>; secret?: string };
 }
@@ -37,6 +37,13 @@ async function perform(request: Request): Promise<unknown> {
       }
       if (cancel) await results.cancel();
       return cancel ? outcomes[0] : outcomes;
+    }
+    case "counts":
+      return client.counts();
+    case "jobs": {
+      const jobs = [];
+      for await (const job of client.jobs(options)) jobs.push(job);
+      return jobs;
     }
     case "warnings":
       return warnings;

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from workpulling import Delay, Job, Reject, batched_worker, worker
+from workpulling import App, Delay, Job, Reject, batched_worker, current_job, worker
 
 loaded = False
 open_gates: set[str] = set()
@@ -123,10 +123,35 @@ def serve_mounted() -> None:
     uvicorn.run(app, port=int(os.environ.get("PORT", 8080)), log_level="warning")
 
 
+def serve_tasks(is_async: bool) -> None:
+    def succeed_last() -> int:
+        time.sleep(0.02)  # gives the job a duration
+        if not current_job().last_attempt:
+            raise ValueError("attempts remain")
+        return current_job().attempt
+
+    def wait() -> None:
+        while True:
+            current_job().raise_if_cancelled()
+            time.sleep(0.02)
+
+    async def wait_async() -> None:
+        await asyncio.Event().wait()
+
+    app = App("tasks")
+    app.task(succeed_last, name="unlimited")
+    app.task(succeed_last, name="limited", attempts=2)
+    app.task(succeed_last, name="postponed", backoff=(3600, 3600))
+    app.task(wait_async if is_async else wait, name="slow", attempts=1, timeout=0.5)
+    app.run()
+
+
 pool, is_async = sys.argv[1], sys.argv[2] == "async"
 if pool == "main":
     worker(handle_async if is_async else handle, startup=load).run()
 elif pool == "batched":
     batched_worker(max_size=4, max_wait=3)(handle_many_async if is_async else handle_many).run()
+elif pool == "tasks":
+    serve_tasks(is_async)
 else:
     serve_mounted()

@@ -4,7 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import express from "express";
-import { batchedWorker, Delay, type Job, Reject, worker } from "workpulling";
+import { App, batchedWorker, currentJob, Delay, type Job, Reject, worker } from "workpulling";
 import { z } from "zod";
 
 let loaded = false;
@@ -97,7 +97,23 @@ async function serveMounted(): Promise<void> {
   process.on("SIGTERM", () => process.exit()); // process 1 of a container would ignore it
 }
 
+async function serveTasks(): Promise<void> {
+  const succeedLast = async (): Promise<number> => {
+    await sleep(20); // gives the job a duration
+    const job = currentJob();
+    if (!job?.lastAttempt) throw new Error("attempts remain");
+    return job.attempt;
+  };
+  const app = new App("tasks");
+  app.task("unlimited", succeedLast);
+  app.task("limited", succeedLast, { attempts: 2 });
+  app.task("postponed", succeedLast, { backoff: [3600, 3600] });
+  app.task("slow", () => sleep(3_600_000, undefined, { signal: currentJob()?.signal }), { attempts: 1, timeout: 0.5 });
+  await app.run();
+}
+
 const pool = process.argv[2];
 if (pool === "main") await worker(handle, { startup: load }).run();
 else if (pool === "batched") await batchedWorker(handleMany, { maxSize: 4, maxWait: 3 }).run();
+else if (pool === "tasks") await serveTasks();
 else await serveMounted();

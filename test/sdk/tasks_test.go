@@ -1,0 +1,54 @@
+//go:build sdk
+
+package sdk
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	. "github.com/onsi/gomega"
+
+	"github.com/workpulling/workpulling/test/internal/sdksuite"
+)
+
+// taskManifests are apart from those of the other scenarios, which also run in a cluster without the verb browse.
+const taskManifests = `
+apiVersion: workpulling.dev/v1alpha1
+kind: WorkPullingFlow
+metadata: {name: tasks}
+spec:
+  results: {}
+  keys: {defaultKey: Type}
+  redelivery: {maxAttempts: 3, backoff: {initialMilliseconds: 10}}
+---
+apiVersion: workpulling.dev/v1alpha1
+kind: WorkerPool
+metadata: {name: tasks}
+spec:
+  flows: [tasks]
+  replicas: 1
+  handler: {hangPolicy: Wait, http: {port: 8080, timeoutSeconds: 600}}
+  template:
+    spec:
+      containers:
+        - {name: app, image: sdk.invalid/none, command: %s}
+`
+
+func TestTasks(t *testing.T) {
+	for name, b := range beds(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := NewWithT(t)
+			b.t = t
+			b.dir = t.TempDir()
+			command, err := json.Marshal(append(b.command("worker"), "tasks", b.style))
+			g.Expect(err).NotTo(HaveOccurred())
+			g.Expect(os.WriteFile(filepath.Join(b.dir, "flow.yaml"), fmt.Appendf(nil, taskManifests, command), 0o600)).To(Succeed())
+			b.start()
+			sdksuite.Session{Gomega: g, Bed: b, Driver: b.StartDriver()}.Tasks()
+		})
+	}
+}
