@@ -8,6 +8,8 @@ metadata:
   name: shop
 spec:
   results: {}
+  keys:
+    defaultKey: Type # tasks take turns, and one that fails is slowed alone
 ---
 apiVersion: workpulling.dev/v1alpha1
 kind: WorkerPool
