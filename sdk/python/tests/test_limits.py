@@ -71,7 +71,7 @@ def test_last_attempt(attempts, last_of_flow, want):
     app = App("f")
     task = app.task(lambda: current_job().last_attempt, name="a", attempts=attempts)
     assert run_job(task, {}, attempt=2, last_attempt=last_of_flow).result is want
-    headers = JOB | {"ce-workpullingattempt": "2"} | ({"workpulling-last-attempt": "true"} if last_of_flow else {})
+    headers = JOB | {"ce-workpullingattempt": "2"} | ({"x-workpulling-last-attempt": "true"} if last_of_flow else {})
     with intake((200, {}, "{}")) as sidecar:
         assert deliver(app, sidecar, "a", headers).json() is want
 

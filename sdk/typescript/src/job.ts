@@ -18,7 +18,7 @@ export interface Job {
   /** Starts at 1. */
   readonly attempt: number;
   /** No counted attempt remains after this one. It is false if that is not known. */
-  readonly lastAttempt: boolean;
+  readonly lastAttempt?: boolean; // always set, but optional so that existing mocks of a Job compile
   readonly key: string | undefined;
   /** The name of the job's flow. An older sidecar does not tell it. */
   readonly flow: string | undefined;
@@ -104,7 +104,7 @@ export class Attempt implements Job {
   constructor(readonly headers: Job["headers"]) {
     this.id = unescape(headers["ce-workpullingmessageid"] ?? "");
     this.attempt = Number(headers["ce-workpullingattempt"] ?? 1);
-    this.lastAttempt = headers["workpulling-last-attempt"] === "true";
+    this.lastAttempt = headers["x-workpulling-last-attempt"] === "true";
     this.key = headers["workpulling-key"] ? unescape(headers["workpulling-key"]) : undefined;
   }
 

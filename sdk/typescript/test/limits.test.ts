@@ -87,7 +87,7 @@ test("the last attempt is the flow's or the task's", async (t) => {
     const headers = {
       "ce-type": "a",
       "ce-workpullingattempt": "2",
-      ...(lastAttempt && { "workpulling-last-attempt": "true" }),
+      ...(lastAttempt && { "x-workpulling-last-attempt": "true" }),
     };
     assert.equal(await (await post(headers, "{}")).json(), want);
   }

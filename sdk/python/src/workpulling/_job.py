@@ -42,7 +42,7 @@ class Job:
         self.headers = headers
         self.id = unquote(headers["ce-workpullingmessageid"])
         self.attempt = int(headers.get("ce-workpullingattempt", 1))
-        self.last_attempt = headers.get("workpulling-last-attempt") == "true"
+        self.last_attempt = headers.get("x-workpulling-last-attempt") == "true"
         """No counted attempt remains after this one. It is False if that is not known."""
         self.key = unquote(headers.get("workpulling-key", "")) or None
         self.flow = headers.get("x-workpulling-flow")
