@@ -422,6 +422,12 @@ const (
 	// ReasonJobFailing: a job has failed three attempts or more, and is still retried.
 	// The condition is False, because other jobs go on.
 	ReasonJobFailing = "JobFailing"
+	// ReasonScheduleInvalid: one of spec.schedules has a wrong expression or time zone, and
+	// stores no jobs. The condition is False, because other jobs go on.
+	ReasonScheduleInvalid = "ScheduleInvalid"
+	// ReasonScheduleHeldUp: a schedule is overdue, because its previous job is unfinished or
+	// the next one cannot be stored. The condition is False, because other jobs go on.
+	ReasonScheduleHeldUp = "ScheduleHeldUp"
 	// ReasonJobHeldBack: a job may have crashed its worker, and waits until a worker can
 	// be spared. The condition is False, because other jobs go on.
 	ReasonJobHeldBack = "JobHeldBack"

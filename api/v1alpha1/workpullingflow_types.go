@@ -153,6 +153,16 @@ type WorkPullingFlowSpec struct {
 	// +optional
 	Callback CallbackSpec `json:"callback,omitzero"`
 
+	// schedules are jobs that the producer stores periodically. A schedule waits for
+	// its unfinished job, and makes up for missed times with one job. Editing or
+	// removing a schedule cancels its job, unless that is running.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=64
+	Schedules []ScheduleSpec `json:"schedules,omitempty"`
+
 	// wakeAheadSeconds is how long before its start time a scheduled job asks
 	// autoscalers for a worker. Set it to the time that a new worker needs to become
 	// ready. Absent means 60.

@@ -190,6 +190,16 @@ var flowCases = []Case{
 	},
 
 	{Name: "ordered keys that skip dead letters", Base: Flow, Object: []string{`spec: {keys: {ordering: Strict, deadLetterPolicy: Skip, maxConcurrency: 1}}`}},
+	{Name: "keys by type", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type}}`}},
+	{Name: "no default key with order", Base: Flow, Object: []string{`spec: {keys: {defaultKey: None, ordering: Strict}}`}},
+	{Name: "keys by type with ordering", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, ordering: Strict}}`}, Refused: "defaultKey Type cannot be combined"},
+	{Name: "keys by type with maxConcurrency", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxConcurrency: 1}}`}, Refused: "defaultKey Type cannot be combined"},
+	{Name: "keys by type with maxJobs", Base: Flow, Object: []string{`spec: {keys: {defaultKey: Type, maxJobs: 1}}`}, Refused: "defaultKey Type cannot be combined"},
+	{Name: "schedules", Base: Flow, Object: []string{`spec: {schedules: [{name: a, cron: "0 3 * * *", timeZone: Europe/Paris, type: clean_up}, {name: b, everySeconds: 20}]}`}},
+	{Name: "a schedule without a time", Base: Flow, Object: []string{`spec: {schedules: [{name: a}]}`}, Refused: "set exactly one of cron and everySeconds"},
+	{Name: "a schedule with two times", Base: Flow, Object: []string{`spec: {schedules: [{name: a, cron: "@daily", everySeconds: 1}]}`}, Refused: "set exactly one of cron and everySeconds"},
+	{Name: "a period with a time zone", Base: Flow, Object: []string{`spec: {schedules: [{name: a, everySeconds: 1, timeZone: UTC}]}`}, Refused: "timeZone applies only to cron"},
+	{Name: "two schedules of one name", Base: Flow, Object: []string{`spec: {schedules: [{name: a, everySeconds: 1}, {name: a, everySeconds: 2}]}`}, Refused: "Duplicate value"},
 	{Name: "keys that become ordered", Base: Flow, Object: []string{`spec: {keys: {}}`}, Update: []string{`spec: {keys: {ordering: Strict}}`}},
 	{
 		Name: "ordered keys that run two jobs at once", Base: Flow, Object: []string{`spec: {keys: {ordering: Strict, maxConcurrency: 2}}`},
