@@ -353,6 +353,15 @@ spec:
                     - Block
                     - Skip
                     type: string
+                  defaultKey:
+                    description: defaultKey groups the jobs that have no key. With
+                      Type they take turns by their CloudEvents type, so that a failing
+                      task is slowed alone. Type cannot be combined with ordering
+                      Strict, maxConcurrency or maxJobs. Absent means None.
+                    enum:
+                    - None
+                    - Type
+                    type: string
                   maxConcurrency:
                     description: maxConcurrency is the most jobs of one key that run
                       at once, across all workers. Absent means no limit.
@@ -384,6 +393,11 @@ spec:
                     maxConcurrency or set it to 1'
                   rule: self.ordering != 'Strict' || !has(self.maxConcurrency) ||
                     self.maxConcurrency == 1
+                - message: 'defaultKey Type cannot be combined with ordering Strict,
+                    maxConcurrency or maxJobs, which would then apply to whole tasks:
+                    remove one of them'
+                  rule: '!has(self.defaultKey) || self.defaultKey != ''Type'' || (self.ordering
+                    != ''Strict'' && !has(self.maxConcurrency) && !has(self.maxJobs))'
               limits:
                 description: limits bounds how many jobs start and run in the whole
                   flow. A change takes effect without a restart.
@@ -4235,6 +4249,69 @@ spec:
                     - Manual
                     type: string
                 type: object
+              schedules:
+                description: schedules are jobs that the producer stores periodically.
+                  A schedule waits for its unfinished job, and makes up for missed
+                  times with one job. Editing or removing a schedule cancels its job,
+                  unless that is running.
+                items:
+                  description: ScheduleSpec describes a job that the producer stores
+                    periodically.
+                  properties:
+                    cron:
+                      description: cron has the five fields of a CronJob's schedule,
+                        such as "0 3 * * *", or is a macro such as "@daily". The flow's
+                        status reports a wrong expression.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    everySeconds:
+                      description: everySeconds is a fixed period. The first job is
+                        due one period after the schedule is added.
+                      format: int32
+                      maximum: 31536000
+                      minimum: 1
+                      type: integer
+                    name:
+                      description: name identifies the schedule, and is part of the
+                        ids of its jobs.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-_a-z0-9]*[a-z0-9])?$
+                      type: string
+                    payload:
+                      description: payload is the body of the jobs. It is sent as
+                        application/json if it is valid JSON, and otherwise as text/plain.
+                        Absent means {}.
+                      maxLength: 2048
+                      minLength: 1
+                      type: string
+                    timeZone:
+                      description: timeZone is the IANA time zone of cron, such as
+                        Europe/Paris. Absent means UTC.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    type:
+                      description: type is the CloudEvents type of the jobs, which
+                        is the task's name in the SDKs. Absent means the default type.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[!-~]+$
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set exactly one of cron and everySeconds
+                    rule: has(self.cron) != has(self.everySeconds)
+                  - message: 'timeZone applies only to cron: remove it'
+                    rule: has(self.cron) || !has(self.timeZone)
+                maxItems: 64
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               suspend:
                 default: Disabled
                 description: 'suspend stops the flow without losing anything while
