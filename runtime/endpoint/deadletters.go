@@ -24,6 +24,7 @@ type deadLetters struct {
 
 	// deciding has the dead letters with a redrive or drop in flight. It belongs to the loop.
 	deciding map[queue.JobRef]bool
+	redrives int // belongs to the loop
 
 	// mu serializes confirmations and drops. Otherwise neither could tell which of them settled a
 	// dead letter.
@@ -119,6 +120,10 @@ func (d *deadLetters) beginDecision(ctx context.Context, ref queue.JobRef, writt
 			event, err := write(epoch)
 			d.loop.post(func() {
 				delete(d.deciding, ref)
+				if _, redriven := event.(delivery.Redriven); redriven && err == nil {
+					d.redrives++
+					d.queue.occurrences.add(ref, false)
+				}
 				if err == nil {
 					d.step(event)
 				}

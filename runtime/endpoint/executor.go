@@ -86,6 +86,7 @@ func (p *Producer) load(a delivery.LoadQueue) {
 		visited := 0
 		state, epoch, err := p.queue.Load(loadprogress.With(ctx, advance), p.options.Owner, func(row queue.Row) error {
 			rows.Add(row)
+			p.queue.occurrences.add(row.JobRef, false)
 			stored.add(row.StoreSeq, row.StoredAt)
 			visited++
 			if visited%rowsPerLoadTimeout == 0 {

@@ -20,6 +20,7 @@ type flowQueue struct {
 	omittedResults atomic.Uint64 // results that the queue had no room for
 	batches        *batches.Tracker
 	tasks          *taskRecorder
+	occurrences    occurrenceSet
 }
 
 func (q *flowQueue) setLoaded(epoch queue.Epoch, capabilities protocol.Capabilities) {
@@ -59,6 +60,7 @@ func (q *flowQueue) findJob(ctx context.Context, messageID string) (queue.JobSta
 }
 
 func (q *flowQueue) applyBatch(ctx context.Context, epoch queue.Epoch, batch queue.Batch) (queue.Result, error) {
+	batch.Accepts = withoutOccurrences(batch.Accepts)
 	q.tasks.beforeWrite(ctx, &batch)
 	result, err := q.Apply(ctx, epoch, batch)
 	q.batches.Applied(&batch, err)

@@ -435,6 +435,7 @@ func (p *Producer) executeAll(todo *delivery.Todo) {
 
 func (p *Producer) sendStored(to *delivery.StoredTo) {
 	if to.Conn == p.submitterConn {
+		p.queue.occurrences.add(queue.JobRef{MessageID: to.Stored.MessageID, StoreSeq: to.Stored.StoreSeq}, to.Stored.Verdict == protocol.StoredNew)
 		p.submitter.stored(&to.Stored)
 	} else if out, ok := p.producers[to.Conn]; ok {
 		out.Offer(to.Stored)

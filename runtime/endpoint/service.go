@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/workpulling/workpulling/internal/runtime/occurrences"
 	"github.com/workpulling/workpulling/internal/runtime/traffic"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -376,8 +377,11 @@ func (p *Producer) fromProducer(
 	for _, message := range messages {
 		c := streamMessage{message: message}
 		if m, ok := message.(protocol.Produced); ok {
-			var err error
-			if c.schedule, err = p.scheduleOf(m.Job); err != nil {
+			err := errReservedID
+			if !occurrences.Reserved(m.Job.MessageID) {
+				c.schedule, err = p.scheduleOf(m.Job)
+			}
+			if err != nil {
 				out.Offer(invalidRefusal(wire.Malformed{Submission: new(m), Err: err}))
 				continue
 			}

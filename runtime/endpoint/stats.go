@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/occurrences"
 	"github.com/workpulling/workpulling/internal/runtime/tasks"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/protocol"
@@ -20,6 +21,8 @@ type ProducerStats struct {
 	TroubledKeys delivery.TroubledKeys
 	// Tasks counts the attempts of this process by CloudEvents type.
 	Tasks tasks.Report
+	// Occurrences counts the jobs of the flow's schedules.
+	Occurrences occurrences.Counts
 	// Intake says whether new jobs are taken and stored jobs are dispatched.
 	Intake delivery.SetIntake
 	// Failure is the terminal failure that this incarnation ended with, nil while it lives.
@@ -61,6 +64,7 @@ func (p *Producer) Stats(ctx context.Context) (ProducerStats, error) {
 		stats = p.snapshot()
 		stats.Tasks = p.queue.tasks.report(p.config)
 		if stats.Phase == delivery.PhaseRunning {
+			_, stats.Occurrences = p.queue.occurrences.unfinished(p.controller)
 			stats.TroubledKeys, unnamed = p.controller.TroubledKeys()
 		}
 	}); err != nil {

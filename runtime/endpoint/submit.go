@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/workpulling/workpulling/internal/runtime/occurrences"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/queue"
 )
@@ -104,6 +105,9 @@ func (p *Producer) check(s *submission) (err error) {
 	if err := s.entry.Job.Validate(0); err != nil {
 		return err
 	}
+	if occurrences.Reserved(s.entry.Job.MessageID) {
+		return errReservedID
+	}
 	if s.entry.Replaces != nil { // not a repeat, so its options must be valid
 		s.schedule, err = protocol.ParseSchedule(s.entry.Job.Headers, p.options.Clock.Now())
 		return err
@@ -153,12 +157,16 @@ func (p *Producer) Submit(ctx context.Context, job protocol.Job, digest queue.Di
 // if it gets no credit within CreditWait. If ctx ends first, it fails with ErrUnavailable and may
 // or may not be stored.
 func (p *Producer) SubmitBatch(ctx context.Context, entries []Submission) []Answer {
+	return p.submitChecked(ctx, entries, p.check)
+}
+
+func (p *Producer) submitChecked(ctx context.Context, entries []Submission, check func(*submission) error) []Answer {
 	b := newBatch(len(entries))
 	submissions := make([]submission, len(entries))
 	pending := make([]*submission, 0, len(entries))
 	for i := range entries {
 		submissions[i] = submission{entry: entries[i]}
-		b.answers[i].Err = p.check(&submissions[i])
+		b.answers[i].Err = check(&submissions[i])
 		if b.answers[i].Err != nil {
 			continue
 		}
