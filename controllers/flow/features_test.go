@@ -82,6 +82,14 @@ func TestFeatureConditionsNameCauseAndRemedy(t *testing.T) {
 			want: map[string]string{"Ready": "False/ProducerOutdated"},
 			text: []string{"ignores spec.suspendDispatch;"},
 		},
+		"a producer that ignores schedules and the default key": {
+			edit: func(o *observation) {
+				o.flow.Spec.Keys = &v1alpha1.KeysSpec{DefaultKey: v1alpha1.DefaultKeyType}
+				o.flow.Spec.Schedules = []v1alpha1.ScheduleSpec{{Name: "sweep", EverySeconds: 20}}
+			},
+			want: map[string]string{"Ready": "False/ProducerOutdated"},
+			text: []string{"ignores spec.keys.defaultKey, spec.schedules;"},
+		},
 		"a producer that honours suspendDispatch": {
 			edit: func(o *observation) {
 				o.flow.Spec.SuspendDispatch = v1alpha1.SwitchEnabled

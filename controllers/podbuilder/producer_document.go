@@ -52,6 +52,7 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	}
 	if keys := spec.Keys; keys != nil {
 		doc.KeyConcurrency, doc.KeyMaxJobs = int(keys.MaxConcurrency), int(keys.MaxJobs)
+		doc.KeyByType = keys.DefaultKey == v1alpha1.DefaultKeyType
 		doc.StrictKeys = keys.Ordering == v1alpha1.OrderingStrict
 		doc.SkipDeadLetters = keys.DeadLetterPolicy == v1alpha1.DeadLetterSkip
 	}
@@ -64,6 +65,14 @@ func ProducerDocument(flow *v1alpha1.WorkPullingFlow, intake runtimeconfig.Intak
 	if results := spec.Results; results != nil {
 		doc.ResultRetentionSec = int64(results.RetentionSeconds)
 		doc.ResultsMaxBytes, doc.MaxResultBytes = results.MaxBytes, results.MaxResultBytes
+	}
+	// A deletion removes the schedules, and so cancels their waiting jobs. Retain keeps all for the next flow.
+	if flow.DeletionTimestamp == nil || spec.DeletionPolicy == v1alpha1.DeletionRetain {
+		for _, s := range spec.Schedules {
+			doc.Schedules = append(doc.Schedules, runtimeconfig.Schedule{
+				Name: s.Name, Cron: s.Cron, TimeZone: s.TimeZone, EverySec: s.EverySeconds, Type: s.Type, Payload: s.Payload,
+			})
+		}
 	}
 	return doc
 }

@@ -16,8 +16,15 @@ const (
 	IntakeDraining  Intake = "Draining"  // refuse new jobs, go on dispatching what is stored
 )
 
-// CanSuspendDispatch is among the reported capabilities of a producer that honours SuspendDispatch.
-const CanSuspendDispatch = "suspend-dispatch"
+// The capabilities that a producer reports if it honours SuspendDispatch, Schedules and KeyByType.
+const (
+	CanSuspendDispatch = "suspend-dispatch"
+	CanRunSchedules    = "periodic-jobs"
+	CanKeyByType       = "key-by-type"
+)
+
+// ProducerCapabilities are those that this release reports besides its queue's.
+var ProducerCapabilities = []string{CanSuspendDispatch, CanRunSchedules, CanKeyByType}
 
 // Producer is the document of a producer sidecar. Zero values mean the API's default unless said otherwise.
 type Producer struct {
@@ -81,11 +88,14 @@ type Producer struct {
 	RunSocket string `json:"runSocket,omitempty"`
 	// Sources are the flow's JobSources.
 	Sources []ProducerSource `json:"sources,omitempty"`
+	// Schedules is spec.schedules.
+	Schedules []Schedule `json:"schedules,omitempty"`
 
 	// The fields below are spec.keys, spec.limits and spec.results. They are left out when zero, so
 	// that a flow without them keeps its document. A limit of 0 is no limit.
 	KeyConcurrency  int     `json:"keyConcurrency,omitempty"`
 	KeyMaxJobs      int     `json:"keyMaxJobs,omitempty"`
+	KeyByType       bool    `json:"keyByType,omitempty"`
 	StrictKeys      bool    `json:"strictKeys,omitempty"`
 	SkipDeadLetters bool    `json:"skipDeadLetters,omitempty"`
 	MaxConcurrency  int     `json:"maxConcurrency,omitempty"`
@@ -96,6 +106,16 @@ type Producer struct {
 	ResultRetentionSec int64 `json:"resultRetentionSeconds,omitempty"`
 	ResultsMaxBytes    int64 `json:"resultsMaxBytes,omitempty"`
 	MaxResultBytes     int64 `json:"maxResultBytes,omitempty"`
+}
+
+// Schedule is one of spec.schedules. A hash of its JSON detects edits, so a new field needs omitempty.
+type Schedule struct {
+	Name     string `json:"name"`
+	Cron     string `json:"cron,omitempty"`
+	TimeZone string `json:"timeZone,omitempty"`
+	EverySec int32  `json:"everySeconds,omitempty"`
+	Type     string `json:"type,omitempty"`
+	Payload  string `json:"payload,omitempty"`
 }
 
 // SignedURLPrefix makes a callback's URL unusable for an older runtime, which then keeps the

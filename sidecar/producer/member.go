@@ -12,6 +12,7 @@ import (
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
 	"github.com/workpulling/workpulling/internal/producer/callback"
+	"github.com/workpulling/workpulling/internal/producer/schedules"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/fencing"
@@ -83,8 +84,9 @@ type member struct {
 
 // leaderTerm is one period in which this member leads and owns the queue.
 type leaderTerm struct {
-	producer *endpoint.Producer
-	self     fencing.Member
+	producer  *endpoint.Producer
+	schedules *schedules.Runner
+	self      fencing.Member
 	// fencedOut is set when another member has taken the queue, which ends the term.
 	fencedOut atomic.Bool
 	// unavailableSince is when the queue stopped working, in nanoseconds since the process began; 0 while it works.
@@ -452,6 +454,7 @@ func (m *member) stats(ctx context.Context) (endpoint.ProducerStats, error) {
 		stats.QueueAvailable, stats.QueueMessage = false, v.readError
 	}
 	stats.WantedSlots = m.sources.wantedSlots(stats, m.queue.currentTally())
+	stats.WantedSlots += min(m.schedules().Report().WantedSlots, max(stats.SlotLimit-stats.WantedSlots, 0))
 	stats.QueueFormat = max(stats.QueueFormat, m.queue.CurrentFormat())
 	return stats, err
 }

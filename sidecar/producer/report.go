@@ -41,6 +41,7 @@ func (m *member) report(ctx context.Context, document runtimeconfig.Producer, ha
 			out.Volume = volumeUsage(m.dataDir, unused, document, stats)
 			out.LargestBatches = m.largestBatches()
 		}
+		out.ScheduleProblems = m.schedules().Report().Problems
 		out.Sources = m.sources.statuses()
 		completing := document.BatchCallbacks && m.batchMayComplete(stats) // first, because it becomes a callback
 		callbacks := m.callbackStatus()
@@ -94,7 +95,7 @@ func (v *view) addFailedLoad(out *protocolv1.FlowStats) {
 func standbyReport(v view) *protocolv1.FlowStats {
 	out := &protocolv1.FlowStats{
 		Epoch: uint64(v.epoch), State: runtimeconfig.StateStandby, QueueAvailable: v.readError == "", QueueMessage: v.readError,
-		Capabilities:         append(protocol.AllCapabilities.Names(), runtimeconfig.CanSuspendDispatch), // the queue's own are unknown before a load
+		Capabilities:         append(protocol.AllCapabilities.Names(), runtimeconfig.ProducerCapabilities...), // the queue's own are unknown before a load
 		LimitsKeysAndRetries: true, JudgesWorkers: true,
 	}
 	if errors.Is(v.cause, errNoConnection) {

@@ -113,6 +113,9 @@ func (s *sidecar) configure(p *endpoint.Producer) {
 	s.member.sender.Load().SetReceiver(receiverOf(document))
 	p.Reconfigure(s.memory.controllerConfig(document))
 	p.SetIntake(intakeOf(document))
+	if runner := s.member.schedules(); runner != nil {
+		runner.Configure(document.Schedules)
+	}
 }
 
 // host returns the TLS server name that all producers of the flow share.

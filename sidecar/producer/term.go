@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/producer/schedules"
 	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/queue"
@@ -36,6 +37,7 @@ func (m *member) lead(ctx context.Context) {
 		default: // superviseTerm already has a wake-up pending
 		}
 	})
+	term.schedules = schedules.New(term.producer.Occurrences(), time.Now) //nolint:forbidigo // the endpoint runs on the real clock
 	m.term.Store(term)
 	m.configure(term.producer)
 	if m.nonce() != nonce { // it changed before apply could see this term's producer
@@ -49,6 +51,7 @@ func (m *member) lead(ctx context.Context) {
 	var saving sync.WaitGroup
 	saving.Go(func() { m.watermark.follow(ctx, term.producer, done) })
 	saving.Go(func() { m.sendCallbacks(ctx, term.producer) })
+	saving.Go(func() { term.schedules.Run(ctx) })
 	lost := m.shared && m.superviseTerm(ctx, term, failed)
 	if m.shared {
 		leave()

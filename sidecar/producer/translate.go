@@ -40,6 +40,7 @@ func controllerConfig(document runtimeconfig.Producer) delivery.ControllerConfig
 		QueueBackoff:         milliseconds(document.QueueBackoffMS),
 		KeyConcurrency:       document.KeyConcurrency,
 		KeyMaxJobs:           document.KeyMaxJobs,
+		KeyByType:            document.KeyByType,
 		StrictKeys:           document.StrictKeys,
 		SkipDeadLetters:      document.SkipDeadLetters,
 		MaxConcurrency:       document.MaxConcurrency,

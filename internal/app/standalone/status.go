@@ -62,8 +62,10 @@ type Status struct {
 	// Sources are the flow's JobSources.
 	Sources []SourceStatus `json:"sources,omitempty"`
 
-	cursor int64 // of the store: it moves with each new job
+	cursor int64 // of the store: it moves with each new job, except those of schedules
 	quiet  bool  // nothing is on its way to the queue
+	// onlySchedules is set if nothing but the jobs of schedules is left to do.
+	onlySchedules bool
 	// wantedSlots is above 0 while a job runs, or could start when the limits next allow it.
 	wantedSlots  int
 	loadProgress string
@@ -101,7 +103,8 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 		Confirmed: stats.Confirmed, DeadLetters: stats.DeadLetters, Lost: stats.LostVolatile, Redelivered: stats.Redelivered,
 		Scheduled: stats.Jobs.Scheduled, Blocked: stats.Jobs.Blocked, Runnable: stats.Jobs.Runnable, Running: stats.Jobs.Running,
 		BlockedKeys: stats.BlockedKeys, Cancelled: stats.Cancelled,
-		cursor: stats.Cursor, quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots, loadProgress: stats.LoadProgress,
+		cursor: stats.Cursor - int64(stats.Occurrences.Stored), onlySchedules: onlySchedules(stats),
+		quiet: stats.DirtyConfirms == 0, wantedSlots: stats.WantedSlots, loadProgress: stats.LoadProgress,
 	}
 	if s.State == runtimeconfig.StateStandby {
 		s.State = stateLoading
@@ -124,6 +127,13 @@ func statusOf(flow flowstate.Flow, now time.Time, stats endpoint.ProducerStats, 
 	return s
 }
 
+func onlySchedules(stats endpoint.ProducerStats) bool {
+	own := stats.Occurrences.Unfinished
+	others := stats.BacklogJobs + stats.DelayedJobs + stats.InFlight + stats.DirtyConfirms - own
+	behindDeadLetters := stats.BlockedKeys > 0 && stats.Jobs.Blocked == others && stats.WantedSlots <= own
+	return own > 0 && (others <= 0 || behindDeadLetters)
+}
+
 // place gives a problem its field of the status line, or else makes it a notice.
 func (s *Status) place(p flowstate.Problem) {
 	condition := flowstate.ConditionOf(p.Reason)
@@ -142,10 +152,12 @@ func (s *Status) place(p flowstate.Problem) {
 }
 
 // done says that nothing is left to do without a person: every job is settled and its callback
-// delivered, or it is a dead letter or waits behind one. Scheduled and limited jobs are waited for.
+// delivered, or it is a dead letter or waits behind one. Delayed and limited jobs are waited for, but
+// those of spec.schedules are not.
 func (s Status) done() bool {
 	behindDeadLetters := s.BlockedKeys > 0 && s.Blocked == s.Stored && s.wantedSlots == 0
-	return s.State == stateRunning && s.quiet && (s.Stored == 0 || behindDeadLetters) && s.InFlight == 0 && s.PendingCallbacks == 0 &&
+	settled := s.quiet && (s.Stored == 0 || behindDeadLetters) && s.InFlight == 0
+	return s.State == stateRunning && (settled || s.onlySchedules) && s.PendingCallbacks == 0 &&
 		!slices.ContainsFunc(s.Sources, SourceStatus.pending)
 }
 

@@ -46,6 +46,7 @@ func Used(flow *v1alpha1.WorkPullingFlowSpec, pools ...v1alpha1.WorkerPool) []Fe
 			statuses = statuses || http.RejectStatuses != nil || http.DelayStatuses != nil
 		}
 	}
+	keyByType := flow.Keys != nil && flow.Keys.DefaultKey == v1alpha1.DefaultKeyType
 	expiresRetries := flow.Redelivery.AfterExpiry == v1alpha1.ExpiryDeadLetter
 	return slices.DeleteFunc([]Feature{
 		{Field: "spec.keys", set: flow.Keys != nil, Queue: protocol.CanSchedule},
@@ -54,6 +55,8 @@ func Used(flow *v1alpha1.WorkPullingFlowSpec, pools ...v1alpha1.WorkerPool) []Fe
 		{Field: "spec.redelivery.pausePolicy", set: flow.Redelivery.PausePolicy == v1alpha1.PauseNever, producer: judgesWorkers},
 		{Field: "a pool's spec.maxJobsPerWorker", set: jobLimit, producer: judgesWorkers, pod: limitsJobs},
 		{Field: "a pool's rejectStatuses or delayStatuses", set: statuses, pod: mapsStatuses},
+		{Field: "spec.keys.defaultKey", set: keyByType, Queue: protocol.CanSchedule, producer: runtimeconfig.CanKeyByType},
+		{Field: "spec.schedules", set: len(flow.Schedules) > 0, producer: runtimeconfig.CanRunSchedules},
 		{Field: "spec.limits", set: flow.Limits != nil, Queue: protocol.CanSchedule},
 		{Field: "spec.wakeAheadSeconds", set: flow.WakeAheadSeconds > 0, Queue: protocol.CanSchedule},
 		{Field: "spec.results", set: flow.Results != nil, Queue: protocol.CanKeepResults, Workers: protocol.CanKeepResults},

@@ -59,6 +59,9 @@ func statusFields(stats *protocolv1.FlowStats) *protocolv1.FlowStats {
 		v.FailingJob = "any" // in a flow with many bad jobs, it changes all the time
 	}
 	v.DelayReason = ""
+	for _, p := range v.ScheduleProblems {
+		p.StoreError = "" // each try may give another text
+	}
 	if v.Position != nil && Loaded(v) {
 		v.Position.LastSequence = min(v.Position.LastSequence, 1)
 	}

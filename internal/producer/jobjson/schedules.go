@@ -18,3 +18,8 @@ type Schedule struct {
 	// Problem says why the schedule is invalid or held up.
 	Problem string `json:"problem,omitempty"`
 }
+
+// ScheduleRun names the job of a schedule that was run on request.
+type ScheduleRun struct {
+	ID string `json:"id"`
+}

@@ -44,6 +44,8 @@ func TroubledReports() (reports []TroubledReport) {
 		{"LastAttemptKept/j2/w5", &stats{LastAttemptJob: "/j2", LastAttemptWorker: "/w5"}},
 		{"JobHeldBack/j3", &stats{WaitingSuspect: "/j3"}},
 		{"JobFailing/j4", &stats{FailingJob: "/j4"}},
+		{"ScheduleInvalid", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "a", Invalid: "no date"}}}},
+		{"ScheduleHeldUp/j5", &stats{ScheduleProblems: []*protocolv1.ScheduleProblem{{Name: "b", HeldUpBy: "/j5"}}}},
 		{"BacklogFull", &stats{BacklogFull: true, BacklogJobs: 1}},
 		{"CallbackFailed", &stats{CallbackMessage: "status 502"}},
 		{"JobsDeadLettered", &stats{DeadLetters: 1}},

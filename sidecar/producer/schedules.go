@@ -1,0 +1,28 @@
+package producer
+
+import (
+	"context"
+
+	"github.com/workpulling/workpulling/internal/producer/jobjson"
+	"github.com/workpulling/workpulling/internal/producer/schedules"
+	"github.com/workpulling/workpulling/runtime/endpoint"
+)
+
+// schedules returns nil while this member stands by.
+func (m *member) schedules() *schedules.Runner {
+	if term := m.term.Load(); term != nil {
+		return term.schedules
+	}
+	return nil
+}
+
+// Schedules describes the flow's schedules for the intake's status.
+func (f flow) Schedules() []jobjson.Schedule { return f.member.schedules().Report().Schedules }
+
+// RunSchedule is schedules.Runner.RunNow for the intake.
+func (f flow) RunSchedule(ctx context.Context, name, request string) (string, error) {
+	if runner := f.member.schedules(); runner != nil {
+		return runner.RunNow(ctx, name, request)
+	}
+	return "", endpoint.ErrUnavailable
+}
