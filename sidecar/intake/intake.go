@@ -175,6 +175,7 @@ func (i *Intake) routes(policy accessPolicy) http.Handler {
 	route("DELETE /v1/flows/{flow}/jobs", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
 	route("POST /v1/flows/{flow}/jobs/cancel", i.onJobs(i.cancelJobs), jobs.ToCancelMany...)
 	route("POST /v1/flows/{flow}/jobs/{id}/run", i.onJob(i.runJob), jobs.ToRun...)
+	route("POST /v1/flows/{flow}/schedules/{schedule}/run", i.runSchedule, jobs.ToRun...)
 	route("GET /v1/flows/{flow}/batches", i.onJobs(listBatches), jobs.ToList...)
 	route("GET /v1/flows/{flow}/batches/{batch}", i.onJobs(i.getBatch), jobs.ToGetBatch...)
 	route("POST /v1/flows/{flow}/batches/{batch}/close", i.onJobs(closeBatch), jobs.ToCloseBatch...)

@@ -60,6 +60,9 @@ func (i *Intake) showStatus(w http.ResponseWriter, r *http.Request, s jobs.Servi
 		view.SuspendDispatch = new(i.options.DispatchSuspended())
 		view.IntakeClosed = !stats.Intake.Open
 	}
+	if host, ok := i.options.Flow.(scheduler); ok {
+		view.Schedules = host.Schedules()
+	}
 	if i.options.LoweredLimits != nil {
 		view.LoweredLimits = i.options.LoweredLimits()
 	}

@@ -55,7 +55,7 @@ func (c *caller) call(method, path string) (outcome string, status int) {
 	if c.at == producerIntake && c.as != plain {
 		scheme = "https"
 	}
-	path = strings.NewReplacer("{flow}", flowName, "{id}", "some", "{batch}", "some", "{sequence}", "1").Replace(path)
+	path = strings.NewReplacer("{flow}", flowName, "{id}", "some", "{batch}", "some", "{schedule}", "some", "{sequence}", "1").Replace(path)
 	if path == "/drain" {
 		path += "?timeoutSeconds=never" // or it would drain
 	}

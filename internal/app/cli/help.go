@@ -41,7 +41,7 @@ func sortIntoSections(root *cobra.Command) {
 	for _, section := range []struct{ title, commands string }{
 		{"Get started:", "init run submit connect"},
 		{"See what happens:", "status jobs batches dead-letters logs ui"},
-		{"Steer flows and pools:", "suspend resume set rollout queue simulate"},
+		{"Steer flows and pools:", "suspend resume trigger set rollout queue simulate"},
 	} {
 		root.AddGroup(&cobra.Group{ID: section.title, Title: section.title})
 		for _, cmd := range root.Commands() {

@@ -83,7 +83,7 @@ func command(version string) *cobra.Command {
 	})
 	root.AddCommand(runCommand(), rolloutCommand(), queueCommand(), versionCommand(version), guardCommand(), launcherCommand())
 	root.AddCommand(initCommand(), submitCommand(), connectCommand())
-	root.AddCommand(uiCommand(), simulateCommand())
+	root.AddCommand(uiCommand(), simulateCommand(), triggerCommand())
 	root.AddCommand(&cobra.Command{Use: "exit-codes", Short: "What the exit codes mean", Long: exitCodesHelp})
 	sortIntoSections(root)
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "kubectl-") {

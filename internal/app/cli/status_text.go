@@ -32,7 +32,8 @@ func listFlows(flows []client.Status) table {
 func describeFlow(s flowStatus, diagnosis string) string {
 	blocks := []string{diagnosis, summarizeFlow(s).String(), listPools(s.Pools).String()}
 	if s.Live != nil {
-		blocks = append(blocks, describeTasks(s.Live.Tasks), listWorkers(s.Live.Workers).String(), listSources(s.Live.Sources).String())
+		blocks = append(blocks, describeTasks(s.Live.Tasks), listSchedules(s.Live.Schedules).String(),
+			listWorkers(s.Live.Workers).String(), listSources(s.Live.Sources).String())
 	}
 	return paragraphs(blocks...)
 }
