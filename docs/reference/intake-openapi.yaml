@@ -369,6 +369,32 @@ paths:
         '500': {$ref: '#/components/responses/Internal'}
         '501': {$ref: '#/components/responses/Unsupported'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/flows/{flow}/schedules/{schedule}/run:
+    parameters:
+      - {$ref: '#/components/parameters/Flow'}
+      - {name: schedule, in: path, required: true, schema: {type: string}}
+    post:
+      operationId: runSchedule
+      summary: Run a schedule now
+      description: Needs the verb `run`. It is refused while the schedule has an unfinished job.
+      parameters:
+        - {name: request, in: query, schema: {type: string}, description: 'Becomes part of the id. Repeating the latest request adds no job.'}
+      requestBody: {$ref: '#/components/requestBodies/Why'}
+      responses:
+        '202':
+          description: The job is stored, or will be when the backlog has room.
+          content:
+            application/json:
+              schema: {type: object, required: [id], properties: {id: {type: string}}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '408': {$ref: '#/components/responses/BodyLate'}
+        '409': {$ref: '#/components/responses/JobState'}
+        '500': {$ref: '#/components/responses/Internal'}
+        '501': {$ref: '#/components/responses/Unsupported'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/flows/{flow}/keys:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     get:

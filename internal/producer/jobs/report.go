@@ -62,7 +62,7 @@ func Report(s endpoint.ProducerStats) *protocolv1.FlowStats {
 		AcceptedTotal: s.Accepted, ConfirmedTotal: s.Confirmed, RedeliveredTotal: s.Redelivered, LostVolatileTotal: uint64(max(s.LostVolatile, 0)),
 		QueueAvailable: s.QueueAvailable, QueueMessage: s.QueueMessage, CreditWithheld: s.CreditWithheld, BacklogFull: s.BacklogFull,
 		QueueFormat: s.QueueFormat, OrphanedJobs: s.Orphans, EvictedResults: s.EvictedResults,
-		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: append(s.Capabilities.Names(), runtimeconfig.CanSuspendDispatch),
+		Watermark: s.Watermark, StallMessage: s.Stall, Capabilities: append(s.Capabilities.Names(), runtimeconfig.ProducerCapabilities...),
 		KeyFailure: s.KeyFailure, TimingOutJob: s.TimingOutJob, TimingOutPool: s.TimingOutPool, LimitsKeysAndRetries: true,
 		FailingJob: s.FailingJob, DelayReason: s.DelayReason,
 		LastAttemptJob: s.LastAttemptJob, LastAttemptWorker: s.LastAttemptWorker, JudgesWorkers: true,
