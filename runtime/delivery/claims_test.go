@@ -459,3 +459,16 @@ func TestNothingStartsBetweenTheClaimsAndTheirAnswer(t *testing.T) {
 	w.advance(time.Second)
 	w.equal("confirmed", w.ctl.Stats().Confirmed, 3)
 }
+
+func TestAFailureIsNotCountedAgainForARetryWhoseDeliveryWasLost(t *testing.T) {
+	w := newWorld(t, func(c *ControllerConfig) { c.MaxAttempts = 2 })
+	a := w.worker("a", nil)
+	w.submit(w.producer(10), "", 1)
+	w.toWorker = func(*testWorker, protocol.ToWorker) bool { return false }
+	a.finish("1", protocol.Nacked)
+	w.advance(2 * time.Second)
+	w.toWorker = nil
+	a.connect()
+	w.advance(5 * time.Second)
+	w.equal("starts and dead letters", []int{len(a.starts), int(w.ctl.Stats().DeadLetters)}, []int{2, 0})
+}

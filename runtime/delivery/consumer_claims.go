@@ -132,15 +132,20 @@ func (c *Consumer) resume(now Now, e *entry) {
 		r = nil
 	}
 	done, ok := c.producer.confirmed.jobs[id]
+	try := c.unsuccessful[id]
 	switch {
 	case r != nil && r.entry == nil && !r.abandoned:
 		c.detached--
 		c.attach(e, r)
+	case try.bindingID == c.registration.ref.BindingID && !ok:
+		// The controller has taken that outcome, so this is a retry whose delivery was lost. It has not failed.
+		e.identity = identity{storeSeq: storeSeq}
+		c.settle(now, e, protocol.HandedBack, "the delivery did not reach its worker", 0)
 	case r != nil && r.abandoned:
 		e.identity = r.identity
 		said := protocol.Settlement{Outcome: protocol.Abandoned, Reason: "the handler ran past its timeout"}
 		r.addLimits(&said)
-		if try := c.unsuccessful[id]; try.held == r.held && try.settlement.Outcome == protocol.Abandoned {
+		if try.held == r.held && try.settlement.Outcome == protocol.Abandoned {
 			said = try.settlement // it has the exact reason
 		}
 		c.settleWith(now, e, said)
@@ -149,8 +154,7 @@ func (c *Consumer) resume(now Now, e *entry) {
 		e.identity = done.identity
 		c.settleWith(now, e, done.settlement())
 	default:
-		try, ok := c.unsuccessful[id]
-		if !ok || try.held.storeSeq != storeSeq {
+		if try.held.storeSeq != storeSeq {
 			try.settlement = protocol.Settlement{Outcome: protocol.Nacked, Reason: "the handler failed while nobody took its word"}
 		}
 		e.identity = identity{storeSeq: storeSeq}
@@ -163,19 +167,20 @@ func (c *Consumer) resume(now Now, e *entry) {
 type unsuccessfulTry struct {
 	held       held
 	settlement protocol.Settlement
+	bindingID  string // of the delivery that the outcome has settled, if any
 }
 
-func (c *Consumer) keepUnsuccessful(messageID string, h held, s protocol.Settlement) {
+func (c *Consumer) keepUnsuccessful(messageID string, try unsuccessfulTry) {
 	if c.unsuccessful == nil {
 		c.unsuccessful = map[string]unsuccessfulTry{}
 	}
-	c.unsuccessful[messageID] = unsuccessfulTry{h, s}
+	c.unsuccessful[messageID] = try
 }
 
 // keepUnsuccessfulRun keeps the outcome of a run outside the binding, unless its claim was turned down.
 func (c *Consumer) keepUnsuccessfulRun(r *run, s protocol.Settlement) {
 	if !c.bound() || c.registration.nonce != "" {
-		c.keepUnsuccessful(r.messageID, r.held, s)
+		c.keepUnsuccessful(r.messageID, unsuccessfulTry{held: r.held, settlement: s})
 	}
 }
 
@@ -183,7 +188,7 @@ func (c *Consumer) keepUnsuccessfulRun(r *run, s protocol.Settlement) {
 func (c *Consumer) keepUnsuccessfulEntries() {
 	for n := c.sub.entries.First(); n < c.sub.entries.End(); n++ {
 		if e := c.sub.entries.At(n); e != nil && e.state == settledEntry && e.ran() && e.settlement.Outcome != protocol.Confirmed {
-			c.keepUnsuccessful(e.settlement.MessageID, e.held, e.settlement)
+			c.keepUnsuccessful(e.settlement.MessageID, unsuccessfulTry{e.held, e.settlement, c.registration.ref.BindingID})
 		}
 	}
 }
