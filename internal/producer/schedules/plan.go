@@ -10,8 +10,10 @@ import (
 
 // record is what the queue's metadata keeps of a schedule.
 type record struct {
-	// Version is that of the rule, which applies since Start. No occurrence up to Covered is due.
-	Version string    `json:"version"`
+	// Version is that of the whole rule.
+	Version string `json:"version"`
+	// When describes the rule's times, which apply since Start. No occurrence up to Covered is due.
+	When    string    `json:"when"`
 	Start   time.Time `json:"start"`
 	Covered time.Time `json:"covered"`
 	// Pending is the id of the job to store. Manual is that of the latest run on request.
@@ -85,8 +87,11 @@ func (s *state) plan(now time.Time, found occurrences.Job) (action, record) {
 		r = record{}
 	case edited:
 		r.Version = s.rule.version
-		r.Start = now.Truncate(time.Second)
-		r.Covered = now
+		if when := s.rule.describe(); when != r.When { // a new payload or type must not skip an occurrence
+			r.When = when
+			r.Start = now.Truncate(time.Second)
+			r.Covered = now
+		}
 		r.Last.Outdated = unfinished
 	case due.IsZero() || now.Before(due) || !s.flow.Open || s.blocker() != "":
 		return wait, r

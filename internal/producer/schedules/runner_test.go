@@ -150,6 +150,14 @@ func TestPromises(t *testing.T) {
 			f.until(60)
 			f.stored("00:20 00:55")
 		},
+		"a new payload keeps the times": func(f *flow) {
+			f.stop()
+			f.until(25)
+			f.start(schedule{Name: "sweep", EverySec: 20, Payload: "new"})
+			f.addWorker()
+			f.until(45)
+			f.stored("00:20 00:40")
+		},
 		"a removal during an outage": func(f *flow) {
 			f.until(25)
 			f.stop()
