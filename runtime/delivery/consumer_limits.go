@@ -59,11 +59,13 @@ func (r *run) timeoutReason() string {
 	return reason
 }
 
-// hangGrace follows the pool's timeout. Otherwise a task with a timeout of a second would restart its
-// worker by taking three.
+// minTaskGrace gives a handler with a very short timeout the time to notice it, and so avoid a restart.
+const minTaskGrace = 5 * time.Second
+
+// hangGrace follows the timeout that has applied, so that a short task which hangs frees its slot soon.
 func (r *run) hangGrace() time.Duration {
-	if r.limit == 0 && r.taskTimeout {
-		return HangGrace(math.MaxInt64)
+	if r.taskTimeout {
+		return HangGrace(max(r.declared.Timeout, minTaskGrace))
 	}
 	return HangGrace(r.limit)
 }

@@ -112,11 +112,11 @@ func TestTaskLimitsLowerOnlyTheFirstDeadline(t *testing.T) {
 		pool, task, extendBefore, extendAfter, hungAt time.Duration
 		reason                                        string
 	}{
-		"lower":           {pool: 20 * s, task: 2 * s, hungAt: 22 * s, reason: "task's timeout of 2s"},
-		"passed":          {pool: 20 * s, task: s / 2, hungAt: 21 * s, reason: "task's timeout of 1s"},
+		"lower":           {pool: 20 * s, task: 8 * s, hungAt: 16 * s, reason: "task's timeout of 8s"},
+		"passed":          {pool: 20 * s, task: s / 2, hungAt: 6 * s, reason: "task's timeout of 1s"},
 		"only the pool's": {pool: 20 * s, hungAt: 40 * s, reason: "timeout of 20s"},
-		"only the task's": {task: 2 * s, hungAt: 62 * s, reason: "task's timeout of 2s"},
-		"extended after":  {pool: 20 * s, task: 2 * s, extendAfter: 29 * s, hungAt: 50 * s, reason: "task's timeout of 30s"},
+		"only the task's": {task: 2 * s, hungAt: 7 * s, reason: "task's timeout of 2s"},
+		"extended after":  {pool: 20 * s, task: 2 * s, extendAfter: 29 * s, hungAt: 35 * s, reason: "task's timeout of 30s"},
 		"extended before": {pool: 20 * s, task: 2 * s, extendBefore: 29 * s, hungAt: 50 * s, reason: "timeout of 30s"},
 		"higher": {pool: 20 * s, task: 30 * s, hungAt: 40 * s, reason: "timeout of 20s: the task's timeout of 30s is above the pool's 20s, " +
 			"which applies; raise timeoutSeconds under spec.handler of the pool"},
