@@ -13,8 +13,11 @@ import (
 
 // This file adds to the queue's records what they lack: types, and the summaries of finished jobs.
 
-// maxSummaryPages bounds the summaries that one page of a list examines.
-const maxSummaryPages = 40
+// One page of a list examines summaryPage summaries at a time, at most maxSummaryPages times.
+const (
+	summaryPage     = 500
+	maxSummaryPages = 40
+)
 
 func (j *JobSummary) addSummary(s *summaries.Summary) {
 	j.Type = s.Type
@@ -86,7 +89,7 @@ func (jq *jobQueries) addForgotten(ctx context.Context, q JobQuery, page JobPage
 	before := cmp.Or(page.Next, math.MaxInt64-1) + 1
 	after := q.After
 	for range maxSummaryPages {
-		found, next, err := jq.queue.tasks.summaries.List(ctx, after, before)
+		found, next, err := jq.queue.tasks.summaries.List(ctx, after, before, summaryPage)
 		if err != nil {
 			return JobPage{}, queueError("listing finished jobs", err)
 		}

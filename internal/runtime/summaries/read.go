@@ -60,13 +60,13 @@ func (k *Keeper) Read(ctx context.Context, refs []queue.JobRef) ([]Summary, erro
 
 // List returns one page of the stored summaries between two sequences, including stale ones. next is
 // the after of the following page, or 0 at the end.
-func (k *Keeper) List(ctx context.Context, after, before int64) (found []Summary, next int64, _ error) {
-	stored, err := k.queue.ListMetadata(ctx, keyOf(after), keyOf(before), page)
+func (k *Keeper) List(ctx context.Context, after, before int64, limit int) (found []Summary, next int64, _ error) {
+	stored, err := k.queue.ListMetadata(ctx, keyOf(after), keyOf(before), limit)
 	for _, m := range stored {
 		found = append(found, decode(m))
 	}
-	if len(found) == page {
-		next = found[page-1].Seq
+	if len(found) == limit {
+		next = found[limit-1].Seq
 	}
 	return found, next, ignoreUnsupported(err)
 }

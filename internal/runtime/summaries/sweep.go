@@ -10,8 +10,12 @@ import (
 	"github.com/workpulling/workpulling/runtime/queue"
 )
 
-// maxCallbacks is how many pending callbacks keep their summaries.
-const maxCallbacks = 100_000
+const (
+	// maxCallbacks is how many pending callbacks keep their summaries.
+	maxCallbacks = 100_000
+	// maxSweepRead is large, because a Local queue searches all its recent writes for each list.
+	maxSweepRead = 10 * page
+)
 
 // Sweep removes stale summaries, and continues where the previous call stopped. It passes twice as
 // many live ones as were written since then, so the stale ones stay fewer than the live ones.
@@ -22,19 +26,24 @@ func (k *Keeper) Sweep(ctx context.Context, epoch queue.Epoch) error {
 	k.mu.Unlock()
 	callbacks := pendingCallbacks{jobs: map[int64]bool{}}
 	for budget > 0 {
-		found, next, err := k.List(ctx, k.sweptTo, math.MaxInt64)
+		found, next, err := k.List(ctx, k.sweptTo, math.MaxInt64, min(max(budget, page), maxSweepRead))
 		if err != nil {
 			return err
 		}
-		stale, err := k.stale(ctx, found, &callbacks)
-		if err == nil && len(stale) > 0 {
-			err = k.queue.WriteMetadata(ctx, epoch, stale, nil)
+		k.sweptTo = next // before any error, so that a damaged result does not stop the sweeps
+		for part := range slices.Chunk(found, page) {
+			stale, err := k.stale(ctx, part, &callbacks)
+			if err == nil && len(stale) > 0 {
+				err = k.queue.WriteMetadata(ctx, epoch, stale, nil)
+			}
+			if err != nil {
+				return err
+			}
+			budget -= len(part) - len(stale)
 		}
-		k.sweptTo = next // also after an error, so that a damaged result does not stop the sweeps
-		if err != nil || next == 0 {
-			return err
+		if next == 0 {
+			break
 		}
-		budget -= len(found) - len(stale)
 	}
 	return nil
 }
@@ -42,9 +51,6 @@ func (k *Keeper) Sweep(ctx context.Context, epoch queue.Epoch) error {
 // stale returns the removals for a page. Results are trimmed in the order of their ends, so the whole
 // page stays while its oldest job has one.
 func (k *Keeper) stale(ctx context.Context, found []Summary, callbacks *pendingCallbacks) (removals []queue.Metadata, _ error) {
-	if len(found) == 0 {
-		return nil, nil
-	}
 	oldest := slices.MinFunc(found, func(a, b Summary) int { return cmp.Compare(a.EndedAt, b.EndedAt) })
 	results, err := k.queue.ReadResults(ctx, []string{oldest.ID}, store.WithoutBodies)
 	if err != nil || results[0].JobRef == oldest.Ref() {
