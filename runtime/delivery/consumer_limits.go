@@ -62,12 +62,31 @@ func (r *run) timeoutReason() string {
 // minTaskGrace gives a handler with a very short timeout the time to notice it, and so avoid a restart.
 const minTaskGrace = 5 * time.Second
 
-// hangGrace follows the timeout that has applied, so that a short task which hangs frees its slot soon.
-func (r *run) hangGrace() time.Duration {
+// beginGrace starts the time that an abandoned handler has to stop.
+func (c *Consumer) beginGrace(now Now, r *run) {
+	r.graceUntil = now + HangGrace(r.limit)
 	if r.taskTimeout {
-		return HangGrace(max(r.declared.Timeout, minTaskGrace))
+		r.graceUntil = max(r.graceUntil, now+minTaskGrace)
 	}
-	return HangGrace(r.limit)
+	c.timers.set(r.timeout, r.nextGraceCheck(now))
+}
+
+// checkGrace ends the grace early if no other job runs. A restart then interrupts nothing, whereas
+// beside a long job it would keep the worker's free slots idle.
+func (c *Consumer) checkGrace(now Now, r *run) {
+	othersRun := c.running.len() > c.running.abandoned
+	if othersRun && now < r.graceUntil && !r.forced {
+		c.timers.set(r.timeout, r.nextGraceCheck(now))
+		return
+	}
+	c.markOverdue(r)
+}
+
+func (r *run) nextGraceCheck(now Now) Now {
+	if r.taskTimeout {
+		return min(r.graceUntil, now+max(r.declared.Timeout, minTaskGrace))
+	}
+	return r.graceUntil
 }
 
 // addLimits completes the settlement of a failure or a timeout. That of a shared crash has no limits,

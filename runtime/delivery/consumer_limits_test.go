@@ -193,3 +193,22 @@ func TestDeliveryMarksTheFlowsLastAttempt(t *testing.T) {
 		w.same(fmt.Sprint("with a limit of ", limit), got, want)
 	}
 }
+
+func TestATaskPastItsTimeoutIsHungSoonerIfNoOtherJobRuns(t *testing.T) {
+	const s = time.Second
+	for neighbourEnds, want := range map[time.Duration]time.Duration{s: 7 * s, 15 * s: 17 * s, time.Hour: 62 * s} {
+		r := featureRig{newGroupRig(t, concurrency(2), "f").up("f")}
+		r.deliver("f", "job")
+		r.deliver("f", "other")
+		r.group.DeclareLimits(r.now, 1, TaskLimits{Timeout: 2 * s})
+		r.step(ExtendTimeout{Run: 2, By: time.Hour})
+		var waited time.Duration
+		for ; waited < time.Hour && !r.group.run(1).overdue; waited += s {
+			if waited == neighbourEnds {
+				r.finish("other")
+			}
+			r.beat(s, "f")
+		}
+		r.want("hung after", want, waited)
+	}
+}

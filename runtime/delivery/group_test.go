@@ -128,6 +128,7 @@ func (r *groupRig) step(ev ConsumerEvent) {
 			r.warnings = append(r.warnings, a)
 		case OrphanEnded:
 			r.orphansEnded = append(r.orphansEnded, a.MessageID)
+		case HandlerHung: // only for the log
 		case Drained:
 			r.drained++
 		default:

@@ -38,6 +38,7 @@ type run struct {
 	limit          time.Duration // the pool's timeout at its start, whatever it is changed to meanwhile
 	timeout        *timer
 	startedAt      Now
+	graceUntil     Now // when an abandoned handler is hung at the latest
 	maxResultBytes int
 	cancelled      bool
 	forced         bool // timeout is that of a forced cancellation
@@ -167,7 +168,7 @@ func (c *Consumer) abandon(now Now, r *run) {
 		return
 	}
 	if r.abandoned {
-		c.markOverdue(r)
+		c.checkGrace(now, r)
 		return
 	}
 	c.flushCheckpoint(now, r)
@@ -175,7 +176,7 @@ func (c *Consumer) abandon(now Now, r *run) {
 	c.running.abandoned++
 	reason := r.timeoutReason()
 	c.endReports(now, r)
-	c.timers.set(r.timeout, now+r.hangGrace())
+	c.beginGrace(now, r)
 	c.emit(CancelHandler{Run: r.id, Forced: r.forced})
 	if r.forced {
 		reason = "the cancellation was forced"
