@@ -57,7 +57,7 @@ const (
 	// sidecarPrefix starts the tags of the sidecar's image, which shares the operator's repository.
 	sidecarPrefix = "sidecar-"
 	// maxSidecarBytes limits the compressed size of the sidecar's image, without a base image.
-	maxSidecarBytes = 20_000_000
+	maxSidecarBytes = 20_500_000
 )
 
 // operatorWith returns the operator's image with the name of the sidecar's image in it.

@@ -25,9 +25,10 @@ func TestKillsNeitherRepeatNorSkip(t *testing.T) {
 				for second := 0; second < 102; second += 3 {
 					f.until(second)
 					left := 2 + random.IntN(12)
-					if second == 39 { // the first occurrence
+					switch second {
+					case 39: // the first occurrence
 						left = int(seed)
-					} else if second == 99 {
+					case 99:
 						left = 100
 					}
 					f.step = func() error {
