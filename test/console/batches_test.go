@@ -30,7 +30,8 @@ func TestBatchesShowProgressAndTakeActions(t *testing.T) {
 	b.lists("#batches", "june", "old-2", 50)
 	b.sees(may, "9 of 13")
 	b.sees(may, "6 succeeded 3 dead-lettered 4 unfinished")
-	b.sees(may, "left")
+	b.sees(may, "/s") // a rate, but no time left, because the delays decide that
+	b.awaits("document.querySelector('"+may+"').innerText", Not(ContainSubstring("left")))
 	b.screenshot("batches")
 	b.click("#next")
 	b.lists("#batches", "old-1", "old-0", 2)
