@@ -162,7 +162,7 @@ def test_a_failed_call_is_freed_and_halved(is_async, monkeypatch):
         return await asyncio.gather(*(state_of(n) for n in range(8)))
 
     async def state_of(number):  # like a request, it keeps no exception
-        return (await app._answer(b"%d" % number, Job(JOB | {"content-type": "application/json"}))).status
+        return (await app._serve_job(b"%d" % number, Job(JOB | {"content-type": "application/json"}))).status
 
     gc.disable()
     try:

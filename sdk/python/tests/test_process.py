@@ -8,6 +8,7 @@ import sys
 
 import httpx
 import pytest
+from test_client import intake
 
 PROGRAM = """
 import functools, multiprocessing, sqlite3, time, workpulling
@@ -94,15 +95,48 @@ def test_a_port_in_use_ends_the_process(kind):
     ("startup", "signalled"),
     [
         ("def startup(): threading.Thread(target=time.sleep, args=[99]).start(); 1 / 0", False),
-        ("def startup(): print(flush=True); time.sleep(99)", True),
-        ("async def startup(): print(flush=True); await asyncio.sleep(99)", True),
-        ("async def startup(): print(flush=True); time.sleep(99)", True),
+        # Python 3.14 starts to sleep without handling a signal that has arrived during print(flush=True).
+        ("def startup(): os.write(1, b'\\n'); time.sleep(99)", True),
+        ("async def startup(): os.write(1, b'\\n'); await asyncio.sleep(99)", True),
+        ("async def startup(): os.write(1, b'\\n'); time.sleep(99)", True),
     ],
 )
 def test_the_process_ends_during_startup(kind, startup, signalled):
-    program = f"import asyncio, threading, time, workpulling\n{startup}\n{kind} f(_): pass\n"
+    program = f"import asyncio, os, threading, time, workpulling\n{startup}\n{kind} f(_): pass\n"
     with started(program + "workpulling.worker(f, startup=startup).run()", 1) as process:
         if signalled:
             process.stdout.readline()
             process.terminate()
         assert process.wait(timeout=30) == (0 if signalled else 1)
+
+
+IMPORTS = """
+import sys, time, workpulling
+loaded = set()
+
+@workpulling.worker
+def handle(step: str, job):
+    if not loaded:
+        loaded.update(sys.modules)
+    if step == "fail":
+        raise ValueError("café"[9] + step)
+    while step == "poll" and not job.cancelled:
+        time.sleep(0.01)
+    return sorted(sys.modules.keys() - loaded)
+
+handle.run()
+"""
+
+
+def test_the_worker_imports_nothing_while_a_handler_could_fork():
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    with (
+        started(IMPORTS, port),
+        intake(*[(200, {}, '{"cancelled": true}')] * 9) as sidecar,
+        httpx.Client(transport=httpx.HTTPTransport(retries=8), timeout=30) as http,
+    ):
+        job = {"ce-workpullingmessageid": "a", "workpulling-job-url": sidecar.url}
+        for step, headers in (("fail", job), ("poll", job), ("resume", job | {"workpulling-checkpoint-bytes": "1"})):
+            answer = http.post(f"http://127.0.0.1:{port}", headers=headers, content=step)
+    assert answer.json() == []

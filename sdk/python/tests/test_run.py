@@ -1,6 +1,7 @@
 """Tasks and batches against `workpulling run`. WP names another binary than bin/workpulling."""
 
 import asyncio
+import contextlib
 import dataclasses
 import datetime
 import json
@@ -12,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from workpulling import App, Client, JobFailed, Reject, ResultUnavailable, current_job
+from workpulling import App, Client, IdReused, JobCancelled, JobFailed, NotFound, Reject, ResultUnavailable, current_job
+from workpulling.testing import capture
 
 BINARY = os.environ.get("WP") or Path(__file__).parents[3] / "bin/workpulling"
 TIMEOUT = 60
@@ -81,7 +83,51 @@ def run(tmp_path_factory):
             process.terminate()
 
 
-def test_each_way_to_submit_keeps_the_types():
+@pytest.fixture(params=["run", "capture"])
+def also_captured(request):
+    """A capture must answer as a run does."""
+    with capture(app) if request.param == "capture" else contextlib.nullcontext():
+        yield
+
+
+def test_ids_cancellations_and_lists(also_captured):
+    later = read.options(id="later/é", delay=3600, key="listed")
+    handle = later.submit("a")
+    assert later.submit("a") == handle
+    with pytest.raises(IdReused):
+        later.submit("b")
+    later.options(replace=True).submit("b")
+    assert [(job.type, job.phase) for job in app.client.jobs(key="listed")] == [("read", "scheduled")]
+    assert (app.client.counts().scheduled, handle.cancel(), handle.cancel()) == (1, True, True)
+    with pytest.raises(JobCancelled):
+        handle.result()
+    with pytest.raises(NotFound):
+        read.job("unknown").wait()
+    assert [type(result) for result in read.map(["a", ""])] == [str, JobFailed]
+
+
+def test_a_replacement_after_the_success_points_to_coalesce(also_captured, caplog):
+    client, options = Client("shop"), {"type": "read", "id": "debounced", "replace": True}
+    client.submit({"page": "a"}, **options).wait(TIMEOUT)
+    assert "coalesce" not in caplog.text
+    assert not client.submit({"page": "a"}, **options).cancel()
+    assert "coalesce" in caplog.text
+    with pytest.raises(IdReused, match="coalesce"):
+        client.submit({"page": "b"}, **options)
+
+
+def test_calls_share_a_job_only_until_it_starts(also_captured, monkeypatch):
+    task = read.options(coalesce=3600)
+    monkeypatch.setattr(time, "time", lambda: 3599.99)
+    first = task.submit("a")
+    assert first.result(TIMEOUT) == "A"
+    monkeypatch.setattr(time, "time", lambda: 0)  # the same period on a clock that lags
+    second = task.submit("a")
+    assert first != second == task.submit("a")
+    assert second.cancel()
+
+
+def test_each_way_to_submit_keeps_the_types(also_captured):
     day, want = datetime.date(2030, 1, 1), Receipt(datetime.date(2030, 1, 2), "shop")
 
     async def from_async_code():
@@ -112,14 +158,14 @@ def test_an_unknown_task_waits_and_a_job_without_one_is_rejected():
     assert handle.cancel()
 
 
-def test_an_omitted_result_does_not_repeat_the_work():
+def test_an_omitted_result_does_not_repeat_the_work(also_captured):
     handle = train.submit()
     with pytest.raises(ResultUnavailable, match=r"the float at result\.auc") as raised:
         handle.result(TIMEOUT)
     assert (raised.value.problem, handle.status().attempts) == ("result-omitted", 0)
 
 
-def test_a_named_map_without_payloads_completes_its_batch():
+def test_a_named_map_without_payloads_completes_its_batch(also_captured):
     assert list(read.options(batch="nothing").map([])) == list(app.client.batch_results("nothing")) == []
 
 

@@ -14,7 +14,6 @@ import uuid
 from pathlib import Path
 from typing import Annotated, Any, Literal, TypedDict
 
-import mypy.api
 import pydantic
 import pytest
 from test_client import intake
@@ -338,5 +337,7 @@ def test_there_is_no_current_job_outside_a_job():
 
 def test_mypy_accepts_right_calls_and_refuses_wrong_ones(monkeypatch):
     monkeypatch.setenv("MYPYPATH", str(Path(workpulling.__file__).parents[1]))
-    report, errors, status = mypy.api.run(["--strict", str(Path(__file__).with_name("typed_tasks.py"))])
+    report, errors, status = pytest.importorskip("mypy.api").run(
+        ["--strict", str(Path(__file__).with_name("typed_tasks.py"))]
+    )
     assert status == 0, report + errors

@@ -205,3 +205,17 @@ def test_one_cancellation_does_not_interrupt_a_call():
         return await asyncio.gather(arun_job(app, 1), arun_job(app, 2))
 
     assert asyncio.run(run())[1].result == 2
+
+
+@pytest.mark.parametrize("decorator", ["worker", "batched_worker(max_size=1)"])
+@pytest.mark.parametrize(
+    "annotation", ['"list[Later]"', 'list["Later"]', *["list[Later]"] * (sys.version_info >= (3, 14))]
+)
+def test_a_payload_can_have_a_class_further_down(decorator, annotation):
+    module = dict(globals())
+    exec(f"@{decorator}\ndef total(orders: {annotation}): return [orders[0].number]", module)
+    payload, result = ([{"number": 5}], [5]) if decorator == "worker" else ({"number": 5}, 5)
+    with pytest.raises(NameError, match="at run time"):  # at the start, so that no job fails
+        run_job(module["total"], payload)
+    module["Later"] = Order
+    assert run_job(module["total"], payload).result == result

@@ -3,17 +3,15 @@
 import asyncio
 import contextlib
 import dataclasses
-import inspect
 import time
-import typing
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ._answer import summary
-from ._codec import payload_decoder
 from ._errors import Cancelled, Delay
 from ._hooks import caller_of
 from ._job import Job, log, running
+from ._scopes import REPORTING, enter
 from ._signature import Handler, parameters_of
 from ._worker import Route, Startup, Worker
 
@@ -140,10 +138,15 @@ def batched_worker(
         raise ValueError("max_size must be at least 1, and max_wait at least 0")
 
     def decorate(handler: Handler) -> Worker:
-        annotation, bind = parameters_of(handler, batched=True)
-        element = next(iter(typing.get_args(annotation)), inspect.Parameter.empty)
+        decode, bind = parameters_of(handler, batched=True)
         caller = caller_of(handler, None)
-        collector = _Collector(lambda payloads, jobs: caller(bind(payloads, jobs), None), max_size, max_wait)
-        return Worker(handler, Route(payload_decoder(element), collector.process), startup)
+
+        async def invoke(payloads: object, jobs: object) -> object:
+            with enter(REPORTING, running.get()):
+                return await caller(bind(payloads, jobs), None)
+
+        batched = Worker(handler, Route(decode, _Collector(invoke, max_size, max_wait).process), startup)
+        batched._reporting_scopes = {}  # later calls would inherit those of the job that has started the collector
+        return batched
 
     return decorate

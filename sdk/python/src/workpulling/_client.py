@@ -1,13 +1,15 @@
-"""The plain and the async client. Both only run the steps of _operations, _listing and _map."""
+"""The plain and the async client. Both only run the steps of _submission, _operations, _listing and _map."""
 
 import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, Self, Unpack, cast
 
 from ._connection import AsyncConnection, Connection, Location, checked_name
+from ._limits import Duration
 from ._listing import JobCounts, JobFilter, count_jobs, job_page, query_of
 from ._map import END, BatchRun
 from ._operations import Flow, JobOptions, JobStatus, outcome_of
+from ._submission import submit
 from ._values import encode_payload
 
 if TYPE_CHECKING:  # the default keeps annotations without a type argument valid
@@ -42,16 +44,17 @@ class Client:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
+        coalesce: Duration | None = None,
         **options: Unpack[JobOptions],
     ) -> "JobHandle":
         """Returns once the job is stored. Repeating the call with the same id stores no second job.
 
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.
+        With coalesce, equal calls within one period of that many seconds share a job, which starts at its end.
         """
-        return self.job(
-            self._connection.run(self._flow.submit(encode_payload(payload), type, id, batch, timeout, **options))
-        )
+        steps = submit(self._flow, encode_payload(payload), type, id, batch, timeout, coalesce, **options)
+        return self.job(self._connection.run(steps))
 
     def job(self, id: str) -> "JobHandle":
         """Returns the handle of an earlier job, by its handle's id or by the id that you gave it."""
@@ -165,11 +168,11 @@ class AsyncClient:
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
+        coalesce: Duration | None = None,
         **options: Unpack[JobOptions],
     ) -> "AsyncJobHandle":
-        return self.job(
-            await self._connection.run(self._flow.submit(encode_payload(payload), type, id, batch, timeout, **options))
-        )
+        steps = submit(self._flow, encode_payload(payload), type, id, batch, timeout, coalesce, **options)
+        return self.job(await self._connection.run(steps))
 
     def job(self, id: str) -> "AsyncJobHandle":
         return AsyncJobHandle(id, self._flow, self._connection, _unchanged)

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Generator, Iterator, Mapping
 from pathlib import Path
 from socket import gaierror
-from typing import Generic, NamedTuple, TypedDict, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypedDict, TypeVar
 
 import httpx
 
@@ -26,6 +26,7 @@ CA_FILE = Path("/etc/workpulling/ca/ca.crt")
 NAMESPACE_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 POD_SOCKET = Path("/var/run/workpulling/intake.sock")
 RUN_SOCKET = Path("workpulling-data/run/intake.sock")
+_SOCKET_VARIABLE = "WORKPULLING_INTAKE_SOCKET"
 _MAX_SOCKET_PATH = 100
 # Each request needs a connection. Thousands of handshakes at once would overload the client and the producer.
 MAX_LONG_POLLS = 100
@@ -61,7 +62,7 @@ def locate(flow: str, given: Location) -> Address:
             return Address(url.rstrip("/"), None, token if given.get("token_file") else None)
         return Address(url.rstrip("/"), None, token, ca)
 
-    socket = given.get("socket") or os.environ.get("WORKPULLING_INTAKE_SOCKET")
+    socket = given.get("socket") or os.environ.get(_SOCKET_VARIABLE)
     if not socket and token is None and POD_SOCKET.exists():
         socket = POD_SOCKET
     # A pod with neither file may be a CI job or a notebook that has its own run.
@@ -124,6 +125,23 @@ class Request(NamedTuple):
     """It is a long poll, which must not keep other requests waiting."""
     deadline: float | None = None
     """The time.monotonic() at which the caller stops waiting, whatever the request is doing."""
+    options: Mapping[str, object] = {}
+    """The options of a submission as its caller gave them, which a test records."""
+
+
+class Interceptor(Protocol):
+    """Answers requests in place of the flows, during a test."""
+
+    all_clients: bool
+    """It also answers clients that were given an address."""
+
+    def send(self, flow: str, request: Request) -> httpx.Response: ...
+    async def asend(self, flow: str, request: Request) -> httpx.Response: ...
+
+
+# The list is for the whole process, because the threads of an app under test inherit no context variable.
+interceptors: list[Interceptor] = []
+interceptor_of_job: contextvars.ContextVar[Interceptor] = contextvars.ContextVar("workpulling.interceptor")
 
 
 T = TypeVar("T")
@@ -162,6 +180,13 @@ class _Connection(abc.ABC, Generic[Transport]):
             if owner != self._owner:
                 self._transports, self._idle, self._owner = [], [], owner
                 self._reset_limit()
+
+    def _interceptor(self) -> Interceptor | None:
+        if not (latest := interceptors[-1:]):
+            return None
+        interceptor = interceptor_of_job.get(latest[0])
+        has_address = self._location.get("url") or self._location.get("socket") or os.environ.get(_SOCKET_VARIABLE)
+        return interceptor if interceptor.all_clients or not has_address else None
 
     @contextlib.contextmanager
     def _prepared(self, request: Request) -> Iterator[tuple[Transport, httpx.Request]]:
@@ -239,6 +264,9 @@ class Connection(_Connection[httpx.HTTPTransport]):
                     time.sleep(step)
                     step = next(steps)
                     continue
+                if interceptor := self._interceptor():
+                    step = steps.send(interceptor.send(self._flow, step))
+                    continue
                 try:
                     response = self._send(step) if step.deadline is None else self._send_until(step, step.deadline)
                 except httpx.TransportError as error:
@@ -301,6 +329,9 @@ class AsyncConnection(_Connection[httpx.AsyncHTTPTransport]):
                 if not isinstance(step, Request):
                     await asyncio.sleep(step)
                     step = next(steps)
+                    continue
+                if interceptor := self._interceptor():
+                    step = steps.send(await interceptor.asend(self._flow, step))
                     continue
                 try:
                     response = await self._send(step)

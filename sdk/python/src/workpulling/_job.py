@@ -29,7 +29,7 @@ _SAVE_ROUTE = "checkpoint?wait=2s"
 
 
 @functools.cache
-def _transport() -> httpx.HTTPTransport:
+def sidecar_transport() -> httpx.HTTPTransport:
     # An httpx.Client would log each URL, which holds the attempt's secret. Each running job has a long poll,
     # so connections are not limited. They use no TLS, so no certificates are loaded.
     return httpx.HTTPTransport(limits=httpx.Limits(max_connections=None, max_keepalive_connections=32), verify=False)
@@ -190,7 +190,7 @@ class Job:
             return None
         try:
             url = f"{self.headers['workpulling-job-url']}/{route}"
-            response = _transport().handle_request(httpx.Request(method, url, content=body))
+            response = sidecar_transport().handle_request(httpx.Request(method, url, content=body))
             answer = response.read()
         except httpx.HTTPError as error:
             failure = repr(error)

@@ -26,6 +26,7 @@ from ._errors import (
 from ._job import DEFAULT_TYPE, log
 from ._operations import PAGE_JOBS, Flow, JobOptions, checked_text, option_headers, outcome_of
 from ._task_codec import TaskCodec
+from ._tracing import trace_headers
 from ._values import encode_payload
 from ._warning import WarningLog
 
@@ -81,7 +82,8 @@ class BatchRun:
         self._task = task
         self._content_type = options.get("content_type")
         self._replaces = options.get("replace")
-        self._headers = option_headers(options)
+        self._options = {**options, "batch": batch}
+        self._headers = option_headers(options) | trace_headers()
         self._headers |= {"Content-Type": "application/cloudevents-batch+json", "Workpulling-Batch": self._name}
 
         self._entries: collections.deque[_Entry] = collections.deque()  # not yet returned, in order
@@ -225,7 +227,9 @@ class BatchRun:
         chunk = self._unsent[:-1] if large else self._unsent
         body = b"[" + b",".join(entry.event for entry in chunk) + b"]"
         try:
-            answers = (yield from self._flow.send(Request("POST", "jobs", self._headers, body))).json()
+            answers = (
+                yield from self._flow.send(Request("POST", "jobs", self._headers, body, options=self._options))
+            ).json()
         except InvalidRequest as error:
             if error.problem != "too-large":
                 raise

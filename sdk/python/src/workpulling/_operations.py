@@ -5,12 +5,10 @@ import dataclasses
 import datetime
 import math
 import random
-import re
 import threading
 import time
-import uuid
 from collections.abc import Mapping
-from typing import Any, Literal, TypedDict, Unpack
+from typing import Any, Literal, TypedDict
 from urllib.parse import quote
 
 import httpx
@@ -46,7 +44,7 @@ State = Literal["stored", "confirmed", "cancelled", "dead-lettered", "dropped"]
 Phase = Literal["scheduled", "blocked", "runnable", "running"]
 
 
-def _job_path(id: str) -> str:
+def job_path(id: str) -> str:
     return f"jobs/{quote(id, safe='')}"
 
 
@@ -180,6 +178,7 @@ class Flow:
     def __init__(self, name: str, retry_for: float) -> None:
         self.name = name
         self.retry_for = retry_for
+        self.next_replace_warning = 0.0
         self._next_warning = 0.0
         self._job_warnings = WarningLog(name)
         self._long_polls = threading.Semaphore(MAX_LONG_POLLS)
@@ -223,38 +222,6 @@ class Flow:
                 raise error
             yield min(pause, left)
 
-    def submit(
-        self,
-        payload: tuple[bytes, str],
-        type: str | None,
-        /,
-        id: str | None = None,
-        batch: str | None = None,
-        timeout: float | None = None,
-        **options: Unpack[JobOptions],
-    ) -> Steps[str]:
-        """Takes a body with its content type, and returns the job's message id."""
-        deadline = None if timeout is None else time.monotonic() + timeout
-        key = uuid.uuid4().hex if id is None else checked_text("id", str(id))
-        body, content_type = payload
-        headers = option_headers(options)
-        headers |= {"Idempotency-Key": key, "Content-Type": options.get("content_type") or content_type}
-        if batch is not None:
-            if not batch:  # the job would join no batch
-                raise InvalidRequest("the name of a batch must not be empty")
-            headers["Workpulling-Batch"] = quote(batch, safe="")
-        if type is not None:
-            headers["Workpulling-Type"] = quote(checked_text("type", type), safe="")
-        try:
-            response = yield from self.send(Request("POST", "jobs", headers, body, deadline=deadline), key, deadline)
-        except InvalidRequest as error:
-            if not (unknown := re.search(r"option workpulling-(type|batch) is unknown", str(error))):
-                raise
-            feature = "tasks" if unknown[1] == "type" else "batches"
-            advice = f"the producer of flow {self.name} is too old for {feature}; upgrade the flow"
-            raise InvalidRequest(advice, problem=error.problem, job_id=key) from None
-        return str(response.json()["id"])
-
     def close_batch(self, name: str) -> Steps[None]:
         try:
             yield from self.send(Request("POST", f"{_batch_path(name)}/close?create=true"))
@@ -269,7 +236,7 @@ class Flow:
 
     def _poll(self, id: str, route: str, wait: _Wait, limit: float = _POLL_SECONDS) -> Steps[httpx.Response]:
         """Waits for a job's end until the deadline, but for one long poll at most."""
-        path, deadline = _job_path(id) + route, wait.deadline
+        path, deadline = job_path(id) + route, wait.deadline
         seconds = min(max(_seconds_left(deadline), 0.001), limit)
         if not self._long_polls.acquire(blocking=False):
             # Further waits repeat a plain look-up, more slowly as they age and as their number grows.
@@ -288,7 +255,7 @@ class Flow:
             self._long_polls.release()
 
     def status(self, id: str) -> Steps[JobStatus]:
-        response = yield from self.send(Request("GET", _job_path(id)), id)
+        response = yield from self.send(Request("GET", job_path(id)), id)
         return JobStatus._of(response.json())
 
     def has_ended(self, id: str, seconds: float) -> Steps[bool]:
@@ -319,7 +286,7 @@ class Flow:
 
     def cancel(self, id: str) -> Steps[bool]:
         try:
-            yield from self.send(Request("DELETE", _job_path(id)), id)
+            yield from self.send(Request("DELETE", job_path(id)), id)
         except InvalidRequest as error:
             if error.problem == "already-finished":
                 return False

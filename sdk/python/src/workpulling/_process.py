@@ -5,16 +5,18 @@ import contextlib
 import contextvars
 import functools
 import heapq
+import importlib
 import inspect
 import os
 import queue
 import signal
 import threading
 import time
-from collections.abc import Callable
+import traceback
+from collections.abc import Awaitable, Callable
 
 from ._errors import Cancelled
-from ._job import log
+from ._job import log, sidecar_transport
 
 _Inbox = queue.SimpleQueue[tuple[Callable[[], object], asyncio.Future[object]] | None]
 
@@ -87,6 +89,10 @@ def _resolve(future: asyncio.Future[object], value: object) -> None:
 
 threads = _Threads()
 
+PlainRunner = Callable[[Callable[[], object]], Awaitable[object]]
+runner_of_test: contextvars.ContextVar[PlainRunner | None] = contextvars.ContextVar("workpulling.runner", default=None)
+"""Is set while a test runs a job, and then calls plain functions in place of threads.start."""
+
 
 async def call(
     is_async: bool, function: Callable[..., object], *arguments: object, context: contextvars.Context | None = None
@@ -103,11 +109,23 @@ async def call(
         value = outcome()
     else:
         context = contextvars.copy_context() if context is None else context
-        value = await threads.start(functools.partial(context.run, outcome))
+        value = await (runner_of_test.get() or threads.start)(functools.partial(context.run, outcome))
     try:
         return await value if inspect.isawaitable(value) else value
     except (Exception, Cancelled, SystemExit) as error:
         return error
+
+
+@functools.cache
+def finish_imports() -> None:
+    """Imports what the worker's threads would import during a job.
+
+    A child that a handler forks during an import would wait for that module's lock without end.
+    """
+    sidecar_transport()
+    for name in ("ast", "concurrent.futures.thread", "encodings.idna", "encodings.utf_8_sig", "unicodedata"):
+        importlib.import_module(name)
+    traceback.format_stack(limit=1)
 
 
 @functools.cache
@@ -118,6 +136,7 @@ def restore_signals_in_children() -> None:
 
     def in_child() -> None:
         threads.reset()
+        sidecar_transport.cache_clear()  # its connections are the parent's
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         signal.signal(signal.SIGINT, signal.default_int_handler)
         unblock()

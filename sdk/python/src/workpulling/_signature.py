@@ -1,5 +1,6 @@
 """Reads what a handler takes."""
 
+import contextlib
 import functools
 import inspect
 import sys
@@ -8,6 +9,7 @@ import typing
 from collections.abc import Callable
 from typing import Any
 
+from ._codec import Decoder, payload_decoder
 from ._job import Job
 
 Handler = Callable[..., object]
@@ -27,9 +29,36 @@ def signature_of(handler: Handler) -> inspect.Signature:
 def resolve(annotation: object, handler: Handler) -> Any:
     """Evaluates one annotation, because the others may exist only for type checkers."""
     function = inspect.unwrap(handler.func if isinstance(handler, functools.partial) else handler)
-    names = getattr(function, "__globals__", None) or vars(sys.modules[function.__module__])
+    names = getattr(function, "__globals__", None) or getattr(inspect.getmodule(function), "__dict__", {})
     holder = types.SimpleNamespace(__annotations__={"value": annotation})
     return typing.get_type_hints(holder, names, include_extras=True)["value"]
+
+
+class PayloadDecoder:
+    """Decodes payloads by a handler's annotation, which can name a class further down in its module."""
+
+    def __init__(self, annotation: object, handler: Handler, batched: bool) -> None:
+        self._annotation = annotation
+        self._handler = handler
+        self._batched = batched
+        self._decode: Decoder | None = None
+        with contextlib.suppress(NameError):  # any other fault is reported where the handler is defined
+            self.resolve()
+
+    def resolve(self) -> Decoder:
+        if self._decode is None:
+            try:
+                annotation = resolve(self._annotation, self._handler)
+            except NameError as error:
+                error.add_note(f"The payload of {self._handler!r} needs a type that its module has at run time.")
+                raise
+            if self._batched:
+                annotation = next(iter(typing.get_args(annotation)), inspect.Parameter.empty)
+            self._decode = payload_decoder(annotation)
+        return self._decode
+
+    def __call__(self, body: bytes, content_type: str) -> object:
+        return (self._decode or self.resolve())(body, content_type)
 
 
 def _excludes_job(annotation: Any, batched: bool) -> bool:
@@ -54,8 +83,8 @@ def _excludes_job(annotation: Any, batched: bool) -> bool:
     return not issubclass(Job, origin) and not issubclass(origin, Job)
 
 
-def parameters_of(handler: Handler, batched: bool) -> tuple[Any, Callable[[object, object], Callable[[], object]]]:
-    """Returns the annotation of a handler's payload, and a function that binds a payload and a job to it."""
+def parameters_of(handler: Handler, batched: bool) -> tuple[Decoder, Callable[[object, object], Callable[[], object]]]:
+    """Returns the decoder of a handler's payload, and a function that binds a payload and a job to it."""
     parameters = list(signature_of(handler).parameters.values())
     others = parameters[1:]
     # An optional parameter, as in def resize(image, width=100), is the job only by its name.
@@ -81,5 +110,4 @@ def parameters_of(handler: Handler, batched: bool) -> tuple[Any, Callable[[objec
             return functools.partial(handler, payload, job)
         return functools.partial(handler, payload, **{for_job[0].name: job})
 
-    annotation = parameters[0].annotation
-    return resolve(annotation, handler) if isinstance(annotation, str | typing.ForwardRef) else annotation, bind
+    return PayloadDecoder(parameters[0].annotation, handler, batched), bind

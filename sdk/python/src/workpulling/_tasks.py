@@ -3,6 +3,7 @@
 import copy
 import functools
 import inspect
+import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable, Sized
@@ -14,8 +15,10 @@ from ._errors import Delay, Reject, UnknownTask, WorkpullingError
 from ._hooks import Around
 from ._job import DEFAULT_TYPE, Job, log
 from ._limits import Duration, limits_of
+from ._main_module import make_importable, other_copies
 from ._map import BatchRun
 from ._operations import JobOptions, option_headers
+from ._submission import submit
 from ._task_codec import TaskCodec, UnknownArgument
 from ._worker import Route, Startup, _Service, process_of
 
@@ -55,6 +58,7 @@ class Task(Generic[P, R, Returned]):
         id: str | None = None,
         batch: str | None = None,
         timeout: float | None = None,
+        coalesce: Duration | None = None,
         **options: Unpack[JobOptions],
     ) -> Self:
         """Returns a copy of the task that submits with these options of Client.submit.
@@ -64,9 +68,8 @@ class Task(Generic[P, R, Returned]):
         option_headers(options)  # refuses unknown ones
         if options.get("content_type"):
             raise TypeError("a task's payload is JSON, so it takes no content_type")
-        given = {
-            name: value for name, value in (("id", id), ("batch", batch), ("timeout", timeout)) if value is not None
-        }
+        named = {"id": id, "batch": batch, "timeout": timeout, "coalesce": coalesce}
+        given = {name: value for name, value in named.items() if value is not None}
         task = copy.copy(self)
         task._options = self._options | given | dict(options)
         return task
@@ -141,7 +144,7 @@ class Task(Generic[P, R, Returned]):
         return AsyncResults(self._batch_run(client, iterables, resume, window), client._connection)
 
     def _submit(self, client: Client | AsyncClient, args: tuple[object, ...], kwargs: dict[str, object]) -> Steps[str]:
-        return client._flow.submit(self._codec.encode_call(args, kwargs), self.name, **self._options)
+        return submit(client._flow, self._codec.encode_call(args, kwargs), self.name, **self._options)
 
     def _batch_run(
         self, client: Client | AsyncClient, iterables: tuple[Iterable[object], ...], resume: bool, window: int
@@ -149,7 +152,7 @@ class Task(Generic[P, R, Returned]):
         if not iterables or any(isinstance(iterable, str | bytes | dict) for iterable in iterables):
             raise TypeError("map takes a list or another iterable for each argument; use submit for one job")
         options: Any = dict(self._options)
-        if single := options.keys() & {"id", "timeout"}:
+        if single := options.keys() & {"id", "timeout", "coalesce"}:
             raise TypeError(f"the option {min(single)} is for submit, not for map")
         self._codec.check_arity(len(iterables))
         empty = all(isinstance(iterable, Sized) and not len(iterable) for iterable in iterables)
@@ -182,13 +185,15 @@ class App(_Service):
         **location: Unpack[Location],
     ) -> None:
         super().__init__(startup)
+        if sys._getframe(1).f_globals.get("__name__") == "__main__":
+            make_importable()
         self.client = Client(flow, retry_for=retry_for, **location)
         """The flow's client, for example to close a batch."""
         self._new_async_client = functools.partial(AsyncClient, flow, retry_for=retry_for, **location)
         self._of_thread = threading.local()
         self._around = around
         self._routes: dict[str, Route] = {}
-        self._codecs: list[TaskCodec] = []
+        self._codecs: dict[str, TaskCodec] = {}
         self._warned: set[str] = set()
         self._warned_until = 0.0
 
@@ -267,14 +272,25 @@ class App(_Service):
 
         process = process_of(function, lambda arguments, _: functools.partial(function, **arguments), self._around)
         self._routes[name] = Route(decode, process, task._codec.dump_result, limits)
-        self._codecs.append(task._codec)
+        self._codecs[name] = task._codec
         self._async_handlers.add(inspect.iscoroutinefunction(function))
         return task
 
     async def _start(self) -> None:
         await super()._start()
-        for codec in self._codecs:  # a wrong annotation stops the rollout, instead of failing jobs
+        for codec in self._codecs.values():  # a wrong annotation stops the rollout, instead of failing jobs
             codec.converters()
+        self._report_second_app()
+
+    def _report_second_app(self) -> None:
+        for module, other in other_copies(self):
+            if isinstance(other, App) and (missing := other._routes.keys() - self._routes.keys()):
+                log.error(
+                    "the task %r cannot run, because this program was loaded twice, as __main__ and as %s, and has "
+                    "made two Apps; move the App to a module that both the program and its tasks import",
+                    min(missing),
+                    module,
+                )
 
     def _route(self, job: Job) -> Route:
         if route := self._routes.get(job.type):

@@ -17,12 +17,14 @@ from ._hooks import Around, caller_of
 from ._job import Job, running
 from ._limits import Limits, LimitSender
 from ._logs import prepare_output
-from ._process import call, restore_signals_in_children, warn_of_blocked_loop
-from ._signature import Handler, parameters_of
+from ._process import call, finish_imports, restore_signals_in_children, warn_of_blocked_loop
+from ._scopes import REPORTING, enter
+from ._signature import Handler, PayloadDecoder, parameters_of
 
 Process = Callable[[Any, Job], Awaitable[object]]
 """Takes a decoded payload, and returns what the handler returns or raises."""
 Startup = Callable[[], object]
+Variables = dict[contextvars.ContextVar[Any], object]
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
@@ -46,10 +48,11 @@ class _Service(abc.ABC):
 
     def __init__(self, startup: Startup | None) -> None:
         self._startup = startup
+        self._reporting_scopes = REPORTING
         self._limit_sender = LimitSender()
         self._started = False
         self._starting = asyncio.Lock()
-        self._variables: dict[contextvars.ContextVar[Any], object] = {}  # as startup has left them
+        self._variables: Variables = {}  # as startup has left them
         self._async_handlers: set[bool] = set()  # whether each handler is async
 
     @abc.abstractmethod
@@ -88,6 +91,7 @@ class _Service(abc.ABC):
                 watch.cancel()
 
     async def _start(self) -> None:
+        finish_imports()
         async with self._starting:
             if self._startup is not None:
                 before, of_thread = contextvars.copy_context(), contextvars.copy_context()
@@ -117,7 +121,7 @@ class _Service(abc.ABC):
             return None
         else:
             prepare_output()  # an app that mounts the worker need not use its lifespan
-            answer = await self._answer(body, Job(headers))
+            answer = await self._serve_job(body, Job(headers))
 
         fields = [(b"content-type", answer.content_type.encode()), *answer.headers]
         if answer.body:
@@ -135,35 +139,45 @@ class _Service(abc.ABC):
             return await send({"type": "lifespan.startup.failed", "message": traceback.format_exc()})
         await send({"type": "lifespan.shutdown.complete"})
 
-    async def _answer(self, body: bytes, job: Job) -> Answer:
-        watch = asyncio.get_running_loop().call_later(_WATCH_AFTER, job._watch)
-        dump, attempts = None, None
-        try:
+    async def _serve_job(self, body: bytes, job: Job) -> Answer:
+        if not self._started:  # the app that mounts the worker has not used its lifespan
             try:
-                if not self._started:  # the app that mounts the worker has not used its lifespan
-                    await self._start()
-                for variable, setting in self._variables.items():
-                    variable.set(setting)
-                running.set(job)
-                decode, process, dump, limits = self._route(job)
-                if limits is not None:  # before decode, which runs the app's validators
-                    attempts = limits.attempts
-                    await self._limit_sender.declare(limits, job)
-                payload = decode(body, job.headers.get("content-type", ""))
-                if "workpulling-checkpoint-bytes" in job.headers:
-                    await asyncio.to_thread(job._load_checkpoint)
-                value = await process(payload, job)
-            except (Exception, Cancelled) as error:
-                value = error
-            finally:
-                watch.cancel()
-                job._ended, job._on_cancel = True, None
-            answer = answer_of(job, value, dump, attempts)
+                await self._start()
+            except Exception as error:
+                return answer_of(job, error, None, None)
+        return await self._answer(body, job, self._variables)
+
+    async def _answer(self, body: bytes, job: Job, variables: Variables) -> Answer:
+        for variable, setting in variables.items():
+            variable.set(setting)
+        running.set(job)
+        try:
+            with enter(self._reporting_scopes, job):
+                answer = await self._attempt(body, job)
         finally:
             running.set(None)
         if job._replaces_worker:
             return answer._replace(headers=(*answer.headers, (b"workpulling-replace-worker", b"true")))
         return answer
+
+    async def _attempt(self, body: bytes, job: Job) -> Answer:
+        watch = asyncio.get_running_loop().call_later(_WATCH_AFTER, job._watch)
+        dump, attempts = None, None
+        try:
+            decode, process, dump, limits = self._route(job)
+            if limits is not None:  # before decode, which runs the app's validators
+                attempts = limits.attempts
+                await self._limit_sender.declare(limits, job)
+            payload = decode(body, job.headers.get("content-type", ""))
+            if "workpulling-checkpoint-bytes" in job.headers:
+                await asyncio.to_thread(job._load_checkpoint)
+            value = await process(payload, job)
+        except (Exception, Cancelled) as error:
+            value = error
+        finally:
+            watch.cancel()
+            job._ended, job._on_cancel = True, None
+        return answer_of(job, value, dump, attempts)
 
 
 class Worker(_Service):
@@ -175,6 +189,11 @@ class Worker(_Service):
         """The function that was decorated."""
         self._only_route = route
         self._async_handlers.add(inspect.iscoroutinefunction(handler))
+
+    async def _start(self) -> None:
+        await super()._start()
+        if isinstance(self._only_route.decode, PayloadDecoder):
+            self._only_route.decode.resolve()  # a wrong annotation stops the rollout, instead of failing jobs
 
     def _route(self, job: Job) -> Route:
         return self._only_route
@@ -226,7 +245,7 @@ def worker(
     """
 
     def decorate(handler: Handler) -> Worker:
-        annotation, bind = parameters_of(handler, batched=False)
-        return Worker(handler, Route(_codec.payload_decoder(annotation), process_of(handler, bind, around)), startup)
+        decode, bind = parameters_of(handler, batched=False)
+        return Worker(handler, Route(decode, process_of(handler, bind, around)), startup)
 
     return decorate if handler is None else decorate(handler)

@@ -1,23 +1,38 @@
-"""Runs a job through a worker without a server."""
+"""Records the jobs that code submits, and runs them through their worker without a server."""
 
 import asyncio
+import contextlib
+import contextvars
 import dataclasses
 import json
-from collections.abc import Mapping
+import threading
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Literal, NamedTuple, TypedDict, Unpack
 from urllib.parse import quote
 
+import httpx
+
 from . import _codec
+from ._answer import Answer
+from ._connection import Request, interceptor_of_job, interceptors
+from ._errors import ConfigurationError, NotFinished, UnknownTask
 from ._job import DEFAULT_TYPE, Job
-from ._tasks import Task
+from ._process import PlainRunner, runner_of_test
+from ._tasks import App, Task
+from ._test_intake import MemoryIntake, StoredJob
+from ._test_loop import on_this_thread, on_thread_of_async_test, on_worker_thread, run_to_end
 from ._values import encode_payload
 from ._worker import Worker, _Service
 
-__all__ = ["Outcome", "Progress", "arun_job", "run_job"]
+__all__ = ["Capture", "CapturedJob", "Outcome", "Progress", "arun_job", "capture", "run_job"]
 
 _State = Literal["confirmed", "failed", "rejected", "delayed", "cancelled"]
 _STATES: dict[int, _State] = {200: "confirmed", 204: "confirmed", 422: "rejected", 503: "delayed", 500: "failed"}
 _MAX_CHECKPOINT_BYTES = 64 << 10
+_MAX_CHAIN_JOBS = 1000
+_POLL_SECONDS = 0.01
+
+_running: contextvars.ContextVar["CapturedJob | None"] = contextvars.ContextVar("workpulling.captured", default=None)
 
 
 class Progress(NamedTuple):
@@ -37,6 +52,8 @@ class Outcome:
     checkpoint: Any
     progress: list[Progress]
     replace_worker: bool = False
+    submitted: list["CapturedJob"] = dataclasses.field(default_factory=list, compare=False)
+    """The captured jobs that this attempt has submitted."""
 
 
 class _Options(TypedDict, total=False):
@@ -53,16 +70,17 @@ class _Options(TypedDict, total=False):
 class _RecordedJob(Job):
     """Records its reports instead of sending them."""
 
-    def __init__(self, content_type: str, type: str, options: _Options) -> None:
+    def __init__(self, stored: StoredJob, options: _Options) -> None:
         super().__init__(
             {
-                "content-type": content_type,
-                "ce-workpullingmessageid": quote(options.get("id", "test")),
-                "ce-workpullingattempt": str(options.get("attempt", 1)),
-                "workpulling-key": quote(options.get("key", "")),
-                "x-workpulling-flow": options.get("flow", "test"),
-                "ce-type": quote(type),
+                "content-type": stored.content_type,
+                "ce-workpullingmessageid": quote(options.get("id", stored.id)),
+                "ce-workpullingattempt": str(options.get("attempt", stored.failures + 1)),
+                "workpulling-key": quote(options.get("key", str(stored.options.get("key", "")))),
+                "x-workpulling-flow": options.get("flow", stored.flow),
+                "ce-type": quote(stored.type),
             }
+            | {name: stored.headers[name] for name in ("traceparent", "tracestate") if name in stored.headers}
         )
         self.checkpoint = json.loads(_codec.to_json(options.get("checkpoint")))
         self.last_attempt = options.get("last_attempt", False)
@@ -81,32 +99,234 @@ class _RecordedJob(Job):
         return b"" if len(body) <= _MAX_CHECKPOINT_BYTES else None
 
 
-async def arun_job(worker: Worker | Task[..., Any, Any], payload: object, **options: Unpack[_Options]) -> Outcome:
-    """Is run_job for async tests. Concurrent calls can share a call of a batched worker."""
-    service: _Service
-    if isinstance(worker, Task):
-        if not isinstance(payload, Mapping):
-            raise TypeError(f"the payload of task {worker.name} is a dict of its arguments by name")
-        service, type, (body, content_type) = worker._app, worker.name, worker._codec.encode_call((), payload)
-        options.setdefault("flow", worker._app.client._flow.name)
-    else:
-        service, type, (body, content_type) = worker, DEFAULT_TYPE, encode_payload(payload)
-    job = _RecordedJob(content_type, type, options)
-    await service._start()
-    answer = await asyncio.create_task(service._answer(body, job))  # with its own context variables, like a request
-    state, result = _STATES[answer.status], None
-    if state == "confirmed":
+class CapturedJob:
+    """A job that was submitted during a test."""
+
+    def __init__(self, session: "_Session", stored: StoredJob, service: _Service | None) -> None:
+        self.id = stored.id
+        self.flow = stored.flow
+        self.type = stored.type
+        """The name of the job's task."""
+        self.payload: Any = stored.payload
+        """The payload as it travels. That of a task is a dict of the arguments' JSON values by name."""
+        self.options = stored.options
+        """The options as the submitter gave them."""
+        self.outcome: Outcome | None = None
+        """The outcome of the last attempt."""
+        self._session = session
+        self._stored = stored
+        self._service = service
+        self._submitted: list[CapturedJob] = []
+        self._ancestors: int = parent._ancestors + 1 if (parent := _running.get()) else 0
+
+    def __repr__(self) -> str:
+        return f"CapturedJob(type={self.type!r}, payload={self.payload!r}, options={self.options!r})"
+
+    def run(self, **options: Unpack[_Options]) -> Outcome:
+        """Runs an attempt with the options of run_job. A further call is a retry, and has the last checkpoint."""
+        return run_to_end(self._run(on_this_thread, options))
+
+    async def arun(self, **options: Unpack[_Options]) -> Outcome:
+        """Is run for async tests."""
+        return await self._run(on_thread_of_async_test, options)
+
+    async def _run(self, runner: PlainRunner, options: _Options) -> Outcome:
+        outcome = await self._attempt(runner, options)
+        await self._session.run_if_eager(runner)
+        return outcome
+
+    async def _attempt(self, runner: PlainRunner, options: _Options) -> Outcome:
+        self._stored.running = True
+        self._submitted = []
+        try:
+            job = _RecordedJob(self._stored, {"checkpoint": self.outcome and self.outcome.checkpoint, **options})
+            with self._session.intercepting():
+                answer = await asyncio.create_task(self._answer(job, runner))  # with its own context variables
+        finally:
+            self._stored.running = False
+        state = _STATES[answer.status]
+        if state != "confirmed" and job.cancelled:
+            state = "cancelled"
+        self._record(state, answer)
+        result = self._result(answer) if state == "confirmed" else None
+        self.outcome = Outcome(
+            state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker, self._submitted
+        )
+        return self.outcome
+
+    async def _answer(self, job: Job, runner: PlainRunner) -> Answer:
+        if self._service is None:
+            raise ConfigurationError(
+                f"the test has captured the job {self.id} of flow {self.flow}, but has no worker for it; pass that "
+                "flow's App to capture, or test with run_job and give the client a socket or a url"
+            )
+        if self._ancestors >= _MAX_CHAIN_JOBS:
+            raise RecursionError(
+                f"{_MAX_CHAIN_JOBS} jobs have each submitted the next, the last of type {self.type}; "
+                "capture without eager, and call run on single jobs"
+            )
+        # Under capture, the context of a test takes precedence over that of startup, which has run in an earlier test.
+        of_test = set(contextvars.copy_context()) if self._session.all_clients else set()
+        runner_of_test.set(runner)
+        interceptor_of_job.set(self._session)
+        _running.set(self)
+        await self._service._start()
+        variables = {name: value for name, value in self._service._variables.items() if name not in of_test}
+        return await self._service._answer(self._stored.body, job, variables)
+
+    def _record(self, state: _State, answer: Answer) -> None:
+        self._stored.answer = answer
+        match state:
+            case "failed" | "rejected":
+                self._stored.failures += 1
+                self._stored.state = "dead-lettered"
+            case "delayed":
+                self._stored.state = "stored"
+            case _:
+                self._stored.state = state
+
+    def _result(self, answer: Answer) -> object:
         result = _codec.decode_result(answer.body, answer.content_type)
-        if isinstance(worker, Task) and answer.error is None:
-            result = worker._codec.load_result(result, job.id)
-    elif job.cancelled:
-        state = "cancelled"
-    return Outcome(state, result, answer.error, job.checkpoint, job.reports, job._replaces_worker)
+        if isinstance(self._service, App) and answer.error is None:
+            return self._service._codecs[self.type].load_result(result, self.id)
+        return result
+
+
+class _Session:
+    """Answers the clients during one capture or run_job, and decides when their jobs run."""
+
+    def __init__(self, apps: Iterable[App], all_clients: bool, eager: bool = False, raise_errors: bool = True) -> None:
+        self.all_clients = all_clients
+        self.submitted: list[CapturedJob] = []
+        self._apps = {app.client._flow.name: app for app in apps}
+        self._eager = eager
+        self._raise_errors = raise_errors
+        self._intakes: dict[str, MemoryIntake] = {}
+        self._jobs: dict[StoredJob, CapturedJob] = {}
+        self._lock = threading.Lock()
+
+    @contextlib.contextmanager
+    def intercepting(self) -> Iterator[None]:
+        interceptors.append(self)
+        try:
+            yield
+        finally:
+            interceptors.remove(self)
+
+    def send(self, flow: str, request: Request) -> httpx.Response:
+        return run_to_end(self.asend(flow, request, on_this_thread))
+
+    async def asend(self, flow: str, request: Request, runner: PlainRunner | None = None) -> httpx.Response:
+        runner = runner or runner_of_test.get() or on_thread_of_async_test
+        intake = self._intakes.setdefault(flow, MemoryIntake(flow, self._record))
+        if awaited := intake.awaited(request):
+            await self._wait(self._jobs[awaited], runner)
+        response = intake.answer(request)
+        await self.run_if_eager(runner)
+        return response
+
+    async def run_if_eager(self, runner: PlainRunner) -> None:
+        if self._eager and _running.get() is None:  # the jobs that a job submits wait for its end
+            await self.run(runner, also_delayed=False)
+
+    async def run(self, runner: PlainRunner, also_delayed: bool) -> list[Outcome]:
+        outcomes = []
+        position = 0
+        while jobs := list(self._jobs.values())[position:]:
+            position += len(jobs)
+            for job in jobs:
+                is_due = also_delayed or job.outcome is None
+                if is_due and job._service is not None and self._claim(job):
+                    outcomes.append(await job._attempt(runner, {}))
+                    self._check(outcomes[-1])
+        return outcomes
+
+    def _check(self, outcome: Outcome) -> None:
+        has_failed = outcome.state in ("failed", "rejected") or isinstance(outcome.error, UnknownTask)
+        if self._raise_errors and has_failed and outcome.error is not None:
+            raise outcome.error
+
+    async def _wait(self, job: CapturedJob, runner: PlainRunner) -> None:
+        if self._claim(job):
+            outcome = await job._attempt(runner, {})
+            if outcome.state == "delayed":  # the client would go on waiting, perhaps without end
+                message = f"the captured job {job.id} was delayed: {outcome.error}; wait again to run it again"
+                raise NotFinished(message, problem="not-finished", job_id=job.id)
+        elif job._stored.running:
+            await asyncio.sleep(_POLL_SECONDS)
+
+    def _claim(self, job: CapturedJob) -> bool:
+        """Returns whether the job waits, and then keeps other threads from starting it."""
+        with self._lock:
+            if not job._stored.waits:
+                return False
+            job._stored.running = True
+            return True
+
+    def _record(self, stored: StoredJob) -> None:
+        job = CapturedJob(self, stored, self._apps.get(stored.flow))
+        self._jobs[stored] = job
+        self.submitted.append(job)
+        if parent := _running.get():
+            parent._submitted.append(job)
+
+
+class Capture:
+    """The jobs of a test. The function capture makes it."""
+
+    def __init__(self, session: _Session) -> None:
+        self.submitted = session.submitted
+        """Each job that was stored, in order."""
+        self._session = session
+
+    def run(self) -> list[Outcome]:
+        """Runs each waiting job once, whatever its delay, and then the jobs that they have submitted."""
+        return run_to_end(self._session.run(on_this_thread, also_delayed=True))
+
+    async def arun(self) -> list[Outcome]:
+        """Is run for async tests. Async tasks run on the test's event loop."""
+        return await self._session.run(on_thread_of_async_test, also_delayed=True)
+
+
+@contextlib.contextmanager
+def capture(*apps: App, eager: bool = False, raise_errors: bool = True) -> Iterator[Capture]:
+    """Records what any client of this process submits, instead of sending it.
+
+    A job of one of the apps runs when the test calls run or waits on its handle, or with eager, when it is submitted.
+    With raise_errors, Capture.run and an eager submission raise the exception of a task that fails.
+    """
+    if not all(isinstance(app, App) for app in apps):
+        raise TypeError("capture takes the App whose jobs it can run; test a worker or a single task with run_job")
+    session = _Session(apps, all_clients=True, eager=eager, raise_errors=raise_errors)
+    with session.intercepting():
+        yield Capture(session)
+
+
+def _job_for(worker: Worker | Task[..., Any, Any], payload: object) -> CapturedJob:
+    """Returns a job in the test's capture, or else in a session that leaves clients with an address alone."""
+    captures = [session for session in interceptors if isinstance(session, _Session) and session.all_clients]
+    session = captures[-1] if captures else _Session([worker._app] if isinstance(worker, Task) else [], False)
+    if not isinstance(worker, Task):
+        return CapturedJob(session, StoredJob("test", "test", DEFAULT_TYPE, *encode_payload(payload)), worker)
+    if not isinstance(payload, Mapping):
+        raise TypeError(f"the payload of task {worker.name} is a dict of its arguments by name")
+    stored = StoredJob(worker._app.client._flow.name, "test", worker.name, *worker._codec.encode_call((), payload))
+    return CapturedJob(session, stored, worker._app)
 
 
 def run_job(worker: Worker | Task[..., Any, Any], payload: object, **options: Unpack[_Options]) -> Outcome:
-    """Passes one job through the worker's startup, checks, handler and encoding.
+    """Passes one job through the worker's startup, checks, handler and encoding, and captures what it submits.
 
     For a task, the payload is a dict of its arguments by name.
     """
-    return asyncio.run(arun_job(worker, payload, **options))
+    return _job_for(worker, payload).run(**options)
+
+
+async def arun_job(worker: Worker | Task[..., Any, Any], payload: object, **options: Unpack[_Options]) -> Outcome:
+    """Is run_job for async tests.
+
+    Outside a capture, plain handlers run on threads as in a worker, so that concurrent calls overlap.
+    Such calls can share a call of a batched worker.
+    """
+    job = _job_for(worker, payload)
+    return await job._run(on_thread_of_async_test if job._session.all_clients else on_worker_thread, options)

@@ -1,0 +1,126 @@
+"""Submits one job, or lets equal calls share one."""
+
+import contextlib
+import datetime
+import hashlib
+import json
+import re
+import time
+import uuid
+from typing import Any, Unpack
+from urllib.parse import quote
+
+from . import _codec
+from ._connection import Request, Steps
+from ._errors import IdReused, InvalidRequest, WorkpullingError
+from ._job import log
+from ._limits import Duration, checked_seconds
+from ._operations import Flow, JobOptions, checked_text, job_path, option_headers
+from ._tracing import trace_headers
+
+_WARNING_SECONDS = 60
+_COALESCE_ADVICE = "to run a task after the last of several changes, use the option coalesce instead of id and replace"
+# A submitter whose clock lags finds the period's first job started. Further ids let its calls still share a job.
+_IDS_PER_PERIOD = 3
+_SIGNS_OF_AN_ATTEMPT = ("attempts", "history", "lastFailure", "nextTry", "worker", "progress")
+
+
+def submit(
+    flow: Flow,
+    payload: tuple[bytes, str],
+    type: str | None,
+    /,
+    id: str | None = None,
+    batch: str | None = None,
+    timeout: float | None = None,
+    coalesce: Duration | None = None,
+    **options: Unpack[JobOptions],
+) -> Steps[str]:
+    """Takes a body with its content type, and returns the job's message id."""
+    deadline = None if timeout is None else time.monotonic() + timeout
+    body, content_type = payload
+    headers = option_headers(options) | {"Content-Type": options.get("content_type") or content_type}
+    if batch is not None:
+        if not batch:  # the job would join no batch
+            raise InvalidRequest("the name of a batch must not be empty")
+        headers["Workpulling-Batch"] = quote(batch, safe="")
+    if type is not None:
+        headers["Workpulling-Type"] = quote(checked_text("type", type), safe="")
+    given = {"id": id, "batch": batch, "timeout": timeout, "coalesce": coalesce, **options}
+    request = Request("POST", "jobs", headers, body, deadline=deadline, options=given)
+
+    if coalesce is not None:
+        return (yield from _coalesce(flow, request, checked_seconds("coalesce", coalesce)))
+    key = uuid.uuid4().hex if id is None else checked_text("id", str(id))
+    answer = yield from (_replace if options.get("replace") else _store)(flow, request, key)
+    return str(answer["id"])
+
+
+def _store(flow: Flow, request: Request, key: str) -> Steps[Any]:
+    """Returns the intake's answer."""
+    request = request._replace(headers={**request.headers, "Idempotency-Key": key, **trace_headers()})
+    try:
+        return (yield from flow.send(request, key, request.deadline)).json()
+    except InvalidRequest as error:
+        if not (unknown := re.search(r"option workpulling-(type|batch) is unknown", str(error))):
+            raise
+        feature = "tasks" if unknown[1] == "type" else "batches"
+        advice = f"the producer of flow {flow.name} is too old for {feature}; upgrade the flow"
+        raise InvalidRequest(advice, problem=error.problem, job_id=key) from None
+
+
+def _replace(flow: Flow, request: Request, key: str) -> Steps[Any]:
+    try:
+        answer = yield from _store(flow, request, key)
+    except IdReused as error:
+        raise IdReused(f"{error}; {_COALESCE_ADVICE}", problem=error.problem, job_id=key) from None
+    has_succeeded = answer.get("state") == "confirmed" and not answer.get("new")
+    if has_succeeded and time.monotonic() >= flow.next_replace_warning:
+        flow.next_replace_warning = time.monotonic() + _WARNING_SECONDS
+        log.warning(
+            "flow %s: replace stored nothing, because job %r has succeeded; %s", flow.name, key, _COALESCE_ADVICE
+        )
+    return answer
+
+
+def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
+    """Returns a job that starts after this call: a new one, or one that the flow shows as scheduled and untried.
+
+    The clock only chooses which calls meet. A wrong one can cost a further job, but never a run.
+    """
+    _check_coalesced_options(request, period)
+    number, elapsed = divmod(time.time(), period)
+    digest = _digest(request, period, number)
+    request = request._replace(headers={**request.headers, **option_headers({"delay": period - elapsed})})
+    for index in range(1, _IDS_PER_PERIOD + 1):
+        key = f"coalesce-{digest}-{index}"
+        with contextlib.suppress(IdReused):  # an equal dict in another order
+            if (answer := (yield from _store(flow, request, key))).get("new"):
+                return str(answer["id"])
+        try:
+            look_up = Request("GET", f"{job_path(key)}?by=key", deadline=request.deadline)
+            job = (yield from flow.send(look_up, deadline=0)).json()
+        except WorkpullingError:
+            break
+        if job.get("phase") == "scheduled" and not any(map(job.get, _SIGNS_OF_AN_ATTEMPT)):
+            return str(job["id"])
+    return str((yield from _store(flow, request, uuid.uuid4().hex))["id"])
+
+
+def _check_coalesced_options(request: Request, period: float) -> None:
+    for name in ("id", "delay", "not_before", "replace"):
+        if request.options.get(name) not in (None, False):
+            raise TypeError(f"coalesce chooses the job's id and start, so it cannot be combined with {name}")
+    expires = request.options.get("expires")
+    seconds = expires.total_seconds() if isinstance(expires, datetime.timedelta) else expires
+    if isinstance(seconds, int | float) and seconds <= period:
+        raise ValueError("expires must be longer than coalesce, or the job could expire before its start")
+
+
+def _digest(request: Request, period: float, number: float) -> str:
+    body = request.body
+    if request.headers["Content-Type"] == _codec.JSON:
+        with contextlib.suppress(ValueError):
+            body = json.dumps(json.loads(body), sort_keys=True).encode()
+    description = json.dumps([request.headers, float(period), number], sort_keys=True)
+    return hashlib.sha256(description.encode() + body).hexdigest()[:32]

@@ -1,0 +1,184 @@
+"""Answers a client's requests from memory, so that a test goes through the client's real code without a flow."""
+
+import base64
+import collections
+import dataclasses
+import json
+import threading
+import uuid
+from collections.abc import Callable, Mapping
+from typing import Any
+from urllib.parse import parse_qsl, unquote
+
+import httpx
+
+from . import _codec
+from ._answer import Answer, summary
+from ._connection import Request
+from ._job import DEFAULT_TYPE
+from ._operations import Phase, State
+
+
+@dataclasses.dataclass(eq=False)
+class StoredJob:
+    flow: str
+    id: str
+    type: str
+    body: bytes
+    content_type: str
+    options: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The headers of the submission."""
+    state: State = "stored"
+    running: bool = False
+    failures: int = 0
+    answer: Answer | None = None
+    """The worker's answer to the last attempt."""
+
+    @property
+    def waits(self) -> bool:
+        return self.state == "stored" and not self.running
+
+    @property
+    def payload(self) -> object:
+        return _codec.decode_result(self.body, self.content_type)
+
+    @property
+    def phase(self) -> Phase | None:
+        if not self.waits:
+            return "running" if self.running else None
+        is_later = self.answer or self.options.keys() & {"delay", "not_before", "coalesce"}
+        return "scheduled" if is_later else "runnable"
+
+    def status(self) -> dict[str, Any]:
+        status = {"id": self.id, "type": self.type, "state": self.state, "phase": self.phase, "attempts": self.failures}
+        if self.answer and self.answer.error:
+            status["error" if self.state == "confirmed" else "reason"] = summary(self.answer.error)
+        return status | {"key": self.options.get("key")}
+
+
+class MemoryIntake:
+    """The jobs of one flow. on_stored is called with each new one."""
+
+    def __init__(self, flow: str, on_stored: Callable[[StoredJob], None]) -> None:
+        self._flow = flow
+        self._on_stored = on_stored
+        self._lock = threading.Lock()
+        self._jobs: dict[str, StoredJob] = {}
+        self._batches: dict[str, dict[str, StoredJob]] = collections.defaultdict(dict)
+
+    def awaited(self, request: Request) -> StoredJob | None:
+        """Returns the job whose end the request waits for."""
+        return self._jobs.get(_parts(request)[1]) if request.long else None
+
+    def answer(self, request: Request) -> httpx.Response:
+        query = dict(parse_qsl(request.path.partition("?")[2]))
+        with self._lock:
+            match request.method, *_parts(request):
+                case "POST", "jobs":
+                    return self._submit(request)
+                case "GET", "jobs":
+                    return _ok({"items": [job.status() for job in self._jobs.values() if _matches(job, query)]})
+                case "GET", "jobs", id if id in self._jobs:
+                    return _ok(self._jobs[id].status())
+                case "GET", "jobs", id, "result" if id in self._jobs:
+                    return _result(self._jobs[id])
+                case "DELETE", "jobs", id if id in self._jobs:
+                    return _cancel(self._jobs[id])
+                case "POST", "batches", name, "close":
+                    self._batches.setdefault(name, {})
+                    return _ok({})
+                case "POST", "batches", name, "cancel" if name in self._batches:
+                    for job in self._batches[name].values():
+                        _cancel(job)
+                    return _ok({})
+                case "GET", "batches", name, "results" if name in self._batches:
+                    return _results(list(self._batches[name].values()), int(query["after"]), int(query["limit"]))
+                case "GET", "status":
+                    counts = collections.Counter(job.phase or job.state for job in self._jobs.values())
+                    phases: list[Phase] = ["scheduled", "blocked", "runnable", "running"]
+                    return _ok({"counts": {"deadLetters": counts["dead-lettered"]} | {p: counts[p] for p in phases}})
+                case "GET", "capabilities":
+                    return _ok({"capabilities": ["resume"]})
+        return _problem(404, "not-found", f"the test has captured nothing for {unquote(request.path)}")
+
+    def _submit(self, request: Request) -> httpx.Response:
+        headers = request.headers
+        options = {name: value for name, value in request.options.items() if value is not None}
+
+        def store(id: str, type: str, body: bytes, content_type: str) -> httpx.Response:
+            return self._store(StoredJob(self._flow, id, type, body, content_type, options, headers))
+
+        if key := headers.get("Idempotency-Key"):
+            type = unquote(headers.get("Workpulling-Type", DEFAULT_TYPE))
+            return store(key, type, request.body, headers["Content-Type"])
+        answers = []
+        for event in json.loads(request.body):
+            id = f"{event['source']}|{event['id']}"
+            answer = store(id, event["type"], base64.b64decode(event["data_base64"]), event["datacontenttype"])
+            refusal = {"id": id, "status": answer.status_code, "problem": answer.json()}
+            answers.append(answer.json() if answer.is_success else refusal)
+        return _ok(answers)
+
+    def _store(self, job: StoredJob) -> httpx.Response:
+        if "coalesce" in job.options:
+            # A period lasts until its job has run, so that a test does not depend on the clock.
+            for other in self._jobs.values():
+                is_untried = other.waits and other.answer is None
+                if is_untried and (other.type, other.options, other.payload) == (job.type, job.options, job.payload):
+                    return _ok({"id": other.id, "new": True})
+            job.id = uuid.uuid4().hex
+        if earlier := self._jobs.get(job.id):
+            if not job.options.get("replace") or earlier.running or earlier.state == "confirmed":
+                if (earlier.type, earlier.body) != (job.type, job.body):
+                    return _problem(422, "id-reused", f"the id {job.id} is known with another payload")
+                return _ok({"id": job.id, "new": False, "state": earlier.state})
+            _cancel(earlier)
+        self._jobs[job.id] = job
+        if batch := job.headers.get("Workpulling-Batch"):
+            self._batches[unquote(batch)][job.id] = job
+        self._on_stored(job)
+        return _ok({"id": job.id, "new": True})
+
+
+def _parts(request: Request) -> list[str]:
+    return [unquote(part) for part in request.path.partition("?")[0].split("/")]
+
+
+def _matches(job: StoredJob, query: Mapping[str, str]) -> bool:
+    accepted = {"state": (job.state, job.phase), "type": (job.type,), "key": (job.status()["key"],)}
+    return all(query[name] in values for name, values in accepted.items() if name in query)
+
+
+def _cancel(job: StoredJob) -> httpx.Response:
+    if job.state not in ("stored", "cancelled"):
+        return _problem(409, "already-finished", f"the job {job.id} has finished")
+    job.state = "cancelled"
+    return _ok({})
+
+
+def _result(job: StoredJob) -> httpx.Response:
+    if job.state != "confirmed" or job.answer is None:
+        detail = f"the job {job.id} is {job.state}: {job.status().get('reason', '')}".removesuffix(": ")
+        return _problem(409, "not-finished" if job.state == "stored" else job.state, detail)
+    if job.answer.error:
+        return _problem(410, "result-omitted", str(job.answer.error))
+    return httpx.Response(200, content=job.answer.body, headers={"content-type": job.answer.content_type})
+
+
+def _results(jobs: list[StoredJob], after: int, limit: int) -> httpx.Response:
+    items = []
+    for job in jobs[after : after + limit]:
+        items.append(job.status())
+        if job.answer:
+            body = base64.b64encode(job.answer.body).decode()
+            items[-1] |= {"resultBase64": body, "contentType": job.answer.content_type}
+    return _ok({"items": items, "next": after + limit if after + limit < len(jobs) else None})
+
+
+def _ok(value: object) -> httpx.Response:
+    return httpx.Response(200, content=_codec.to_json(value))
+
+
+def _problem(status: int, name: str, detail: str) -> httpx.Response:
+    return httpx.Response(status, content=_codec.to_json({"type": name, "detail": detail}))
