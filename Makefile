@@ -181,9 +181,18 @@ build-sdk: sdk/node_modules
 .PHONY: test-sdk
 test-sdk: workpulling build-sdk $(GOTESTSUM) ## Test both SDKs against a real run, and install their packages (FOCUS=regexp; needs Node.js and micromamba or conda)
 	@hack/setup.sh postgres
-	$(if $(FOCUS),,@$(SDK_PATH) PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests)
-	$(if $(FOCUS),,@npm test --silent --prefix sdk)
+	$(if $(FOCUS),,@$(MAKE) --no-print-directory --jobs 2 test-sdk-oldest-python test-sdk-newest-python test-sdk-node)
 	@$(SDK_PATH) $(PROGRESS) "SDK scenarios" $(call GO_TEST_IN,.) -tags sdk -count=1 -parallel 8 -run '$(FOCUS)' ./test/sdk $(ARGS)
+
+PYTEST_SDK = PYTHONPATH=sdk/python/src "$$(hack/conda-tool.sh $(1))/pytest" --quiet -ra sdk/python/tests
+
+.PHONY: test-sdk-oldest-python test-sdk-newest-python test-sdk-node
+test-sdk-oldest-python:
+	@$(call PYTEST_SDK,sdk/conda-packages.txt)
+test-sdk-newest-python:
+	@$(call PYTEST_SDK,sdk/conda-packages-newest.txt)
+test-sdk-node:
+	@npm test --silent --prefix sdk
 
 # The examples in Python that test/examples runs.
 EXAMPLES = $(wildcard $(addprefix examples/,bucket celery llm-batch pipeline))
@@ -193,8 +202,7 @@ test-examples: workpulling ## Type-check the Celery, LLM batch, bucket and pipel
 	@hack/setup.sh postgres
 	@binaries=$$(hack/conda-tool.sh test/examples/conda-packages.txt); export PATH="$$binaries:$$PATH"; \
 		$(if $(FOCUS),,for example in $(EXAMPLES); do mypy --config-file test/examples/mypy.ini $$example; done;) \
-		$(PROGRESS) "tests of the examples" pytest --quiet -ra -k '$(FOCUS)' test/examples $(ARGS)$(if $(FOCUS),,; \
-		PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests/test_django.py)
+		$(PROGRESS) "tests of the examples" pytest --quiet -ra -k '$(FOCUS)' test/examples $(ARGS)
 
 .PHONY: test-monitoring
 test-monitoring: ## Provoke the job alerts and run the dashboard's queries with a real Prometheus

@@ -25,11 +25,10 @@ func TestInstall(t *testing.T) {
 		NewWithT(t).Expect(err).NotTo(HaveOccurred(), "%s\n%s", script, out)
 		return string(out)
 	}
-	// The repository holds the files as they are now, even if they are not committed.
+	// The clone holds the files as they are now, even if they are not committed.
 	shell(t, "../..", `hack/sdk-packages.sh 1.2.3-rc.1 "$FILES"
-		git init --quiet "$FILES/clone"
-		git ls-files --cached --others --exclude-standard sdk package.json .gitignore | tar -cT - | tar -xC "$FILES/clone"
-		cd "$FILES/clone" && git add . && git -c user.name=test -c user.email=test@example.invalid commit --quiet -m sdk`)
+		mkdir "$FILES/clone"
+		git ls-files --cached --others --exclude-standard sdk package.json .gitignore | tar -cT - | tar -xC "$FILES/clone"`)
 
 	const (
 		pip = "rm -r workpulling; python3 -m pip install --quiet --no-index --no-deps --no-build-isolation --target installed "
@@ -41,10 +40,10 @@ func TestInstall(t *testing.T) {
 	for _, c := range []struct{ language, from, install string }{
 		{"python", "copy", "mypy --strict ."},
 		{"python", "wheel", pip + `"$FILES/workpulling-1.2.3rc1-py3-none-any.whl"; mypy --strict app.py submit.py`},
-		{"python", "git", pip + `"workpulling @ git+file://$FILES/clone#subdirectory=sdk/python"`},
+		{"python", "clone", pip + `"$FILES/clone/sdk/python[fast]"`},
 		{"node", "copy", "npm install; npm run check"},
 		{"node", "tarball", npm + `"$FILES/workpulling-node-1.2.3-rc.1.tgz";` + check},
-		{"node", "git", npm + `"git+file://$FILES/clone";` + check},
+		{"node", "clone", `npm install --prefix "$FILES/clone" --no-package-lock;` + npm + `"./$(npm pack --silent "$FILES/clone")";` + check},
 	} {
 		t.Run(c.language+"/"+c.from, func(t *testing.T) {
 			t.Parallel()

@@ -38,7 +38,7 @@ func TestManual(t *testing.T) {
 			"docs/guides/scheduling.md ## Start time", "docs/guides/dead-letters.md ## Selecting",
 		},
 		"writing-apps": {"docs/guides/writing-apps.md ## The request"},
-		"tasks":        {"docs/guides/tasks.md ## Names"},
+		"tasks":        {"docs/guides/tasks.md ## Names", "docs/guides/testing.md ## Run captured"},
 		"standalone":   {"docs/guides/standalone.md ### Other examples"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,6 +59,7 @@ type reader struct {
 	dir       string
 	functions string
 	run       *testkit.Process
+	watches   bool
 	log       string // the file with the run's output
 }
 
@@ -90,7 +91,7 @@ func (r *reader) save(code string) {
 	name := fileName.FindStringSubmatch(code)
 	r.Expect(name).NotTo(BeNil(), "the first line must be a comment with the file's name:\n%s", code)
 	r.Expect(os.WriteFile(filepath.Join(r.dir, name[1]), []byte(code), 0o600)).To(Succeed())
-	if r.run != nil {
+	if r.watches {
 		r.awaitLog(name[1] + " changed")
 	}
 }
@@ -128,6 +129,7 @@ func (r *reader) startRun(command string) {
 		r.Expect(r.run.Signal(syscall.SIGINT)).To(Succeed())
 		r.Eventually(r.run.Done(), testkit.Timeout).Should(BeClosed())
 	}
+	r.watches = strings.Contains(command, "--watch")
 	r.log = filepath.Join(r.t.TempDir(), "log")
 	// The ports are free ones, so that the pages can run side by side.
 	cmd := exec.Command("bash", "-c", "exec "+command+` --listen 127.0.0.1:0 --console 127.0.0.1:0 >"$0" 2>&1`, r.log)
