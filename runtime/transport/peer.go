@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math"
 	"net"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/workpulling/workpulling/internal/runtime/traffic"
@@ -23,6 +26,7 @@ const DefaultDialTimeout = 3 * time.Second
 // Peer holds the address of a server and the settings for connecting to it.
 type Peer struct {
 	// Address is host:port. Every dial resolves the host, because a restarted pod has a new address.
+	// Without TLS, it can be "unix:" and the path of a socket.
 	Address string
 	// TLS verifies the server, as ClientTLS does.
 	TLS *tls.Config
@@ -71,8 +75,18 @@ func (p Peer) Connect() (*grpc.ClientConn, error) {
 	if dial == nil {
 		dial = dialAny
 	}
+	target := p.Address
+	if path, ok := strings.CutPrefix(p.Address, "unix:"); ok && p.TLS == nil {
+		target = "localhost" // gRPC would parse the path as a URL
+		dial = func(ctx context.Context, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", path)
+		}
+		// No TLS layer buffers the reads, and the kernel reports a dead peer without pings.
+		options = append(options, grpc.WithTransportCredentials(traffic.Credentials(insecure.NewCredentials())),
+			grpc.WithReadBufferSize(32<<10), grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: math.MaxInt64}))
+	}
 	options = append(options, grpc.WithContextDialer(dial))
-	conn, err := grpc.NewClient("passthrough:///"+p.Address, options...)
+	conn, err := grpc.NewClient("passthrough:///"+target, options...)
 	if err != nil {
 		return nil, fmt.Errorf("preparing the connection to %s: %w", p.Address, err)
 	}
