@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -34,28 +35,29 @@ type ClientOptions struct {
 	// StopGrace is how long Run goes on, at most, when its context has ended, to submit the jobs it has taken (5 s).
 	// On a slow network, closing the connection takes up to 7 s more.
 	StopGrace time.Duration
-	// OnConfirmed, where it is set, is told that a job of the flow is confirmed, whoever submitted it: best effort, and from a flow in
-	// Kubernetes only where it has deliveryConfirmation. Calls come one at a time, and may use the
-	// client. A panic in it is logged.
+	// OnConfirmed, if set, is called for the flow's confirmed jobs, whoever submitted them, and may miss some. A flow in
+	// Kubernetes needs deliveryConfirmation. Calls come one at a time, and may use the client. A panic is logged.
 	OnConfirmed func(id string, sequence int64)
-	// Logger hears of connections; the zero value is silent.
+	// Logger receives connection events. The zero value discards them.
 	Logger logr.Logger
 	// TracerProvider records submissions; nil for none. See ProducerOptions.
 	TracerProvider trace.TracerProvider
 }
 
-// Client submits jobs to a producer elsewhere. What has no answer when a connection breaks is submitted again over the next one, under the
-// same ID. Each of its other operations, such as Lookup and Cancel, opens a connection and needs no Run.
+// Client submits jobs to a producer in another process. If a connection breaks, it sends the unanswered jobs
+// again under the same IDs. Each other operation, such as Lookup, opens its own connection and needs no Run.
 type Client struct {
 	submitter
 	jobClient
 	life          *lifecycle
 	endpoint      *endpoint.Client
 	confirmations *confirmations // nil without OnConfirmed
+	stop          context.CancelFunc
+	running       sync.WaitGroup
 }
 
-// Dial returns a client of a flow's producer, which connects with Run and goes on trying until that ends: an address where nobody listens is
-// no error. A flow in Kubernetes is FlowInNamespace.
+// Dial returns a client for the producer at an address. The client connects, and keeps reconnecting, during
+// Run, so an unreachable address is no error here. [Connect] finds the address and calls Run for you.
 func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if flow.Address == "" {
 		return nil, errors.New("workpulling: a client needs the address of a producer")
@@ -68,6 +70,10 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newClient(flow.Name, peer, options), nil
+}
+
+func newClient(flow string, peer transport.Peer, options ClientOptions) *Client {
 	if options.MaxPending <= 0 {
 		options.MaxPending = 1024
 	}
@@ -75,8 +81,8 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	if options.Logger.GetSink() == nil {
 		options.Logger = logr.Discard()
 	}
-	peer.OnFlow = (&nameCheck{named: flow.Name, log: options.Logger}).reached
-	c := &Client{life: &lifecycle{startWait: options.CreditWait}}
+	peer.OnFlow = (&nameCheck{named: flow, log: options.Logger}).reached
+	c := &Client{life: &lifecycle{startWait: options.CreditWait}, stop: func() {}}
 	var onConfirmed func(protocol.DeliveryConfirmed)
 	if options.OnConfirmed != nil {
 		c.confirmations = newConfirmations(options.OnConfirmed, options.Logger)
@@ -85,17 +91,24 @@ func Dial(flow Flow, options ClientOptions) (*Client, error) {
 	dial := endpoint.DialProducerPeer(func() transport.Peer { return peer })
 	c.endpoint = endpoint.NewClient(endpoint.ClientOptions{
 		Dial:       watched(&c.connection, dial, func(s endpoint.ProducerStream) endpoint.ProducerStream { return clientStream{s, &c.connection} }),
-		Log:        options.Logger.WithValues("flow", flow.Name),
+		Log:        options.Logger.WithValues("flow", flow),
 		CreditWait: options.CreditWait, StopGrace: options.StopGrace,
 		OnConfirmed: onConfirmed,
 	})
 	c.jobClient = jobClient{jobs: jobs.Dial(peer)}
 	c.submitter = submitter{
 		to: c.endpoint, slots: semaphore.NewWeighted(int64(options.MaxPending)), manual: options.ManualAcknowledge,
-		tracer: tracing.New(options.TracerProvider, flow.Name), life: c.life,
+		tracer: tracing.New(options.TracerProvider, flow), life: c.life,
 		maxReceipts: maxClientReceipts, batchTurn: semaphore.NewWeighted(1),
 	}
-	return c, nil
+	return c
+}
+
+// Close stops a client from [Connect] and waits for it, so that the producer receives its last
+// acknowledgements before the program exits. It does nothing to a client from Dial.
+func (c *Client) Close() {
+	c.stop()
+	c.running.Wait()
 }
 
 // Run connects and works until ctx ends. Then it takes no more jobs, submits those it has taken for up to StopGrace, and answers

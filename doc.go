@@ -1,10 +1,13 @@
-// Package workpulling runs workers and producers of reliable jobs inside a Go program, without a sidecar: the same protocol, machines and
-// queues that the Kubernetes runtime is made of.
+// Package workpulling runs and submits reliable jobs in Go.
 //
-// # A short tour
+// # In a pool
 //
-// A [Producer] stores jobs in a queue and gives them to workers that ask for them. A [Worker] pulls as many as its window allows, calls a
-// [Handler] for each, and says how it went. Both can live in one program:
+// [NewTask] defines a task, [Serve] runs [Tasks] or any other [Handler] in a WorkerPool, and [Connect] returns the
+// client that submits them. [RunJob] tests a handler without a producer.
+//
+// # Without a sidecar
+//
+// A [Producer] stores jobs in a queue. A [Worker] pulls them and calls a Handler for each. Both can run in one program:
 //
 //	producer, err := workpulling.NewProducer(workpulling.ProducerOptions{Flow: "invoices", Queue: workpulling.Local("/var/lib/invoices")})
 //	…
@@ -21,15 +24,8 @@
 //	…
 //	return group.Wait() // once ctx has ended
 //
-// Or in several: a producer with ProducerOptions.Listen serves workers of other processes, which name its address in a [Flow]; a [Client],
-// made by [Dial], submits jobs to a producer elsewhere, also to that of a flow in Kubernetes. What a process shows to prove who it is, is
-// its [Identity]; outside of Kubernetes that is a [SharedSecret].
-//
-// # What a handler says
-//
-// A nil error confirms the job. [Reject] sends it to the dead letters, which a person looks at. [RetryAfter] asks for later, and costs no
-// attempt. Any other error, a panic or a timeout is a failed attempt: the job comes again after a back-off, to another worker where one is
-// free, until it has had all its attempts.
+// With ProducerOptions.Listen, a producer also serves other processes. Their workers, and clients from [Dial], name
+// its address in a [Flow] and authenticate with an [Identity]. Outside Kubernetes, use a [SharedSecret].
 //
 // # Invariants
 //
@@ -39,9 +35,8 @@
 //   - The same ID submitted again within the deduplication window is the same job: it is stored once. With another body it is
 //     [ErrConflict].
 //   - One worker never runs two handlers for one ID at a time, and never more than Concurrency handlers.
-//   - A worker that ends takes nothing with it: what runs is finished, what has not begun goes back, and what was lost in a crash goes to
-//     another worker.
-//   - No connection between processes is without TLS and a token: an Identity that is missing is an error, never a default.
+//   - A worker that stops finishes its running jobs and returns the others. After a crash, its jobs go to another worker.
+//   - Every network connection uses TLS and a token. A missing Identity is an error.
 //   - Every call ends: with its answer, its context, or [ErrUnavailable]. Only Run waits for handlers and hooks
 //     that do not return.
 //   - Once a call has returned, its buffers and maps are the caller's again.

@@ -8,13 +8,17 @@ import (
 	"maps"
 	"time"
 
+	"github.com/workpulling/workpulling/internal/runtime/drainnotice"
+	"github.com/workpulling/workpulling/runtime/delivery"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 )
 
-// Handler does one job. nil confirms it; Reject and RetryAfter say what else is meant; every other error and a panic is a failed attempt.
-// ctx ends when the attempt is past its timeout or the worker gives up its drain. A handler that goes on then keeps its slot until it
-// returns, and what it returns counts for nothing: the job is with another worker by then.
+// Handler runs one job. Returning nil confirms the job, [Reject] makes it a dead letter, and [RetryAfter]
+// delays it. Any other error, or a panic, fails the attempt.
+//
+// ctx ends when the attempt times out, a Worker's DrainTimeout passes, or Serve loses its sidecar. The handler
+// then keeps its slot until it returns, but its result is ignored, because another worker may have the job.
 // After a timeout, context.Cause(ctx) matches context.DeadlineExceeded.
 //
 // ctx also ends when the job is cancelled, with the cause ErrCancelRequested. Then nil still confirms
@@ -22,15 +26,15 @@ import (
 // SaveCheckpoint and QueueCheckpoint take ctx, or a context derived from it.
 type Handler func(ctx context.Context, d Delivery) error
 
-// Delivery is a job in the hands of a worker.
+// Delivery is one attempt of a job, as a handler receives it.
 type Delivery struct {
 	Job
-	// Flow is the name of the flow that it came by.
+	// Flow is the name of the job's flow.
 	Flow string
 	// Attempt counts the tries of this job, from 1.
 	Attempt int
-	// Redelivered says that the job was given to a worker before, which may have had some of its effect. False does not exclude it
-	// after the submitter has used the same ID beyond the deduplication window.
+	// Redelivered says that a worker may have started the job before. An ID that is submitted again after the
+	// deduplication window is a new job, so it starts with false.
 	Redelivered bool
 	// Sequence is the place of the job in the queue of its flow, from 1: jobs with a lower one were stored earlier.
 	Sequence int64
@@ -38,6 +42,8 @@ type Delivery struct {
 	Checkpoint []byte
 	// Expires is the time by which this attempt had to start, or zero. It does not end the attempt.
 	Expires time.Time
+	// LastAttempt says that a failure would use up the job's attempts. It can be true more than once.
+	LastAttempt bool
 }
 
 // deliveryOf copies the job, except for its payload, which must belong to this attempt alone.
@@ -45,21 +51,20 @@ func deliveryOf(flow string, d protocol.Delivery) Delivery {
 	return Delivery{
 		Job:  Job{ID: d.Job.MessageID, Headers: maps.Clone(d.Job.Headers), Payload: d.Job.Data()},
 		Flow: flow, Attempt: d.Attempt, Redelivered: d.Redelivered, Sequence: d.StoreSeq, Checkpoint: bytes.Clone(d.Job.Checkpoint),
-		Expires: d.Expires,
+		Expires: d.Expires, LastAttempt: d.LastAttempt,
 	}
 }
 
-// Reject is the error of a handler for a job that no repeat can help: it goes to the dead letters at once. The text of err, without which
-// it is "rejected", is what a person reads there, so that it must not hold a payload.
+// Reject returns an error that makes the job a dead letter at once. The text of err, or "rejected" for nil, is
+// logged and shown as the reason, so keep payloads out of it.
 func Reject(err error) error { return &rejection{because(err, "rejected")} }
 
 type rejection struct{ error }
 
 func (r *rejection) Unwrap() error { return r.error }
 
-// RetryAfter is the error of a handler that wants a job later, such as when a service that it calls is busy. It costs no attempt. The wait
-// is at most an hour; zero or less means up to BackoffInitial, and does not grow.
-// err, which may be nil, says why.
+// RetryAfter returns an error that delays the job by up to an hour, without using an attempt. err says why, and
+// may be nil. Under Serve the wait is at least a second. In a Worker, zero or less means up to BackoffInitial.
 func RetryAfter(wait time.Duration, err error) error {
 	return &delay{because(err, "asked for later"), min(max(wait, 0), protocol.MaxRetryAfter)}
 }
@@ -78,7 +83,7 @@ func because(err error, otherwise string) error {
 	return err
 }
 
-// resultOf is what the protocol says for a handler's error. Reject beats RetryAfter.
+// resultOf converts a handler's error. Reject takes precedence over RetryAfter.
 func resultOf(err error) endpoint.Result {
 	if err == nil {
 		return endpoint.Result{Outcome: protocol.Confirmed}
@@ -100,28 +105,50 @@ var (
 	ErrFenced = errors.New("workpulling: the attempt no longer holds its job")
 )
 
+// attemptControl is an endpoint.Attempt in a Worker, and otherwise an *appAttempt.
+type attemptControl interface {
+	SetOutput(protocol.Output)
+	ReportProgress(protocol.Progress)
+	ExtendTimeout(time.Duration)
+	DeclareLimits(delivery.TaskLimits) (warning string, ok bool)
+	SaveCheckpoint(context.Context, []byte) error
+	QueueCheckpoint(context.Context, []byte, time.Duration) (durable bool, err error)
+	Drain() *drainnotice.Tracker
+}
+
+type attemptKey struct{}
+
+func attemptOf(ctx context.Context) attemptControl {
+	inWorker := endpoint.AttemptOf(ctx)
+	// A handler may itself run a Worker or RunJob. The inner attempt counts.
+	if a, ok := ctx.Value(attemptKey{}).(*appAttempt); ok && endpoint.AttemptOf(a.ctx) == inWorker {
+		return a
+	}
+	return inWorker
+}
+
 // SetResult sets the answer of the handler whose context ctx is. If the handler succeeds and the
 // flow keeps results, it is stored with the confirmation; of an oversized one only the size is. If
 // the handler fails, the first KiB is kept with the attempt. It copies body.
 func SetResult(ctx context.Context, contentType string, body []byte) {
-	endpoint.AttemptOf(ctx).SetOutput(protocol.Output{ContentType: contentType, Body: bytes.Clone(body)})
+	attemptOf(ctx).SetOutput(protocol.Output{ContentType: contentType, Body: bytes.Clone(body)})
 }
 
 // ReportProgress sets what a look-up shows of the job whose handler has ctx: a percentage from 0 to
 // 100 and a message of up to 256 bytes. It does not wait for the producer, and may be called often.
 func ReportProgress(ctx context.Context, percent float64, message string) {
-	endpoint.AttemptOf(ctx).ReportProgress(protocol.Progress{Percent: percent, Message: message})
+	attemptOf(ctx).ReportProgress(protocol.Progress{Percent: percent, Message: message})
 }
 
 // ExtendTimeout gives the handler whose context ctx is at least d from now, and at most a day. It
 // has no effect once ctx has ended.
-func ExtendTimeout(ctx context.Context, d time.Duration) { endpoint.AttemptOf(ctx).ExtendTimeout(d) }
+func ExtendTimeout(ctx context.Context, d time.Duration) { attemptOf(ctx).ExtendTimeout(d) }
 
 // Draining returns a channel that is closed once the worker of a handler's ctx drains. From then on
-// it also returns the time at which the drain ends ctx. The handler can finish its job, or save a
+// it also returns the drain's deadline, if that is known. The handler can finish its job, or save a
 // checkpoint and return RetryAfter(0, nil), which moves the job to another worker at once.
 func Draining(ctx context.Context) (begun <-chan struct{}, deadline time.Time) {
-	drain := endpoint.AttemptOf(ctx).Drain()
+	drain := attemptOf(ctx).Drain()
 	if drain == nil {
 		return nil, time.Time{}
 	}
@@ -141,17 +168,17 @@ func Draining(ctx context.Context) (begun <-chan struct{}, deadline time.Time) {
 // It works for 5 s after DrainTimeout has ended ctx. Then the worker stops, which is ErrUnavailable too.
 func SaveCheckpoint(ctx context.Context, data []byte) error {
 	wait := ctx
-	if drain := endpoint.AttemptOf(ctx).Drain(); drain != nil && drain.Expired() {
+	if drain := attemptOf(ctx).Drain(); drain != nil && drain.Expired() {
 		wait = context.WithoutCancel(ctx) // the worker's stop ends the wait
 	}
-	return checkpointError(ctx, endpoint.AttemptOf(ctx).SaveCheckpoint(wait, data))
+	return checkpointError(ctx, attemptOf(ctx).SaveCheckpoint(wait, data))
 }
 
 // QueueCheckpoint is like SaveCheckpoint, but does not wait: nil means that the worker has the
 // checkpoint, not that it is durable. The worker stores the newest one as soon as it can, also after
 // the handler has returned an error, and logs it if it has to give up.
 func QueueCheckpoint(ctx context.Context, data []byte) error {
-	_, err := endpoint.AttemptOf(ctx).QueueCheckpoint(context.WithoutCancel(ctx), data, 0)
+	_, err := attemptOf(ctx).QueueCheckpoint(context.WithoutCancel(ctx), data, 0)
 	return checkpointError(ctx, err)
 }
 

@@ -1,0 +1,188 @@
+package workpulling
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/workpulling/workpulling/internal/base/backoff"
+	"github.com/workpulling/workpulling/internal/base/cloudevents"
+	"github.com/workpulling/workpulling/runtime/delivery"
+	"github.com/workpulling/workpulling/runtime/protocol"
+)
+
+// Task is a named function that runs as a job. Its input travels as JSON. Use struct{} for no input or result.
+type Task[In, Out any] struct {
+	name, id string
+	function func(context.Context, In) (Out, error)
+	limits   delivery.TaskLimits
+}
+
+// TaskOptions are a task's limits. Zero keeps the flow's or worker's value. Durations are 1 ms to 24 h.
+type TaskOptions struct {
+	// Attempts can only lower the flow's limit, and Timeout the worker's.
+	Attempts int
+	Timeout  time.Duration
+	// InitialBackoff and MaxBackoff are the first and the longest pause before a retry.
+	InitialBackoff, MaxBackoff time.Duration
+}
+
+// NewTask defines a task, whose function ends its job as a [Handler] does. A program that only submits
+// the task can pass a nil function. NewTask panics if the name or an option is invalid.
+func NewTask[In, Out any](name string, function func(context.Context, In) (Out, error), options ...TaskOptions) Task[In, Out] {
+	if protocol.CheckID("name", name) != nil || name != strings.TrimSpace(name) || name == cloudevents.DefaultType {
+		panic(fmt.Sprintf("workpulling: %q cannot be the name of a task; use up to 256 bytes of printable text", name))
+	}
+	o := optional(options)
+	valid := func(d time.Duration) bool { return d == 0 || time.Millisecond <= d && d <= 24*time.Hour }
+	ordered := o.MaxBackoff == 0 || o.InitialBackoff <= o.MaxBackoff
+	if o.Attempts < 0 || !valid(o.Timeout) || !valid(o.InitialBackoff) || !valid(o.MaxBackoff) || !ordered {
+		panic(fmt.Sprintf("workpulling: task %q has %+v; it needs Attempts >= 0, durations of 1ms to 24h, and InitialBackoff <= MaxBackoff", name, o))
+	}
+	return Task[In, Out]{name: name, function: function, limits: delivery.TaskLimits{
+		MaxAttempts: int32(min(o.Attempts, maxAttempts)), Timeout: o.Timeout, Backoff: protocol.Backoff{Initial: o.InitialBackoff, Max: o.MaxBackoff},
+	}}
+}
+
+// optional returns a function's optional last argument.
+func optional[T any](options []T) (value T) {
+	if len(options) > 1 {
+		panic(fmt.Sprintf("workpulling: pass at most one %T", value))
+	} else if len(options) == 1 {
+		value = options[0]
+	}
+	return value
+}
+
+// WithFunc returns a copy of the task with this function. Use it in the call of [Tasks] if the function
+// is a method, or refers to its own task, which in NewTask would be an initialization cycle.
+func (t Task[In, Out]) WithFunc(function func(context.Context, In) (Out, error)) Task[In, Out] {
+	t.function = function
+	return t
+}
+
+// WithID returns a copy of the task whose job has this ID instead of a random one.
+func (t Task[In, Out]) WithID(id string) Task[In, Out] {
+	t.id = id
+	return t
+}
+
+// Job returns the job that Submit would store, for [RunJob], SubmitBatch or Replace.
+func (t Task[In, Out]) Job(in In, options ...JobOptions) (Job, error) {
+	payload, err := json.Marshal(in)
+	if err != nil {
+		return Job{}, fmt.Errorf("%w: the input of task %q: %w", ErrInvalid, t.name, err)
+	}
+	if t.id == "" {
+		t.id = rand.Text()
+	}
+	headers := map[string]string{cloudevents.TypeHeader: t.name, protocol.HeaderContentType: jsonType}
+	return Job{ID: t.id, Headers: headers, Payload: payload, Options: optional(options)}, nil
+}
+
+// Submitter is a *Client, a *Producer, or a test's replacement for them.
+type Submitter interface {
+	Submit(ctx context.Context, job Job) (Receipt, error)
+	WaitResult(ctx context.Context, id string) (Output, error)
+}
+
+// Submit stores a job that continues the trace of ctx. Its errors are those of Client.Submit. After
+// ErrUnavailable, repeat it with WithID(handle.ID), so that the job is stored only once.
+func (t Task[In, Out]) Submit(ctx context.Context, to Submitter, in In, options ...JobOptions) (Handle[Out], error) {
+	job, err := t.Job(in, options...)
+	if err == nil {
+		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(job.Headers))
+		_, err = to.Submit(ctx, job)
+	}
+	return Handle[Out]{ID: job.ID, Client: to}, err
+}
+
+// Handle refers to a task's job. You can also make one from the ID of an earlier job.
+type Handle[Out any] struct {
+	ID     string
+	Client Submitter
+}
+
+// Result waits for the job and returns its result. The errors are those of Client.WaitResult, which it
+// repeats after ErrUnavailable for at least two minutes. A result that does not fit Out is ErrNoResult.
+func (h Handle[Out]) Result(ctx context.Context) (out Out, err error) {
+	for retries := 120; ; retries-- {
+		output, err := h.Client.WaitResult(ctx, h.ID)
+		if err == nil {
+			return decodeResult[Out](output)
+		}
+		if !errors.Is(err, ErrUnavailable) || retries == 0 || !backoff.Sleep(ctx, time.Second) {
+			return out, err
+		}
+	}
+}
+
+// AnyTask is a [Task] with any input and result.
+type AnyTask interface {
+	addTo(handlers map[string]Handler)
+}
+
+// Tasks returns a handler for Serve or a Worker, which runs the task that each job names. It delays the
+// jobs of other tasks, which a newer worker may have. It panics if a name repeats or a function is nil.
+func Tasks(tasks ...AnyTask) Handler {
+	handlers := map[string]Handler{}
+	for _, task := range tasks {
+		task.addTo(handlers)
+	}
+	return func(ctx context.Context, d Delivery) error {
+		name := cloudevents.TypeOf(d.Headers)
+		if name == "" {
+			return Reject(errors.New("the job names no task; submit it with the task's Submit, or with `workpulling submit --type`"))
+		}
+		if handler := handlers[name]; handler != nil {
+			return handler(ctx, d)
+		}
+		return awaitRollout(fmt.Sprintf("this worker has no task %.100q", name))
+	}
+}
+
+func awaitRollout(cause string) error {
+	return RetryAfter(5*time.Second, errors.New(cause+"; the job waits for a worker that has it"))
+}
+
+func (t Task[In, Out]) addTo(handlers map[string]Handler) {
+	if handlers[t.name] != nil {
+		panic(fmt.Sprintf("workpulling: two tasks have the name %q; rename one", t.name))
+	}
+	if t.function == nil {
+		panic(fmt.Sprintf("workpulling: task %q has no function; give it one with WithFunc", t.name))
+	}
+	handlers[t.name] = t.handle
+}
+
+func (t Task[In, Out]) handle(ctx context.Context, d Delivery) error {
+	if t.limits != (delivery.TaskLimits{}) {
+		attemptOf(ctx).DeclareLimits(t.limits)
+	}
+	if t.limits.MaxAttempts > 0 && d.Attempt >= int(t.limits.MaxAttempts) {
+		d.LastAttempt = true
+	}
+	in, err := t.decodeInput(ctx, d.Payload)
+	if err != nil {
+		return err
+	}
+	out, err := t.function(context.WithValue(ctx, deliveryKey{}, d), in)
+	if err != nil {
+		return err
+	}
+	return setTaskResult(ctx, out)
+}
+
+type deliveryKey struct{}
+
+// CurrentJob returns the delivery of the task that received ctx, or the zero value outside a task.
+func CurrentJob(ctx context.Context) Delivery {
+	d, _ := ctx.Value(deliveryKey{}).(Delivery)
+	return d
+}
