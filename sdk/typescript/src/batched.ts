@@ -1,10 +1,12 @@
 // Collects concurrent jobs into one call of a handler.
 
+import { AsyncResource } from "node:async_hooks";
 import { types } from "node:util";
 import type { DecodingOptions } from "./codec.js";
 import { withScope } from "./context.js";
 import { asError, Cancelled, isDelay } from "./errors.js";
 import type { Attempt, Job } from "./job.js";
+import { withLibraryScopes } from "./libraries.js";
 import { checkOptions } from "./options.js";
 import { type StartupOptions, type Worker, workerOf } from "./worker.js";
 
@@ -20,6 +22,7 @@ type BatchedHandler<Payload> = (payloads: Payload[], jobs: Job[]) => ArrayLike<u
 interface Waiting<Payload> {
   payload: Payload;
   job: Attempt;
+  context: AsyncResource;
   due: number;
   end: (outcome: unknown) => void;
 }
@@ -42,7 +45,8 @@ class Collector<Payload> {
 
   process(payload: Payload, job: Attempt): Promise<unknown> {
     return new Promise((end) => {
-      const entry = { payload, job, due: performance.now() + 1000 * this.maxWait, end };
+      const context = new AsyncResource("workpulling.job");
+      const entry = { payload, job, context, due: performance.now() + 1000 * this.maxWait, end };
       const waiting = job.attempt > 1 ? this.#retried : this.#fresh;
       job.onCancel = () => {
         const index = waiting.indexOf(entry);
@@ -78,10 +82,13 @@ class Collector<Payload> {
   async #run(entries: Waiting<Payload>[]): Promise<void> {
     for (const entry of entries) if (entry.job.cancelled) entry.end(withdrawn());
     const group = entries.filter((entry) => !entry.job.cancelled);
-    if (group.length === 0) return;
+    const [first] = group;
+    if (!first) return;
     // Any job can start a call, but only one that is alone in it owns its log lines.
-    const scope = { job: group.length === 1 ? group[0]?.job : undefined };
-    const ended = await withScope(scope, () => this.#call(group));
+    const scope = { job: group.length === 1 ? first.job : undefined };
+    const call = (): Promise<boolean> => withScope(scope, () => this.#call(group));
+    // The context here can be that of an earlier call's job, with its trace.
+    const ended = await first.context.runInAsyncScope(() => withLibraryScopes(first.job, call));
     scope.job = undefined;
     if (ended) return;
     // The error is gone by now, and with it the memory that it kept of the call.

@@ -19,6 +19,7 @@ import {
   type WaitOptions,
 } from "./flow.js";
 import { DEFAULT_TYPE } from "./job.js";
+import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
 import { MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
 import { checkOptions } from "./options.js";
@@ -125,7 +126,7 @@ export async function submit<Result>(
   if (type !== undefined) checkText("type", type);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
   if (timeout !== undefined && !(timeout > 0)) throw new RangeError("timeout must be more than 0 seconds");
-  const headers = optionHeaders(options);
+  const headers = addTrace(optionHeaders(options));
   headers["idempotency-key"] = Buffer.from(id).toString("latin1"); // Node.js writes one byte for each character
   headers["content-type"] = options.contentType ?? contentType;
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);

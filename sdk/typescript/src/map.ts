@@ -15,6 +15,7 @@ import {
   signalOf,
   sleep,
 } from "./flow.js";
+import { addTrace } from "./libraries.js";
 import { WarningLog } from "./warning.js";
 
 export interface MapOptions extends JobOptions {
@@ -120,7 +121,7 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     this.#options = options;
     this.#format = format;
     this.#headers = {
-      ...optionHeaders(options),
+      ...addTrace(optionHeaders(options)),
       "content-type": "application/cloudevents-batch+json",
       "workpulling-batch": this.#name,
     };

@@ -8,6 +8,7 @@ import { type Scope, tagConsole, withScope } from "./context.js";
 import { asError, isDelay, isError, responseStatusOf, ResultUnavailable, UnknownTask } from "./errors.js";
 import { reportOf, summaryOf } from "./failure.js";
 import { Attempt, type Job, optional } from "./job.js";
+import { withLibraryScopes } from "./libraries.js";
 import { type Limits, LimitSender } from "./limits.js";
 import { checkOptions } from "./options.js";
 import { findUnwritable, isUnfinished, whole } from "./values.js";
@@ -137,17 +138,21 @@ export class HttpWorker implements Worker {
 
   answer(content: Content, job: Attempt): Promise<Answer> {
     const scope = { job };
-    return withScope(scope, () => this.#answer(content, job, scope));
+    return withScope(scope, () => {
+      const loading = job.begin();
+      const preparing = this.#started ? loading : Promise.resolve(loading).then(() => this.start());
+      // The libraries' scopes begin after startup, so that what it sets in them also reaches later jobs.
+      const run = (): Promise<Answer> => withLibraryScopes(job, () => this.#answer(content, job, scope, preparing));
+      return preparing ? preparing.then(run, run) : run();
+    });
   }
 
   // A job's path awaits only what is pending, because AsyncLocalStorage makes each promise costly before Node.js 24.
-  async #answer(content: Content, job: Attempt, scope: Scope): Promise<Answer> {
+  async #answer(content: Content, job: Attempt, scope: Scope, prepared?: Promise<void>): Promise<Answer> {
     let route: Route | undefined;
     let outcome: unknown;
     try {
-      const loading = job.begin();
-      if (loading) await loading;
-      if (!this.#started) await this.start();
+      if (prepared) await prepared; // its failure is the job's
       const { process, limits } = (route = this.#routeOf(job)); // after startup, which may add tasks
       if (limits) await this.#limitSender.declare(limits, job);
       const { around } = this.#options;
