@@ -16,7 +16,7 @@ import { Reject, UnknownTask } from "./errors.js";
 import type { Flow } from "./flow.js";
 import { DEFAULT_TYPE, type Job } from "./job.js";
 import { type LimitOptions, limitsOf } from "./limits.js";
-import { MAP_OPTIONS, type MapOptions, Results } from "./map.js";
+import { checkMapOptions, MAP_OPTIONS, type MapOptions, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { encodeInput, NO_INPUT, type Received } from "./values.js";
 import { HttpWorker, type LifecycleOptions, type Route, type Worker } from "./worker.js";
@@ -88,7 +88,7 @@ export class App implements Worker {
     this.#flow = flowOf(flow, clientOptions);
     this.#worker = new HttpWorker((job) => this.#route(job), options);
     this.listener = this.#worker.listener;
-    Object.defineProperty(this, "answer", { value: this.#worker.answer.bind(this.#worker) }); // for runJob
+    Object.defineProperty(this, "answer", { value: this.#worker.answer.bind(this.#worker) }); // for workpulling/testing
   }
 
   run(port?: number): Promise<void> {
@@ -138,14 +138,10 @@ export class App implements Worker {
     const methods: Pick<Task<Input, Returned>, keyof Task> = {
       submit: async (input, options = {}) => {
         checkOptions("submit", merge(options), TASK_SUBMIT_OPTIONS);
-        return submit(this.#flow, await parts.encode(input), {
-          ...merge(options),
-          contentType: undefined,
-          type: parts.type,
-        });
+        return submit(this.#flow, await parts.encode(input), { ...merge(options), contentType: undefined }, parts.type);
       },
       map: (inputs, options = {}) => {
-        checkOptions("map", merge(options), TASK_MAP_OPTIONS);
+        checkMapOptions(merge(options), TASK_MAP_OPTIONS);
         return new Results(this.#flow, inputs, { ...merge(options), contentType: undefined }, parts);
       },
       options: (options) => {

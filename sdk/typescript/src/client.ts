@@ -1,13 +1,23 @@
 // The client, and the handle of a submitted job.
 
 import { randomUUID } from "node:crypto";
+import { coalesce } from "./coalesce.js";
 import { type Content, encode } from "./codec.js";
 import type { Location } from "./connection.js";
-import { ConfigurationError, InvalidRequest, NotFinished, NotFound, type WorkpullingError } from "./errors.js";
+import {
+  ConfigurationError,
+  IdReused,
+  InvalidRequest,
+  NotFinished,
+  NotFound,
+  type WorkpullingError,
+} from "./errors.js";
 import {
   batchPath,
   type CallOptions,
+  COALESCE_ADVICE,
   Flow,
+  isGiven,
   JOB_OPTIONS,
   jobPath,
   type JobOptions,
@@ -21,7 +31,7 @@ import {
 import { DEFAULT_TYPE } from "./job.js";
 import { addTrace } from "./libraries.js";
 import { countJobs, type JobCounts, type JobFilter, listJobs } from "./listing.js";
-import { MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
+import { checkMapOptions, MAP_OPTIONS, type MapOptions, outcomeOf, type Page, PAGE_JOBS, Results } from "./map.js";
 import { checkOptions } from "./options.js";
 import { type JobStatus, statusOf } from "./status.js";
 
@@ -39,9 +49,11 @@ export interface SubmitOptions extends JobOptions {
   batch?: string;
   /** The seconds after which the call throws Unavailable. The job may be stored even then. */
   timeout?: number;
+  /** Equal calls within one period of so many seconds share a job, which starts when the period ends. */
+  coalesce?: number;
 }
 
-export const SUBMIT_OPTIONS = ["id", "batch", "timeout", ...JOB_OPTIONS] as const;
+export const SUBMIT_OPTIONS = ["id", "batch", "timeout", "coalesce", ...JOB_OPTIONS] as const;
 
 /** A submitted job. */
 export class JobHandle<Result = unknown> {
@@ -115,27 +127,59 @@ function checkText(name: string, text: string): void {
   throw new InvalidRequest(`the ${name} ${JSON.stringify(text)} must be a printable string without spaces around it`);
 }
 
-/** Stores one job. */
+/** The intake's answer to a submission. */
+export interface Receipt {
+  id: string;
+  new?: boolean;
+  state?: string;
+}
+
+/** Submits one job. */
 export async function submit<Result>(
   flow: Flow,
-  { body, contentType }: Content,
-  options: SubmitOptions,
+  content: Content,
+  given: SubmitOptions,
+  type = given.type,
 ): Promise<JobHandle<Result>> {
-  const { id = randomUUID(), type, batch, timeout, signal } = options;
-  checkText("id", id);
+  const { batch, timeout } = given;
   if (type !== undefined) checkText("type", type);
   if (batch === "") throw new InvalidRequest("the name of a batch must not be empty"); // the job would join none
   if (timeout !== undefined && !(timeout > 0)) throw new RangeError("timeout must be more than 0 seconds");
-  const headers = addTrace(optionHeaders(options));
+  const deadline = timeout === undefined ? undefined : now() + timeout;
+  const storeAs = (id?: string, delay?: number): Promise<Receipt> =>
+    store(flow, content, given, { id, type, delay, deadline });
+  const { id } = await (isGiven(given.coalesce)
+    ? coalesce(flow, content, { ...given, type }, storeAs, deadline)
+    : storeAs(given.id));
+  const { standIn } = flow;
+  if (standIn) await standIn.afterSubmit(flow.name, [id]);
+  return new JobHandle(id, flow);
+}
+
+/** Sends one submission. The last argument has what the SDK adds to the caller's options. */
+async function store(
+  flow: Flow,
+  { body, contentType }: Content,
+  options: SubmitOptions,
+  { id = randomUUID(), type, delay, deadline }: Pick<SubmitOptions, "id" | "type" | "delay"> & { deadline?: number },
+): Promise<Receipt> {
+  const { batch, replace, signal } = options;
+  checkText("id", id);
+  const headers = addTrace(optionHeaders(delay === undefined ? options : { ...options, delay }));
   headers["idempotency-key"] = Buffer.from(id).toString("latin1"); // Node.js writes one byte for each character
   headers["content-type"] = options.contentType ?? contentType;
   if (batch !== undefined) headers["workpulling-batch"] = encodeURIComponent(batch);
   if (type !== undefined) headers["workpulling-type"] = encodeURIComponent(type);
-  const limit = timeout === undefined ? {} : { deadline: now() + timeout, strict: true };
   try {
-    const response = await flow.send({ method: "POST", path: "jobs", headers, body }, { jobId: id, signal, ...limit });
-    return new JobHandle((jsonOf(response) as { id: string }).id, flow);
+    const request = { method: "POST", path: "jobs", headers, body, options };
+    const response = await flow.send(request, { jobId: id, signal, deadline, strict: deadline !== undefined });
+    const receipt = jsonOf(response) as Receipt;
+    if (replace && !receipt.new && receipt.state === "confirmed") flow.warnNotReplaced(id);
+    return receipt;
   } catch (error) {
+    if (replace && error instanceof IdReused && error.message.includes("has succeeded")) {
+      throw new IdReused(`${error.message}; ${COALESCE_ADVICE}`, error);
+    }
     if (!(error instanceof InvalidRequest)) throw error;
     const unknown = /option workpulling-(type|batch) is unknown/.exec(error.message)?.[1];
     if (!unknown) throw error;
@@ -166,7 +210,7 @@ export class Client<Payload = unknown, Result = unknown> {
 
   /** Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError. */
   map(payloads: Iterable<Payload> | AsyncIterable<Payload>, options: MapOptions = {}): Results<Result> {
-    checkOptions("map", options, MAP_OPTIONS);
+    checkMapOptions(options, MAP_OPTIONS);
     const { type = DEFAULT_TYPE } = options;
     checkText("type", type);
     return new Results(this.#flow, payloads, options, { type, encode });

@@ -38,12 +38,25 @@ export interface Request {
   limit?: number;
   /** It is a long poll, which must not keep other requests waiting. */
   long?: boolean;
+  /** The options of a submission as its caller gave them, for a StandIn. */
+  options?: object;
 }
 
 export interface Response extends Content {
   status: number;
   retryAfter: number;
 }
+
+/** Takes the place of the flows in a test. What it throws reaches the client's caller, without a retry. */
+export interface StandIn {
+  send(flow: string, request: Request): Promise<Response>;
+  /** Is called once the jobs are stored, and may run them. */
+  afterSubmit(flow: string, ids: string[]): Promise<void>;
+}
+
+// workpulling/testing adds a finder. The list is global, so that it also serves a library's own copy of the SDK.
+const globals = globalThis as Record<symbol, ((hasAddress: boolean) => StandIn | undefined)[] | undefined>;
+export const standInFinders = (globals[Symbol.for("workpulling.standInFinders")] ??= []);
 
 export const podFiles = {
   token: "/var/run/secrets/workpulling.dev/token",
@@ -136,6 +149,12 @@ export class Connection {
     private readonly flow: string,
     private readonly location: Location,
   ) {}
+
+  get standIn(): StandIn | undefined {
+    if (standInFinders.length === 0) return undefined;
+    const hasAddress = [this.location.url, this.location.socket, process.env.WORKPULLING_INTAKE_SOCKET].some(Boolean);
+    return standInFinders.map((find) => find(hasAddress)).find(Boolean);
+  }
 
   /** Throws a WorkpullingError if the request cannot be made, and rejects if it has no answer or the signal aborts. */
   send(

@@ -6,6 +6,8 @@ import type { Job } from "./job.js";
 
 export interface Scope {
   job?: Job;
+  /** The scope is that of a startup which has not returned yet. */
+  starting?: boolean;
 }
 
 interface Shared {
@@ -21,6 +23,8 @@ const shared = (globals[Symbol.for("workpulling.context")] ??= { storage: new As
 export function currentJob(): Job | undefined {
   return shared.storage.getStore()?.job;
 }
+
+export const inStartup = (): boolean => shared.storage.getStore()?.starting === true;
 
 /**
  * Makes scope.job the current job of work, and of all that it starts. Clear it when the job has ended: a connection

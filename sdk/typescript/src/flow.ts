@@ -3,7 +3,7 @@
 import { setMaxListeners } from "node:events";
 import { setTimeout } from "node:timers/promises";
 import { decodeResult, JSON_TYPE } from "./codec.js";
-import { Connection, type Location, type Request, type Response } from "./connection.js";
+import { Connection, type Location, type Request, type Response, type StandIn } from "./connection.js";
 import { asError, errorOf, NotFinished, retriedStatuses, Unavailable, type WorkpullingError } from "./errors.js";
 import { checkOptions } from "./options.js";
 import { WarningLog } from "./warning.js";
@@ -63,6 +63,8 @@ const FIRST_POLL_SECONDS = 5;
 const MAX_LONG_POLLS = 100;
 const LOOK_UPS_PER_SECOND = 250;
 const WARNING_SECONDS = 10;
+const REPLACE_WARNING_SECONDS = 60;
+export const COALESCE_ADVICE = "to run a job after every change, submit it with coalesce instead of id and replace";
 // A token that has just rotated, or a pod that has just started, is accepted a moment later.
 const UNAUTHORIZED_RETRIES = 4;
 
@@ -94,6 +96,9 @@ export function signalOf(call: string, options: CallOptions): AbortSignal | unde
   return options.signal;
 }
 
+export const isGiven = <T>(option: T): option is NonNullable<T> =>
+  option !== undefined && option !== null && option !== false;
+
 export function optionHeaders({
   key,
   priority,
@@ -105,7 +110,7 @@ export function optionHeaders({
   const headers: Record<string, string> = {};
   const values = { key, priority, delay, "not-before": notBefore, expires, replace };
   for (const [name, value] of Object.entries<string | number | boolean | Date | null | undefined>(values)) {
-    if (value === undefined || value === null || value === false) continue;
+    if (!isGiven(value)) continue;
     let text = String(value);
     if (name === "key" || name === "priority") text = encodeURIComponent(text);
     else if (typeof value === "number") text = `${Math.max(0, value).toFixed(3)}s`;
@@ -119,6 +124,7 @@ export class Flow {
   readonly jobWarnings: WarningLog;
   readonly #connection: Connection;
   #nextWarning = 0;
+  #nextReplaceWarning = 0;
   #longPolls = 0;
   #pausing = 0;
 
@@ -129,6 +135,21 @@ export class Flow {
   ) {
     this.jobWarnings = new WarningLog(name);
     this.#connection = new Connection(name, location);
+  }
+
+  get standIn(): StandIn | undefined {
+    return this.#connection.standIn;
+  }
+
+  warnNotReplaced(id: string): void {
+    if (now() < this.#nextReplaceWarning) return;
+    this.#nextReplaceWarning = now() + REPLACE_WARNING_SECONDS;
+    console.warn(
+      "workpulling: flow %s: job %j has succeeded, so replace stored nothing; %s",
+      this.name,
+      id,
+      COALESCE_ADVICE,
+    );
   }
 
   /** Returns the seconds before a request is repeated, and warns if it has failed for a while. */
@@ -144,11 +165,13 @@ export class Flow {
   /** Returns a successful response. It repeats the request until the deadline, or else for retryFor. */
   async send(request: Request, options: SendOptions): Promise<Response> {
     const { jobId, signal, deadline = now() + this.retryFor, strict } = options;
+    const { standIn } = this;
     share(signal);
     for (let tries = 1, unauthorized = 0; ; tries++) {
       signal?.throwIfAborted();
       const limited = strict ? { ...request, limit: deadline - now() } : request;
-      const response = await this.#connection.send(limited, signal).catch(asError);
+      const response = await (standIn?.send(this.name, request) ??
+        this.#connection.send(limited, signal).catch(asError));
       let error: WorkpullingError;
       let retryAfter = 0;
       if (!("status" in response)) {
@@ -176,7 +199,7 @@ export class Flow {
   async poll(jobId: string, route: string, { began, deadline, signal }: Wait, limit = POLL_SECONDS): Promise<Response> {
     const path = jobPath(jobId) + route;
     let seconds = Math.min(Math.max((deadline ?? Infinity) - now(), 0.001), limit);
-    if (this.#longPolls >= MAX_LONG_POLLS) {
+    if (this.#longPolls >= MAX_LONG_POLLS && !this.standIn) {
       // Further waits repeat a plain look-up, more slowly as they age and as their number grows.
       const pause = Math.min(now() - began, ++this.#pausing / LOOK_UPS_PER_SECOND);
       await sleep(Math.min(Math.max(pause, 0.05), seconds), signal).finally(() => this.#pausing--);
@@ -198,7 +221,7 @@ export class Flow {
       try {
         return decodeResult(await this.poll(jobId, "/result", wait));
       } catch (error) {
-        if (!(error instanceof NotFinished) || now() >= (wait.deadline ?? Infinity)) throw error;
+        if (!(error instanceof NotFinished) || this.standIn || now() >= (wait.deadline ?? Infinity)) throw error;
       }
     }
   }

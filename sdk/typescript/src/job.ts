@@ -212,7 +212,7 @@ export class Attempt implements Job {
   async #watch(): Promise<void> {
     this.#poll = new AbortController();
     while (!this.cancelled && this.#update(await this.send("GET", "cancellation", undefined, this.#poll.signal)));
-    this.#cancel(); // without its sidecar, nobody receives the attempt's outcome
+    this.notifyCancelled(); // without its sidecar, nobody receives the attempt's outcome
   }
 
   /** Returns false if there is no answer. */
@@ -221,11 +221,11 @@ export class Attempt implements Job {
     const { cancelled, draining = false, deadlineSeconds } = JSON.parse(answer.toString()) as State;
     this.draining = draining;
     this.#drainEnds = deadlineSeconds === undefined ? undefined : performance.now() + 1000 * deadlineSeconds;
-    if (cancelled) this.#cancel();
+    if (cancelled) this.notifyCancelled();
     return true;
   }
 
-  #cancel(): void {
+  notifyCancelled(): void {
     if (this.cancelled || this.#ended) return;
     this.cancelled = true;
     this.#abortSignal();
@@ -247,7 +247,7 @@ export class Attempt implements Job {
     try {
       const answer = await askSidecar(method, `${this.headers["workpulling-job-url"] ?? ""}/${route}`, body, signal);
       if (answer.status < 300) return answer.body;
-      if (answer.status === GONE) this.#cancel();
+      if (answer.status === GONE) this.notifyCancelled();
       else this.#warn(`${method} /${route}`, answer.body.toString().trim());
     } catch (error) {
       this.#warn(`${method} /${route}`, asError(error).message);

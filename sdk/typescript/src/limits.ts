@@ -22,27 +22,27 @@ export interface Limits {
 
 const MIN_SECONDS = 0.001;
 const MAX_SECONDS = 86400;
+export const SECONDS_RANGE = `seconds from ${MIN_SECONDS} to ${MAX_SECONDS}`;
 const OLD_SIDECAR =
   "the sidecar is too old for the timeout and backoff of tasks, so those of the pool and the flow apply; " +
   "upgrade Workpulling, and restart the pool's workers";
 
-const isSeconds = (value: unknown): boolean =>
+export const isSeconds = (value: unknown): boolean =>
   typeof value === "number" && value >= MIN_SECONDS && value <= MAX_SECONDS;
 const isBackoff = (value: unknown): boolean =>
   Array.isArray(value) && value.length === 2 && value.every(isSeconds) && value[0] <= value[1];
 
 /** Returns undefined for a task without limits, and throws RangeError for a wrong one. */
 export function limitsOf(task: string, { attempts, timeout, backoff }: LimitOptions): Limits | undefined {
-  const seconds = `seconds from ${MIN_SECONDS} to ${MAX_SECONDS}`;
   if (attempts !== undefined && !(Number.isSafeInteger(attempts) && attempts >= 1)) {
     throw new RangeError(`the attempts of task ${task} must be a whole number of at least 1`);
   }
   if (timeout !== undefined && !isSeconds(timeout)) {
-    throw new RangeError(`the timeout of task ${task} must be a number of ${seconds}`);
+    throw new RangeError(`the timeout of task ${task} must be a number of ${SECONDS_RANGE}`);
   }
   if (backoff !== undefined && !isBackoff(backoff)) {
     throw new RangeError(
-      `the backoff of task ${task} must be the first and the longest pause in ${seconds}, such as [10, 600]`,
+      `the backoff of task ${task} must be the first and the longest pause in ${SECONDS_RANGE}, such as [10, 600]`,
     );
   }
   const hasDurations = timeout !== undefined || backoff !== undefined;

@@ -7,6 +7,7 @@ import * as errors from "./errors.js";
 import {
   type CallOptions,
   type Flow,
+  isGiven,
   JOB_OPTIONS,
   type JobOptions,
   jsonOf,
@@ -16,6 +17,7 @@ import {
   sleep,
 } from "./flow.js";
 import { addTrace } from "./libraries.js";
+import { checkOptions } from "./options.js";
 import { WarningLog } from "./warning.js";
 
 export interface MapOptions extends JobOptions {
@@ -28,6 +30,15 @@ export interface MapOptions extends JobOptions {
 }
 
 export const MAP_OPTIONS = ["batch", "resume", "window", ...JOB_OPTIONS] as const;
+
+export function checkMapOptions<Options extends MapOptions>(
+  options: Options,
+  known: readonly (keyof Options & string)[],
+): void {
+  if ("coalesce" in options && isGiven(options.coalesce))
+    throw new TypeError("map cannot coalesce jobs; call submit for each payload");
+  checkOptions("map", options, known);
+}
 
 /** How payloads become jobs. */
 export interface JobFormat {
@@ -285,7 +296,8 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     const body = Buffer.from(`[${chunk.map((entry) => entry.event).join(",")}]`);
     let receipts: Receipt[] = [];
     try {
-      receipts = (await this.#json({ method: "POST", path: "jobs", headers: this.#headers, body })) as Receipt[];
+      const request = { method: "POST", path: "jobs", headers: this.#headers, body, options: this.#options };
+      receipts = (await this.#json(request)) as Receipt[];
     } catch (error) {
       if (!(error instanceof errors.InvalidRequest) || error.problem !== "too-large") throw error;
       for (const entry of chunk) [entry.outcome, entry.event] = [error, ""];
@@ -313,6 +325,10 @@ export class Results<Result = unknown> implements AsyncIterable<Result | errors.
     this.#unsent = this.#unsent.filter((entry) => entry.event);
     if (cancellation) throw cancellation;
     if (cause) this.#nextSend = now() + this.#flow.pause(++this.#refusals, cause, retryAfter);
+    await this.#flow.standIn?.afterSubmit(
+      this.#flow.name,
+      chunk.map((entry) => entry.id),
+    );
   }
 
   async #await(head: Entry, seconds: number): Promise<void> {

@@ -1,9 +1,12 @@
-// Runs a job through a worker without a server.
+// Tests workers, and code that submits jobs, without a server.
 
-import { type Task, TASK, type TaskParts } from "./app.js";
-import { decodeResult, encode, toJson } from "./codec.js";
-import { Attempt, DEFAULT_TYPE } from "./job.js";
+import { type App, type Task, TASK, type TaskParts } from "./app.js";
+import type { SubmitOptions } from "./client.js";
+import { encode } from "./codec.js";
+import { DEFAULT_TYPE } from "./job.js";
+import type { MapOptions } from "./map.js";
 import { checkOptions } from "./options.js";
+import { openRecorders, RecordedAttempt, Recorder } from "./recorder.js";
 import type { HttpWorker, Worker } from "./worker.js";
 
 export interface Progress {
@@ -20,6 +23,8 @@ export interface Outcome {
   error: Error | undefined;
   checkpoint: unknown;
   progress: Progress[];
+  /** The captured jobs that this attempt has submitted. It is not enumerable, so comparisons of outcomes skip it. */
+  submitted: readonly CapturedJob[];
   /** Is present if the handler asked for a fresh worker. */
   replaceWorker?: true;
 }
@@ -38,23 +43,61 @@ export interface RunOptions {
   draining?: boolean;
 }
 
-const MAX_CHECKPOINT_BYTES = 64 << 10;
-
-/** Records its reports instead of sending them. */
-class RecordedAttempt extends Attempt {
-  readonly reports: Progress[] = [];
-  protected override reportIntervalMs = 0;
-
-  protected override send(_: string, route: string, body = ""): Promise<Buffer | undefined> {
-    if (route === "progress") {
-      const { percent, message } = JSON.parse(body) as Progress;
-      this.reports.push({ percent, message });
-    }
-    return Promise.resolve(Buffer.byteLength(body) <= MAX_CHECKPOINT_BYTES ? Buffer.alloc(0) : undefined);
-  }
+/** A job that was recorded instead of sent. */
+export interface CapturedJob {
+  readonly id: string;
+  readonly flow: string;
+  /** The name of the job's task. */
+  readonly type: string;
+  /** The value as it was sent, before a schema restores it. */
+  readonly payload: unknown;
+  /** The options as the caller gave them. */
+  readonly options: SubmitOptions & MapOptions;
+  /** How the last attempt ended. */
+  readonly outcome: Outcome | undefined;
+  /** Runs one more attempt, with the last checkpoint. The task's error is in the outcome, and is not thrown. */
+  run(): Promise<Outcome>;
 }
 
-/** Passes one job through the worker's startup, checks, handler and encoding. Concurrent calls can share a batched call. */
+export interface CaptureOptions {
+  /** Runs each job inside its submit. The jobs that a job submits run after it has ended. */
+  eager?: boolean;
+  /** Capture.run and an eager submit throw the error of a failed or rejected job. The default is true. */
+  throwErrors?: boolean;
+}
+
+/** The jobs of a test. */
+export interface Capture extends Disposable {
+  /** The jobs in the order of their submission. A repeat adds none. */
+  readonly submitted: readonly CapturedJob[];
+  /** Runs each waiting job of the apps once, in order, and also those that they submit. It ignores delays. */
+  run(): Promise<Outcome[]>;
+  /** Lets clients reach their flows again. */
+  close(): void;
+}
+
+/** Records what any client of this process submits, until it is closed. Only the jobs of the apps' flows can run. */
+export function capture(apps: App | readonly App[] = [], options: CaptureOptions = {}): Capture {
+  checkOptions("capture", options, ["eager", "throwErrors"]);
+  const workers = new Map<string, HttpWorker>();
+  for (const app of new Set([apps].flat())) {
+    if (!("answer" in Object(app) && app.flow)) throw new TypeError("pass an App or an array of Apps to capture");
+    if (workers.has(app.flow)) throw new TypeError(`two Apps have the flow ${app.flow}; pass only one to capture`);
+    workers.set(app.flow, app as Worker as HttpWorker);
+  }
+  const recorder = new Recorder(workers, options);
+  openRecorders.push(recorder);
+  const close = (): void => {
+    if (openRecorders.includes(recorder)) openRecorders.splice(openRecorders.indexOf(recorder), 1);
+  };
+  return { submitted: recorder.submitted, run: () => recorder.run(recorder.submitted), close, [Symbol.dispose]: close };
+}
+
+/**
+ * Passes one job through the worker's startup, checks, handler and encoding. Concurrent calls can share a batched call.
+ *
+ * What the job submits is captured. Outside a capture, a client that was given an address keeps using it.
+ */
 export async function runJob<Input = unknown>(
   target: Worker | Task<Input>,
   payload: NoInfer<Input>,
@@ -75,25 +118,18 @@ export async function runJob<Input = unknown>(
   const worker = task?.app ?? target;
   if (!("answer" in worker)) throw new TypeError("pass an App, a task, or what worker or batchedWorker has returned");
   const content = task ? await task.encode(payload) : encode(payload);
-  const job = new RecordedAttempt({
-    "content-type": content.contentType,
-    "ce-workpullingmessageid": encodeURIComponent(options.id ?? "test"),
-    "ce-workpullingattempt": String(options.attempt ?? 1),
-    "ce-type": encodeURIComponent(task?.type ?? options.type ?? DEFAULT_TYPE),
-    "x-workpulling-flow": options.flow ?? ("flow" in worker ? String(worker.flow) : "test"),
-    "workpulling-key": encodeURIComponent(options.key ?? ""),
+  const runner = worker as HttpWorker;
+  const appFlow = "flow" in worker ? String(worker.flow) : undefined;
+  const recorder =
+    openRecorders.at(-1) ?? new Recorder(new Map(appFlow ? [[appFlow, runner]] : []), { keepAddresses: true });
+  const attempt = new RecordedAttempt(recorder, content, {
+    ...options,
+    id: options.id ?? "test",
+    type: task?.type ?? options.type ?? DEFAULT_TYPE,
+    flow: options.flow ?? appFlow ?? "test",
   });
-  if (options.checkpoint !== undefined) job.checkpoint = JSON.parse(toJson(options.checkpoint));
-  job.lastAttempt = options.lastAttempt ?? false;
-  job.cancelled = options.cancelled ?? false;
-  job.draining = options.draining ?? false;
-  await (worker as HttpWorker).start();
-  const answer = await (worker as HttpWorker).answer(content, job);
-  await job.reported();
-  const { status, error } = answer;
-  const failure = job.cancelled ? "cancelled" : status === 422 ? "rejected" : status === 503 ? "delayed" : "failed";
-  const result = error ? undefined : decodeResult(answer);
-  const state = status >= 300 ? failure : "confirmed";
-  const outcome: Outcome = { state, result, error, checkpoint: job.checkpoint, progress: job.reports };
-  return job.replacesWorker ? { ...outcome, replaceWorker: true } : outcome;
+  await attempt.record(() => runner.start());
+  const [outcome] = await attempt.run(runner);
+  await recorder.runEagerly(attempt.submitted);
+  return outcome;
 }

@@ -103,12 +103,15 @@ export class HttpWorker implements Worker {
   }
 
   async start(): Promise<void> {
+    const scope = { starting: true };
     try {
-      await (this.#starting ??= withScope({}, () => Promise.resolve().then(this.#options.startup)));
+      await (this.#starting ??= withScope(scope, () => Promise.resolve().then(this.#options.startup)));
       this.#started = true;
     } catch (error) {
       this.#starting = undefined; // the next job of a mounted worker tries again
       throw error;
+    } finally {
+      scope.starting = false;
     }
   }
 

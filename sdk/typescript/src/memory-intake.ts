@@ -1,0 +1,184 @@
+// Answers a client's requests from memory, in place of one flow's intake. It runs no job, and has no timers.
+
+import { type Content, encode } from "./codec.js";
+import type { Request, Response } from "./connection.js";
+import { DEFAULT_TYPE } from "./job.js";
+import type { Page } from "./map.js";
+import type { JobStatus } from "./status.js";
+
+type Submission = Content & Pick<Request, "options"> & { id: string; type: string; headers: Headers };
+type Headers = Partial<Record<string, string>>;
+type CloudEvent = Record<"source" | "id" | "type" | "datacontenttype" | "data_base64", string>;
+
+/** A job, whose runner keeps its status and result current. */
+export interface StoredJob extends Submission {
+  /** The answer to a look-up. */
+  status: Pick<JobStatus, "id" | "state" | "phase" | "attempts" | "type" | "key" | "storedAt" | "endedAt"> & {
+    reason?: string;
+    history?: object[];
+    progress?: object;
+  };
+  /** error says why the result of a confirmed job is omitted. */
+  result?: Content & { error?: Error };
+  /** Is set while a handler has the job. */
+  cancelAttempt?: () => void;
+}
+
+interface Receipt {
+  id: string;
+  status: number;
+  state?: string;
+  new?: boolean;
+  problem?: object;
+}
+
+const json = (value: object, status = 200): Response => ({ ...encode(value), status, retryAfter: 0 });
+const problem = (status: number, type: string, detail: string): Response => json({ type, detail }, status);
+const decoded = (header?: string): string | undefined => header && decodeURIComponent(header);
+const hasStart = ({ headers }: Submission): boolean =>
+  "workpulling-delay" in headers || "workpulling-not-before" in headers;
+
+function isRepeat(a: Submission, b: Submission): boolean {
+  const sameOptions = ["workpulling-key", "workpulling-priority"].every((name) => a.headers[name] === b.headers[name]);
+  return sameOptions && a.type === b.type && a.contentType === b.contentType && a.body.equals(b.body);
+}
+
+function cancel(job: StoredJob): void {
+  if (job.cancelAttempt) job.cancelAttempt();
+  else if (job.status.state === "stored") job.status = { ...job.status, state: "cancelled", phase: undefined };
+}
+
+function resultOf({ id, status: { state, reason }, result }: StoredJob): Response {
+  if (!result) return problem(409, state, [`the job ${id} is ${state}`, reason].filter(Boolean).join(": "));
+  return result.error
+    ? problem(410, "result-omitted", result.error.message)
+    : { ...result, status: 200, retryAfter: 0 };
+}
+
+function itemOf({ status, result }: StoredJob): Page["items"][number] {
+  const { body, contentType, error } = result ?? {};
+  return { ...status, resultBase64: body?.toString("base64"), contentType, error: error?.message };
+}
+
+export class MemoryIntake {
+  readonly #jobs = new Map<string, StoredJob>();
+  readonly #batches = new Map<string, string[]>();
+  readonly #inBatch = new Set<string>();
+
+  /** finish is called for a job that a client waits for. It must end the job, or throw. */
+  constructor(
+    private readonly onStored: (job: StoredJob) => void,
+    private readonly finish: (job: StoredJob) => Promise<void>,
+  ) {}
+
+  async send(request: Request): Promise<Response> {
+    const [path = "", search] = request.path.split("?");
+    const [resource, name, action] = path.split("/").map(decodeURIComponent);
+    const query = new URLSearchParams(search);
+    if (resource === "capabilities") return json({ capabilities: ["resume"] });
+    if (resource === "status") return this.#counts();
+    if (name === undefined) return request.method === "POST" ? this.#submit(request) : this.#list(query);
+    if (resource === "batches") return this.#onBatch(name, action, query);
+
+    const job = this.#jobs.get(name);
+    if (!job) return problem(404, "not-found", `the job ${name} was not submitted in this capture`);
+    if (request.method === "DELETE") {
+      const { state } = job.status;
+      if (state !== "stored" && state !== "cancelled") return problem(409, "already-finished", `the job is ${state}`);
+      cancel(job);
+    }
+    if (query.has("wait") && job.status.state === "stored") await this.finish(job);
+    return action === "result" ? resultOf(job) : json(job.status);
+  }
+
+  #submit({ headers = {}, body = Buffer.alloc(0), options }: Request): Response {
+    const { "idempotency-key": key, "content-type": contentType = "" } = headers;
+    if (key !== undefined) {
+      const id = Buffer.from(key, "latin1").toString();
+      const type = decoded(headers["workpulling-type"]) ?? DEFAULT_TYPE;
+      const receipt = this.#store({ id, type, contentType, body: Buffer.from(body), headers, options });
+      return json(receipt.problem ?? receipt, receipt.status);
+    }
+    const receipts = (JSON.parse(body.toString()) as CloudEvent[]).map((event) => {
+      const content = { body: Buffer.from(event.data_base64, "base64"), contentType: event.datacontenttype };
+      return this.#store({ ...content, id: `${event.source}|${event.id}`, type: event.type, headers, options });
+    });
+    return json(receipts);
+  }
+
+  #store(submission: Submission): Receipt {
+    const { id, headers } = submission;
+    const earlier = this.#jobs.get(id);
+    const isNew = !earlier || this.#replaces(submission, earlier);
+    if (isNew) {
+      if (earlier) cancel(earlier);
+      this.#add(submission);
+    } else if (!isRepeat(submission, earlier)) {
+      const fate = earlier.status.state === "confirmed" ? "has succeeded" : "is known";
+      const detail = `the job of this id ${fate} with other content or options; use a new id`;
+      return { id, status: 422, problem: { type: "id-reused", detail } };
+    }
+    const batch = decoded(headers["workpulling-batch"]);
+    if (batch && !this.#inBatch.has(id)) {
+      this.#inBatch.add(id);
+      this.#createBatch(batch).push(id);
+    }
+    return { id, status: 200, new: isNew, state: isNew ? "stored" : earlier.status.state };
+  }
+
+  #replaces(submission: Submission, earlier: StoredJob): boolean {
+    const { state, phase } = earlier.status;
+    if (!submission.headers["workpulling-replace"] || state === "confirmed" || phase === "running") return false;
+    return state !== "stored" || hasStart(submission) || hasStart(earlier) || !isRepeat(submission, earlier);
+  }
+
+  #add(submission: Submission): void {
+    const { id, headers } = submission;
+    const type = submission.type === DEFAULT_TYPE ? undefined : submission.type;
+    const key = decoded(headers["workpulling-key"]);
+    const phase = hasStart(submission) ? "scheduled" : "runnable";
+    const status = { id, type, key, state: "stored", phase, attempts: 0, storedAt: new Date() } as const;
+    const job = { ...submission, status };
+    this.#jobs.delete(id); // a replacement is listed last
+    this.#jobs.set(id, job);
+    this.onStored(job);
+  }
+
+  #createBatch(name: string): string[] {
+    const ids = this.#batches.get(name) ?? [];
+    this.#batches.set(name, ids);
+    return ids;
+  }
+
+  #onBatch(name: string, action: string | undefined, query: URLSearchParams): Response {
+    const ids = query.has("create") ? this.#createBatch(name) : this.#batches.get(name);
+    if (!ids) return problem(404, "not-found", `the batch ${name} has no job in this capture`);
+    const after = Number(query.get("after"));
+    const end = after + Number(query.get("limit") ?? Infinity);
+    const jobs = ids.slice(after, end).flatMap((id) => this.#jobs.get(id) ?? []);
+    if (action === "results") return json({ items: jobs.map(itemOf), next: end < ids.length ? end : undefined });
+    if (action === "cancel") jobs.forEach(cancel);
+    // No id is ever forgotten, so a repeated map always resumes.
+    return json({ resumable: true, counts: { confirmed: jobs.filter((job) => job.result).length } });
+  }
+
+  #counts(): Response {
+    const counts = { scheduled: 0, blocked: 0, runnable: 0, running: 0, deadLetters: 0 };
+    for (const { status } of this.#jobs.values()) {
+      if (status.phase) counts[status.phase]++;
+      if (status.state === "dead-lettered") counts.deadLetters++;
+    }
+    return json({ counts });
+  }
+
+  #list(query: URLSearchParams): Response {
+    const matches = (name: string, ...values: unknown[]): boolean =>
+      !query.has(name) || values.includes(query.get(name));
+    const since = new Date(query.get("since") ?? 0);
+    const jobs = [...this.#jobs.values()].filter(({ type, status: { state, phase, key, storedAt, endedAt } }) => {
+      const recent = [storedAt, endedAt].some((time) => time && time >= since);
+      return recent && matches("state", state, phase) && matches("type", type) && matches("key", key);
+    });
+    return json({ items: jobs.map((job) => job.status) });
+  }
+}

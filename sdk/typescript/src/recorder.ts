@@ -1,0 +1,267 @@
+// Records what clients submit in a test, and runs those jobs in the caller's async context.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { SubmitOptions } from "./client.js";
+import { type Content, decodeResult, toJson } from "./codec.js";
+import { type Request, type Response, type StandIn, standInFinders } from "./connection.js";
+import { inStartup } from "./context.js";
+import { ConfigurationError, NotFinished } from "./errors.js";
+import { summaryOf } from "./failure.js";
+import { Attempt, type Job } from "./job.js";
+import type { MapOptions } from "./map.js";
+import { MemoryIntake, type StoredJob } from "./memory-intake.js";
+import type { CapturedJob, CaptureOptions, Outcome, Progress, RunOptions } from "./testing.js";
+import type { HttpWorker } from "./worker.js";
+
+const MAX_CHECKPOINT_BYTES = 64 << 10;
+const MAX_CHAIN = 1000;
+const DELIVERED_HEADERS = ["traceparent", "tracestate", "workpulling-priority"];
+
+// A captured job is not retried by itself, so one failure makes it a dead letter.
+const STATES = {
+  confirmed: "confirmed",
+  cancelled: "cancelled",
+  delayed: "stored",
+  failed: "dead-lettered",
+  rejected: "dead-lettered",
+} as const;
+
+/** The captures that are open. The last one receives all requests of the process. */
+export const openRecorders: Recorder[] = [];
+// It outlives an attempt, so that a submission that the handler has not awaited reaches no real flow either.
+const attempts = new AsyncLocalStorage<RecordedAttempt>();
+
+standInFinders.push((hasAddress) => {
+  const recorder = openRecorders.at(-1) ?? attempts.getStore()?.recorder;
+  return hasAddress && recorder?.options.keepAddresses ? undefined : recorder;
+});
+
+function runningAttempt(): RecordedAttempt | undefined {
+  const attempt = attempts.getStore();
+  return attempt?.answered ? undefined : attempt;
+}
+
+/** Records its reports instead of sending them. */
+export class RecordedAttempt extends Attempt {
+  readonly reports: Progress[] = [];
+  readonly submitted: RecordedJob[] = [];
+  /** The attempt whose handler waits for this one. */
+  readonly caller = runningAttempt();
+  /** The length of the chain of jobs that has led to this attempt. */
+  depth = 1;
+  answered = false;
+  protected override reportIntervalMs = 0;
+
+  constructor(
+    readonly recorder: Recorder,
+    private readonly content: Content,
+    options: RunOptions & Record<"id" | "type" | "flow", string>,
+    headers: Job["headers"] = {},
+  ) {
+    super({
+      ...headers,
+      "content-type": content.contentType,
+      "ce-workpullingmessageid": encodeURIComponent(options.id),
+      "ce-workpullingattempt": String(options.attempt ?? 1),
+      "ce-type": encodeURIComponent(options.type),
+      "x-workpulling-flow": options.flow,
+      "workpulling-key": encodeURIComponent(options.key ?? ""),
+    });
+    if (options.checkpoint !== undefined) this.checkpoint = JSON.parse(toJson(options.checkpoint));
+    this.lastAttempt = options.lastAttempt ?? false;
+    this.cancelled = options.cancelled ?? false;
+    this.draining = options.draining ?? false;
+  }
+
+  /** Records what work submits as this attempt's. */
+  record<T>(work: () => T): T {
+    return attempts.run(this, work);
+  }
+
+  async run(worker: HttpWorker): Promise<[Outcome, Content]> {
+    const answer = await this.record(() => worker.answer(this.content, this));
+    await this.reported();
+    this.answered = true;
+    const { status, error } = answer;
+    const failure = this.cancelled ? "cancelled" : status === 422 ? "rejected" : status === 503 ? "delayed" : "failed";
+    const result = error ? undefined : decodeResult(answer);
+    const state = status >= 300 ? failure : "confirmed";
+    const { checkpoint, reports: progress, submitted } = this;
+    const outcome: Outcome = { state, result, error, checkpoint, progress, submitted };
+    if (this.replacesWorker) outcome.replaceWorker = true;
+    // Existing tests compare whole outcomes.
+    return [Object.defineProperty(outcome, "submitted", { enumerable: false }), answer];
+  }
+
+  protected override send(_: string, route: string, body = ""): Promise<Buffer | undefined> {
+    if (route === "progress") {
+      const { percent, message } = JSON.parse(body) as Progress;
+      this.reports.push({ percent, message });
+    }
+    return Promise.resolve(Buffer.byteLength(body) <= MAX_CHECKPOINT_BYTES ? Buffer.alloc(0) : undefined);
+  }
+}
+
+class RecordedJob implements CapturedJob {
+  readonly id: string;
+  readonly type: string;
+  readonly payload: unknown;
+  readonly options: SubmitOptions & MapOptions;
+  outcome: Outcome | undefined;
+
+  readonly #recorder: Recorder;
+  readonly #stored: StoredJob;
+  readonly #depth = (runningAttempt()?.depth ?? 0) + 1;
+  #nextAttempt = 1;
+  #attempt?: RecordedAttempt;
+  #running?: Promise<Outcome>;
+
+  constructor(
+    recorder: Recorder,
+    readonly flow: string,
+    stored: StoredJob,
+  ) {
+    this.id = stored.id;
+    this.type = stored.type;
+    this.payload = decodeResult(stored);
+    this.options = Object.fromEntries(Object.entries(stored.options ?? {}).filter(([, value]) => value !== undefined));
+    this.#recorder = recorder;
+    this.#stored = stored;
+  }
+
+  get runnable(): boolean {
+    return this.#stored.status.state === "stored" && !this.#running && this.#recorder.workers.has(this.flow);
+  }
+
+  get children(): RecordedJob[] {
+    return this.#running ? [] : (this.#attempt?.submitted ?? []);
+  }
+
+  async run(): Promise<Outcome> {
+    const outcome = await this.attempt();
+    await this.#recorder.runEagerly(this.children, false);
+    return outcome;
+  }
+
+  /** Runs the job for a client that waits for its end. */
+  async finish(): Promise<void> {
+    const { state, error } = await this.run();
+    if (state === "delayed")
+      throw this.#notFinished(`is delayed (${error?.message ?? ""}); wait again to run it again`);
+  }
+
+  /** Starts an attempt, or joins the one that is running. */
+  attempt(): Promise<Outcome> {
+    const worker = this.#recorder.workers.get(this.flow);
+    if (!worker) {
+      const message = `the job ${this.id} is only recorded; to run it, pass the App of flow ${this.flow} to capture`;
+      throw new ConfigurationError(message, { jobId: this.id });
+    }
+    if (this.#depth > MAX_CHAIN) {
+      throw new RangeError(
+        `task ${this.type} continues a chain of ${MAX_CHAIN} jobs that each submit the next; ` +
+          "capture without eager, and run single jobs with jobs.submitted[index].run()",
+      );
+    }
+    if (inStartup()) throw this.#notFinished("cannot run before startup has returned; do not wait for it there");
+    for (let caller = runningAttempt(); caller; caller = caller.caller) {
+      if (caller === this.#attempt) throw this.#notFinished("waits for its own end; remove that wait");
+    }
+    this.#running ??= this.#runAttempt(worker).finally(() => {
+      this.#running = undefined;
+    });
+    return this.#running;
+  }
+
+  #notFinished(cause: string): NotFinished {
+    return new NotFinished(`the job ${this.id} ${cause}`, { problem: "not-finished", jobId: this.id });
+  }
+
+  async #runAttempt(worker: HttpWorker): Promise<Outcome> {
+    const stored = this.#stored;
+    const { id, type, status } = stored;
+    const cancelled = status.state === "cancelled";
+    const checkpoint = this.outcome?.checkpoint;
+    const options = { id, type, flow: this.flow, key: status.key, attempt: this.#nextAttempt, checkpoint, cancelled };
+    const headers = Object.entries(stored.headers).filter(([name]) => DELIVERED_HEADERS.includes(name));
+    const attempt = new RecordedAttempt(this.#recorder, stored, options, Object.fromEntries(headers));
+    attempt.depth = this.#depth;
+    this.#attempt = attempt;
+    stored.status = { ...status, state: "stored", phase: "running" };
+    stored.cancelAttempt = () => attempt.notifyCancelled();
+
+    const [outcome, answer] = await attempt.run(worker);
+    const state = STATES[outcome.state];
+    const failure = state === "dead-lettered" ? outcome.error : undefined;
+    if (state !== "stored") this.#nextAttempt++;
+    this.outcome = outcome;
+    stored.cancelAttempt = undefined;
+    stored.result = state === "confirmed" ? answer : undefined;
+    stored.status = {
+      ...status,
+      state,
+      phase: state === "stored" ? "scheduled" : undefined,
+      endedAt: state === "stored" ? undefined : new Date(),
+      attempts: status.attempts + (failure ? 1 : 0),
+      reason: failure && summaryOf(failure),
+      history: [...(status.history ?? []), { outcome: outcome.state }],
+      progress: outcome.progress.at(-1),
+    };
+    return outcome;
+  }
+}
+
+/** Stands in for all flows. */
+export class Recorder implements StandIn {
+  readonly submitted: RecordedJob[] = [];
+  readonly #intakes = new Map<string, MemoryIntake>();
+  readonly #jobs = new Map<string, RecordedJob>(); // by flow and id
+
+  /** workers has the App of each flow. With keepAddresses, a client that was given an address keeps using it. */
+  constructor(
+    readonly workers: Map<string, HttpWorker>,
+    readonly options: CaptureOptions & { keepAddresses?: boolean },
+  ) {}
+
+  send(flow: string, request: Request): Promise<Response> {
+    const intake =
+      this.#intakes.get(flow) ??
+      new MemoryIntake(
+        (stored) => this.#add(new RecordedJob(this, flow, stored)),
+        async ({ id }) => this.#jobs.get(`${flow}/${id}`)?.finish(),
+      );
+    this.#intakes.set(flow, intake);
+    return intake.send(request);
+  }
+
+  #add(job: RecordedJob): void {
+    this.#jobs.set(`${job.flow}/${job.id}`, job);
+    this.submitted.push(job);
+    attempts.getStore()?.submitted.push(job);
+  }
+
+  afterSubmit(flow: string, ids: string[]): Promise<void> {
+    const jobs = ids.flatMap((id) => this.#jobs.get(`${flow}/${id}`) ?? []);
+    return this.runEagerly(jobs.filter((job) => !job.outcome));
+  }
+
+  /** Does nothing inside a job, because the caller of that job runs its children once it has ended. */
+  async runEagerly(jobs: RecordedJob[], throwErrors?: boolean): Promise<void> {
+    if (this.options.eager && !runningAttempt() && !inStartup()) await this.run(jobs, throwErrors);
+  }
+
+  /** Gives one attempt to each of the jobs and their descendants that waits. */
+  async run(jobs: RecordedJob[], throwErrors = this.options.throwErrors ?? true): Promise<Outcome[]> {
+    const outcomes: Outcome[] = [];
+    const queue = new Set(jobs);
+    for (const job of queue) {
+      if (job.runnable) {
+        const outcome = await job.attempt();
+        if (throwErrors && outcome.error && STATES[outcome.state] === "dead-lettered") throw outcome.error;
+        outcomes.push(outcome);
+      }
+      for (const child of job.children) queue.add(child);
+    }
+    return outcomes;
+  }
+}
