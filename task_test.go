@@ -1,0 +1,104 @@
+package workpulling
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/workpulling/workpulling/internal/testkit"
+)
+
+type mail struct {
+	To string `json:"to"`
+}
+
+func echo[T any](_ context.Context, in T) (T, error) { return in, nil }
+
+func runTask(t *testing.T, task AnyTask, name, payload string) JobRun {
+	return RunJob(t.Context(), Tasks(task), Delivery{Job: Job{Headers: map[string]string{"ce-type": name}, Payload: []byte(payload)}})
+}
+
+func TestTaskInputs(t *testing.T) {
+	for _, c := range []struct{ name, payload, outcome, reason string }{
+		{"send", "{\"to\": \"a\"}\n", "confirmed", ""},
+		{"send", "", "confirmed", ""},
+		{"send", `{"cc": "a"}`, "delayed", "lacks a field"},
+		{"send", `{"to": 1}`, "rejected", "does not fit"},
+		{"send", `{} {}`, "rejected", "does not fit"},
+		{"other", `{}`, "delayed", `no task "other"`},
+		{"", `{}`, "rejected", "names no task"},
+		{"dev.workpulling.job", `{}`, "rejected", "names no task"},
+	} {
+		run := runTask(t, NewTask("send", echo[mail]), c.name, c.payload)
+		equal(t, run.Outcome, c.outcome)
+		contains(t, run.Reason, c.reason)
+	}
+}
+
+func roundTrip[T any](t *testing.T, value T, contentType, body string) {
+	t.Helper()
+	task := NewTask("echo", echo[T])
+	job, err := task.Job(value)
+	wantError(t, err, nil)
+	output := RunJob(t.Context(), Tasks(task), Delivery{Job: job}).Output
+	equal(t, []string{output.ContentType, string(output.Body)}, []string{contentType, body})
+	got, err := decodeResult[T](output)
+	wantError(t, err, nil)
+	equal(t, got, value)
+}
+
+func TestTaskResults(t *testing.T) {
+	roundTrip(t, mail{"a"}, jsonType, `{"to":"a"}`)
+	roundTrip(t, `"ä"`, textType, `"ä"`)
+	roundTrip(t, "", jsonType, `""`)
+	roundTrip(t, []byte{255}, bytesType, "\xff")
+	roundTrip(t, struct{}{}, "", "")
+	roundTrip[*mail](t, nil, "", "")
+	_, err := decodeResult[int](Output{ContentType: textType, Body: []byte("1")})
+	wantError(t, err, ErrNoResult)
+	nan := NewTask("nan", func(context.Context, float64) (float64, error) { return math.NaN(), nil })
+	equal(t, runTask(t, nan, "nan", "1").Outcome, "rejected")
+	_, err = nan.Job(math.NaN())
+	wantError(t, err, ErrInvalid)
+}
+
+func TestInvalidTasksPanic(t *testing.T) {
+	remote := NewTask[int, int]("a", nil)
+	for want, define := range map[string]func(){
+		"two tasks":          func() { Tasks(remote.WithFunc(echo), NewTask("a", echo[mail])) },
+		"no function":        func() { Tasks(remote) },
+		"cannot be the name": func() { NewTask("", echo[int]) },
+		"Timeout:30ns":       func() { NewTask("a", echo[int], TaskOptions{Timeout: 30}) },
+		"at most one":        func() { NewTask("a", echo[int], TaskOptions{}, TaskOptions{}) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			defer func() { contains(t, fmt.Sprint(recover()), want) }()
+			define()
+		})
+	}
+}
+
+func TestRunJobRecordsReports(t *testing.T) {
+	run := RunJob(t.Context(), func(ctx context.Context, d Delivery) error {
+		ReportProgress(ctx, float64(d.Attempt), "begun")
+		return SaveCheckpoint(ctx, append(d.Checkpoint, 'b'))
+	}, Delivery{Checkpoint: []byte("a")})
+	equal(t, run, JobRun{Outcome: "confirmed", Progress: Progress{Percent: 1, Message: "begun"}, Checkpoint: []byte("ab")})
+}
+
+type unreachable struct{ Submitter }
+
+func (unreachable) WaitResult(context.Context, string) (Output, error) {
+	return Output{}, ErrUnavailable
+}
+
+func TestResultRetriesForTwoMinutes(t *testing.T) {
+	testkit.Synctest(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := Handle[int]{Client: unreachable{}}.Result(t.Context())
+		wantError(t, err, ErrUnavailable)
+		equal(t, time.Since(began), 2*time.Minute)
+	})
+}
