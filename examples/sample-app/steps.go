@@ -11,12 +11,14 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/workpulling/workpulling"
 )
 
 var (
 	errCancelled = errors.New("the job was cancelled")
 	// errFenced says that another attempt may have the job by now.
-	errFenced = errors.New("this attempt no longer holds its job")
+	errFenced = workpulling.ErrFenced
 )
 
 // attempt is what a handler knows of its attempt besides the document, over HTTP or on a stream.

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/workpulling/workpulling"
 	"github.com/workpulling/workpulling/runtime/endpoint"
 	"github.com/workpulling/workpulling/runtime/protocol"
 	"github.com/workpulling/workpulling/runtime/transport/transporttest"
@@ -19,6 +20,7 @@ import (
 // sidecar serves streams of the app on a Unix socket, as a worker's sidecar does, until stop is called.
 func sidecar(t *testing.T, socket string) (streams *handler.Streams, stop func()) {
 	t.Helper()
+	t.Setenv("WORKPULLING_SOCKET", socket)
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +59,7 @@ func TestAppOverStreams(t *testing.T) {
 			w := &worker{name: "w", failPercent: c.failPercent, store: newStoreClient(c.store)}
 			var working sync.WaitGroup
 			working.Go(func() {
-				if err := w.take(ctx, socket); err != nil {
+				if err := workpulling.Serve(ctx, w.handleDelivery); err != nil {
 					t.Error(err)
 				}
 			})
@@ -84,7 +86,7 @@ func TestAppOpensItsStreamAgainAndLeavesInOrder(t *testing.T) {
 	defer leave()
 	w := &worker{name: "w", atLeast: 50 * time.Millisecond, store: newStoreClient(store.URL)}
 	left := make(chan error, 1)
-	go func() { left <- w.take(ctx, socket) }()
+	go func() { left <- workpulling.Serve(ctx, w.handleDelivery) }()
 	stop()
 
 	streams, _ := sidecar(t, socket)

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/workpulling/workpulling"
 )
 
 // Headers of the handler contract: a job arrives as a CloudEvent in binary mode.
@@ -28,9 +30,6 @@ const (
 	headerJobURL          = "Workpulling-Job-Url"
 	headerCheckpointBytes = "Workpulling-Checkpoint-Bytes"
 )
-
-// socketVariable holds the Unix socket of the sidecar in an app that takes jobs from a stream.
-const socketVariable = "WORKPULLING_SOCKET"
 
 // worker handles jobs: it analyses the document and reports the execution to the store before it answers.
 type worker struct {
@@ -91,11 +90,7 @@ func work(ctx context.Context, args []string) error {
 		return w.runOnce(ctx)
 	}
 	if *stream {
-		socket := os.Getenv(socketVariable)
-		if socket == "" {
-			return fmt.Errorf("the variable %s is not set: the pool of this app has no spec.handler.stream", socketVariable)
-		}
-		return w.take(ctx, socket)
+		return workpulling.Serve(ctx, w.handleDelivery)
 	}
 	logStop := sync.OnceFunc(func() { slog.Info("asked to stop", "running", w.running.Load()) })
 	defer context.AfterFunc(ctx, logStop)()
