@@ -14,7 +14,15 @@ import { isSeconds, SECONDS_RANGE } from "./limits.js";
 const LAST_SUFFIX = 3;
 const LOOK_UP_SECONDS = 5;
 // A job that its handler has delayed is also scheduled without attempts, but may continue from a checkpoint.
-const SIGNS_OF_A_RUN = ["history", "lastFailure", "nextTry", "worker", "progress"];
+const SIGNS_OF_A_RUN = ["history", "lastFailure", "worker", "progress"];
+// A job whose first start is near has a nextTry too, at about its notBefore. A handler's delay is at least a second.
+const SAME_START_MS = 500;
+
+function awaitsFirstRun(job: Record<string, unknown>): boolean {
+  if (job.phase !== "scheduled" || job.attempts !== 0 || SIGNS_OF_A_RUN.some((name) => job[name])) return false;
+  if (typeof job.nextTry !== "string") return true;
+  return Math.abs(Date.parse(job.nextTry) - Date.parse(String(job.notBefore))) < SAME_START_MS;
+}
 
 function checkPeriod(period: number, options: SubmitOptions): void {
   if (!isSeconds(period)) throw new RangeError(`coalesce must be a number of ${SECONDS_RANGE}`);
@@ -76,8 +84,7 @@ export async function coalesce(
     if (receipt.new) return receipt;
     const job = await lookUp(flow, receipt.id, deadline, signal);
     if (!job) break;
-    const untried = job.attempts === 0 && !SIGNS_OF_A_RUN.some((name) => job[name]);
-    if (job.phase === "scheduled" && untried) return { id: String(job.id) };
+    if (awaitsFirstRun(job)) return { id: String(job.id) };
   }
   return store(randomUUID(), delay);
 }

@@ -29,18 +29,21 @@ test("coalesce refuses what contradicts it", async () => {
 
 test("only a scheduled and untried job is shared", async (t) => {
   t.mock.method(Date, "now", () => 11_500);
+  const notBefore = "2027-01-01T14:40:36.501359547Z";
   const signs = [
     { phase: "runnable" },
     { attempts: 1 },
     { history: [{}] },
     { lastFailure: {} },
-    { nextTry: "t" },
+    { nextTry: notBefore },
+    { notBefore, nextTry: "2027-01-01T14:40:37.501Z" },
     { worker: "w" },
     { progress: {} },
   ];
   const cases: [Answer[], string][] = [
     [[stored], "0 new"],
     [[repeat, found()], "0 old"],
+    [[repeat, found({ notBefore, nextTry: "2027-01-01T14:40:36.501Z" })], "0 old"],
     [[[422], found()], "0 old"],
     ...signs.map((sign): [Answer[], string] => [[repeat, found(sign), stored], "0,1 new"]),
     [[...signs.slice(0, 4).flatMap((sign) => [repeat, found(sign)]), stored], "0,1,2,3,random new"],
