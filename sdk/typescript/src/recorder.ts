@@ -13,6 +13,9 @@ import { MemoryIntake, type StoredJob } from "./memory-intake.js";
 import type { CapturedJob, CaptureOptions, Outcome, Progress, RunOptions } from "./testing.js";
 import type { HttpWorker } from "./worker.js";
 
+/** What every App and worker has, although its public type hides it. */
+export type Runner = Pick<HttpWorker, "start" | "answer">;
+
 const MAX_CHECKPOINT_BYTES = 64 << 10;
 const MAX_CHAIN = 1000;
 const DELIVERED_HEADERS = ["traceparent", "tracestate", "workpulling-priority"];
@@ -78,7 +81,7 @@ export class RecordedAttempt extends Attempt {
     return attempts.run(this, work);
   }
 
-  async run(worker: HttpWorker): Promise<[Outcome, Content]> {
+  async run(worker: Runner): Promise<[Outcome, Content]> {
     const answer = await this.record(() => worker.answer(this.content, this));
     await this.reported();
     this.answered = true;
@@ -177,7 +180,7 @@ class RecordedJob implements CapturedJob {
     return new NotFinished(`the job ${this.id} ${cause}`, { problem: "not-finished", jobId: this.id });
   }
 
-  async #runAttempt(worker: HttpWorker): Promise<Outcome> {
+  async #runAttempt(worker: Runner): Promise<Outcome> {
     const stored = this.#stored;
     const { id, type, status } = stored;
     const cancelled = status.state === "cancelled";
@@ -219,7 +222,7 @@ export class Recorder implements StandIn {
 
   /** workers has the App of each flow. With keepAddresses, a client that was given an address keeps using it. */
   constructor(
-    readonly workers: Map<string, HttpWorker>,
+    readonly workers: Map<string, Runner>,
     readonly options: CaptureOptions & { keepAddresses?: boolean },
   ) {}
 

@@ -6,8 +6,8 @@ import { encode } from "./codec.js";
 import { DEFAULT_TYPE } from "./job.js";
 import type { MapOptions } from "./map.js";
 import { checkOptions } from "./options.js";
-import { openRecorders, RecordedAttempt, Recorder } from "./recorder.js";
-import type { HttpWorker, Worker } from "./worker.js";
+import { openRecorders, RecordedAttempt, Recorder, type Runner } from "./recorder.js";
+import type { Worker } from "./worker.js";
 
 export interface Progress {
   percent?: number;
@@ -79,11 +79,11 @@ export interface Capture extends Disposable {
 /** Records what any client of this process submits, until it is closed. Only the jobs of the apps' flows can run. */
 export function capture(apps: App | readonly App[] = [], options: CaptureOptions = {}): Capture {
   checkOptions("capture", options, ["eager", "throwErrors"]);
-  const workers = new Map<string, HttpWorker>();
+  const workers = new Map<string, Runner>();
   for (const app of new Set([apps].flat())) {
     if (!("answer" in Object(app) && app.flow)) throw new TypeError("pass an App or an array of Apps to capture");
     if (workers.has(app.flow)) throw new TypeError(`two Apps have the flow ${app.flow}; pass only one to capture`);
-    workers.set(app.flow, app as Worker as HttpWorker);
+    workers.set(app.flow, app as App & Runner);
   }
   const recorder = new Recorder(workers, options);
   openRecorders.push(recorder);
@@ -118,7 +118,7 @@ export async function runJob<Input = unknown>(
   const worker = task?.app ?? target;
   if (!("answer" in worker)) throw new TypeError("pass an App, a task, or what worker or batchedWorker has returned");
   const content = task ? await task.encode(payload) : encode(payload);
-  const runner = worker as HttpWorker;
+  const runner = worker as Runner;
   const appFlow = "flow" in worker ? String(worker.flow) : undefined;
   const recorder =
     openRecorders.at(-1) ?? new Recorder(new Map(appFlow ? [[appFlow, runner]] : []), { keepAddresses: true });

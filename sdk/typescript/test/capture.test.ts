@@ -66,7 +66,7 @@ for (const eager of [false, true]) {
       Reject,
     );
 
-    const endless: Task<void> = app.task("endless", async () => void (await endless.submit()));
+    const endless: Task<void> = app.task("endless", () => endless.submit());
     await assert.rejects(
       endless.submit().then(() => jobs.run()),
       /task endless continues a chain of 1000 jobs/,
