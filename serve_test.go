@@ -120,7 +120,7 @@ func TestTasksInServeAndInAWorker(t *testing.T) {
 				equal(t, errors.Join(SaveCheckpoint(ctx, nil), QueueCheckpoint(ctx, []byte("old")), SaveCheckpoint(ctx, []byte(in))), nil)
 				return "", errors.New("not UTF-8: \xff")
 			}, TaskOptions{Attempts: 2, InitialBackoff: time.Millisecond})
-			causes := make(chan error, 1)
+			causes := make(chan error) // holds the handler until Cancel has returned
 			block := func(ctx context.Context, message string) (struct{}, error) {
 				ReportProgress(ctx, 50, message)
 				<-ctx.Done()
