@@ -17,6 +17,7 @@ const (
 )
 
 func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, err error) {
+	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 	if len(payload) == 0 { // as from a schedule
 		payload = []byte("{}")
 	}

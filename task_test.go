@@ -23,6 +23,7 @@ func runTask(t *testing.T, task AnyTask, name, payload string) JobRun {
 func TestTaskInputs(t *testing.T) {
 	for _, c := range []struct{ name, payload, outcome, reason string }{
 		{"send", "{\"to\": \"a\"}\n", "confirmed", ""},
+		{"send", "\ufeff{}\r\n", "confirmed", ""},
 		{"send", "", "confirmed", ""},
 		{"send", `{"cc": "a"}`, "delayed", "lacks a field"},
 		{"send", `{"to": 1}`, "rejected", "does not fit"},

@@ -12,6 +12,7 @@ from workpulling._operations import Flow
 from workpulling._submission import submit
 
 PERIOD = 5
+START = "2030-01-01T00:00:00.123456789Z"
 
 
 class SimulatedFlow:
@@ -34,12 +35,15 @@ class SimulatedFlow:
             id = request.path.removeprefix("jobs/").partition("?")[0]
             started = [
                 {"phase": "running"},
+                {"phase": "scheduled", "nextTry": "2030-01-01T00:00:01.2Z"},
                 {},
                 {"phase": "scheduled", "attempts": 1},
                 {"phase": "scheduled", "history": [{}]},
             ]
             job = {"phase": "scheduled"} if self.now < self.starts[id] else self.random.choice(started)
-            return httpx.Response(403 if self.fault() else 200, json={"id": id, "attempts": 0} | job)
+            return httpx.Response(
+                403 if self.fault() else 200, json={"id": id, "attempts": 0, "notBefore": START, "nextTry": START} | job
+            )
         id = request.headers["Idempotency-Key"]
         new = id not in self.starts
         delay = 0 if self.fault() else float(request.headers["Workpulling-Delay"][:-1])

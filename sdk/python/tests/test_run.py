@@ -117,8 +117,8 @@ def test_a_replacement_after_the_success_points_to_coalesce(also_captured, caplo
 
 
 def test_calls_share_a_job_only_until_it_starts(also_captured, monkeypatch):
-    task = read.options(coalesce=3600)
-    monkeypatch.setattr(time, "time", lambda: 3599.99)
+    task = read.options(coalesce=5)
+    monkeypatch.setattr(time, "time", lambda: 4.99)
     first = task.submit("a")
     assert first.result(TIMEOUT) == "A"
     monkeypatch.setattr(time, "time", lambda: 0)  # the same period on a clock that lags

@@ -5,12 +5,12 @@ import type { SubmitOptions } from "./client.js";
 import { type Content, decodeResult, toJson } from "./codec.js";
 import { type Request, type Response, type StandIn, standInFinders } from "./connection.js";
 import { inStartup } from "./context.js";
-import { ConfigurationError, NotFinished } from "./errors.js";
+import { ConfigurationError, NotFinished, UnknownTask } from "./errors.js";
 import { summaryOf } from "./failure.js";
 import { Attempt, type Job } from "./job.js";
 import type { MapOptions } from "./map.js";
 import { MemoryIntake, type StoredJob } from "./memory-intake.js";
-import type { CapturedJob, CaptureOptions, Outcome, Progress, RunOptions } from "./testing.js";
+import type { CapturedJob, CaptureOptions, CapturedOutcome, Progress, RunOptions } from "./testing.js";
 import type { HttpWorker } from "./worker.js";
 
 /** What every App and worker has, although its public type hides it. */
@@ -81,7 +81,7 @@ export class RecordedAttempt extends Attempt {
     return attempts.run(this, work);
   }
 
-  async run(worker: Runner): Promise<[Outcome, Content]> {
+  async run(worker: Runner): Promise<[CapturedOutcome, Content]> {
     const answer = await this.record(() => worker.answer(this.content, this));
     await this.reported();
     this.answered = true;
@@ -90,7 +90,7 @@ export class RecordedAttempt extends Attempt {
     const result = error ? undefined : decodeResult(answer);
     const state = status >= 300 ? failure : "confirmed";
     const { checkpoint, reports: progress, submitted } = this;
-    const outcome: Outcome = { state, result, error, checkpoint, progress, submitted };
+    const outcome: CapturedOutcome = { state, result, error, checkpoint, progress, submitted };
     if (this.replacesWorker) outcome.replaceWorker = true;
     // Existing tests compare whole outcomes.
     return [Object.defineProperty(outcome, "submitted", { enumerable: false }), answer];
@@ -110,14 +110,14 @@ class RecordedJob implements CapturedJob {
   readonly type: string;
   readonly payload: unknown;
   readonly options: SubmitOptions & MapOptions;
-  outcome: Outcome | undefined;
+  outcome: CapturedOutcome | undefined;
 
   readonly #recorder: Recorder;
   readonly #stored: StoredJob;
   readonly #depth = (runningAttempt()?.depth ?? 0) + 1;
   #nextAttempt = 1;
   #attempt?: RecordedAttempt;
-  #running?: Promise<Outcome>;
+  #running?: Promise<CapturedOutcome>;
 
   constructor(
     recorder: Recorder,
@@ -140,7 +140,7 @@ class RecordedJob implements CapturedJob {
     return this.#running ? [] : (this.#attempt?.submitted ?? []);
   }
 
-  async run(): Promise<Outcome> {
+  async run(): Promise<CapturedOutcome> {
     const outcome = await this.attempt();
     await this.#recorder.runEagerly(this.children, false);
     return outcome;
@@ -154,7 +154,7 @@ class RecordedJob implements CapturedJob {
   }
 
   /** Starts an attempt, or joins the one that is running. */
-  attempt(): Promise<Outcome> {
+  attempt(): Promise<CapturedOutcome> {
     const worker = this.#recorder.workers.get(this.flow);
     if (!worker) {
       const message = `the job ${this.id} is only recorded; to run it, pass the App of flow ${this.flow} to capture`;
@@ -180,7 +180,7 @@ class RecordedJob implements CapturedJob {
     return new NotFinished(`the job ${this.id} ${cause}`, { problem: "not-finished", jobId: this.id });
   }
 
-  async #runAttempt(worker: Runner): Promise<Outcome> {
+  async #runAttempt(worker: Runner): Promise<CapturedOutcome> {
     const stored = this.#stored;
     const { id, type, status } = stored;
     const cancelled = status.state === "cancelled";
@@ -254,13 +254,14 @@ export class Recorder implements StandIn {
   }
 
   /** Gives one attempt to each of the jobs and their descendants that waits. */
-  async run(jobs: RecordedJob[], throwErrors = this.options.throwErrors ?? true): Promise<Outcome[]> {
-    const outcomes: Outcome[] = [];
+  async run(jobs: RecordedJob[], throwErrors = this.options.throwErrors ?? true): Promise<CapturedOutcome[]> {
+    const outcomes: CapturedOutcome[] = [];
     const queue = new Set(jobs);
     for (const job of queue) {
       if (job.runnable) {
         const outcome = await job.attempt();
-        if (throwErrors && outcome.error && STATES[outcome.state] === "dead-lettered") throw outcome.error;
+        const hasFailed = STATES[outcome.state] === "dead-lettered" || outcome.error instanceof UnknownTask;
+        if (throwErrors && outcome.error && hasFailed) throw outcome.error;
         outcomes.push(outcome);
       }
       for (const child of job.children) queue.add(child);

@@ -23,10 +23,13 @@ export interface Outcome {
   error: Error | undefined;
   checkpoint: unknown;
   progress: Progress[];
-  /** The captured jobs that this attempt has submitted. It is not enumerable, so comparisons of outcomes skip it. */
-  submitted: readonly CapturedJob[];
   /** Is present if the handler asked for a fresh worker. */
   replaceWorker?: true;
+}
+
+export interface CapturedOutcome extends Outcome {
+  /** The captured jobs that this attempt has submitted. It is not enumerable, so comparisons of outcomes skip it. */
+  submitted: readonly CapturedJob[];
 }
 
 export interface RunOptions {
@@ -54,9 +57,9 @@ export interface CapturedJob {
   /** The options as the caller gave them. */
   readonly options: SubmitOptions & MapOptions;
   /** How the last attempt ended. */
-  readonly outcome: Outcome | undefined;
+  readonly outcome: CapturedOutcome | undefined;
   /** Runs one more attempt, with the last checkpoint. The task's error is in the outcome, and is not thrown. */
-  run(): Promise<Outcome>;
+  run(): Promise<CapturedOutcome>;
 }
 
 export interface CaptureOptions {
@@ -71,7 +74,7 @@ export interface Capture extends Disposable {
   /** The jobs in the order of their submission. A repeat adds none. */
   readonly submitted: readonly CapturedJob[];
   /** Runs each waiting job of the apps once, in order, and also those that they submit. It ignores delays. */
-  run(): Promise<Outcome[]>;
+  run(): Promise<CapturedOutcome[]>;
   /** Lets clients reach their flows again. */
   close(): void;
 }
@@ -102,7 +105,7 @@ export async function runJob<Input = unknown>(
   target: Worker | Task<Input>,
   payload: NoInfer<Input>,
   options: RunOptions = {},
-): Promise<Outcome> {
+): Promise<CapturedOutcome> {
   checkOptions("runJob", options, [
     "id",
     "attempt",

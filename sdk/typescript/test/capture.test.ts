@@ -46,6 +46,8 @@ test("a capture records every client until it is closed", async (t) => {
   );
   assert.equal(await year.job("ä/?").result(), 1970);
   assert.deepEqual(await jobs.run(), []);
+  await app.client.submit({}, { type: "misspelt" });
+  await assert.rejects(jobs.run(), /no task/);
   await assert.rejects(foreign.result(), /pass the App of flow mail to capture/);
   jobs.close();
   await year.submit(new Date(0));

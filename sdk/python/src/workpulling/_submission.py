@@ -22,7 +22,9 @@ _WARNING_SECONDS = 60
 _COALESCE_ADVICE = "to run a task after the last of several changes, use the option coalesce instead of id and replace"
 # A submitter whose clock lags finds the period's first job started. Further ids let its calls still share a job.
 _IDS_PER_PERIOD = 3
-_SIGNS_OF_AN_ATTEMPT = ("attempts", "history", "lastFailure", "nextTry", "worker", "progress")
+_SIGNS_OF_AN_ATTEMPT = ("attempts", "history", "lastFailure", "worker", "progress")
+# A job whose first start is near has a nextTry too, at about its notBefore. A handler's delay is at least a second.
+_SAME_START = datetime.timedelta(seconds=0.5)
 
 
 def submit(
@@ -102,9 +104,16 @@ def _coalesce(flow: Flow, request: Request, period: float) -> Steps[str]:
             job = (yield from flow.send(look_up, deadline=0)).json()
         except WorkpullingError:
             break
-        if job.get("phase") == "scheduled" and not any(map(job.get, _SIGNS_OF_AN_ATTEMPT)):
+        if _awaits_first_attempt(job):
             return str(job["id"])
     return str((yield from _store(flow, request, uuid.uuid4().hex))["id"])
+
+
+def _awaits_first_attempt(job: dict[str, Any]) -> bool:
+    if job.get("phase") != "scheduled" or "notBefore" not in job or any(map(job.get, _SIGNS_OF_AN_ATTEMPT)):
+        return False
+    time_of = datetime.datetime.fromisoformat
+    return abs(time_of(job.get("nextTry", job["notBefore"])) - time_of(job["notBefore"])) < _SAME_START
 
 
 def _check_coalesced_options(request: Request, period: float) -> None:
