@@ -25,7 +25,7 @@ func runInit(t *testing.T, arguments ...string) (code int, output string) {
 var failures = map[string]struct{ file, before, code string }{
 	"python":  {"app.py", `return {"words"`, "if text == 'boom': raise ValueError('no café')\n    "},
 	"node":    {"app.mjs", "return { words", "if (String(payload) === 'boom') throw new Error('no café');"},
-	"go":      {"main.go", "return map[", `if string(payload) == "boom" { return nil, errors.New("no café") };`},
+	"go":      {"main.go", "return map[", `if string(payload) == "boom" { return nil, errors.New("no café") }; if string(payload) == "panic" { panic("no tea") };`},
 	"command": {"handler.sh", "printf ", `if [ "$((words))" = 1 ]; then echo no café >&2; exit 1; fi;`},
 }
 
@@ -69,6 +69,10 @@ func TestInitWritesAProjectThatRuns(t *testing.T) {
 			s.prints("submit my-words --wait", exitDeadLetters, `the payload is not text`)
 			s.stdin = strings.NewReader("boom")
 			s.prints("submit my-words --wait", exitDeadLetters, `no café`)
+			if language == "go" {
+				b.submit("my-words", "panics", "panic")
+				s.until("jobs get my-words panics", `(?s)panic: no tea.*main\.handle\(.*main\.go:\d+`)
+			}
 		})
 	}
 }
