@@ -61,6 +61,31 @@ func TestWatchRestartsWithoutUsingAnAttempt(t *testing.T) {
 	says("m.yaml changed; manifests are read only at the start")
 }
 
+func TestWatchAsksForABuildAndNoticesIt(t *testing.T) {
+	t.Parallel()
+	for name, flow := range map[string]string{
+		"server":  strings.Replace(watchedFlow, "[sh, app.sh]", "[./app]", 1),
+		"command": strings.Replace(watchedFlow, ", command: [sh, app.sh]", "", 1) + "  handler: {command: {argv: [./app]}}\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBench(t, flow)
+			save := func(file, text string) { must(os.WriteFile(filepath.Join(b.dir, file), []byte(text), 0o700)) }
+			says := func(text string) {
+				testkit.Eventually(t, "the run says "+text, func() bool { return strings.Contains(b.said(), text) })
+			}
+			save(".gitignore", "/app\n")
+			save("app", "#!/bin/sh\nexec sleep 600\n")
+			b.start("--watch")
+			says("Watching")
+			save("main.go", "package main\n")
+			says("build the program again")
+			save("app", "#!/bin/sh\nexec sleep 601\n")
+			says("app changed: restarting")
+		})
+	}
+}
+
 func TestStatusBlamesNoAppForARestartThatWaitsForAJob(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, strings.Replace(watchedFlow, "timeoutSeconds: 1", "timeoutSeconds: 600", 1))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -34,6 +35,7 @@ var errHung = errors.New("was killed because a handler still ran after its timeo
 // app is the app of one replica: a child process that is started again whenever it ends.
 type app struct {
 	name          string
+	launcher      []string // runs argv once for each job; may be nil
 	argv, environ []string
 	dir           string
 	port          int // 0 where no port is watched
@@ -95,7 +97,8 @@ func (a *app) once(ctx context.Context) error {
 	if a.port != 0 && !free(a.port) {
 		return errPortTaken
 	}
-	command := exec.Command(a.argv[0], a.argv[1:]...)
+	argv := slices.Concat(a.launcher, a.argv)
+	command := exec.Command(argv[0], argv[1:]...)
 	command.Dir, command.Env = a.dir, a.environ
 	command.Stdout, command.Stderr = a.output, a.output
 	command.WaitDelay = pipePatience

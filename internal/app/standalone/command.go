@@ -87,9 +87,9 @@ func (p *appPlan) checkProgram() error {
 // argv is the command with its variables.
 func (p *appPlan) argv(e *environment) []string {
 	if p.shell != "" {
-		return slices.Concat(p.launcher, []string{"/bin/sh", "-c", p.shell})
+		return []string{"/bin/sh", "-c", p.shell}
 	}
-	return slices.Concat(p.launcher, e.expandAll(p.command))
+	return e.expandAll(p.command)
 }
 
 // expandAll returns command with its variables replaced.

@@ -47,6 +47,9 @@ func (r *run) watchCode(l *layer) {
 				return
 			}
 			r.Screen.say("%s changed: restarting", someOf(paths))
+			if slices.ContainsFunc(apps, func(a *app) bool { return changes.NeedsBuild(paths, a.argv) }) {
+				r.Screen.warn("--watch does not compile: build the program again to run this edit; if the build restarts nothing, add --watch-also PROGRAM")
+			}
 			for _, a := range apps {
 				select {
 				case a.outdated <- struct{}{}:

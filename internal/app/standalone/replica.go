@@ -102,7 +102,7 @@ func (r *run) newReplica(pool *poolPlan, number int) (*replica, error) {
 		record: func(text string) { r.Screen.printOutput(out.prefix + "workpulling: " + text + "\n") },
 	}
 	w.app = &app{
-		name: name, argv: pool.argv(environment), environ: environment.pairs(), dir: pool.dir, port: port, grace: pool.grace,
+		name: name, launcher: pool.launcher, argv: pool.argv(environment), environ: environment.pairs(), dir: pool.dir, port: port, grace: pool.grace,
 		output: out, guard: r.guard, say: r.Screen.warn, clock: r.Clock, random: r.random, outdated: make(chan struct{}, 1),
 		exited:     func() { w.sidecar().AppExited() },
 		killIfHung: func(kill func()) bool { return w.sidecar().KillAppIfHung(kill) },

@@ -83,3 +83,41 @@ func TestPrograms(t *testing.T) {
 		}
 	}
 }
+
+func TestProgramsOfAScript(t *testing.T) {
+	for script, want := range map[string][]string{
+		"./app --log out.log": {"project/app"},
+		"exec bin/app":        {"project/bin/app"},
+		"./build && ./app":    nil,
+		"":                    nil,
+	} {
+		if diff := cmp.Diff(want, Programs("project", []string{"/bin/sh", "-c", script})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", script, diff)
+		}
+	}
+}
+
+func TestNeedsBuild(t *testing.T) {
+	for _, tc := range []struct {
+		changed, command string
+		want             bool
+	}{
+		{"main.go", "./app", true},
+		{"deploy.sh main.go", "/home/ana/go/bin/app run", true},
+		{"main.c", "make-thumbnails", true},
+		{"src/main.rs", "/bin/sh -c target/debug/app", true},
+		{"App.java", "java -jar app.jar", true},
+		{"App.cs", "dotnet bin/App.dll", true},
+		{"app", "./app", false},
+		{"app main.go", "./app", false},
+		{"App.java app.jar", "java -jar app.jar", false},
+		{"App.java", "java App.java", false},
+		{"main.go", "/usr/local/go/bin/go run .", false},
+		{"main.c", "/bin/sh -c make && ./app", false},
+		{"app.py", ".venv/bin/python app.py", false},
+	} {
+		if got := NeedsBuild(strings.Fields(tc.changed), strings.Fields(tc.command)); got != tc.want {
+			t.Errorf("NeedsBuild(%q, %q) = %t", tc.changed, tc.command, got)
+		}
+	}
+}

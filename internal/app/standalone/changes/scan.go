@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -82,6 +83,10 @@ func isSource(path string) bool {
 // Programs returns roots for the code below dir that a command names. It is often a build's output,
 // which .gitignore hides.
 func Programs(dir string, argv []string) (roots []string) {
+	// A script of several commands may build the program itself, which must not cause another restart.
+	if len(argv) == 3 && argv[1] == "-c" && strings.HasSuffix(argv[0], "sh") && !strings.ContainsAny(argv[2], "&;\n") {
+		argv = strings.Fields(strings.TrimPrefix(argv[2], "exec "))
+	}
 	for i, word := range argv {
 		switch {
 		case !filepath.IsLocal(word):
@@ -92,6 +97,18 @@ func Programs(dir string, argv []string) (roots []string) {
 		}
 	}
 	return roots
+}
+
+var (
+	compiledSource = regexp.MustCompile(`\.(go|rs|java|kt|scala|cs|c|cc|cpp|h|hpp|swift)$`)
+	buildCommand   = regexp.MustCompile(`(^|[\s/])((go|cargo|dotnet|swift) (run|build)|make|mvnw?|gradlew?|sbt|java \S+\.java)(\s|$)`)
+)
+
+// NeedsBuild reports whether a restart of the command is likely to run the old code: the changed paths
+// have source code for a compiler and no built program, and the command calls no known build tool.
+func NeedsBuild(paths, argv []string) bool {
+	built := slices.ContainsFunc(paths, func(path string) bool { return !isSource(path) || filepath.Ext(path) == ".jar" })
+	return !built && slices.ContainsFunc(paths, compiledSource.MatchString) && !buildCommand.MatchString(strings.Join(argv, " "))
 }
 
 func holdsNoSource(dir string, excluded fs.FileInfo) bool {
