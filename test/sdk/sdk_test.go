@@ -24,6 +24,10 @@ import (
 var binary = flag.String("workpulling", "../../bin/workpulling", "the program to test")
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == goWorkerArgument {
+		serveGoTasks()
+		return
+	}
 	testkit.UseKubeconfig("") // the manual's commands prefer a cluster to a run
 	m.Run()
 }
