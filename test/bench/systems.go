@@ -25,6 +25,7 @@ func systems() []trial.System {
 		&ours.Direct{Backend: ours.Local, Mix: ours.Scheduled},
 		&ours.Sidecars{Backend: ours.Memory, Streams: true},
 		&ours.Sidecars{Backend: ours.Local, Streams: true},
+		&ours.Sidecars{Backend: ours.Local, Streams: true, Tasks: true},
 		&ours.Sidecars{Backend: ours.Standby, Streams: true},
 		&ours.Sidecars{Backend: ours.Memory},
 		&ours.Sidecars{Backend: ours.Local},

@@ -17,9 +17,9 @@ import (
 )
 
 // Consume implements trial.System: an app that answers 200 to each job, or takes its jobs from a stream.
-func (s *Sidecars) Consume(_ context.Context, stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
+func (s *Sidecars) Consume(ctx context.Context, stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
 	if s.Streams {
-		return consumeStream(stage, worker, handle)
+		return s.consumeStream(ctx, stage, worker, handle)
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Sidecars) Consume(_ context.Context, stage *trial.Stage, worker int, ha
 // Produce implements trial.System: an app beside the producer sidecar, or in another pod.
 func (s *Sidecars) Produce(_ context.Context, stage *trial.Stage) (trial.Submitter, error) {
 	if s.Streams {
-		return openProduceStreams(stage)
+		return openProduceStreams(stage, s.Tasks)
 	}
 	if s.Remote {
 		return newRemoteSubmitter(stage)

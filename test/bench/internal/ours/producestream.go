@@ -9,9 +9,12 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/workpulling/workpulling"
 	pb "github.com/workpulling/workpulling/runtime/protocol/v1"
+	"github.com/workpulling/workpulling/runtime/protocol/wire"
 	"github.com/workpulling/workpulling/runtime/transport"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
@@ -31,8 +34,12 @@ type streamSubmitter struct {
 	reading sync.WaitGroup
 }
 
-func openProduceStreams(stage *trial.Stage) (trial.Submitter, error) {
-	conn, err := dialSocket(producerSocket(stage))
+func openProduceStreams(stage *trial.Stage, tasks bool) (trial.Submitter, error) {
+	// docs/guides/app-api.md recommends these options for speed.
+	conn, err := grpc.NewClient("unix:"+producerSocket(stage), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.Codec{}),
+			grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +50,7 @@ func openProduceStreams(stage *trial.Stage) (trial.Submitter, error) {
 		if err != nil {
 			return nil, errors.Join(err, s.Close())
 		}
-		p := &produceStream{stream: stream, open: map[uint64]*submitCall{}}
+		p := &produceStream{stream: stream, tasks: tasks, open: map[uint64]*submitCall{}}
 		p.granted = sync.NewCond(&p.mu)
 		s.reading.Go(p.read)
 		s.streams = append(s.streams, p)
@@ -93,6 +100,7 @@ type submitCall struct {
 // produceStream is one producer endpoint.
 type produceStream struct {
 	stream  pb.WorkPulling_ProduceClient
+	tasks   bool
 	mu      sync.Mutex // guards sending too
 	granted *sync.Cond
 	session string
@@ -114,9 +122,13 @@ func (p *produceStream) send(jobs []trial.Job, call *submitCall) (n int, err err
 	}
 	produced := make([]*pb.Produced, min(len(jobs), int(p.upTo-p.used)))
 	for i := range produced {
+		job := workpulling.Job{ID: jobs[i].ID(), Payload: jobs[i].Payload}
+		if p.tasks {
+			job, _ = benchTask.WithID(job.ID).Job(taskInput{job.Payload}) // JSON holds any bytes
+		}
 		p.used++
 		p.open[p.used] = call
-		produced[i] = &pb.Produced{Token: p.used, Job: &pb.Job{MessageId: jobs[i].ID(), Payload: jobs[i].Payload}}
+		produced[i] = &pb.Produced{Token: p.used, Job: &pb.Job{MessageId: job.ID, Headers: job.Headers, Payload: job.Payload}}
 	}
 	return len(produced), p.write(&pb.ProducerBatch{Produced: produced})
 }

@@ -30,8 +30,8 @@ import (
 // Sidecars is a producing app and a worker app, each beside its sidecar. The hop between the sidecars is gRPC with TLS.
 type Sidecars struct {
 	Backend Backend
-	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP.
-	Streams bool
+	// Streams says that the apps speak gRPC with their sidecars; otherwise they speak HTTP. With Tasks, those jobs are typed tasks.
+	Streams, Tasks bool
 	// Remote says that the producing app is in another pod, and sends each job in its own request.
 	Remote  bool
 	sources []runtimeconfig.ProducerSource
@@ -48,6 +48,8 @@ const httpConcurrency = 16
 // Name implements trial.System.
 func (s *Sidecars) Name() string {
 	switch {
+	case s.Tasks:
+		return "sidecars-tasks-" + string(s.Backend)
 	case s.Streams:
 		return "sidecars-grpc-" + string(s.Backend)
 	case s.Remote:
@@ -64,8 +66,11 @@ func (s *Sidecars) Settings() string {
 	}
 	ends := fmt.Sprintf("batched CloudEvents over HTTP in, one POST per job out on loopback, %d at a time per worker", httpConcurrency)
 	if s.Streams {
-		ends = fmt.Sprintf("%d gRPC streams in with %s credits each, one per worker out, on Unix sockets; the apps use wire.Codec",
+		ends = fmt.Sprintf("%d gRPC streams in with %s credits each, one per worker out, on Unix sockets; the submitters use wire.Codec, and the workers Serve",
 			produceStreams, streamCredits)
+	}
+	if s.Tasks {
+		ends += " with a typed task, whose JSON holds the payload in Base64"
 	}
 	return "apps and sidecars in separate processes, default memory limit, TLS 1.3 between sidecars; " +
 		ends + "; " + s.Backend.settings()
@@ -99,6 +104,7 @@ const (
 	flowName   = "bench"
 	namespace  = "bench"
 	toldApp    = "app"
+	toldHealth = "health-"
 	toldIntake = "intake"
 )
 
@@ -194,7 +200,7 @@ func (s *Sidecars) serveProducer(ctx context.Context, stage *trial.Stage) (func(
 	if err := configure(dir, s.flow()); err != nil {
 		return nil, err
 	}
-	stop := runSidecar(ctx, func(ctx context.Context) error {
+	stop := runUntilStopped(ctx, func(ctx context.Context) error {
 		return producer.Run(ctx, producer.Options{
 			MemoryLimit: s.memoryLimit,
 			// There is no API server for a Lease, and no other producer.
@@ -252,7 +258,7 @@ func (s *Sidecars) serveWorker(ctx context.Context, stage *trial.Stage, number i
 	if err := configure(dir, document); err != nil {
 		return nil, err
 	}
-	stop := runSidecar(ctx, func(ctx context.Context) error {
+	stop := runUntilStopped(ctx, func(ctx context.Context) error {
 		return worker.Run(ctx, worker.Options{
 			MemoryLimit: s.memoryLimit,
 
@@ -269,7 +275,7 @@ func (s *Sidecars) serveWorker(ctx context.Context, stage *trial.Stage, number i
 	if err := answers(at[0], healthy); err != nil {
 		return nil, errors.Join(err, stop())
 	}
-	return stop, nil
+	return stop, stage.Tell(toldHealth+uidOf(number), at[0])
 }
 
 // handler says in the document how the app is reached. One that takes jobs from a stream holds a window's worth.
@@ -287,8 +293,8 @@ func (s *Sidecars) handler(stage *trial.Stage, worker int, document *runtimeconf
 	return err
 }
 
-// runSidecar runs a sidecar until stop is called.
-func runSidecar(ctx context.Context, run func(context.Context) error) (stop func() error) {
+// runUntilStopped runs a sidecar or an app until stop is called.
+func runUntilStopped(ctx context.Context, run func(context.Context) error) (stop func() error) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan error, 1)
 	go func() { ended <- run(ctx) }()

@@ -3,78 +3,42 @@ package ours
 import (
 	"context"
 	"errors"
-	"fmt"
-	"sync"
-	"time"
+	"os"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
-	appv1 "github.com/workpulling/workpulling/runtime/protocol/app/v1"
-	"github.com/workpulling/workpulling/runtime/protocol/wire"
+	"github.com/workpulling/workpulling"
+	"github.com/workpulling/workpulling/internal/runtimeconfig"
 	"github.com/workpulling/workpulling/test/bench/internal/trial"
 )
 
-// dialSocket prepares a connection to a sidecar's Unix socket, with the options that docs/guides/app-api.md
-// recommends for speed.
-func dialSocket(path string) (*grpc.ClientConn, error) {
-	return grpc.NewClient("unix:"+path, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithStaticStreamWindowSize(1<<20), grpc.WithStaticConnWindowSize(1<<20),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.Codec{}),
-			grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
-}
+// taskInput carries a job's payload, which is not JSON, to benchTask in Base64.
+type taskInput struct{ Payload []byte }
 
-// consumeStream starts an app that takes jobs from the stream of its sidecar and confirms a frame's worth in one frame.
-func consumeStream(stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
-	conn, err := dialSocket(appSocket(stage, worker))
-	if err != nil {
+var benchTask = workpulling.NewTask[taskInput, struct{}]("bench", nil)
+
+// consumeStream starts an app that calls workpulling.Serve.
+func (s *Sidecars) consumeStream(ctx context.Context, stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
+	handler := func(_ context.Context, d workpulling.Delivery) error {
+		handle(d.Payload)
+		return nil
+	}
+	if s.Tasks {
+		handler = workpulling.Tasks(benchTask.WithFunc(func(_ context.Context, in taskInput) (struct{}, error) {
+			handle(in.Payload)
+			return struct{}{}, nil
+		}))
+	}
+	// The apps of a process start in turn, and Serve has read the variable once its sidecar is ready.
+	health, err := stage.Told(toldHealth + uidOf(worker))
+	if err := errors.Join(err, os.Setenv(runtimeconfig.EnvSocket, appSocket(stage, worker))); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var working sync.WaitGroup
-	welcome := make(chan error, 1)
-	working.Go(func() { work(ctx, conn, handle, welcome) })
-	stop := func() error {
-		cancel()
-		working.Wait()
-		return conn.Close()
-	}
-	select {
-	case err = <-welcome:
-	case <-time.After(20 * time.Second):
-		err = errors.New("the sidecar says no welcome")
-	}
-	if err != nil {
+	stop := runUntilStopped(ctx, func(ctx context.Context) error { return workpulling.Serve(ctx, handler) })
+	if err := answers(health, "readyz"); err != nil {
 		return nil, errors.Join(err, stop())
 	}
 	return stop, nil
 }
 
-func work(ctx context.Context, conn *grpc.ClientConn, handle func([]byte), welcome chan<- error) {
-	stream, err := appv1.NewWorkerClient(conn).Work(ctx)
-	if err == nil {
-		err = stream.Send(&appv1.AppFrame{Hello: &appv1.Hello{Version: 1, App: "bench"}, EarlierEnded: true})
-	}
-	if err == nil {
-		_, err = stream.Recv()
-	}
-	welcome <- err
-	for err == nil {
-		var frame *appv1.SidecarFrame
-		if frame, err = stream.Recv(); err != nil || len(frame.GetDeliveries()) == 0 {
-			continue
-		}
-		outcomes := make([]*appv1.Outcome, len(frame.GetDeliveries()))
-		for i, d := range frame.GetDeliveries() {
-			handle(d.GetPayload())
-			outcomes[i] = &appv1.Outcome{DeliveryId: d.GetId(), Result: appv1.Result_RESULT_CONFIRMED}
-		}
-		err = stream.Send(&appv1.AppFrame{Outcomes: outcomes})
-	}
-}
-
-func appSocket(stage *trial.Stage, worker int) string {
-	return stage.Path(fmt.Sprintf("app-%d.sock", worker))
-}
+func appSocket(stage *trial.Stage, worker int) string { return stage.Path(uidOf(worker) + ".sock") }
 
 func producerSocket(stage *trial.Stage) string { return stage.Path("producer.sock") }
