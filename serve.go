@@ -28,7 +28,7 @@ import (
 // reconnects when the sidecar restarts, and logs to the default logger of log/slog.
 //
 // When ctx ends or the process receives SIGTERM or SIGINT, Serve takes no more jobs, tells the running
-// handlers through [Draining], waits for them and returns nil.
+// handlers through [Draining], waits for them and returns nil. The signal ends nothing else, so exit then.
 func Serve(ctx context.Context, handler Handler) error {
 	socket := os.Getenv(runtimeconfig.EnvSocket)
 	if socket == "" {

@@ -34,10 +34,13 @@ type TaskOptions struct {
 }
 
 // NewTask defines a task, whose function ends its job as a [Handler] does. A program that only submits
-// the task can pass a nil function. NewTask panics if the name or an option is invalid.
+// the task can pass a nil function. NewTask panics if the name, a type or an option is invalid.
 func NewTask[In, Out any](name string, function func(context.Context, In) (Out, error), options ...TaskOptions) Task[In, Out] {
 	if protocol.CheckID("name", name) != nil || name != strings.TrimSpace(name) || name == cloudevents.DefaultType {
 		panic(fmt.Sprintf("workpulling: %q cannot be the name of a task; use up to 256 bytes of printable text", name))
+	}
+	if losesAllFields[In]() || losesAllFields[Out]() {
+		panic(fmt.Sprintf("workpulling: the input or result of task %q would arrive empty; export the fields of its struct", name))
 	}
 	o := optional(options)
 	valid := func(d time.Duration) bool { return d == 0 || time.Millisecond <= d && d <= 24*time.Hour }

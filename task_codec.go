@@ -3,9 +3,12 @@ package workpulling
 import (
 	"bytes"
 	"context"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +18,19 @@ const (
 	textType  = "text/plain; charset=utf-8"
 	bytesType = "application/octet-stream"
 )
+
+// losesAllFields reports whether T is a struct with data of which encoding/json would write nothing.
+func losesAllFields[T any]() bool {
+	t := reflect.TypeFor[T]()
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch reflect.New(t).Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return false
+	}
+	return t.Kind() == reflect.Struct && t.Size() > 0 && !slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported)
+}
 
 func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, err error) {
 	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))

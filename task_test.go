@@ -55,6 +55,7 @@ func TestTaskResults(t *testing.T) {
 	roundTrip(t, `"ä"`, textType, `"ä"`)
 	roundTrip(t, "", jsonType, `""`)
 	roundTrip(t, []byte{255}, bytesType, "\xff")
+	roundTrip(t, time.Unix(0, 0).UTC(), jsonType, `"1970-01-01T00:00:00Z"`)
 	roundTrip(t, struct{}{}, "", "")
 	roundTrip[*mail](t, nil, "", "")
 	_, err := decodeResult[int](Output{ContentType: textType, Body: []byte("1")})
@@ -72,6 +73,7 @@ func TestInvalidTasksPanic(t *testing.T) {
 		"no function":        func() { Tasks(remote) },
 		"cannot be the name": func() { NewTask("", echo[int]) },
 		"Timeout:30ns":       func() { NewTask("a", echo[int], TaskOptions{Timeout: 30}) },
+		"export the fields":  func() { NewTask("a", echo[*struct{ _ string }]) },
 		"at most one":        func() { NewTask("a", echo[int], TaskOptions{}, TaskOptions{}) },
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -29,7 +29,7 @@ var (
 
 type abandonedError struct{}
 
-func (abandonedError) Error() string { return "endpoint: the attempt was abandoned" }
+func (abandonedError) Error() string { return "endpoint: the attempt was abandoned at its timeout" }
 func (abandonedError) Unwrap() error { return context.DeadlineExceeded }
 
 // NoCreditError refuses a submission under back-pressure. Nothing was stored.

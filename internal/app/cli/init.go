@@ -46,7 +46,7 @@ func initCommand() *cobra.Command {
 			case !slices.Contains(scaffold.Languages, project.Language):
 				return usagef("--language %s: %s are known", project.Language, languages)
 			case project.SDK && !scaffold.HasSDK(project.Language):
-				return usagef("--sdk needs --language python or node")
+				return usagef("--sdk needs --language python or node; for tasks in Go, start from examples/go-tasks")
 			case len(validation.IsDNS1035Label(project.Name)) > 0 || len(project.Name) > maxFlowName:
 				return usagef("a flow cannot be named %q; give --name up to %d lower-case letters, digits and hyphens, with a letter first", project.Name, maxFlowName)
 			}

@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/utils/clock"
 )
 
 func sh(t *testing.T, script string) {
@@ -119,5 +121,32 @@ func TestNeedsBuild(t *testing.T) {
 		if got := NeedsBuild(strings.Fields(tc.changed), strings.Fields(tc.command)); got != tc.want {
 			t.Errorf("NeedsBuild(%q, %q) = %t", tc.changed, tc.command, got)
 		}
+	}
+}
+
+// scanClock gives each scan its duration, records the pauses, and ends the run after the last scan.
+type scanClock struct {
+	clock.RealClock
+	scans, pauses []time.Duration
+	stop          context.CancelFunc
+}
+
+func (c *scanClock) Since(time.Time) time.Duration { return c.scans[len(c.pauses)-1] }
+
+func (c *scanClock) After(pause time.Duration) <-chan time.Time {
+	c.pauses = append(c.pauses, pause)
+	if len(c.pauses) > len(c.scans) {
+		c.stop()
+		return nil
+	}
+	return time.After(0)
+}
+
+func TestOnlyRepeatedSlowScansLengthenThePause(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	c := &scanClock{scans: []time.Duration{time.Second, 0, time.Second, time.Second}, stop: stop}
+	NewWatcher(nil, "").Run(ctx, c, nil)
+	if diff := cmp.Diff([]time.Duration{pollEvery, pollEvery, pollEvery, pollEvery, 10 * time.Second}, c.pauses); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
 	}
 }

@@ -29,6 +29,7 @@ func NewWatcher(roots []string, exclude string) *Watcher {
 
 // Run calls changed with the paths of each change until ctx ends.
 func (w *Watcher) Run(ctx context.Context, c clock.Clock, changed func(paths []string)) {
+	var previous time.Duration
 	for pause := pollEvery; ; {
 		select {
 		case <-ctx.Done():
@@ -37,7 +38,10 @@ func (w *Watcher) Run(ctx context.Context, c clock.Clock, changed func(paths []s
 		}
 		began := c.Now()
 		paths := w.poll()
-		pause = max(pollEvery, 10*c.Since(began)) // a large tree takes a tenth of a core at most
+		// A large tree takes a tenth of a core at most. One slow scan, as of a rebuilt program, delays nothing.
+		took := c.Since(began)
+		pause = max(pollEvery, 10*min(took, previous))
+		previous = took
 		if len(paths) > 0 {
 			changed(paths)
 		}
