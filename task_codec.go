@@ -10,6 +10,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 // The content types are those of the Python and TypeScript SDKs.
@@ -18,6 +21,9 @@ const (
 	textType  = "text/plain; charset=utf-8"
 	bytesType = "application/octet-stream"
 )
+
+// likeEncodingJSON makes the faster decoder read values as encoding/json does.
+var likeEncodingJSON = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false), jsonv2.RejectUnknownMembers(true))
 
 // losesAllFields reports whether T is a struct with data of which encoding/json would write nothing.
 func losesAllFields[T any]() bool {
@@ -37,6 +43,11 @@ func (t Task[In, Out]) decodeInput(ctx context.Context, payload []byte) (in In, 
 	if len(payload) == 0 { // as from a schedule
 		payload = []byte("{}")
 	}
+	if jsonv2.Unmarshal(payload, &in, likeEncodingJSON) == nil {
+		return in, nil
+	}
+	// Only encoding/json refuses an input, because only it knows types such as json.Number.
+	in = *new(In)
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.DisallowUnknownFields()
 	if err = decoder.Decode(&in); err == nil {

@@ -2,6 +2,7 @@ package workpulling
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"testing"
@@ -56,6 +57,9 @@ func TestTaskResults(t *testing.T) {
 	roundTrip(t, "", jsonType, `""`)
 	roundTrip(t, []byte{255}, bytesType, "\xff")
 	roundTrip(t, time.Unix(0, 0).UTC(), jsonType, `"1970-01-01T00:00:00Z"`)
+	roundTrip(t, json.Number("1.50"), jsonType, "1.50")
+	roundTrip(t, json.RawMessage(`{"a":1}`), jsonType, `{"a":1}`)
+	roundTrip(t, map[int]time.Duration{1: 2}, jsonType, `{"1":2}`)
 	roundTrip(t, struct{}{}, "", "")
 	roundTrip[*mail](t, nil, "", "")
 	_, err := decodeResult[int](Output{ContentType: textType, Body: []byte("1")})
