@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextvars
+import dataclasses
 import datetime
 import sqlite3
 
@@ -170,3 +171,28 @@ def test_concurrent_jobs_have_their_own_submissions():
         return await asyncio.gather(*(arun_job(count_down, {"number": number}) for number in (1, 2, 3)))
 
     assert [[job.payload["number"] for job in o.submitted] for o in asyncio.run(test())] == [[0], [1], [2]]
+
+
+def test_the_first_call_can_come_under_a_frozen_clock(monkeypatch):
+    task = App("own").task(year.__wrapped__)
+    monkeypatch.setattr(datetime, "date", type("FakeDate", (datetime.date,), {}))  # as freezegun does
+    assert run_job(task, {"day": DAY}).result == 2030
+
+
+@dataclasses.dataclass
+class Outer:
+    inner: "Inner"
+
+
+@app.task
+def unwrap(outer: Outer) -> int:
+    return outer.inner.number
+
+
+@dataclasses.dataclass
+class Inner:
+    number: int
+
+
+def test_a_field_can_have_a_class_further_down():
+    assert run_job(unwrap, {"outer": Outer(Inner(1))}).result == 1

@@ -73,6 +73,16 @@ def test_a_captured_job_has_the_flask_session_of_its_test(site):
             assert count.submit().result() == 1
 
 
+@pytest.mark.parametrize("kind", [lambda function: function, as_async])
+def test_a_captured_job_has_the_flask_app_of_its_submitter(kind, site):
+    app = App("f", startup=kind(lambda _=None: flask.Flask("production").app_context().push()))
+    task = app.task(lambda: flask.current_app.name, name="t")
+    with capture(app) as jobs:
+        with site.test_request_context():
+            task.submit()
+        assert jobs.run()[0].result == "site"
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_job_has_its_own_sentry_scope(kind):
     events = []

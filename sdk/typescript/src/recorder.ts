@@ -163,7 +163,7 @@ class RecordedJob implements CapturedJob {
     if (this.#depth > MAX_CHAIN) {
       throw new RangeError(
         `task ${this.type} continues a chain of ${MAX_CHAIN} jobs that each submit the next; ` +
-          "capture without eager, and run single jobs with jobs.submitted[index].run()",
+          "run single jobs with jobs.submitted[index].run(), instead of jobs.run() or eager",
       );
     }
     if (inStartup()) throw this.#notFinished("cannot run before startup has returned; do not wait for it there");

@@ -4,6 +4,7 @@ import contextlib
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from types import ModuleType
+from typing import Any
 
 from ._django import django_connections
 from ._job import DEFAULT_TYPE, Job
@@ -60,6 +61,12 @@ def _flask_context(flask: ModuleType, job: Job | None) -> Iterator[None]:
             # The app's teardown functions close what they find in g, and later jobs still need these values.
             for name in [name for name in shared.keys() & own.keys() if own[name] is shared[name]]:
                 del own[name]
+
+
+def current_flask_app() -> Any:
+    """Returns None outside an app context."""
+    flask = sys.modules.get("flask")
+    return flask.current_app._get_current_object() if flask and flask.has_app_context() else None
 
 
 REPORTING: Scopes = {

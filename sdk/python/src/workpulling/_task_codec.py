@@ -37,9 +37,12 @@ class TaskCodec:
         self._required = [name for name, parameter in self._named.items() if parameter.default is parameter.empty]
         self._converters: dict[str, Converter] = {}
         self._checks_results = True
+        # Later, a test's freezegun may have replaced the class datetime, which Pydantic then does not recognize.
+        with contextlib.suppress(Exception):  # the first use tries again, and reports the fault
+            self.converters()
 
     def converters(self) -> dict[str, Converter]:
-        """Reads the annotations, or raises TypeError. It runs late, because they can name a class further down."""
+        """Reads the annotations, or raises TypeError. They can name a class that is defined after the task."""
         if self._converters:
             return self._converters
         parameters, converters = self._signature.parameters, {}

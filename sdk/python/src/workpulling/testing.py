@@ -18,6 +18,7 @@ from ._connection import Request, interceptor_of_job, interceptors
 from ._errors import ConfigurationError, NotFinished, UnknownTask
 from ._job import DEFAULT_TYPE, Job
 from ._process import PlainRunner, runner_of_test
+from ._scopes import current_flask_app
 from ._tasks import App, Task
 from ._test_intake import MemoryIntake, StoredJob
 from ._test_loop import on_this_thread, on_thread_of_async_test, on_worker_thread, run_to_end
@@ -116,6 +117,7 @@ class CapturedJob:
         self._session = session
         self._stored = stored
         self._service = service
+        self._flask_app = current_flask_app()
         self._submitted: list[CapturedJob] = []
         self._ancestors: int = parent._ancestors + 1 if (parent := _running.get()) else 0
 
@@ -163,16 +165,19 @@ class CapturedJob:
         if self._ancestors >= _MAX_CHAIN_JOBS:
             raise RecursionError(
                 f"{_MAX_CHAIN_JOBS} jobs have each submitted the next, the last of type {self.type}; "
-                "capture without eager, and call run on single jobs"
+                "call run on single jobs, instead of Capture.run or eager"
             )
-        # Under capture, the context of a test takes precedence over that of startup, which has run in an earlier test.
-        of_test = set(contextvars.copy_context()) if self._session.all_clients else set()
         runner_of_test.set(runner)
         interceptor_of_job.set(self._session)
         _running.set(self)
-        await self._service._start()
-        variables = {name: value for name, value in self._service._variables.items() if name not in of_test}
-        return await self._service._answer(self._stored.body, job, variables)
+        await asyncio.create_task(self._service._start())  # which must not change this context
+        # What startup has set may lead to the real database. Under capture, the test's context takes precedence,
+        # and so does the Flask app of the request that has submitted the job.
+        needs_context = self._flask_app is not None and current_flask_app() is None
+        with self._flask_app.app_context() if needs_context else contextlib.nullcontext():
+            of_test = set(contextvars.copy_context()) if self._session.all_clients or needs_context else set()
+            variables = {name: value for name, value in self._service._variables.items() if name not in of_test}
+            return await self._service._answer(self._stored.body, job, variables)
 
     def _record(self, state: _State, answer: Answer) -> None:
         self._stored.answer = answer
