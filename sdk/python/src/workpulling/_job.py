@@ -53,6 +53,7 @@ class Job:
         """The value that was saved last, in this or an earlier attempt."""
 
         self._cancelled = self._draining = self._watched = self._ended = self._replaces_worker = False
+        self._cancel_requested = False  # as opposed to an attempt that has lost its job
         self._checkpoint_pending = False
         self._drain_ends: float | None = None
         self._on_cancel: Callable[[], object] | None = None
@@ -176,6 +177,7 @@ class Job:
         self._drain_ends = None if seconds is None else time.monotonic() + seconds
         self._draining = state.get("draining", False)
         if state["cancelled"]:
+            self._cancel_requested = True
             self._cancel()
 
     def _cancel(self) -> None:

@@ -73,7 +73,7 @@ class LimitSender:
 
     async def _send(self, url: str, limits: Limits, job: Job) -> None:
         try:
-            status, body = await self._connections.put(url, limits.declaration)
+            status, body = await self._connections.send("PUT", url, limits.declaration)
         except OSError as error:
             log.warning(_FAILED, job.id, error)
             return

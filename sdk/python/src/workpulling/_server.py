@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 from types import FrameType
+from typing import Any
 
 import uvicorn
 
@@ -40,13 +41,16 @@ def _exit_after_main_thread() -> None:
     os._exit(1)
 
 
-def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_async: bool) -> None:
-    config = uvicorn.Config(
+def default_port() -> int:
+    return int(os.environ.get("PORT") or 8080)
+
+
+def server_config(app: Callable[..., object], port: int, **options: Any) -> uvicorn.Config:
+    return uvicorn.Config(
         app,
         host="127.0.0.1",
         port=port,
         interface="asgi3",
-        lifespan="on",
         ws="none",
         workers=1,  # whatever WEB_CONCURRENCY says
         log_level="warning",
@@ -54,9 +58,12 @@ def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_a
         proxy_headers=False,
         server_header=False,
         h11_max_incomplete_event_size=_MAX_HEADER_BYTES,
-        timeout_graceful_shutdown=_JOB_SECONDS,
+        **options,
     )
-    server = _Server(config)
+
+
+def serve(app: Callable[..., object], start: Callable[[], None], port: int, is_async: bool) -> None:
+    server = _Server(server_config(app, port, lifespan="on", timeout_graceful_shutdown=_JOB_SECONDS))
     restore_signals_in_children()
     if threading.current_thread() is threading.main_thread():
         for number in (signal.SIGTERM, signal.SIGINT):  # process 1 of a container ignores a signal without a handler

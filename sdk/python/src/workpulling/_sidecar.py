@@ -8,7 +8,7 @@ import socket
 from urllib.parse import urlsplit
 
 # With HTTP/1.0, the answer is never chunked.
-_REQUEST = "PUT {} HTTP/1.0\r\nHost: {}\r\nConnection: keep-alive\r\nContent-Length: {}\r\n\r\n"
+_REQUEST = "{} {} HTTP/1.0\r\nHost: {}\r\nConnection: keep-alive\r\nContent-Length: {}\r\n\r\n"
 _STATUS = re.compile(rb"HTTP/1\.\d (\d{3})")
 _LENGTH = re.compile(rb"\r\ncontent-length: *(\d{1,9})", re.IGNORECASE)
 
@@ -19,10 +19,10 @@ class SidecarConnections:
     def __init__(self) -> None:
         self._idle: dict[str, list[socket.socket]] = collections.defaultdict(list)
 
-    async def put(self, url: str, body: bytes) -> tuple[int, bytes]:
+    async def send(self, method: str, url: str, body: bytes) -> tuple[int, bytes]:
         """Returns the answer's status and body, or raises OSError. The request must be safe to repeat."""
         parts = urlsplit(url)
-        request = _REQUEST.format(parts.path, parts.netloc, len(body)).encode() + body
+        request = _REQUEST.format(method, parts.path, parts.netloc, len(body)).encode() + body
         idle = self._idle[parts.netloc]
         if idle:
             with contextlib.suppress(OSError):  # the sidecar closes connections that stay idle

@@ -109,8 +109,8 @@ class MemoryIntake:
         def store(id: str, type: str, body: bytes, content_type: str) -> httpx.Response:
             return self._store(StoredJob(self._flow, id, type, body, content_type, options, headers))
 
-        if key := headers.get("Idempotency-Key"):
-            type = unquote(headers.get("Workpulling-Type", DEFAULT_TYPE))
+        if key := headers.get("Idempotency-Key") or headers.get("Ce-Id"):
+            type = unquote(headers.get("Workpulling-Type") or headers.get("Ce-Type", DEFAULT_TYPE))
             return store(key, type, request.body, headers["Content-Type"])
         answers = []
         for event in json.loads(request.body):

@@ -5,7 +5,6 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
-import os
 import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable, MutableMapping
 from typing import Any, NamedTuple, overload
@@ -61,7 +60,7 @@ class _Service(abc.ABC):
 
     def run(self, port: int | None = None) -> None:
         """Serves jobs on loopback until SIGTERM. The port is that in PORT, or 8080."""
-        from ._server import serve  # clients need not load Uvicorn
+        from ._server import default_port, serve  # clients need not load Uvicorn
 
         def start() -> None:
             prepare_output()
@@ -70,7 +69,7 @@ class _Service(abc.ABC):
                 self._startup = (lambda: pending) if inspect.isawaitable(pending) else None
             self._variables = dict(contextvars.copy_context())
 
-        serve(self, start, port or int(os.environ.get("PORT") or 8080), all(self._async_handlers))
+        serve(self, start, port or default_port(), all(self._async_handlers))
 
     @property
     def endpoint(self) -> Any:

@@ -1,0 +1,55 @@
+"""Starts and stops the job server with Celery's worker."""
+
+from typing import Any
+
+from celery import bootsteps
+from celery.exceptions import ImproperlyConfigured
+
+from ._consumer import JobConsumer
+from ._control import NO_CONTROL
+from ._flows import warn_once
+from ._transport import Transport
+
+
+def prepare_worker(sender: Any, **_: object) -> None:
+    """Receives the signal worker_init."""
+    with sender.app.connection_for_read() as connection:
+        if isinstance(connection.transport, Transport):
+            Transport.in_worker = True
+            sender.app.steps["consumer"].add(JobServer)
+
+
+class JobServer(bootsteps.StartStopStep):
+    requires = ("celery.worker.consumer.connection:Connection",)
+
+    def __init__(self, parent: Any, **options: Any) -> None:
+        super().__init__(parent, **options)
+        if parent.hub is None or parent.pool.is_green:
+            raise ImproperlyConfigured("a flow needs the pool prefork, threads or solo; start with --pool threads")
+        if str(parent.app.backend_cls or parent.app.conf.result_backend).startswith("rpc"):
+            raise ImproperlyConfigured("a flow cannot carry the results of rpc://; set another result_backend")
+        transport = parent.conninfo.transport
+        if parent.controller.task_events and transport.control is None:
+            warn_once(f"this worker sends no events: {NO_CONTROL}")
+        self._consumer = JobConsumer(parent, transport.flows)
+        # Other steps consume as they start, and may start before this one.
+        connect = parent.connect
+
+        def connect_consumer() -> Any:
+            connection = connect()
+            connection.transport.consumer = self._consumer
+            return connection
+
+        parent.connect = connect_consumer
+
+    def register_with_event_loop(self, parent: Any, hub: Any) -> None:
+        """Is called once the pool has started, just before Celery consumes."""
+        hub.add_reader(self._consumer.main_thread.reader, self._consumer.main_thread.on_readable)
+        self._consumer.start()
+
+    def stop(self, parent: Any) -> None:
+        self._consumer.stop_taking_jobs()
+
+    def shutdown(self, parent: Any) -> None:
+        """Is called once the pool has stopped."""
+        self._consumer.close()
