@@ -184,7 +184,7 @@ test-sdk: workpulling build-sdk $(GOTESTSUM) ## Test both SDKs against a real ru
 	$(if $(FOCUS),,@$(MAKE) --no-print-directory --jobs 2 test-sdk-oldest-python test-sdk-newest-python test-sdk-node)
 	@$(SDK_PATH) $(PROGRESS) "SDK scenarios" $(call GO_TEST_IN,.) -tags sdk -count=1 -parallel 8 -run '$(FOCUS)' ./test/sdk $(ARGS)
 
-PYTEST_SDK = PYTHONPATH=sdk/python/src "$$(hack/conda-tool.sh $(1))/pytest" --quiet -ra sdk/python/tests
+PYTEST_SDK = binaries=$$(hack/conda-tool.sh $(1)); PATH="$$binaries:$$PATH" PYTHONPATH=sdk/python/src pytest --quiet -ra sdk/python/tests
 
 .PHONY: test-sdk-oldest-python test-sdk-newest-python test-sdk-node
 test-sdk-oldest-python:
@@ -193,6 +193,10 @@ test-sdk-newest-python:
 	@$(call PYTEST_SDK,sdk/conda-packages-newest.txt)
 test-sdk-node:
 	@npm test --silent --prefix sdk
+
+.PHONY: test-celery
+test-celery: workpulling ## Test the Celery transport with each pool, kills and remote control (FOCUS=expression of pytest -k; needs micromamba or conda)
+	@export WORKPULLING_LONG_CELERY=1; $(call PYTEST_SDK,sdk/conda-packages.txt)/celery_transport -k '$(FOCUS)'
 
 # The examples in Python that test/examples runs.
 EXAMPLES = $(wildcard $(addprefix examples/,bucket celery llm-batch pipeline))

@@ -73,7 +73,7 @@ step sources make test-sources
 step rabbitmq4 make test-rabbitmq4
 step console make test-console
 step sdk make test-sdk
-step examples make test-examples
+step examples make test-examples test-celery
 step monitoring make test-monitoring
 step install make test-install
 step compat make compat

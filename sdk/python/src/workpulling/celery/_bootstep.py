@@ -1,3 +1,4 @@
+# mypy: disable-error-code=import-untyped, allow-subclassing-any
 """Starts and stops the job server with Celery's worker."""
 
 from typing import Any

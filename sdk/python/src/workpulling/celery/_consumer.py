@@ -1,3 +1,4 @@
+# mypy: disable-error-code=import-untyped
 """Passes the sidecar's jobs to Celery's consumer, and answers each when its task has ended."""
 
 import asyncio
@@ -103,7 +104,7 @@ class JobConsumer(_Service):
         task = self._consumer.app.tasks.get(payload[1]["headers"]["task"])
         attempt = _Attempt(job, *payload, _refusal(job), asyncio.get_running_loop())
         is_marked = attempt.refusal is None and task is not None and starts_at_most_once(task)
-        while is_marked and not await job.asave_checkpoint(_STARTED):
+        while is_marked and not await job.asave_checkpoint(_STARTED):  # noqa: ASYNC110 (it retries a request)
             await asyncio.sleep(1)
         await self._run(attempt)
         if is_marked and isinstance(attempt.outcome, Delay):  # it has not started
@@ -152,12 +153,14 @@ class JobConsumer(_Service):
         own = getattr(self._consumer.controller, "max_concurrency", None) or self._consumer.pool.limit
         if own != concurrency:
             warn_once(
-                f"Celery's concurrency is {own} and the pool's is {concurrency}, so only {min(own, concurrency)} of its "
+                f"Celery's concurrency is {own} and the pool's is {concurrency}, so only {min(own, concurrency)} "
                 "tasks can run at once; give --concurrency and spec.concurrency the same value"
             )
         for queue in self.queues:
             if (flow := self._flows.name_for(queue)) not in flows:
-                warn_once(f"this worker gets no task of queue {queue!r}; add {flow} to the pool's spec.flows, or set -Q")
+                warn_once(
+                    f"this worker gets no task of queue {queue!r}; add {flow} to the pool's spec.flows, or set -Q"
+                )
 
     def _deliver(self, attempt: _Attempt) -> None:
         if attempt.ended:

@@ -1,3 +1,4 @@
+# mypy: disable-error-code=import-untyped
 """Stores Celery's messages as jobs, and cancels those of revoked tasks."""
 
 import datetime
@@ -62,7 +63,9 @@ class Flows:
 
     def publish(self, queue: str, message: Message) -> None:
         if "task" not in message["headers"]:
-            raise OperationalError(f"the message for queue {queue!r} is no task of protocol 2, and a flow takes no other")
+            raise OperationalError(
+                f"the message for queue {queue!r} is no task of protocol 2, and a flow takes no other"
+            )
         if message["properties"].get("priority"):
             warn_once("Celery's priorities are ignored; give urgent tasks a queue with a flow of its own")
         in_task = celery.current_app.current_worker_task is not None

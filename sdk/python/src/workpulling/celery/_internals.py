@@ -1,3 +1,4 @@
+# mypy: disable-error-code=import-untyped
 """Everything that relies on how Celery works inside. Read it against Celery's source before you allow a new version."""
 
 import contextlib
@@ -33,7 +34,9 @@ class Interrupted(Exception):
 def check_version() -> None:
     if not _OLDEST <= celery.VERSION[:2] <= _NEWEST:
         supported = "{}.{} to {}.{}".format(*_OLDEST, *_NEWEST)
-        raise ImportError(f"workpulling.celery needs Celery {supported}, not {celery.__version__}; install one of those")
+        raise ImportError(
+            f"workpulling.celery needs Celery {supported}, not {celery.__version__}; install one of those"
+        )
 
 
 def starts_at_most_once(task: Any) -> bool:

@@ -34,8 +34,9 @@ class ServerThread:
         os.register_at_fork(after_in_child=self._close_inherited_sockets)
         self._thread.start()
         log.warning(
-            "this worker takes tasks from its pool on port %d. Scale-downs and rollouts wait for them, but a node drain "
-            "waits only for the pool's drain timeout; set spec.handler.http.timeoutSeconds above the longest task",
+            "this worker takes tasks from its pool on port %d. Scale-downs and rollouts wait for them, but "
+            "a node drain waits only for the pool's drain timeout; "
+            "set spec.handler.http.timeoutSeconds above the longest task",
             config.port,
         )
 
