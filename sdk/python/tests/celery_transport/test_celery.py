@@ -204,7 +204,9 @@ def test_remote_control_and_events_use_a_redis_that_tasks_do_not_need(start, cap
     assert [task["id"] for task in active] == [running.id]
     events = []
     with shop.app.connection() as connection:
-        shop.app.events.Receiver(connection, {"*": events.append}).capture(limit=1, timeout=TIMEOUT)
+        for _ in shop.app.events.Receiver(connection, {"*": events.append}).itercapture(timeout=TIMEOUT):
+            if events:
+                break
     assert events[0]["type"] == "worker-heartbeat"
 
     for retries, suffix in ((0, ""), (2, "/retry-2")):

@@ -171,7 +171,7 @@ class JobConsumer(_Service):
             return attempt.end(UnknownTask(_OTHER_QUEUE_SECONDS, f"{cause}; the job waits for a worker that does"))
         try:
             self.queues[attempt.queue](attempt.message)
-        except Exception as error:  # it would end the worker
+        except Exception as error:
             attempt.end(error)
 
     def _on_received(self, request: Any, **_: object) -> None:

@@ -6,6 +6,8 @@ import socket
 from collections.abc import Callable
 from typing import TypeVarTuple
 
+from .._job import log
+
 Arguments = TypeVarTuple("Arguments")
 
 
@@ -26,7 +28,10 @@ class MainThread:
             call = self._calls.popleft()
             if self._calls:
                 self._wake()
-            call()
+            try:
+                call()
+            except Exception:  # it would end the worker, and with it the other tasks
+                log.exception("a call on Celery's event loop has failed")
 
     def _wake(self) -> None:
         try:
