@@ -76,6 +76,14 @@ func TestTrap(t *testing.T) {
 			api: &answering{allowed: []string{"returns"}}, trap: `ServiceAccount "default" of the workers may submit to flow "returns"`,
 			edit: func(o *observation) { o.flows = append(o.flows, observedFlow{name: "returns"}) },
 		},
+		"the remedy names the field": {api: &answering{allowed: []string{"orders"}}, trap: "set spec.submitsOnlyFromJobs"},
+		"only jobs submit": {api: &answering{allowed: []string{"orders"}}, edit: func(o *observation) {
+			o.pool.Spec.SubmitsOnlyFromJobs = true
+		}},
+		"only jobs submit, to a flow without a backlog": {api: &answering{}, trap: "raise the flow's spec.backlog", edit: func(o *observation) {
+			o.pool.Spec.SubmitsOnlyFromJobs = true
+			o.flows[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](0)}
+		}},
 		"a confined operator may not ask": {api: &answering{allowed: []string{"orders"}}, confined: true},
 		"no right to ask":                 {api: &answering{err: forbidden}, unknown: "the operator lacks the right"},
 		"no answer":                       {api: &answering{err: context.DeadlineExceeded}, unknown: "the API server does not answer"},
