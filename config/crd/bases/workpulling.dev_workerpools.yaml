@@ -667,6 +667,14 @@ spec:
                     minimum: 1
                     type: integer
                 type: object
+              submitsOnlyFromJobs:
+                description: submitsOnlyFromJobs declares that the workers submit
+                  jobs only while they run one. The pool can then scale to zero although
+                  its ServiceAccount may submit to its own flows. Leave it out if
+                  the pods also submit from a server or a timer, which would stop
+                  with the last worker. Changing it replaces no worker. Absent means
+                  false.
+                type: boolean
               template:
                 description: 'template is the pod of a worker: the app that handles
                   jobs. The runtime is added as a sidecar. Changing it replaces the
