@@ -119,6 +119,10 @@ func New(lifetime context.Context, source string, target func() Target, unreacha
 	}
 }
 
+// ServePool makes GET /pool under a job's URL answer with what current returns. Without it, the
+// route does not exist. Call it before the first call of Handle.
+func (h *HTTP) ServePool(current func() (concurrency int, flows []string)) { h.reports.pool = current }
+
 // From returns a handler like h, with the connections of h, for jobs of another source. If that
 // ends in /flows/NAME, the app is told the flow's name.
 func (h *HTTP) From(source string) *HTTP {

@@ -40,6 +40,8 @@ type token [32]byte
 // because many HTTP clients cannot dial a Unix socket.
 type reportServer struct {
 	lifetime context.Context //nolint:containedctx // the listener closes with it
+	// pool may be nil.
+	pool func() (concurrency int, flows []string)
 
 	mu       sync.Mutex
 	base     string // of every job URL; empty until the listener is open
@@ -96,6 +98,9 @@ func (s *reportServer) listen(host string) error {
 	mux.HandleFunc("GET /{token}/checkpoint", s.getCheckpoint)
 	mux.HandleFunc("PUT /{token}/checkpoint", s.putCheckpoint)
 	mux.HandleFunc("GET /{token}/cancellation", s.awaitCancellation)
+	if s.pool != nil {
+		mux.HandleFunc("GET /{token}/pool", s.getPool)
+	}
 	server := &http.Server{
 		Handler: mux, MaxHeaderBytes: 16 << 10,
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, IdleTimeout: 10 * time.Minute,
@@ -199,6 +204,18 @@ func (s *reportServer) postProgress(w http.ResponseWriter, r *http.Request) {
 	}
 	notice, _ := request.notice()
 	request.answerState(w, notice)
+}
+
+func (s *reportServer) getPool(w http.ResponseWriter, r *http.Request) {
+	if _, ok := s.find(w, r, nil); ok {
+		var reply struct {
+			Concurrency int      `json:"concurrency"`
+			Flows       []string `json:"flows"`
+		}
+		reply.Concurrency, reply.Flows = s.pool()
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(reply) // the app has gone away
+	}
 }
 
 func (s *reportServer) getCheckpoint(w http.ResponseWriter, r *http.Request) {

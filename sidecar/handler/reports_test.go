@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,6 +106,29 @@ func TestHandlerSeesKeyAndPriorityUnderOneName(t *testing.T) {
 	if diff := cmp.Diff([]string{"tenant%20%C3%A4", "high"}, []string{h.Get("Workpulling-Key"), h.Get("Workpulling-Priority")}); diff != "" {
 		t.Error(diff)
 	}
+}
+
+func TestHTTPHandlerReadsItsPool(t *testing.T) {
+	var concurrency atomic.Int32
+	urls := make(chan string, 1)
+	app := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		url := r.Header.Get("Workpulling-Job-Url") + "/pool"
+		urls <- url
+		for value, want := range map[int32]string{
+			3: `{"concurrency":3,"flows":["shop"]}`,
+			5: `{"concurrency":5,"flows":["shop"]}`,
+		} {
+			concurrency.Store(value)
+			if diff := cmp.Diff(want+"\n", call(t, http.MethodGet, url, "", http.StatusOK)); diff != "" {
+				t.Errorf("the pool (-want +got):\n%s", diff)
+			}
+		}
+	}))
+	t.Cleanup(app.Close)
+	h := handler.New(t.Context(), "/flow", target(t, app.Listener.Addr().String()), nil)
+	h.ServePool(func() (int, []string) { return int(concurrency.Load()), []string{"shop"} })
+	h.From("/namespaces/n/flows/shop").Handle(t.Context(), delivery())
+	call(t, http.MethodGet, <-urls, "", http.StatusGone)
 }
 
 func TestHTTPHandlerReportsProgressAndResumes(t *testing.T) {

@@ -53,6 +53,12 @@ func newApp(lifetime context.Context, log logr.Logger, doc runtimeconfig.Worker,
 	a.http = handler.New(lifetime, "/namespaces/"+doc.Namespace, a.currentTarget, a.checkPortNow)
 	a.http.DisconnectAfter, a.http.Log = callbacks.disconnectAfter, log
 	a.http.OutcomeOfStatus = func(status int) protocol.Outcome { return (*a.statuses.Load())[status] }
+	a.http.ServePool(func() (concurrency int, flows []string) {
+		for _, flow := range doc.AllFlows() { // a worker's flows never change
+			flows = append(flows, flow.Name)
+		}
+		return callbacks.concurrency(), flows
+	})
 	a.streams = handler.NewStreams(handler.StreamsOptions{
 		Log: log, Namespace: doc.Namespace, Pool: doc.Pool, DisconnectAfter: callbacks.disconnectAfter,
 		Concurrency: callbacks.concurrency, Timeout: callbacks.timeout, Changed: callbacks.changed, EarlierEnded: callbacks.earlierEnded,
