@@ -609,7 +609,7 @@ const (
 	ReasonScaleFailed = "ScaleFailed"
 	// ReasonCannotWake: the last worker stays, or is missing to a pool that has none,
 	// because a pool without workers might never be woken: its own workers may submit to one of its flows
-	// and spec.submitsOnlyFromJobs is not true, so the app
+	// and spec.submitsOnlyFromJobs is not Enabled, so the app
 	// that submits may be in the pool, or one of its flows takes no job while there
 	// is no worker. The message says what to change.
 	ReasonCannotWake = "CannotWake"

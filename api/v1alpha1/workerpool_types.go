@@ -201,10 +201,10 @@ type WorkerPoolSpec struct {
 	// submitsOnlyFromJobs declares that the workers submit jobs only while they run one.
 	// The pool can then scale to zero although its ServiceAccount may submit to its own
 	// flows. Leave it out if the pods also submit from a server or a timer, which would
-	// stop with the last worker. Changing it replaces no worker. Absent means false.
+	// stop with the last worker. Changing it replaces no worker. Absent means Disabled.
 	//
 	// +optional
-	SubmitsOnlyFromJobs bool `json:"submitsOnlyFromJobs,omitempty"`
+	SubmitsOnlyFromJobs Switch `json:"submitsOnlyFromJobs,omitempty"`
 
 	// paused holds every rollout of the pool while it is Enabled. Scaling and the
 	// replacement of lost workers go on, with the template of status.currentRevision

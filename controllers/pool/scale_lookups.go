@@ -61,7 +61,7 @@ func (r *Reconciler) wakeBlocker(ctx context.Context, o *observation, state *poo
 		return fmt.Sprintf("the last worker stays: flow %q takes jobs only while a worker has room for them, so none could wake the pool; "+
 			"raise the flow's spec.backlog", unbuffered[0]), ""
 	}
-	if o.pool.Spec.SubmitsOnlyFromJobs {
+	if o.pool.Spec.SubmitsOnlyFromJobs == v1alpha1.SwitchEnabled {
 		return "", "" // a running job keeps its worker, and what it submits wakes the pool
 	}
 	if r.Confined {
@@ -75,7 +75,7 @@ func (r *Reconciler) wakeBlocker(ctx context.Context, o *observation, state *poo
 		}
 		if answer.name != "" {
 			return fmt.Sprintf("the last worker stays: ServiceAccount %q of the workers may submit to flow %q, and an app that submits from a pool without "+
-				"workers could not wake it; set spec.submitsOnlyFromJobs to true if only running jobs submit; "+
+				"workers could not wake it; set spec.submitsOnlyFromJobs to Enabled if only running jobs submit; "+
 				"otherwise run that app elsewhere and take the right to create workpullingflows/jobs from the account, or give the pool another account",
 				account, answer.name), ""
 		}

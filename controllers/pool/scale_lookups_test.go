@@ -78,10 +78,10 @@ func TestTrap(t *testing.T) {
 		},
 		"the remedy names the field": {api: &answering{allowed: []string{"orders"}}, trap: "set spec.submitsOnlyFromJobs"},
 		"only jobs submit": {api: &answering{allowed: []string{"orders"}}, edit: func(o *observation) {
-			o.pool.Spec.SubmitsOnlyFromJobs = true
+			o.pool.Spec.SubmitsOnlyFromJobs = v1alpha1.SwitchEnabled
 		}},
 		"only jobs submit, to a flow without a backlog": {api: &answering{}, trap: "raise the flow's spec.backlog", edit: func(o *observation) {
-			o.pool.Spec.SubmitsOnlyFromJobs = true
+			o.pool.Spec.SubmitsOnlyFromJobs = v1alpha1.SwitchEnabled
 			o.flows[0].flow.Spec.Backlog = v1alpha1.BacklogSpec{MaxJobs: ptr.To[int64](0), MaxBytes: ptr.To[int64](0)}
 		}},
 		"a confined operator may not ask": {api: &answering{allowed: []string{"orders"}}, confined: true},

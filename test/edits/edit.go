@@ -58,7 +58,7 @@ var Pool = []Edit{
 	{Field: "runtime.resources.limits", Patch: `{"spec":{"runtime":{"resources":{"limits":{"memory":"256Mi"}}}}}`},
 	{Field: "runtime.resources.requests", Patch: `{"spec":{"runtime":{"resources":{"requests":{"memory":"48Mi"}}}}}`},
 	{Field: "scaleToZero.idleSeconds", Patch: `{"spec":{"scaleToZero":{"idleSeconds":3600}}}`, Undo: `{"spec":{"scaleToZero":null}}`},
-	{Field: "submitsOnlyFromJobs", Patch: `{"spec":{"submitsOnlyFromJobs":true}}`},
+	{Field: "submitsOnlyFromJobs", Patch: `{"spec":{"submitsOnlyFromJobs":"Enabled"}}`},
 	{Field: "update.maxSurge", Patch: `{"spec":{"update":{"maxSurge":2}}}`},
 	{Field: "update.maxUnavailable", Patch: `{"spec":{"update":{"maxUnavailable":0}}}`},
 }

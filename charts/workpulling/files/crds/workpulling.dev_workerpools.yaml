@@ -673,8 +673,11 @@ spec:
                   its ServiceAccount may submit to its own flows. Leave it out if
                   the pods also submit from a server or a timer, which would stop
                   with the last worker. Changing it replaces no worker. Absent means
-                  false.
-                type: boolean
+                  Disabled.
+                enum:
+                - Enabled
+                - Disabled
+                type: string
               template:
                 description: 'template is the pod of a worker: the app that handles
                   jobs. The runtime is added as a sidecar. Changing it replaces the

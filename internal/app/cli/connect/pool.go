@@ -129,9 +129,9 @@ func (p *Plan) warnOfCannotWake(ctx context.Context, r reader) {
 	for i := range all.Items {
 		pool := &all.Items[i]
 		sleeps := pool.Spec.ScaleToZero != nil || pool.HasAutoscaling() && ptr.Deref(pool.Spec.Autoscaling.MinReplicas, 0) == 0
-		if sleeps && !pool.Spec.SubmitsOnlyFromJobs && pool.ServiceAccount() == p.account && slices.Contains(pool.Spec.Flows, p.Flow) {
+		if sleeps && pool.Spec.SubmitsOnlyFromJobs != v1alpha1.SwitchEnabled && pool.ServiceAccount() == p.account && slices.Contains(pool.Spec.Flows, p.Flow) {
 			p.notef("Warning: pool %s will keep its last worker and report %s, because its ServiceAccount %s may then submit to its own flow %s. "+
-				"To let it scale to zero, set its spec.submitsOnlyFromJobs to true if only its running jobs submit, "+
+				"To let it scale to zero, set its spec.submitsOnlyFromJobs to Enabled if only its running jobs submit, "+
 				"or submit to a flow that no pool of this account pulls from.", pool.Name, v1alpha1.ReasonCannotWake, p.account, p.Flow)
 		}
 	}

@@ -35,11 +35,11 @@ func TestPoolPlans(t *testing.T) {
 		"an allowed account": {spec: "flows: [files]", pod: one, object: fmt.Sprintf(files, "default, splitters-workpulling-pool")},
 		"another flow":       {spec: "flows: [files], scaleToZero: {}", pod: one, object: workerPool("next", "flows: [orders], scaleToZero: {}", one)},
 		"its own flow":       {spec: "flows: [orders], autoscaling: {maxReplicas: 3}", pod: one, warned: "splitters"},
-		"only from jobs":     {spec: "flows: [orders], scaleToZero: {}, submitsOnlyFromJobs: true", pod: one},
+		"only from jobs":     {spec: "flows: [orders], scaleToZero: {}, submitsOnlyFromJobs: Enabled", pod: one},
 		"a minimum":          {spec: "flows: [orders], autoscaling: {minReplicas: 1, maxReplicas: 3}", pod: one},
 		"a fixed size":       {spec: "flows: [orders]", pod: one},
 		"a neighbour": {
-			spec: "flows: [orders], submitsOnlyFromJobs: true", pod: named,
+			spec: "flows: [orders], submitsOnlyFromJobs: Enabled", pod: named,
 			object: workerPool("next", "flows: [orders], scaleToZero: {}", named), warned: "next",
 		},
 		"a shared account": {spec: "flows: [files]", pod: named, object: workerPool("next", "flows: [orders], scaleToZero: {}", named), warned: "next"},
