@@ -15,6 +15,7 @@ import workpulling.celery  # noqa: F401
 def make_app(directory, options):
     app = Celery("shop", broker="workpulling://shop", backend=f"redis+socket://{directory}/results")
     app.conf.update(broker_transport_options=options, worker_lost_wait=0.5)
+    app.conf.result_backend_transport_options = {"retry_policy": {"max_retries": 0}}
 
     def held(name, stubborn=False):
         if stubborn:

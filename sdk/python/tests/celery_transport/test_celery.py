@@ -44,7 +44,7 @@ class Shop:
         self.stack = stack
         self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         options = {"socket": str(self.dir / "data/run/intake.sock"), "publish_timeout": TIMEOUT}
-        self.start_redis("results", 0)
+        self.results = self.start_redis("results", 0)
         if control:
             with socket.create_server(("127.0.0.1", 0)) as probe:
                 self.port = probe.getsockname()[1]
@@ -168,6 +168,19 @@ def test_a_task_outlasts_the_timeout_and_a_stop_and_runs_again_after_a_kill(star
     shop.redrive()
     assert (shop.job(once).wait(TIMEOUT).state, len(shop.starts("once"))) == ("confirmed", 2)
     assert shop.job(shop.tasks["leave"].delay()).wait(TIMEOUT).state == "dead-lettered"
+
+
+@long
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
+def test_a_task_that_cannot_store_its_result_runs_again(start, pool):
+    shop = start(pool)
+    job = shop.job(shop.hold("unstored"))
+    shop.results.terminate()
+    shop.results.wait()
+    shop.release("unstored")
+    eventually(lambda: job.status().attempts)
+    shop.start_redis("results", 0)
+    assert job.wait(TIMEOUT).state == "confirmed"
 
 
 @long

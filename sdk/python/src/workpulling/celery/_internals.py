@@ -77,7 +77,6 @@ class TaskRequest:
     def fail_unstarted(self, reason: str) -> None:
         """Ends the task as after the loss of its child, so that its result, errbacks and chord learn of it."""
         request = self._request
-        request.execute_using_pool = self._execute
         self.discard()
         try:
             error = exceptions.WorkerLostError(reason)
@@ -113,26 +112,28 @@ class TaskRequest:
         except exceptions.TaskRevokedError:
             self._on_end(None)
             raise
+        except Exception:  # the pool solo raises an error outside the task here
+            return self._failed(ExceptionInfo())
         with contextlib.suppress(AttributeError):  # the pool of threads has no callback for an error outside the task
             result.f.add_done_callback(self._thread_ended)
         return result
 
     def _thread_ended(self, future: Any) -> None:
         if not future.cancelled() and (error := future.exception()):
-            self._on_end(Reject(summary(error)))
+            self._failed(ExceptionInfo((type(error), error, error.__traceback__)))
 
     def _returned(self, returned: Any, **options: Any) -> None:
         if isinstance(returned, ExceptionInfo):  # sys.exit in the pools threads and solo
             return self._failed(returned)
         failed, value, _ = returned
-        outcome = self._outcome_of(value) if failed else None
+        outcome = self._outcome_of(value, value.internal) if failed else None
         try:
             self._on_success(returned, **options)
         finally:
             self._on_end(outcome)
 
     def _failed(self, info: Any, *arguments: Any, **options: Any) -> None:
-        outcome = self._outcome_of(info)
+        outcome = self._outcome_of(info, info.internal or not options.get("return_ok"))
         try:
             if isinstance(outcome, Interrupted | Cancelled):  # Celery would store a failure
                 state.task_ready(self._request)
@@ -141,7 +142,7 @@ class TaskRequest:
         finally:
             self._on_end(outcome)
 
-    def _outcome_of(self, info: Any) -> Outcome:
+    def _outcome_of(self, info: Any, outside_task: bool) -> Outcome:
         request, task = self._request, self._request.task
         # Retry has an attribute exc too, so the wrapper is recognized by its type.
         error = info.exception.exc if isinstance(info.exception, ExceptionWithTraceback) else info.exception
@@ -162,5 +163,5 @@ class TaskRequest:
                 runs_again = task.acks_late and not task.acks_on_failure_or_timeout
             case _:
                 in_backend = any(frame in info.traceback for frame in _BACKEND_FRAMES)
-                runs_again = info.internal and (in_backend or isinstance(error, OperationalError))
+                runs_again = outside_task and (in_backend or isinstance(error, OperationalError))
         return Interrupted(report) if runs_again else Reject(report)
