@@ -6,6 +6,9 @@ acknowledges it, and keeps it until its handler has returned. These differences 
 - Celery's rpc results are volatile, and can be read once. The others store a result with fsync, with the job's end.
 - Celery does not wait until its acknowledgement is stored, so after a crash a job with a result can run again.
 - BullMQ also stores that a job has started, which costs no further round trip on a busy worker.
+
+A second table compares one Celery app on three brokers, with the prefork pool and its results in Redis. That Redis
+writes nothing to disk. It is also the broker of celery-redis, which is therefore the only one that is not durable.
 """
 
 import argparse
@@ -30,7 +33,9 @@ PYTHON = [sys.executable, str(HERE / "sides.py")]
 NODE = ["node", "--import", "tsx", str(HERE / "sides.ts")]
 # Ours, its peer, and the goal for the ratio of their jobs per second.
 PAIRS = [("python", "celery", 2), ("typescript", "bullmq", 1)]
-SYSTEMS = [name for pair in PAIRS for name in pair[:2]]
+BROKERS = ["celery-workpulling", "celery-redis", "celery-rabbitmq"]
+SYSTEMS = [name for pair in PAIRS for name in pair[:2]] + BROKERS
+START_GOAL_MS = 100
 TIMEOUT = 120
 
 
@@ -68,7 +73,7 @@ class System:
         raise self.failure("the server does not listen")
 
     def run(self, jobs: int, calls: int) -> float:
-        """Returns the median seconds from a batch's first submission to its last result."""
+        """Returns the median of the seconds that the client has measured for each batch."""
         client = self.processes[-1]
         assert client.stdin and client.stdout
         os.write(client.stdin.fileno(), f"{jobs} {calls}\n".encode())
@@ -111,7 +116,12 @@ def start_workpulling(system: System, flags: argparse.Namespace) -> None:
     side, concurrency = (
         (PYTHON, flags.python_concurrency) if system.name == "python" else (NODE, flags.node_concurrency)
     )
-    app = {"name": "app", "image": "bench.invalid/app", "command": [*side, "workpulling", "worker"]}
+    start_flow(system, flags, [*side, "workpulling", "worker"], concurrency)
+    system.start(*side, "workpulling", "client", client=True)
+
+
+def start_flow(system: System, flags: argparse.Namespace, worker: list[str], concurrency: int) -> None:
+    app = {"name": "app", "image": "bench.invalid/app", "command": worker}
     pool = {"flows": ["bench"], "replicas": 1, "concurrency": concurrency, "flowControlWindow": flags.prefetch}
     specs = {
         "WorkPullingFlow": {"queue": {"type": "Local"}, "results": {}},
@@ -123,10 +133,9 @@ def start_workpulling(system: System, flags: argparse.Namespace) -> None:
     system.env["BENCH_ADDRESS"] = address = f"{data}/run/intake.sock"
     system.start(str(flags.workpulling.resolve()), "run", "-f", str(manifest), f"--data={data}", "--listen=none", "-q")
     system.await_listener(address)
-    system.start(*side, "workpulling", "client", client=True)
 
 
-def start_celery(system: System, flags: argparse.Namespace) -> None:
+def start_rabbitmq(system: System) -> None:
     programs = subprocess.check_output([ROOT / "hack/conda-tool.sh", "rabbitmq-server=4.2.5"], text=True).strip()
     with contextlib.ExitStack() as held:
         amqp, epmd, dist = (held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in "123")
@@ -145,15 +154,34 @@ def start_celery(system: System, flags: argparse.Namespace) -> None:
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+sbwt none +sbwtdcpu none +sbwtdio none "
         "-kernel inet_dist_use_interface {127,0,0,1}",
         "BENCH_ADDRESS": f"amqp://127.0.0.1:{amqp}",
-        "BENCH_SUBMITTERS": str(flags.celery_submitters),
-        "BENCH_WORKER_OPTIONS": f"--pool={flags.celery_pool} --concurrency={flags.python_concurrency} "
-        f"--prefetch-multiplier={max(1, flags.prefetch // flags.python_concurrency)}",
     }
     system.start("epmd")  # RabbitMQ would start a daemon that outlives it
     system.await_listener(("127.0.0.1", epmd))
     system.start("rabbitmq-server")
     system.await_listener(("127.0.0.1", amqp))
-    system.start(*PYTHON, "celery", "worker")
+
+
+def start_celery(system: System, flags: argparse.Namespace) -> None:
+    pool = "prefork" if system.name in BROKERS else flags.celery_pool
+    system.env |= {
+        "BENCH_SUBMITTERS": str(flags.celery_submitters),
+        "BENCH_WORKER_OPTIONS": f"--pool={pool} --concurrency={flags.python_concurrency} "
+        f"--prefetch-multiplier={max(1, flags.prefetch // flags.python_concurrency)}",
+    }
+    if system.name in BROKERS:
+        redis = str(system.dir / "redis.sock")
+        system.start("redis-server", "--port", "0", "--unixsocket", redis, "--dir", str(system.dir), "--save", "")
+        system.await_listener(redis)
+        system.env["BENCH_BACKEND"] = f"redis+socket://{redis}"
+    worker = [*PYTHON, "celery", "worker"]
+    if system.name == "celery-workpulling":
+        start_flow(system, flags, worker, flags.python_concurrency)
+    elif system.name == "celery-redis":
+        system.env["BENCH_ADDRESS"] = system.env["BENCH_BACKEND"]
+        system.start(*worker)
+    else:
+        start_rabbitmq(system)
+        system.start(*worker)
     system.start(*PYTHON, "celery", "client", client=True)
 
 
@@ -172,21 +200,43 @@ def spread(values: list[float], digits: int) -> str:
     return f"{statistics.median(values):,.{digits}f} ({min(values):,.{digits}f} to {max(values):,.{digits}f})"
 
 
-def report(systems: dict[str, System], jobs: int) -> None:
-    print("| System | Jobs/s | Submit to result, ms | CPU seconds for 10,000 jobs: client, server, worker |")
+def ratios(ours: list[float], peers: list[float]) -> list[float]:
+    return [a / b for a, b in zip(ours, peers, strict=True)]
+
+
+def print_rows(systems: dict[str, System], jobs: int, columns: str) -> None:
+    print(f"\n| System | {columns} | CPU seconds for 10,000 jobs: client, server, worker |")
     print("|---|---|---|---|")
     for name, system in systems.items():
         cpu = (system.cpu[role] * 10_000 / jobs / len(system.rates) for role in ("client", "server", "worker"))
         figures = ", ".join(f"{seconds:.2f}" for seconds in cpu)
         print(f"| {name} | {spread(system.rates, 0)} | {spread(system.latencies, 2)} | {figures} |")
+
+
+def report_sdks(systems: dict[str, System], jobs: int) -> None:
+    print_rows(systems, jobs, "Jobs/s | Submit to result, ms")
     for ours, peer, goal in PAIRS:
         if ours in systems and peer in systems:
-            rates = [a / b for a, b in zip(systems[ours].rates, systems[peer].rates, strict=True)]
-            times = [a / b for a, b in zip(systems[ours].latencies, systems[peer].latencies, strict=True)]
+            rates = ratios(systems[ours].rates, systems[peer].rates)
+            times = ratios(systems[ours].latencies, systems[peer].latencies)
             fast = f"{spread(rates, 2)}, goal {goal} {'met' if statistics.median(rates) >= goal else 'missed'}"
             soon = f"{spread(times, 2)}, goal 1 {'met' if statistics.median(times) <= 1 else 'missed'}"
             print(f"| {ours} / {peer} | {fast} | {soon} | |")
-    print("\nEach cell is the median of the rounds, with their range. A ratio compares the two systems in each round.")
+
+
+def report_brokers(systems: dict[str, System], jobs: int) -> None:
+    print_rows(systems, jobs, "Tasks/s | delay() to start, ms")
+    ours, *peers = systems.values()
+    if ours.name != "celery-workpulling":
+        return
+    for peer in peers:
+        rates = ratios(ours.rates, peer.rates)
+        fast = spread(rates, 2)
+        if peer.name == "celery-rabbitmq":
+            fast += f", goal 1 {'met' if statistics.median(rates) >= 1 else 'missed'}"
+        print(f"| {ours.name} / {peer.name} | {fast} | {spread(ratios(ours.latencies, peer.latencies), 2)} | |")
+    verdict = "met" if statistics.median(ours.latencies) < START_GOAL_MS else "missed"
+    print(f"\nThe goal for {ours.name}, a start below {START_GOAL_MS} ms, is {verdict}.")
 
 
 def main() -> None:
@@ -195,31 +245,37 @@ def main() -> None:
     for flag, default, meaning in [
         ("--rounds", 7, "rounds of each system"),
         ("--jobs", 10_000, "jobs of a round's batch"),
+        ("--broker-jobs", 2000, "jobs of a round's batch in the second table"),
         ("--singles", 300, "jobs of a round that run one at a time"),
         ("--python-concurrency", 8, "jobs that the Python and the Celery worker run at once"),
         ("--node-concurrency", 100, "jobs that the TypeScript and the BullMQ worker run at once"),
         ("--prefetch", 512, "jobs that a worker may hold; BullMQ has no such setting"),
-        ("--celery-pool", "threads", "Celery's pool"),
+        ("--celery-pool", "threads", "Celery's pool in the first table"),
         ("--celery-submitters", 8, "threads that each submit a group"),
         ("--bullmq-chunk", 1000, "jobs of one addBulk"),
         ("--workpulling", ROOT / "bin/workpulling", "the program"),
     ]:
         parser.add_argument(flag, type=type(default), default=default, help=f"{meaning} (%(default)s)")
     flags = parser.parse_args()
-    if flags.jobs < 2 or min(flags.rounds, flags.singles) < 1:
-        parser.error("--jobs must be at least 2, and --rounds and --singles at least 1")
+    if min(flags.jobs, flags.broker_jobs) < 2 or min(flags.rounds, flags.singles) < 1:
+        parser.error("--jobs and --broker-jobs must be at least 2, and --rounds and --singles at least 1")
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are stopped
     with contextlib.ExitStack() as stack:
         systems = {name: System(name, stack) for name in SYSTEMS if name in flags.only}
+        jobs = {name: flags.broker_jobs if name in BROKERS else flags.jobs for name in systems}
         for name, system in systems.items():
-            {"celery": start_celery, "bullmq": start_bullmq}.get(name, start_workpulling)(system, flags)
+            {"celery": start_celery, "bullmq": start_bullmq}.get(name.split("-")[0], start_workpulling)(system, flags)
             system.run(1, flags.singles)  # opens connections and warms the compilers
-            system.run(flags.jobs // 2, 1)
+            system.run(jobs[name] // 2, 1)
         for number in range(flags.rounds):
             for system in list(systems.values())[:: -1 if number % 2 else 1]:
-                system.measure(flags.jobs, flags.singles)
-        report(systems, flags.jobs)
+                system.measure(jobs[system.name], flags.singles)
+    if sdks := {name: system for name, system in systems.items() if name not in BROKERS}:
+        report_sdks(sdks, flags.jobs)
+    if brokers := {name: system for name, system in systems.items() if name in BROKERS}:
+        report_brokers(brokers, flags.broker_jobs)
+    print("\nEach cell is the median of the rounds, with their range. A ratio compares the two systems in each round.")
 
 
 if __name__ == "__main__":

@@ -1,9 +1,11 @@
 """sides.py workpulling|celery worker|client is one process of bench.py, which sets its environment.
 
 A job returns its payload, a number. A client reads "JOBS CALLS" from each line of its input. It runs CALLS batches of
-JOBS jobs, one after the other, and prints the seconds that each took.
+JOBS jobs, one after the other, and prints the seconds that each took. Where Celery's brokers are compared, a single
+job counts only until its start.
 """
 
+import importlib
 import json
 import os
 import sys
@@ -16,13 +18,23 @@ def echo(number: int) -> int:
     return number
 
 
-def measure(one: Callable[[int], object], many: Callable[[range], list[object]]) -> None:
+def now() -> float:
+    """Reads a clock that all processes share."""
+    return time.perf_counter()
+
+
+def measure(
+    one: Callable[[int], object], many: Callable[[range], list[object]], start_time: Callable[[], float] | None = None
+) -> None:
     first = 0
     for line in sys.stdin:
         jobs, calls = map(int, line.split())
         seconds = []
         for _ in range(calls):
             numbers, began = range(first, first + jobs), time.perf_counter()
+            if jobs == 1 and start_time:
+                seconds.append(start_time() - began)
+                continue
             results = [one(first)] if jobs == 1 else many(numbers)
             seconds.append(time.perf_counter() - began)
             if results != list(numbers):
@@ -44,7 +56,9 @@ def celery(role: str) -> None:
     from celery import Celery, group  # type: ignore[import-untyped]
 
     submitters = int(os.environ["BENCH_SUBMITTERS"])
-    app = Celery(broker=os.environ["BENCH_ADDRESS"], backend="rpc://")
+    address = os.environ["BENCH_ADDRESS"]
+    backend = os.environ.get("BENCH_BACKEND")
+    app = Celery(broker=address, backend=backend or "rpc://")
     app.conf.update(
         task_default_queue_type="quorum",
         task_acks_late=True,
@@ -53,7 +67,11 @@ def celery(role: str) -> None:
         broker_pool_limit=64,
         worker_enable_remote_control=False,
     )
+    if address.startswith("/"):  # the socket of a flow
+        importlib.import_module("workpulling.celery")
+        app.conf.update(broker_url="workpulling://bench", broker_transport_options={"socket": address})
     task = app.task(echo, name="echo")
+    clock = app.task(now, name="now")
     if role == "worker":
         options = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--loglevel=error"]
         app.worker_main(["--quiet", "worker", *options, *os.environ["BENCH_WORKER_OPTIONS"].split()])
@@ -69,7 +87,7 @@ def celery(role: str) -> None:
         return [result for results in threads.map(run_group, parts) for result in results]
 
     with ThreadPoolExecutor(submitters) as threads:
-        measure(lambda number: task.delay(number).get(), many)
+        measure(lambda number: task.delay(number).get(), many, (lambda: clock.delay().get()) if backend else None)
 
 
 if __name__ == "__main__":
