@@ -1,5 +1,5 @@
 # The Celery app of original/ in a cluster: a flow as its broker, `celery worker` in a pool, and the site and beat beside it.
-# The image has the files of original/ in shop/, and two more lines in shop/settings.py:
+# The image has tini, the files of original/ in shop/, and two more lines in shop/settings.py:
 #
 #   import workpulling.celery
 #   CELERY_BROKER_URL = "workpulling://shop"
@@ -19,7 +19,7 @@ metadata:
 spec:
   flows: [shop]
   concurrency: 2 # the same as Celery's
-  submitsOnlyFromJobs: true # only running tasks publish, so the pool may scale to zero
+  submitsOnlyFromJobs: Enabled # only running tasks publish, so the pool may scale to zero
   autoscaling:
     minReplicas: 0
     maxReplicas: 2
@@ -36,7 +36,8 @@ spec:
       containers:
         - name: app
           image: registry.invalid/shop
-          command: [celery, --app=shop, worker, --concurrency=2, --loglevel=info]
+          # As process 1, Celery would ignore a SIGTERM during its start, and hold up a node drain.
+          command: [tini, --, celery, --app=shop, worker, --concurrency=2, --loglevel=info]
           envFrom:
             - secretRef: {name: shop-db}
           volumeMounts:

@@ -26,6 +26,7 @@ const (
 		ldd "$conda/lib/libpq.so.5" | grep -o "$conda/[^ ]*" | xargs cp -t "$1/local/lib" "$conda/lib/libpq.so.5"
 		sed '1c#!/usr/local/bin/python3' "$conda/bin/celery" >"$1/local/bin/celery"
 		chmod +x "$1/local/bin/celery"
+		cp "$(hack/conda-tool.sh tini=0.19.0)/tini" "$1/local/bin"
 		cp -r examples/celery/{manage.py,shop} test/e2e/testdata/celery/long_task.py "$1/app"
 		cp examples/celery/original/*.py "$1/app/shop"
 		cat test/e2e/testdata/celery/settings.py >>"$1/app/shop/settings.py"`

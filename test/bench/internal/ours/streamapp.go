@@ -17,7 +17,7 @@ var benchTask = workpulling.NewTask[taskInput, struct{}]("bench", nil)
 
 // consumeStream starts an app that calls workpulling.Serve.
 func (s *Sidecars) consumeStream(ctx context.Context, stage *trial.Stage, worker int, handle func([]byte)) (func() error, error) {
-	handler := func(_ context.Context, d workpulling.Delivery) error {
+	var handler workpulling.Handler = func(_ context.Context, d workpulling.Delivery) error {
 		handle(d.Payload)
 		return nil
 	}

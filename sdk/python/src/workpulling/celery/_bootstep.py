@@ -1,6 +1,7 @@
 # mypy: disable-error-code=import-untyped, allow-subclassing-any
 """Starts and stops the job server with Celery's worker."""
 
+import os
 from typing import Any
 
 from celery import bootsteps
@@ -32,6 +33,11 @@ class JobServer(bootsteps.StartStopStep):
         transport = parent.conninfo.transport
         if parent.controller.task_events and transport.control is None:
             warn_once(f"this worker sends no events: {NO_CONTROL}")
+        if os.getpid() == 1:
+            warn_once(
+                "as process 1, Celery ignores a SIGTERM during its start, which can hold up a node drain for the pod's "
+                "whole grace period; start it through an init program, as in `tini -- celery`"
+            )
         self._consumer = JobConsumer(parent, transport.flows)
         # Other steps consume as they start, and may start before this one.
         connect = parent.connect
