@@ -106,6 +106,7 @@ TEST_SUMMARY := $(GOTESTSUM) --format pkgname --format-hide-empty-pkg
 # Unlike plain `go test`, this names the tests that were skipped. Its argument is a module's directory.
 GO_TEST_IN = $(TEST_SUMMARY) --raw-command -- go test -C $(1) -json
 TEST_SEEDS ?= 500
+TEST_BENCHMARKS ?= 1
 
 # testkit.Long divides the main module's tests into a short and a long set.
 UNIT_TESTS = TEST_SUMMARY='$(TEST_SUMMARY) $(if $(CI),,--hide-summary skipped)' SLOW_TESTS='$(SLOW_TESTS)' \
@@ -116,7 +117,7 @@ UNIT_TESTS = TEST_SUMMARY='$(TEST_SUMMARY) $(if $(CI),,--hide-summary skipped)' 
 .PHONY: test-all
 test-all: test ## Run `make test` and the rest: the long tests, the charts, the tools and a short run of the simulator
 	@$(MAKE) --keep-going --jobs 2 test-long test-modules
-	@$(MAKE) test-benchmarks
+	$(if $(TEST_BENCHMARKS),@$(MAKE) test-benchmarks)
 	@echo "✓ all tests passed"
 
 .PHONY: slowest-tests
