@@ -105,10 +105,11 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 }
 
 // Close stops a client from [Connect] and waits for it, so that the producer receives its last
-// acknowledgements before the program exits. It does nothing to a client from Dial.
-func (c *Client) Close() {
+// acknowledgements before the program exits. It does nothing to a client from Dial. The error is always nil.
+func (c *Client) Close() error {
 	c.stop()
 	c.running.Wait()
+	return nil
 }
 
 // Run connects and works until ctx ends. Then it takes no more jobs, submits those it has taken for up to StopGrace, and answers
