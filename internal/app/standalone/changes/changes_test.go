@@ -105,7 +105,7 @@ func TestNeedsBuild(t *testing.T) {
 		want             bool
 	}{
 		{"main.go", "./app", true},
-		{"deploy.sh main.go", "/home/ana/go/bin/app run", true},
+		{"deploy.sh main.go", "/opt/go/bin/app run", true},
 		{"main.c", "make-thumbnails", true},
 		{"src/main.rs", "/bin/sh -c target/debug/app", true},
 		{"App.java", "java -jar app.jar", true},
