@@ -90,7 +90,7 @@ def test_a_connection_is_kept_until_the_sidecar_closes_it():
         connections = SidecarConnections()
         async with await asyncio.start_server(answer_twice, "127.0.0.1", 0) as server:
             url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/limits"
-            return [await connections.put(url, b"{}") for _ in range(4)]
+            return [await connections.send("PUT", url, b"{}") for _ in range(4)]
 
     assert (asyncio.run(send()), len(accepted)) == ([(200, b"{}")] * 4, 2)
 
