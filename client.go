@@ -52,8 +52,13 @@ type Client struct {
 	life          *lifecycle
 	endpoint      *endpoint.Client
 	confirmations *confirmations // nil without OnConfirmed
-	stop          context.CancelFunc
-	running       sync.WaitGroup
+	background    *backgroundRun // nil unless Connect has made the client
+}
+
+// backgroundRun is the Run that Connect starts. Client holds a pointer to it, and so stays comparable.
+type backgroundRun struct {
+	stop    context.CancelFunc
+	running sync.WaitGroup
 }
 
 // Dial returns a client for the producer at an address. The client connects, and keeps reconnecting, during
@@ -82,7 +87,7 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 		options.Logger = logr.Discard()
 	}
 	peer.OnFlow = (&nameCheck{named: flow, log: options.Logger}).reached
-	c := &Client{life: &lifecycle{startWait: options.CreditWait}, stop: func() {}}
+	c := &Client{life: &lifecycle{startWait: options.CreditWait}}
 	var onConfirmed func(protocol.DeliveryConfirmed)
 	if options.OnConfirmed != nil {
 		c.confirmations = newConfirmations(options.OnConfirmed, options.Logger)
@@ -107,8 +112,10 @@ func newClient(flow string, peer transport.Peer, options ClientOptions) *Client 
 // Close stops a client from [Connect] and waits for it, so that the producer receives its last
 // acknowledgements before the program exits. It does nothing to a client from Dial. The error is always nil.
 func (c *Client) Close() error {
-	c.stop()
-	c.running.Wait()
+	if c.background != nil {
+		c.background.stop()
+		c.background.running.Wait()
+	}
 	return nil
 }
 

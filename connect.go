@@ -28,8 +28,9 @@ func Connect(ctx context.Context, flow string, options ...ClientOptions) (*Clien
 		return nil, err
 	}
 	c := newClient(parts[2], peer, o)
-	ctx, c.stop = context.WithCancel(ctx)
-	c.running.Go(func() { _ = c.Run(ctx) }) // only a second Run fails
+	c.background = &backgroundRun{}
+	ctx, c.background.stop = context.WithCancel(ctx)
+	c.background.running.Go(func() { _ = c.Run(ctx) }) // only a second Run fails
 	return c, nil
 }
 
