@@ -163,20 +163,26 @@ func (s *appStream) update(change func()) {
 func (s *appStream) send(stream appv1.Worker_WorkClient) {
 	hello := &appv1.Hello{Version: 1, App: "go", Capabilities: append(protocol.CanCancel.Names(), drainnotice.Capability)}
 	frame := &appv1.AppFrame{Hello: hello, EarlierEnded: true}
-	for full := false; frame.SizeVT() == 0 || stream.Send(frame) == nil; frame, full = s.nextFrame() {
-		if full {
-			continue
+	full := false
+	for {
+		if frame.SizeVT() > 0 {
+			if err := stream.Send(frame); err != nil {
+				return
+			}
 		}
-		select {
-		case <-s.wake:
-			runtime.Gosched() // lets the handlers that are about to finish share the frame
-		case <-stream.Context().Done():
-			return
+		if !full {
+			select {
+			case <-s.wake:
+				runtime.Gosched() // lets the handlers that are about to finish share the frame
+			case <-stream.Context().Done():
+				return
+			}
 		}
+		frame, full = s.nextFrame()
 	}
 }
 
-// nextFrame takes as much of the unsent as a frame holds. No outcome overtakes a report.
+// nextFrame takes as many unsent reports and outcomes as a frame holds. No outcome overtakes a report.
 func (s *appStream) nextFrame() (frame *appv1.AppFrame, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -118,7 +118,11 @@ func (a *appAttempt) report(change func(*appv1.Report)) {
 
 func (a *appAttempt) Drain() *drainnotice.Tracker { return a.stream.drain }
 
-func (a *appAttempt) SetOutput(output protocol.Output) { a.stream.update(func() { a.output = output }) }
+func (a *appAttempt) SetOutput(output protocol.Output) {
+	a.stream.mu.Lock()
+	defer a.stream.mu.Unlock()
+	a.output = output
+}
 
 func (a *appAttempt) ReportProgress(p protocol.Progress) {
 	p = p.Clip()
@@ -161,10 +165,12 @@ func (a *appAttempt) checkpoint(ctx context.Context, data []byte, noWait bool) e
 		return nil
 	}
 	replied := make(chan *appv1.CheckpointReply, 1)
-	for turn := a.saving; ; turn = nil {
+	turn := a.saving
+	for {
 		select {
 		case turn <- replied:
 			a.report(add)
+			turn = nil // from now on, wait only for the reply
 		case reply := <-replied:
 			if code := reply.GetCode(); code != "" && code != "pending" {
 				return &endpoint.RefusedError{Code: protocol.RefusalCode(code), Reason: reply.GetText()}
