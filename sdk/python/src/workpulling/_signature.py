@@ -58,7 +58,7 @@ class PayloadDecoder:
         return self._decode
 
     def __call__(self, body: bytes, content_type: str) -> object:
-        return (self._decode or self.resolve())(body, content_type)
+        return self.resolve()(body, content_type)
 
 
 def _excludes_job(annotation: Any, batched: bool) -> bool:

@@ -103,11 +103,11 @@ class JobConsumer(_Service):
         await self._check_pool(job)
         task = self._consumer.app.tasks.get(payload[1]["headers"]["task"])
         attempt = _Attempt(job, *payload, _refusal(job), asyncio.get_running_loop())
-        is_marked = attempt.refusal is None and task is not None and starts_at_most_once(task)
-        while is_marked and not await job.asave_checkpoint(_STARTED):  # noqa: ASYNC110 (it retries a request)
+        at_most_once = attempt.refusal is None and task is not None and starts_at_most_once(task)
+        while at_most_once and not await job.asave_checkpoint(_STARTED):  # noqa: ASYNC110 (it retries a request)
             await asyncio.sleep(1)
         await self._run(attempt)
-        if is_marked and isinstance(attempt.outcome, Delay):  # it has not started
+        if at_most_once and isinstance(attempt.outcome, Delay):  # it has not started
             await job.asave_checkpoint(None)
         elif job.checkpoint == _STARTED and isinstance(attempt.outcome, Reject):
             await job.asave_checkpoint(_REJECTED)

@@ -40,11 +40,11 @@ class Channel(virtual.Channel):
             return
         entity = kombu.Queue(queue, self._exchange(exchange), routing_key, auto_delete=True)
         self.connection.control_queues[queue] = entity
-        self.connection.on_control(lambda channel: entity(channel).declare())
+        self.connection.call_control(lambda channel: entity(channel).declare())
 
     def queue_delete(self, queue: str, **options: Any) -> None:
         if self.connection.control_queues.pop(queue, None):
-            self.connection.on_control(lambda channel: channel.queue_delete(queue))
+            self.connection.call_control(lambda channel: channel.queue_delete(queue))
 
     def basic_publish(self, message: Message, exchange: str, routing_key: str, **options: Any) -> None:
         if not self._is_control(exchange):
@@ -65,7 +65,7 @@ class Channel(virtual.Channel):
             # Celery itself revokes the body of a chord that has failed, and an error would leave that body pending.
             log.warning("revoke has no effect: %s", NO_CONTROL)
             return
-        transport.on_control(publish)
+        transport.call_control(publish)
         for task_id in revoked or ():
             if transport.flows.cancel_waiting(task_id):  # no worker will see it, and none may be running
                 celery.current_app.backend.mark_as_revoked(task_id, "revoked")
@@ -108,8 +108,8 @@ class Channel(virtual.Channel):
             subscribe = ControlConnection(transport.client).subscribe
             threading.Thread(target=subscribe, args=(entity, on_message, stop), daemon=True).start()
         else:
-            transport.on_control(lambda c: c.basic_consume(queue, True, callback, consumer_tag))
-            self._cancel[consumer_tag] = lambda: transport.on_control(lambda c: c.basic_cancel(consumer_tag), True)
+            transport.call_control(lambda c: c.basic_consume(queue, True, callback, consumer_tag))
+            self._cancel[consumer_tag] = lambda: transport.call_control(lambda c: c.basic_cancel(consumer_tag), True)
 
     def basic_cancel(self, consumer_tag: str) -> None:
         if cancel := self._cancel.pop(consumer_tag, None):
@@ -168,7 +168,7 @@ class Transport(virtual.Transport):
             self.driver_type = "redis"
             self.implements = self.implements.extend(exchange_type=frozenset(["direct", "topic", "fanout"]))
 
-    def on_control(self, operation: Callable[[Any], object], optional: bool = False) -> None:
+    def call_control(self, operation: Callable[[Any], object], optional: bool = False) -> None:
         if self.control is None:
             raise ImproperlyConfigured(NO_CONTROL)
         self.control.call(operation, optional or self.in_worker)
