@@ -78,6 +78,11 @@ func TestABatchHasTheSummariesOfForgottenJobs(t *testing.T) {
 		list := play(t, h, step{"admin", "GET batches/may/jobs?type=mail&since=2000-01-01T00:00:00Z", 200, ""})
 		return errors.Is(err, endpoint.ErrNotFound) && strings.Contains(list.Body.String(), "endedAt")
 	})
+	play(t, h, []step{
+		{"admin", "GET jobs", 200, "storedAt"},
+		{"admin", "GET jobs/k", 200, "endedAt"},
+		{"admin", "GET jobs/k", 200, "!storedAt"},
+	}...)
 }
 
 func TestDeadLettersAreSelectedByType(t *testing.T) {

@@ -69,6 +69,7 @@ func describeResult(ctx context.Context, producer *endpoint.Producer, result que
 	found, _ := producer.DescribeForgotten(ctx, []queue.JobRef{result.JobRef}) // an error leaves the summary empty
 	job := found[0]
 	job.JobRef = result.JobRef
+	job.StoredAt = time.Time{} // scripts tell by its absence that the id is free again; lists have it
 	return endpoint.JobDetails{
 		JobDetails:  queue.JobDetails{JobInfo: job.JobInfo, Submitter: result.Submitter},
 		JobProgress: endpoint.JobProgress{Worker: job.Worker},
