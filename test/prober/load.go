@@ -32,6 +32,9 @@ const (
 	observers  = 24
 	// Connections is how many a Load uses at most.
 	Connections = submitters + observers
+	// reconnectEvery is the mean number of submissions on a connection. Connections that stayed open would
+	// gather at the producer that has survived longest, and leave the standbys nothing to forward.
+	reconnectEvery = 10
 	// lookFirst and lookLast are the times between two looks at a job, which double.
 	lookFirst, lookLast = time.Second, 8 * time.Second
 	// resubmitPercent of the accepted jobs are submitted once more a little later.
@@ -229,6 +232,7 @@ func (l *Load) submit(ctx context.Context, job Job) (sequence int64, ok bool) {
 		request.Header.Set("Ce-Source", Source)
 		request.Header.Set("Ce-Type", "dev.workpulling.prober")
 		featureOf(job.EventID).setOptions(request.Header)
+		request.Close = l.StandsBy != nil && rand.N(reconnectEvery) == 0
 		from := ""
 		trace := httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { from = c.Conn.RemoteAddr().String() }}
 		status, a, err := l.send(request.WithContext(httptrace.WithClientTrace(ctx, &trace)))
