@@ -13,7 +13,7 @@ import (
 
 // The page of rights gives a reason for everything that a producer may do in its namespace, and names nothing else.
 func TestEveryRightOfAProducerIsOnThePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "rbac.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operate", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,6 +34,6 @@ func TestEveryRightOfAProducerIsOnThePage(t *testing.T) {
 		held = append(held, resource+" | "+strings.Join(rule.Verbs, ", "))
 	}
 	if diff := cmp.Diff(held, onPage); diff != "" {
-		t.Errorf("docs/reference/rbac.md (-Role +page):\n%s", diff)
+		t.Errorf("docs/operate/security.md (-Role +page):\n%s", diff)
 	}
 }

@@ -15,14 +15,14 @@ import (
 
 // The page of rights gives a reason for every right of the operator, and names no other.
 func TestEveryRightIsOnThePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "rbac.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for heading, file := range map[string]string{
-		"## In every namespace (ClusterRole)":                  "role.yaml",
-		"## With an issuer of cert-manager":                    "certificate_requests_role.yaml",
-		"## In the operator's own namespace (Role)":            "namespaced_role.yaml",
+		"### In every namespace (ClusterRole)":                 "role.yaml",
+		"### With an issuer of cert-manager":                   "certificate_requests_role.yaml",
+		"### In the operator's own namespace (Role)":           "namespaced_role.yaml",
 		"A ClusterRoleBinding to `workpulling-token-reviewer`": "token_reviewer_role.yaml",
 	} {
 		raw, err := os.ReadFile(filepath.Join(root, "config", "rbac", file))
@@ -34,14 +34,14 @@ func TestEveryRightIsOnThePage(t *testing.T) {
 			t.Fatalf("parsing %s: %v", file, err)
 		}
 		if diff := cmp.Diff(rightsOfRole(role.Rules), rightsOfTable(t, string(page), heading)); diff != "" {
-			t.Errorf("docs/reference/rbac.md, %q (-%s +page):\n%s", heading, file, diff)
+			t.Errorf("docs/operate/security.md, %q (-%s +page):\n%s", heading, file, diff)
 		}
 	}
 }
 
 // So does it for what the operator may besides where there is a scaler.
 func TestTheRightsForAScalerAreOnThePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "reference", "rbac.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "operate", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,8 +59,8 @@ func TestTheRightsForAScalerAreOnThePage(t *testing.T) {
 			rules = append(rules, role.Rules...)
 		}
 	}
-	if diff := cmp.Diff(rightsOfRole(rules), rightsOfTable(t, string(page), "## With a scaler")); diff != "" {
-		t.Errorf("docs/reference/rbac.md (-config/scaler +page):\n%s", diff)
+	if diff := cmp.Diff(rightsOfRole(rules), rightsOfTable(t, string(page), "### With a scaler")); diff != "" {
+		t.Errorf("docs/operate/security.md (-config/scaler +page):\n%s", diff)
 	}
 }
 
