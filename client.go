@@ -28,6 +28,7 @@ type ClientOptions struct {
 	// time by default; the others wait here.
 	MaxPending int
 	// CreditWait is how long a submission waits for a connection and for credit before it is refused (30 s).
+	// If the queue does not respond, ErrUnavailable comes at most about a minute after CreditWait.
 	CreditWait time.Duration
 	// ManualAcknowledge makes every Receipt wait for Acknowledge, see ProducerOptions. At most 256
 	// can be unacknowledged.
@@ -37,6 +38,8 @@ type ClientOptions struct {
 	StopGrace time.Duration
 	// OnConfirmed, if set, is called for the flow's confirmed jobs, whoever submitted them, and may miss some. A flow in
 	// Kubernetes needs deliveryConfirmation. Calls come one at a time, and may use the client. A panic is logged.
+	// It misses confirmations while the client is disconnected, or if it is 4,096 behind and blocks for a second. To be
+	// certain, use Lookup, or submit the job again and check for AlreadyConfirmed.
 	OnConfirmed func(id string, sequence int64)
 	// Logger receives connection events. The zero value discards them.
 	Logger logr.Logger
@@ -46,6 +49,15 @@ type ClientOptions struct {
 
 // Client submits jobs to a producer in another process. If a connection breaks, it sends the unanswered jobs
 // again under the same IDs. Each other operation, such as Lookup, opens its own connection and needs no Run.
+//
+// On a slow network, a client sends jobs in order, and waits while the producer reports that their bytes arrive.
+// Answers that take more than a second also extend its timeouts, even if the queue is the cause. A slow network from
+// the producer to the client can cause a *BackPressureError although the flow has room.
+//
+// A connection ends if a router or proxy delays its bytes for about 10 s. The time of a broken upload counts towards
+// the timeouts of every waiting job. A job that no connection can carry fails with ErrUnavailable after 90 s, or when
+// the connection that is open then breaks. The client tries it on one more connection, so it may still be stored, and
+// continues with later jobs.
 type Client struct {
 	submitter
 	jobClient

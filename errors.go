@@ -32,6 +32,7 @@ var (
 	ErrUnknown = errors.New("workpulling: unknown job")
 	// ErrUnsupported means that the producer or its queue lacks a feature, as those of the first
 	// release do. The text names the feature.
+	// A submitted job was not stored, unless the error also matches ErrUnavailable.
 	ErrUnsupported = fmt.Errorf("workpulling: %w", errors.ErrUnsupported)
 	// ErrForbidden means that the producer does not accept a Client's token, or that it lacks a right.
 	ErrForbidden = errors.New("workpulling: forbidden")

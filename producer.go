@@ -26,6 +26,8 @@ import (
 )
 
 // ProducerOptions configure a Producer. Queue is required; the other zero values mean the defaults stated.
+//
+// For a timeout without a limit, use the largest time.Duration.
 type ProducerOptions struct {
 	// Flow names the jobs' stream and its data in the queue ("jobs").
 	Flow string
@@ -47,10 +49,13 @@ type ProducerOptions struct {
 	MaxPending int
 	// CreditWait is how long a submission waits for room in the backlog before it is refused with a BackPressureError, or for the queue to be
 	// loaded before that is ErrUnavailable (5 s).
+	// If the queue does not respond, ErrUnavailable comes at most about 30 s after CreditWait. A call that needs Run
+	// waits for it for CreditWait, and at least 5 s.
 	CreditWait time.Duration
 	// ManualAcknowledge makes every Receipt wait for Acknowledge. Until then the queue keeps the ID of the job, however long ago it was
 	// confirmed: what a producer with an outbox needs, which marks a job as sent before it acknowledges. An unacknowledged receipt takes
 	// one of MaxPending places.
+	// At most 10,000 can be unacknowledged. Further submissions wait for CreditWait; see also ErrBatchLimit.
 	ManualAcknowledge bool
 
 	// BacklogJobs is how many jobs may wait while no worker has room for them (1,000,000), BacklogBytes their payloads (1 GiB).

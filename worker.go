@@ -38,6 +38,9 @@ type Flow struct {
 
 // WorkerOptions configure a Worker. The zero value is good for a program that takes the place of the runtime in a worker's pod, where the
 // operator has mounted what it needs.
+//
+// Such a program needs the sidecar's mounts and the variable POD_UID. It does not answer the operator's drain
+// requests or probes, and does not track handlers across a restart, so prefer [Serve] in a pool.
 type WorkerOptions struct {
 	// Flows are what to pull from, with distinct names. Without any, they are those of the document that the operator mounts into the pod,
 	// with its window, concurrency and handler timeout for what is zero here.
@@ -52,6 +55,8 @@ type WorkerOptions struct {
 	// HandlerTimeout ends an attempt (5 min; below zero for never).
 	HandlerTimeout time.Duration
 	// DrainTimeout is how long handlers may go on when the context of Run has ended (20 s).
+	// Their results must also reach the producer in that time. A job moves to another worker only after the producer's
+	// Deadline if its handler still runs 5 s later, or if it was on its way over the network when the worker stopped.
 	DrainTimeout time.Duration
 	// Logger hears of connections and panics; the zero value is silent.
 	Logger logr.Logger

@@ -94,6 +94,8 @@ func (f *Flow) Job(ctx context.Context, id string) (Job, error) {
 }
 
 // Wait returns a job once it has finished, however it ended. It outlasts a restart of the producer.
+//
+// Like Submit, it retries for two minutes in an outage. Other calls reconnect once.
 func (f *Flow) Wait(ctx context.Context, id string) (Job, error) {
 	for {
 		job, err := f.lookUp(ctx, access.Viewer, id, queryOf("wait", stateConfirmed, "timeout", waitTimeout.String()))

@@ -99,7 +99,13 @@ export class App implements Worker {
     return this.#worker.start();
   }
 
-  /** Adds a task. Jobs that wait in the flow carry its name, so keep it. The handler's job is currentJob(). */
+  /**
+   * Adds a task. Jobs that wait in the flow carry its name, so keep it. The handler's job is currentJob().
+   *
+   * A member of the input that is undefined counts as absent. A result of bytes arrives as a Buffer, or as undefined
+   * if it is empty. A result is omitted if it holds an Error, an invalid Date, or an instance with getters but no
+   * toJSON.
+   */
   task<Input = void, Returned = unknown>(
     name: string,
     handler: (input: Input) => Returned,

@@ -128,6 +128,10 @@ class Collector<Payload> {
  *
  * A call starts with maxSize jobs, or when its first job has waited for maxWait seconds. An outcome is a result or an
  * error. If the call throws anything but Delay, each half of its jobs is tried, down to one.
+ *
+ * Delay applies to all jobs of the call. Jobs that are being retried do not share a call with new ones. A job that is
+ * cancelled during a call still succeeds, unless its outcome is an error. Reports reject with Cancelled only when all
+ * jobs of the call are cancelled.
  */
 export function batchedWorker<Payload = unknown>(
   handler: BatchedHandler<Payload>,

@@ -49,7 +49,11 @@ export interface SubmitOptions extends JobOptions {
   batch?: string;
   /** The seconds after which the call throws Unavailable. The job may be stored even then. */
   timeout?: number;
-  /** Equal calls within one period of so many seconds share a job, which starts when the period ends. */
+  /**
+   * Equal calls within one period of so many seconds share a job, which starts when the period ends.
+   *
+   * It cannot be combined with id, delay, notBefore or replace.
+   */
   coalesce?: number;
 }
 
@@ -188,7 +192,15 @@ async function store(
   }
 }
 
-/** Submits jobs to one flow. It finds the flow by itself in a pod and beside a `workpulling run`. */
+/**
+ * Submits jobs to one flow. It finds the flow by itself in a pod and beside a `workpulling run`.
+ *
+ * All clients of a process share 32 connections to each host. They use neither fetch nor the global agents, and
+ * verify against the flow's CA despite NODE_TLS_REJECT_UNAUTHORIZED.
+ *
+ * A client watches up to 100 jobs at once. It polls further ones, at an interval that grows to four seconds for each
+ * thousand jobs. Its handles warn about failing jobs at most once in five minutes, and so does each map.
+ */
 export class Client<Payload = unknown, Result = unknown> {
   readonly #flow: Flow;
 
@@ -208,7 +220,13 @@ export class Client<Payload = unknown, Result = unknown> {
     return new JobHandle(id, this.#flow);
   }
 
-  /** Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError. */
+  /**
+   * Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError.
+   *
+   * It takes type and the scheduling options, and waits while the backlog is full. At most window (10,000) jobs are
+   * ahead of the next result, and results behind a slow job wait in memory. If another client cancels the whole
+   * batch, it throws JobCancelled. Without resume, jobs that have succeeded in a named batch can run again.
+   */
   map(payloads: Iterable<Payload> | AsyncIterable<Payload>, options: MapOptions = {}): Results<Result> {
     checkMapOptions(options, MAP_OPTIONS);
     const { type = DEFAULT_TYPE } = options;
@@ -239,7 +257,11 @@ export class Client<Payload = unknown, Result = unknown> {
     }
   }
 
-  /** Yields each job's id with its result or WorkpullingError, in the order of submission. It does not wait. */
+  /**
+   * Yields each job's id with its result or WorkpullingError, in the order of submission. It does not wait.
+   *
+   * An unfinished job yields NotFinished.
+   */
   async *batchResults(
     name: string,
     options: CallOptions = {},

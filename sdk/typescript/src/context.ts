@@ -19,7 +19,11 @@ interface Shared {
 const globals = globalThis as Record<symbol, Shared | undefined>;
 const shared = (globals[Symbol.for("workpulling.context")] ??= { storage: new AsyncLocalStorage() });
 
-/** Returns the job whose handler or hook is running, also after an await. */
+/**
+ * Returns the job whose handler or hook is running, also after an await.
+ *
+ * It returns undefined outside a job, and in a batched call with several jobs.
+ */
 export function currentJob(): Job | undefined {
   return shared.storage.getStore()?.job;
 }

@@ -68,7 +68,12 @@ export class NotFinished extends WorkpullingError {
   override name = "NotFinished";
 }
 
-/** The flow keeps no results, or this one has expired, was too large or could not be written. */
+/**
+ * The flow keeps no results, or this one has expired, was too large or could not be written.
+ *
+ * If JSON could not hold the result, problem is "result-omitted". The message then has the type and the place, but no
+ * values.
+ */
 export class ResultUnavailable extends WorkpullingError {
   override name = "ResultUnavailable";
 }

@@ -36,11 +36,17 @@ export interface Job {
   readonly draining: boolean;
   /** The seconds until a draining worker is told to stop, if they are known. */
   readonly drainDeadline: number | undefined;
-  /** Reports progress, and makes the timeout at least extendTimeout seconds from now. Rejects with Cancelled. */
+  /**
+   * Reports progress, and makes the timeout at least extendTimeout seconds from now. Rejects with Cancelled.
+   *
+   * About two reports a second are sent.
+   */
   readonly progress: (percent?: number, message?: string, options?: { extendTimeout?: number }) => Promise<void>;
   /**
    * Stores a JSON value for the next attempt, and returns whether it is durable. Rejects with Cancelled.
    * While the queue is away it returns false without waiting, and the worker stores the newest value later.
+   *
+   * Only the first call of an outage waits, for about 2 s.
    */
   readonly saveCheckpoint: (value: unknown) => Promise<boolean>;
   /** Asks for a fresh worker in place of this one, once the handler has returned or thrown. */

@@ -291,6 +291,9 @@ export function workerOf<Payload>(
  * Makes a worker of a function of a payload and a job.
  *
  * Returning confirms the job. Reject makes it a dead letter, Delay puts it off, and after any other error it is retried.
+ *
+ * In a result, a Set or a typed array becomes an array. A result with a Map or a bigint is omitted. One that holds a
+ * promise or is a stream fails the job.
  */
 export function worker<Payload = unknown>(
   handler: (payload: Payload, job: Job) => unknown,

@@ -133,6 +133,10 @@ def batched_worker(
 
     A call starts with max_size jobs, or when its first job has waited for max_wait seconds. An outcome is a result or
     an exception. If the call raises anything but Delay, each half of its jobs is tried, down to one.
+
+    Delay applies to all jobs of the call. Jobs that are being retried do not share a call with new ones. A job that
+    is cancelled during a call still succeeds, unless its outcome is an error. A failed call's memory is released
+    before its halves run.
     """
     if max_size < 1 or max_wait < 0:
         raise ValueError("max_size must be at least 1, and max_wait at least 0")

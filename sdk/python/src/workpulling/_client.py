@@ -30,6 +30,10 @@ class Client:
     """Submits jobs to one flow. It finds the flow by itself in a pod and beside a `workpulling run`.
 
     A request without success is repeated for retry_for seconds. Threads can share a client.
+
+    It sends 32 requests at a time, ignores socket.setdefaulttimeout, and logs to the logger workpulling. A client
+    watches up to 100 jobs at once. It polls further ones, at an interval that grows to four seconds for each thousand
+    jobs. Its handles warn about failing jobs at most once in five minutes, and so does each map.
     """
 
     def __init__(self, flow: str, *, retry_for: float = 120, **location: Unpack[Location]) -> None:
@@ -52,6 +56,11 @@ class Client:
         type is the name of the job's task. The job joins the batch with the name in batch.
         After timeout seconds, the call raises Unavailable.
         With coalesce, equal calls within one period of that many seconds share a job, which starts at its end.
+
+        A call joins a shared job only if that is scheduled and untried. coalesce cannot be combined with id, delay,
+        not_before or replace, and map does not take it.
+
+        A Pydantic payload that does not validate back to an equal model, as with a SecretStr, is sent with a warning.
         """
         steps = submit(self._flow, encode_payload(payload), type, id, batch, timeout, coalesce, **options)
         return self.job(self._connection.run(steps))
@@ -70,7 +79,12 @@ class Client:
         window: int = 10_000,
         **options: Unpack[JobOptions],
     ) -> "Results":
-        """Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError."""
+        """Submits the payloads while you iterate, and yields in order each one's result or WorkpullingError.
+
+        It takes type and the scheduling options, and waits while the backlog is full. At most window (10,000) jobs
+        are ahead of the next result, and results behind a slow job wait in memory. If another client cancels the
+        whole batch, it raises JobCancelled. Without resume, jobs that have succeeded in a named batch can run again.
+        """
         return Results(BatchRun(self._flow, payloads, batch, resume, window, options, type), self._connection)
 
     def close_batch(self, name: str) -> None:
@@ -78,7 +92,10 @@ class Client:
         self._connection.run(self._flow.close_batch(name))
 
     def batch_results(self, name: str) -> Iterator[tuple[str, Any]]:
-        """Yields each job's id with its result or WorkpullingError, in the order of submission. It does not wait."""
+        """Yields each job's id with its result or WorkpullingError, in the order of submission. It does not wait.
+
+        An unfinished job yields NotFinished.
+        """
         after: int | None = 0
         while after is not None:
             items, after = self._connection.run(self._flow.batch_page(name, after))

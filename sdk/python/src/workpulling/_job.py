@@ -90,7 +90,10 @@ class Job:
             raise Cancelled("the job was cancelled, or the attempt has ended")
 
     def progress(self, percent: float | None = None, message: str | None = None, *, extend_timeout: float = 0) -> None:
-        """Reports progress, and makes the timeout at least extend_timeout seconds from now. Raises Cancelled."""
+        """Reports progress, and makes the timeout at least extend_timeout seconds from now. Raises Cancelled.
+
+        About two reports a second are sent, from another thread, so they also work while the handler computes.
+        """
         with self._report_lock:
             if percent is not None and not math.isnan(percent):
                 self._unsent["percent"] = min(max(float(percent), 0), 100)
@@ -113,6 +116,8 @@ class Job:
         """Stores a JSON value for the next attempt, and returns whether it is durable. Raises Cancelled.
 
         While the queue is away it returns False without waiting, and the worker stores the newest value later.
+
+        Only the first call of an outage waits, for about 2 s.
         """
         body = to_json(value)
         notice = self._send("PUT", _SAVE_ROUTE, body)  # empty if the checkpoint is durable
@@ -129,7 +134,10 @@ class Job:
         return await asyncio.to_thread(self.save_checkpoint, value)
 
     def replace_worker(self) -> None:
-        """Asks for a fresh worker in place of this one, once the handler has returned or raised."""
+        """Asks for a fresh worker in place of this one, once the handler has returned or raised.
+
+        In a batched call, one job is enough.
+        """
         self._replaces_worker = True
 
     def batch_name(self, suffix: str = "") -> str:

@@ -98,7 +98,10 @@ def option_headers(options: JobOptions) -> dict[str, str]:
 
 @dataclasses.dataclass(frozen=True)
 class JobStatus:
-    """A job as its flow sees it. attempts counts the failed ones, and details is the intake's whole answer."""
+    """A job as its flow sees it. attempts counts the failed ones, and details is the intake's whole answer.
+
+    Only a finished job has started_at, ended_at and duration. What the flow does not know is None.
+    """
 
     id: str
     state: State

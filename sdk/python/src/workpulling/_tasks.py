@@ -173,6 +173,8 @@ class App(_Service):
     """The tasks of one flow. It submits them, and is their worker. It connects only when it first submits.
 
     startup and around are those of the decorator worker, and the other options those of Client.
+
+    A module can import the App from the worker's main program, once that program has created it.
     """
 
     def __init__(

@@ -241,6 +241,11 @@ def worker(
     Returning confirms the job. Reject makes it a dead letter, Delay puts it off, and after any other exception
     it is retried. The worker takes no job until startup has returned. around takes a job, and returns a context
     manager that the handler runs in.
+
+    Each job starts with the context variables that startup has set, and the jobs share the objects in them. The
+    undecorated function is the worker's attribute handler.
+
+    Async handlers share Django's database connections, so while their jobs overlap, only broken ones are closed.
     """
 
     def decorate(handler: Handler) -> Worker:
