@@ -90,49 +90,48 @@ func TestAFewLongJobsStartFewWorkers(t *testing.T) {
 	}
 }
 
-// BenchmarkAgainstHPA prints the table of docs/reference/scaling.md, with misses in bold. Its starts are for
-// a thousand jobs.
+// BenchmarkAgainstHPA prints test/results/sizing.csv. The cost is empty if no HPA setting achieves the wait.
 func BenchmarkAgainstHPA(b *testing.B) {
 	if *plotFile == "" {
 		b.Skip("it takes minutes; run make bench-sizing")
 	}
 	var plotted []comparison
 	strictMisses := 0
-	row := func(name string, jobs []Job, step float64, plot bool) {
-		fmt.Printf("| %s |", name)
+	fmt.Println("trace,start_seconds,target_seconds,p95_percent_of_target,cost_percent_of_hpa,pods_started_per_1000_jobs")
+	printRows := func(name string, jobs []Job, step float64, plot bool) {
 		for _, start := range starts {
 			c := compare(b, name, jobs, start, step)
-			for i := range targetFactors {
-				wait, cost, missed := c.ratios(i)
-				cell := strings.Replace(fmt.Sprintf("%.0f/%.0f/%.0f", 100*wait, 100*cost, 10*c.ours[i].Starts), "/0/", "/none/", 1)
-				if c.ours[i].Cost > 1.1*cheapest(c.hpa, 1.25*targetFactors[i]*start.Seconds()) {
+			for i, factor := range targetFactors {
+				target := factor * start.Seconds()
+				wait, cost, _ := c.ratios(i)
+				costPercent := ""
+				if cost > 0 {
+					costPercent = fmt.Sprintf("%.0f", 100*cost)
+				}
+				fmt.Printf("%q,%g,%g,%.0f,%s,%.0f\n", name, start.Seconds(), target, 100*wait, costPercent, 10*c.ours[i].Starts)
+				if c.ours[i].Cost > 1.1*cheapest(c.hpa, 1.25*target) {
 					strictMisses++
 				}
-				if missed {
-					cell = "**" + cell + "**"
-				}
-				fmt.Printf(" %s |", cell)
 			}
 			if plot {
 				plotted = append(plotted, c)
 			}
 		}
-		fmt.Println()
 	}
 	if *traceFile != "" {
-		row("recorded", recordedTrace(b), 1.3, true)
+		printRows("recorded", recordedTrace(b), 1.3, true)
 	}
 	for i, s := range shapes {
 		for _, length := range []float64{3, 20, 300} {
-			row(fmt.Sprintf("%s, %g s", s.name, length), s.generate(*traceSeed, length), 1.3, i < 4 && length == 20)
+			printRows(fmt.Sprintf("%s, %g s", s.name, length), s.generate(*traceSeed, length), 1.3, i < 4 && length == 20)
 		}
 	}
 	for _, long := range []float64{600, 3600} {
 		for _, share := range []float64{0.0002, 0.001, 0.01, 0.1, 0.5} {
-			row(fmt.Sprintf("%g %% of %g s", 100*share, long), mix(*traceSeed, share, long), 2, false)
+			printRows(fmt.Sprintf("%g %% of %g s", 100*share, long), mix(*traceSeed, share, long), 2, false)
 		}
 	}
-	fmt.Println("Cells over 110 % of an HPA that may wait 1.25 times the target:", strictMisses)
+	b.Log("Rows over 110 % of an HPA that may wait 1.25 times the target:", strictMisses)
 	if err := os.WriteFile(*plotFile, []byte(plot(plotted)), 0o600); err != nil {
 		b.Fatal(err)
 	}
