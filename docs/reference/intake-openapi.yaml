@@ -6,11 +6,12 @@ info:
   version: v1
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
-    The door for the jobs of one flow. Inside the cluster it is `https://<flow>-intake.<namespace>.svc`, and wants a ServiceAccount token of
+    The HTTP API for the jobs of one flow. Inside the cluster it is `https://<flow>-intake.<namespace>.svc`, and wants a ServiceAccount token of
     the audience `workpulling.dev`; in the producer's pod it is the Unix socket, and wants none for the verbs `create` and `get`.
 
     201 means stored durably. Repeating a request under the same id is always safe. Every error is a problem (RFC 9457); its types are listed
     in `problems.md`. A method that a path does not take is answered by 405 with `Allow`, another path by 404.
+    If the headers of a request take more than 5 s, the connection is closed.
 servers:
   - url: https://{flow}-intake.{namespace}.svc
     variables:
@@ -46,7 +47,9 @@ paths:
         - {$ref: '#/components/parameters/Key'}
         - name: Workpulling-Replace
           in: header
-          description: Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter.
+          description: >-
+            Puts each job in the place of an earlier one with its id that waits, was cancelled or is a dead letter. While workers reconnect to a
+            restarted producer, the request waits, and can end with 503.
           schema: {type: boolean}
         - name: Workpulling-Compare
           in: header
@@ -60,11 +63,16 @@ paths:
           schema: {type: string, minLength: 1}
         - name: Workpulling-Resume
           in: header
-          description: With Workpulling-Batch, answers a job as a repeat if the batch has the success of the same content on record; with `any`, if any batch has.
+          description: >-
+            With Workpulling-Batch, answers a job as a repeat if the batch has the success of the same content on record; with `any`, if any batch
+            has. Send it if the batch is `resumable` when you begin. Like Workpulling-Compare, Workpulling-Cancellations and the extension
+            workpullingfile, it needs the capability `resume`.
           schema: {enum: ['true', any, 'false']}
         - name: Workpulling-Cancellations
           in: header
-          description: With Workpulling-Batch, the batch's `cancellations` when the submitter began. The jobs are refused if that has grown.
+          description: >-
+            With Workpulling-Batch, the batch's `cancellations` when the submitter began. The jobs are refused if that has grown. Send 0 if it had
+            none. Without this header, the jobs open a cancelled batch again.
           schema: {type: integer, minimum: 0}
         - name: Idempotency-Key
           in: header
@@ -198,7 +206,8 @@ paths:
     delete: &cancelJobs
       operationId: deleteJobs
       summary: Cancel one page of unfinished jobs
-      description: Needs the verb `cancel`, and `all=true` or a filter.
+      description: >-
+        Needs the verb `cancel`, and `all=true` or a filter. Unknown or empty parameters are refused.
       parameters:
         - {$ref: '#/components/parameters/State'}
         - {$ref: '#/components/parameters/KeyFilter'}
@@ -285,7 +294,11 @@ paths:
       parameters:
         - name: force
           in: query
-          description: Applies the pool's hang policy at once, or answers 409 if the worker cannot. Needs the verb `cancel`.
+          description: >-
+            Applies the pool's hang policy at once, or answers 409 if the worker cannot. Needs the verb `cancel`. It can follow an ordinary
+            cancellation, and then adds no audit line. A job that no worker holds is cancelled as usual, under every policy. That includes one whose
+            handler was abandoned at its timeout and still runs. Force is not stored, so a worker that is lost meanwhile never receives it. While
+            workers reconnect to a restarted producer, the request waits, and can end with 503.
           schema: {type: boolean}
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses:
@@ -640,7 +653,7 @@ paths:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     post:
       operationId: dropDeadLetters
-      summary: Drop many dead letters for good
+      summary: Drop many dead letters permanently
       description: Needs the verb `delete`, and `all=true` or a filter.
       parameters: *choice
       requestBody: {$ref: '#/components/requestBodies/Why'}
@@ -668,7 +681,7 @@ paths:
         '503': {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: dropDeadLetter
-      summary: Drop one dead letter for good
+      summary: Drop one dead letter permanently
       description: Needs the verb `delete`.
       requestBody: {$ref: '#/components/requestBodies/Why'}
       responses: &decision
@@ -940,7 +953,7 @@ paths:
     parameters: [{$ref: '#/components/parameters/Flow'}]
     get:
       operationId: listAudit
-      summary: List what people decided, the last 10,000 deeds
+      summary: List what people decided, the last 10,000 operations
       description: Needs the verb `list`.
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -1059,7 +1072,10 @@ components:
     Wait:
       name: wait
       in: query
-      description: Answer when the job is over. If too many callers wait, the answer comes at once.
+      description: >-
+        Answer when the job is over. If too many callers wait, the answer comes at once. A submission then gets 504. Look-ups and results alternate
+        between the answer of a wait that has timed out, and 429 with a Retry-After of 2. Waits may use 75 % of the connections, or 85 % if they last
+        at most 3 s. For a result, the parameter needs no value.
       schema: {const: confirmed}
     Timeout:
       name: timeout
@@ -1093,7 +1109,8 @@ components:
     State:
       name: state
       in: query
-      description: A list also takes `retrying`, for the unfinished jobs that have failed.
+      description: >-
+        A list also takes `retrying`, for the unfinished jobs that have failed. A restarted producer forgets the failures that used no attempt.
       schema: {anyOf: [{$ref: '#/components/schemas/State'}, {$ref: '#/components/schemas/Phase'}, {const: retrying}]}
     KeyFilter:
       name: key
@@ -1213,7 +1230,7 @@ components:
   schemas:
     Sequence: {type: integer, minimum: 1, description: 'The number of the job in its flow.'}
     Next: {type: integer, minimum: 1, description: 'The after of the next request. Absent behind the last.'}
-    State: {enum: [stored, confirmed, dead-lettered, dropped, cancelled, unknown], description: 'Only a batch has jobs in the state unknown.'}
+    State: {enum: [stored, confirmed, dead-lettered, dropped, cancelled, unknown], description: 'Only a batch has jobs in the state unknown: their record was gone before it learned how they ended.'}
     Phase: {enum: [scheduled, blocked, runnable, running], description: 'Where a stored job is.'}
     Priority: {enum: [high, normal, low]}
     Job:
@@ -1243,7 +1260,7 @@ components:
         priority: {$ref: '#/components/schemas/Priority'}
         notBefore: {type: string, format: date-time, description: 'The earliest start. A retry moves it.'}
         expires: {type: string, format: date-time}
-        storedAt: {type: string, format: date-time}
+        storedAt: {type: string, format: date-time, description: 'A look-up omits it after the deduplication window, when the id is free again.'}
         payloadBytes: {type: integer, minimum: 1}
         nextTry: {type: string, format: date-time, description: 'When the delay or back-off ends.'}
         lastFailure:
@@ -1264,7 +1281,7 @@ components:
             message: {type: string}
             at: {type: string, format: date-time}
         checkpointBytes: {type: integer, minimum: 1}
-        history: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/Attempt'}, description: 'Oldest first.'}
+        history: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/Attempt'}, description: 'Oldest first. A job that succeeds at once has none, unless the flow keeps results.'}
     Batch:
       type: object
       required: [id, name, state, total, counts, createdAt]
@@ -1288,7 +1305,7 @@ components:
         cancellations: {type: integer, minimum: 1, description: 'Grows when the whole batch is cancelled. Absent if it never was.'}
         overwrites: {type: integer, minimum: 1, description: 'How many of its jobs have discarded a result of another batch by reusing its id. A job that joins after a crash is not counted.'}
         warning: {type: string, description: 'Says that the jobs keep failing, with a reason and the remedy. A list leaves it out.'}
-        blocked: {type: string, description: 'What keeps the batch from ending by itself, with the remedy.'}
+        blocked: {type: string, description: 'What keeps the batch from ending by itself, with the remedy. A job and its key are named only for its owner and for the verb browse.'}
         results:
           type: object
           description: The lost results. Only with include=results, if the flow keeps results and a job has succeeded.
@@ -1305,7 +1322,7 @@ components:
       properties:
         position: {type: integer, minimum: 1, description: 'Counts the jobs in the order in which they joined the batch.'}
         id: {type: string}
-        file: {type: string, description: 'The extension workpullingfile of the job, which names the file that it was made of.'}
+        file: {type: string, description: 'The extension workpullingfile of the job, which names the file that it was made of. The batch keeps its last 200 bytes; it is no part of the job.'}
         state: {$ref: '#/components/schemas/State'}
         reason: {type: string, description: 'Why it is a dead letter.'}
         error: {type: string, description: 'Why a confirmed job has no result here.'}
