@@ -25,6 +25,7 @@ GOLANGCI_LINT := $(TOOLS_LINT)/golangci-lint
 CLUSTER := bin/cluster
 
 PROGRESS := hack/progress.sh
+RESULTS_FILE := test/results/results.yaml
 
 # hack/setup.sh puts a Go there where the machine's own is too old to fetch the one that go.mod names.
 export PATH := $(CACHE)/go/bin:$(PATH)
@@ -289,34 +290,34 @@ sim: ## Run the simulator (SEEDS=n, or SEED=k to replay one)
 	@go run ./runtime/simulation/cmd/sim -seeds $(SEEDS) $(if $(SEED),-seed $(SEED))
 
 .PHONY: contract
-contract: ## Check docs/design/contract.md: every id is there, every test that is named exists and passes (RESULTS=file of an earlier `make test-all`)
+contract: ## Check hack/contract/README.md: every id is there, every test that is named exists and passes (RESULTS=file of an earlier `make test-all`)
 	$(if $(RESULTS),,@hack/setup.sh go postgres; WORKPULLING_REQUIRE_POSTGRES=1 $(MAKE) test test-long)
 	@go run ./hack/contract -results $(or $(RESULTS),$(TEST_RESULTS))
 
 .PHONY: sweep
-sweep: ## Run SEEDS more seeds of the simulator and record them in docs/reference/reliability.md
-	@go run ./runtime/simulation/cmd/sim -seeds $(SEEDS) -record docs/reference/reliability.md -commit $$(git rev-parse --short=12 HEAD)
+sweep: ## Run SEEDS more seeds of the simulator and record them in test/results
+	@go run ./runtime/simulation/cmd/sim -seeds $(SEEDS) -record $(RESULTS_FILE) -commit $$(git rev-parse --short=12 HEAD)
 
 .PHONY: mutants
 mutants: ## Plant deliberate bugs in copies of the machines and see that each is found (N=n for some of them, ONLY=nnn,nnn, RECORD=1)
 	@go run ./runtime/simulation/cmd/mutants $(if $(N),-n $(N)) $(if $(ONLY),-only $(ONLY)) \
-		$(if $(RECORD),-record docs/reference/reliability.md -commit $$(git rev-parse --short=12 HEAD))
+		$(if $(RECORD),-record $(RESULTS_FILE) -commit $$(git rev-parse --short=12 HEAD))
 
 .PHONY: fuzz
 fuzz: ## Run every fuzzer in turn (TIME=30s for each, FOCUS=regexp, RECORD=1)
 	@TIME=$(TIME) FOCUS='$(FOCUS)' RECORD=$(RECORD) hack/fuzz.sh
 
 .PHONY: nightly
-nightly: ## Run every test in full and update docs/reference/reliability.md (STEPS=regexp; resumes after an interruption)
+nightly: ## Run every test in full and update test/results (STEPS=regexp; resumes after an interruption)
 	@hack/nightly.sh
 
 ##@ Benchmarks
 
 .PHONY: bench
-bench: ## Measure this beside its peers in one run and update docs/reference/performance.md (ARGS='-only regexp …' for some rows, printed only; ARGS=-h)
+bench: ## Measure this beside its peers in one run and update test/results (ARGS='-only regexp …' for some rows, printed only; ARGS=-h)
 	@hack/setup.sh go
 	@$(PROGRESS) "building the benchmark" go build -C test/bench -o $(abspath bin/bench) .
-	@binaries=$$(hack/conda-tool.sh rabbitmq-server=4.2.5); WORKPULLING_RABBITMQ_BINARIES=$$binaries bin/bench $(or $(ARGS),-explain -write docs/reference/performance.md)
+	@binaries=$$(hack/conda-tool.sh rabbitmq-server=4.2.5); WORKPULLING_RABBITMQ_BINARIES=$$binaries bin/bench $(or $(ARGS),-explain -write $(RESULTS_FILE))
 
 .PHONY: bench-smoke
 bench-smoke: ## See that the benchmark works, with the rows that need no server (2 s of load)
@@ -330,12 +331,12 @@ bench-operator: cluster-bin ## Measure the operator with a thousand workers on a
 		-run TestAThousandWorkers -args $(ARGS)
 
 .PHONY: bench-elastic
-bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs, and update docs/reference/elastic-benchmark.md (SCENARIO=elastic, slow-start, broken-worker or start; ARGS=-h; with ARGS, printed only)
+bench-elastic: workpulling cluster-bin $(HELM) ## Compare a pool with Deployments and Jobs, and update test/results (SCENARIO=elastic, slow-start, broken-worker or start; ARGS=-h; with ARGS, printed only)
 	@hack/setup.sh cluster brokers
 	@$(PROGRESS) "building the elastic benchmark" go build -C test/elastic -o $(abspath bin/elastic) .
 	@$(PROGRESS) "building its worker" go build -C test/elastic -o $(abspath bin/elastic-worker) ./worker
 	@for scenario in $(or $(SCENARIO),elastic $(if $(ARGS),,slow-start broken-worker start)); do \
-		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic -scenario $$scenario $(or $(ARGS),-write docs/reference/elastic-benchmark.md); \
+		WORKPULLING_CLUSTER_BIN=$(abspath $(CLUSTER)) HELM=$(HELM) bin/elastic -scenario $$scenario $(or $(ARGS),-write $(RESULTS_FILE)); \
 	done
 
 .PHONY: bench-console
@@ -382,7 +383,7 @@ proto: $(BUF) $(PROTOC_GEN_GO) $(PROTOC_GEN_GO_GRPC) ## Generate the wire schema
 	@$(BUF) build --path runtime/protocol/app --as-file-descriptor-set --exclude-source-info -o examples/python-grpc/app.binpb
 
 .PHONY: docs
-docs: ## Generate the reference docs
+docs: ## Generate the reference docs, and fill in the figures of test/results
 	@go run ./hack/refdoc
 	@go run ./runtime/simulation/cmd/sim -classes docs/design/testing.md
 

@@ -5,7 +5,7 @@
 #
 #   TIME=30s     how long each runs, or how often (20000x)
 #   FOCUS=regexp only fuzzers whose package or name matches
-#   RECORD=1     also replace the fuzzing section of docs/reference/reliability.md
+#   RECORD=1     also replace the fuzzing section of test/results/results.yaml
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
@@ -46,6 +46,6 @@ fi
 printf '%d executions in all\n' "$total"
 if [ -n "${RECORD:-}" ]; then
 	printf 'Fuzzers: %d. Executions: %d. Failed: %s.\n' "$ran" "$total" "${failed[*]:-none}" |
-		go run ./hack/docsection docs/reference/reliability.md fuzzing "make fuzz TIME=$time${FOCUS:+ FOCUS=$FOCUS}"
+		go run ./hack/docsection test/results/results.yaml fuzzing "make fuzz TIME=$time${FOCUS:+ FOCUS=$FOCUS}"
 fi
 [ "${#failed[@]}" -eq 0 ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # nightly.sh runs every test in full, as the steps at the end of this file, and records their
-# results in docs/reference/reliability.md. A step that fails does not stop the others. A step that
+# results in test/results/results.yaml. A step that fails does not stop the others. A step that
 # has passed at this commit is skipped, so an interrupted run resumes.
 #
 #   STEPS=regexp     run only the steps with such a name; the others keep their last result
@@ -17,9 +17,9 @@ state=${XDG_CACHE_HOME:-$HOME/.cache}/workpulling/nightly
 first_release=6f750452af354ada396295f6a1c0d2568180b71d
 second_release=f4f183cee63470f14a292d60334d04ee01fe63ac
 third_release=1cc2584882d18b546472a1e3861dbce424548cce
-page=docs/reference/reliability.md
+results=test/results/results.yaml
 mkdir -p "$state"
-recorded=$(sed -n '/<!-- nightly/,$p' "$page") # for the steps that have not run on this machine
+recorded=$(sed -n '/^nightly:/,/^[a-z]/s/^ *//p' "$results") # for the steps that have not run on this machine
 names=()
 failed=()
 
@@ -55,14 +55,14 @@ step unit env WORKPULLING_REQUIRE_POSTGRES=1 bash -c 'hack/setup.sh postgres && 
 step seeds make sweep SEEDS="${SEEDS:-1000000}"
 step mutants make mutants RECORD=1
 step fuzz make fuzz TIME="${FUZZ_TIME:-5m}" RECORD=1
-step crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$page"
+step crash make crash DURATION="${CRASH_DURATION:-10m}" RESULTS="$results"
 step memory make test-memory
 step soak env CLUSTER_NAME=workpulling-soak DOCUMENTS="${SOAK_DOCUMENTS:-60000}" bash -c 'trap "make cluster-down" EXIT; make demo'
 step lagging-caches go test ./controllers/pool -timeout 1h -run TestNoCacheMakesAWorkerTooMany -lagging-seeds 200
 step full-volume go test ./runtime/queue/local -timeout 1h -run TestLargeFullVolumeDrains -drain-volume 128
 step race make test-race
 step integration make test-integration
-step chaos make chaos MINUTES="${CHAOS_MINUTES:-35}" RESULTS="$page"
+step chaos make chaos MINUTES="${CHAOS_MINUTES:-35}" RESULTS="$results"
 step cluster make test-cluster
 # The end-to-end suite takes hours, so it has three parts that can be repeated separately.
 faults='outage || fencing || partition || certs || uninstall'
@@ -88,8 +88,9 @@ step oldest-kubernetes make test-oldest-kubernetes
 step helm4 make test-helm4
 step microbench make microbench
 
-table | go run ./hack/docsection "$page" nightly
-echo "updated $page; the logs are in $state" >&2
+table | go run ./hack/docsection "$results" nightly
+make docs
+echo "updated $results and its pages; the logs are in $state" >&2
 if [ "${#failed[@]}" -gt 0 ]; then
 	echo "✗ these steps failed: ${failed[*]}" >&2
 	exit 1

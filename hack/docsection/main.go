@@ -1,7 +1,7 @@
-// Command docsection lets a script replace its section of a results page with standard input.
+// Command docsection lets a script replace its section of a results file with standard input.
 // COMMAND, if given, is how to repeat the measurement, and opens the section with the commit.
 //
-//	go run ./hack/docsection PAGE SECTION [COMMAND] <text
+//	go run ./hack/docsection FILE SECTION [COMMAND] <text
 package main
 
 import (
@@ -22,7 +22,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 2 && len(args) != 3 {
-		return errors.New("usage: docsection PAGE SECTION [COMMAND] <text")
+		return errors.New("usage: docsection FILE SECTION [COMMAND] <text")
 	}
 	text, err := io.ReadAll(os.Stdin)
 	if err != nil {

@@ -3,7 +3,7 @@
 //
 //	go run . -list                                    the rows
 //	go run . -only 'direct-memory/flood/256B/4w'      one of them
-//	go run . -write ../../docs/reference/performance.md         all of them, about forty minutes
+//	go run . -write ../results/results.yaml                     all of them, about forty minutes
 //	go run . -only '^direct-local$' -backlogs 1000,10000000     over a backlog
 //	go run . -only '^direct-local$' -soak 30m                   at a fixed rate, to see that memory stays flat
 //

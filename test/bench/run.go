@@ -41,7 +41,7 @@ func parse(arguments []string) (options, error) {
 	flags.IntVar(&o.runs, "runs", 5, "runs of each row, interleaved; the table has their medians")
 	flags.IntVar(&o.workerProcesses, "worker-processes", 1, "in how many processes the workers run")
 	flags.StringVar(&o.format, "o", "markdown", "markdown or json")
-	flags.StringVar(&o.file, "write", "", "also replace the section for this measurement in a page, such as docs/reference/performance.md")
+	flags.StringVar(&o.file, "write", "", "also replace the section for this measurement in a file, such as test/results/results.yaml")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "directory on the disk to measure; a short path, for the sockets below it")
 	flags.StringVar(&o.profiles, "profiles", "", "write CPU and allocation profiles of each process into this directory")
 	flags.BoolVar(&o.explain, "explain", false, "run the compared rows of this project once more with CPU profiles, and report the largest shares")
@@ -197,7 +197,10 @@ func publish(o options, arguments []string, machine report.Machine, results []re
 	} else {
 		fmt.Println(strings.TrimSpace(smallText + "\n" + largeText))
 	}
-	return errors.Join(o.record("benchmark", smallText), o.record("large", largeText))
+	return errors.Join(
+		o.record("benchmark", documentOf(small).Summary()), o.record("benchmark-rows", smallText),
+		o.record("large", documentOf(large).Summary()), o.record("large-rows", largeText),
+	)
 }
 
 // command is how to repeat an invocation. Make would swallow a single $, and its shell would
@@ -216,7 +219,7 @@ func command(arguments []string) string {
 	return line
 }
 
-// record replaces a section of the page that -write names. Empty text leaves the section alone.
+// record replaces a section of the file that -write names. Empty text leaves the section alone.
 func (o options) record(section, text string) error {
 	if o.file == "" || text == "" {
 		return nil

@@ -27,7 +27,7 @@ var (
 	every   = flag.Duration("every", 1500*time.Millisecond, "mean time between faults")
 	rate    = flag.Float64("rate", 300, "jobs a second at most")
 	workers = flag.Int("workers", 4, "worker pods; one of them is spared")
-	results = flag.String("results", "", "replace each test's section of this page, such as docs/reference/reliability.md")
+	results = flag.String("results", "", "replace each test's section of this file, such as test/results/results.yaml")
 	keep    = flag.String("keep", "", "leave logs and ledgers in this directory")
 )
 
@@ -228,7 +228,7 @@ func checkQueue(ctx context.Context, t *testing.T, q queue.WorkQueue, f *figures
 	}
 }
 
-// writeResults replaces the test's section of the results page, if one was asked for.
+// writeResults replaces the test's section of the results file, if one was asked for.
 func writeResults(t *testing.T, section, text string) {
 	t.Helper()
 	if *results == "" {

@@ -64,7 +64,7 @@ func command(ctx context.Context) error {
 	})
 	flag.StringVar(&o.worker, "worker", "bin/elastic-worker", "the static program built from test/elastic/worker")
 	from := flag.String("from", "", "report this record.json of an earlier run instead of running")
-	page := flag.String("write", "", "put the table into this page, and the plot into ../images/elastic.svg")
+	results := flag.String("write", "", "put the table into this results file, and the plot into docs/images/elastic.svg")
 	flag.Parse()
 	if o.scale <= 0 || o.window < 0 || flag.NArg() > 0 {
 		return errors.New("-scale must be positive, -window must not be negative, and there are no arguments; see -h")
@@ -75,7 +75,7 @@ func command(ctx context.Context) error {
 			return err
 		}
 	}
-	return report(ctx, o, *from, *page)
+	return report(ctx, o, *from, *results)
 }
 
 func chooseSystems(names string) (chosen []system, err error) {
@@ -140,8 +140,8 @@ func measure(ctx context.Context, o options) (path string, err error) {
 	return path, os.WriteFile(path, data, 0o644)
 }
 
-// report prints the table of a record, and writes the table and the plot if there is a page.
-func report(ctx context.Context, o options, path, page string) error {
+// report prints the table of a record, and writes the table and the plot if there is a results.
+func report(ctx context.Context, o options, path, results string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -169,17 +169,17 @@ func report(ctx context.Context, o options, path, page string) error {
 		return err
 	}
 	fmt.Print(table)
-	if page == "" {
+	if results == "" {
 		return nil
 	}
-	if err := docgen.Replace(page, r.Scenario, table); err != nil || r.Scenario != scenarioElastic {
+	if err := docgen.Replace(results, r.Scenario, table); err != nil || r.Scenario != scenarioElastic {
 		return err
 	}
 	svg, err := r.plot()
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(filepath.Dir(page), "..", "images", "elastic.svg"), svg, 0o644)
+	return os.WriteFile(filepath.Join("docs", "images", "elastic.svg"), svg, 0o644)
 }
 
 func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }

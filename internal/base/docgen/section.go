@@ -3,6 +3,9 @@
 //
 //	<!-- NAME: optional note for the page's editors -->
 //	<!-- end of NAME -->
+//
+// Measurements are sections of a results file instead: a .yaml file that maps names to texts. Read
+// and Replace accept either kind of file, and Render fills a page from a results file.
 package docgen
 
 import (
@@ -18,6 +21,10 @@ import (
 
 // Read returns the text of a section, and whether the page exists and has the section.
 func Read(path, name string) (text string, found bool, err error) {
+	if isResultsFile(path) {
+		results, err := readResults(path)
+		return strings.TrimSpace(results[name]), results[name] != "", err
+	}
 	p, err := split(path, name)
 	return strings.TrimSpace(p.section), p.found, err
 }
@@ -25,6 +32,9 @@ func Read(path, name string) (text string, found bool, err error) {
 // Replace makes text the content of a section. It creates a missing page, and adds a missing
 // section at the end of the page.
 func Replace(path, name, text string) error {
+	if isResultsFile(path) {
+		return replaceResult(path, name, text)
+	}
 	p, err := split(path, name)
 	if err != nil {
 		return err
@@ -54,7 +64,10 @@ func split(path, name string) (page, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return page{}, fmt.Errorf("reading section %q: %w", name, err)
 	}
-	text := string(raw)
+	return splitText(path, string(raw), name)
+}
+
+func splitText(path, text, name string) (page, error) {
 	begin := regexp.MustCompile(`(?m)^<!-- ` + regexp.QuoteMeta(name) + `:.*\n`).FindStringIndex(text)
 	end := strings.Index(text, endMarker(name))
 	switch {

@@ -39,7 +39,7 @@ func main() {
 	flag.Uint64Var(&a.seeds, "seeds", 20000, "within how many seeds the simulator must find a mutant")
 	flag.IntVar(&a.parallel, "parallel", runtime.GOMAXPROCS(0), "how many to try at a time")
 	flag.DurationVar(&a.limit, "limit", 20*time.Minute, "how long one mutant may take")
-	flag.StringVar(&a.record, "record", "", "summarize the verdicts in this page, and skip the mutants that it records as found at this commit")
+	flag.StringVar(&a.record, "record", "", "summarize the verdicts in this results file, and skip the mutants that it records as found at this commit")
 	flag.StringVar(&a.commit, "commit", "?", "with -record: the commit to name")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)

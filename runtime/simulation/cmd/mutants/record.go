@@ -11,11 +11,11 @@ import (
 
 const (
 	mutantsSection = "mutants"
-	// The section ends with a comment that holds the progress as JSON.
-	progressPrefix, progressSuffix = "<!-- progress ", " -->"
+	// progressSection holds the progress as JSON. No page shows it.
+	progressSection = "mutants-progress"
 )
 
-// record keeps a summary of the verdicts in a page. It writes the page after each verdict, so that
+// record keeps a summary of the verdicts in a results file. It writes after each verdict, so that
 // an interrupted run resumes: a mutant that was found at the same commit is not tried again.
 type record struct {
 	path string
@@ -34,15 +34,15 @@ type progress struct {
 	MaxSeeds uint64 `json:"maxSeeds"`
 }
 
-// openRecord reads the progress from a page, and discards it if it belongs to another commit.
+// openRecord reads the progress, and discards it if it belongs to another commit.
 func openRecord(path, commit string, all []mutant) (*record, error) {
-	text, _, err := docgen.Read(path, mutantsSection)
+	saved, found, err := docgen.Read(path, progressSection)
 	if err != nil {
 		return nil, err
 	}
 	r := &record{path: path, all: all}
-	if _, saved, ok := strings.Cut(text, progressPrefix); ok {
-		if err := json.Unmarshal([]byte(strings.TrimSuffix(saved, progressSuffix)), &r.progress); err != nil {
+	if found {
+		if err := json.Unmarshal([]byte(saved), &r.progress); err != nil {
 			return nil, fmt.Errorf("reading the progress in %s: %w", path, err)
 		}
 	}
@@ -56,7 +56,7 @@ func openRecord(path, commit string, all []mutant) (*record, error) {
 // the run fails again.
 func (r *record) found(m mutant) bool { return r.progress.Found[m.number] }
 
-// note adds one verdict to the page.
+// note adds one verdict to the file.
 func (r *record) note(m mutant, v verdict) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,7 +69,10 @@ func (r *record) note(m mutant, v verdict) error {
 		return fmt.Errorf("encoding the progress: %w", err)
 	}
 	origin := docgen.Provenance("make mutants RECORD=1", r.progress.Commit)
-	return docgen.Replace(r.path, mutantsSection, origin+r.summary()+"\n"+progressPrefix+string(saved)+progressSuffix)
+	if err := docgen.Replace(r.path, mutantsSection, origin+r.summary()); err != nil {
+		return err
+	}
+	return docgen.Replace(r.path, progressSection, string(saved))
 }
 
 // summary counts the two kinds apart: what a named test finds says nothing about the simulator.

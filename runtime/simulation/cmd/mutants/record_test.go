@@ -9,14 +9,14 @@ import (
 
 // A run that goes on tries again what was not found, or was found at another commit: a survivor does not pass by being tried twice.
 func TestOnlyWhatWasFoundIsNotTriedAgain(t *testing.T) {
-	page := filepath.Join(t.TempDir(), "mutants.md")
+	file := filepath.Join(t.TempDir(), "results.yaml")
 	all := []mutant{
 		{number: "001"}, {number: "002"}, {number: "003"}, {number: "004"}, {number: "005"},
 		{number: "006", tests: []string{"./queue"}},
 	}
 	note := func(commit, number string, v verdict) {
 		t.Helper()
-		r, err := openRecord(page, commit, all)
+		r, err := openRecord(file, commit, all)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,7 +29,7 @@ func TestOnlyWhatWasFoundIsNotTriedAgain(t *testing.T) {
 	note("new", "003", verdict{by: "nothing", seeds: 6000})
 	note("new", "004", verdict{err: filepath.ErrBadPattern})
 	note("new", "006", verdict{found: true, by: "TestQueue"})
-	r, err := openRecord(page, "new", all)
+	r, err := openRecord(file, "new", all)
 	if err != nil {
 		t.Fatal(err)
 	}

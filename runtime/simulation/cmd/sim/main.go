@@ -46,7 +46,7 @@ func main() {
 	flag.BoolVar(&a.verbose, "v", false, "with -seed: print the whole trace")
 	flag.IntVar(&a.parallel, "parallel", runtime.GOMAXPROCS(0), "how many seeds to run at a time")
 	flag.StringVar(&a.classes, "classes", "", "write the table of misfortunes into this file, between its markers, and run nothing")
-	flag.StringVar(&a.record, "record", "", "continue after the seeds that this page records, and update its section")
+	flag.StringVar(&a.record, "record", "", "continue after the seeds that this results file records, and update its section")
 	flag.StringVar(&a.commit, "commit", "?", "with -record: the commit to name")
 	flag.BoolVar(&a.quiet, "quiet", false, "show no progress")
 	flag.IntVar(&a.lines, "lines", 200, "how many lines of trace to print of a violation")

@@ -11,7 +11,7 @@ import (
 	"github.com/workpulling/workpulling/runtime/simulation"
 )
 
-// chunk is how many seeds run between two updates of the page, and so the most that an
+// chunk is how many seeds run between two updates of the file, and so the most that an
 // interrupted sweep loses.
 const chunk = 5000
 
@@ -22,7 +22,7 @@ const (
 
 var lastRecordedSeed = regexp.MustCompile(`Seeds 1 to ([\d,]+) `)
 
-// sweep runs the seeds after those that the page records, and updates the page after each chunk.
+// sweep runs the seeds after those that the file records, and updates the file after each chunk.
 func sweep(path, commit string, options simulation.Options, a arguments) int {
 	first, err := nextSeed(path, commit)
 	if err != nil {
@@ -47,7 +47,7 @@ func sweep(path, commit string, options simulation.Options, a arguments) int {
 	return 0
 }
 
-// nextSeed returns the first seed after those that the page records for this commit. A seed
+// nextSeed returns the first seed after those that the file records for this commit. A seed
 // describes another scenario at another commit, so the sweep then starts again at 1.
 func nextSeed(path, commit string) (uint64, error) {
 	text, _, err := docgen.Read(path, seedsSection)

@@ -29,7 +29,7 @@ type Setting struct {
 // minShare is the smallest share of a CPU profile that the document names.
 const minShare = 0.10
 
-// Markdown returns the benchmark's section of the performance page, or "" without results.
+// Markdown returns all figures and the descriptions of the systems, or "" without results.
 func (d Document) Markdown() string {
 	out := new(strings.Builder)
 	out.WriteString(d.Figures())
@@ -39,14 +39,24 @@ func (d Document) Markdown() string {
 	return out.String()
 }
 
-// Figures is Markdown without the descriptions of the systems.
-func (d Document) Figures() string {
+// Summary returns the command, the machine and the ratios, which the performance page shows.
+func (d Document) Summary() string {
 	if len(d.Results) == 0 {
 		return ""
 	}
 	out := new(strings.Builder)
 	out.WriteString(d.Machine.provenance(d.Command))
 	d.ratios(out)
+	return out.String()
+}
+
+// Figures is Markdown without the descriptions of the systems.
+func (d Document) Figures() string {
+	if len(d.Results) == 0 {
+		return ""
+	}
+	out := new(strings.Builder)
+	out.WriteString(d.Summary())
 	d.flood(out)
 	d.timed(out, trial.Paced, "Latency", "Jobs arrive at a fixed rate. Latency runs from a job's scheduled time to the call of its handler.")
 	d.timed(out, trial.Single, "Serial submissions", "One caller waits until each job is stored before it submits the next. Times are those of the call.")
@@ -72,9 +82,9 @@ func (d Document) ratios(out *strings.Builder) {
 		c := r.Comparison
 		ours, _, _ := strings.Cut(c.Ours, "/")
 		reference, _, _ := strings.Cut(c.Reference, "/")
-		rows = append(rows, []string{c.Load, ours, reference, string(c.Of), docgen.Rounded(r.Ratio)})
+		rows = append(rows, []string{c.Load, ours + ": " + c.Of.text(r.Ours), reference + ": " + c.Of.text(r.Reference), string(c.Of), docgen.Rounded(r.Ratio)})
 	}
-	table(out, "### Ratios\n\nWorkpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.",
+	table(out, "A ratio is Workpulling's figure divided by the reference's. Higher is better for jobs/s, lower for latency and CPU.",
 		[]string{"Load", "Workpulling", "Reference", "Figure", "Ratio"}, rows)
 }
 

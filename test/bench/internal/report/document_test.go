@@ -33,7 +33,7 @@ func TestDocument(t *testing.T) {
 	text := d.Markdown()
 	for _, want := range []string{
 		"go run . -runs 3", "A CPU, 2 cores",
-		"| full | ours | peer | jobs/s | 2.0 |",
+		"| full | ours: 1,200,000 | peer: 620,000 | jobs/s | 2.0 |",
 		"Payload: 256 B. Workers: 4.", "| ours | 1,200,000 | 1,000–2,000,000 | 1.5 µs |",
 		"| System | 4096 B × 16 |\n|---|---|\n| ours | 5,000 |",
 		"| loser | failed: job 7 was lost |",

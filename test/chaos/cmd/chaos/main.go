@@ -46,7 +46,7 @@ func run(ctx context.Context) (code int, err error) {
 	flag.BoolVar(&options.Claim, "claim", false, "enter a job into the books that was never sent: the run has to fail")
 	format := flag.String("o", "text", "text or json, on standard output")
 	again := flag.String("judge", "", "make no run, and judge that of this directory again")
-	results := flag.String("results", "", "after a run, replace the chaos section of this page, such as docs/reference/reliability.md")
+	results := flag.String("results", "", "after a run, replace the chaos section of this file, such as test/results/results.yaml")
 	flag.Parse()
 	if *format != "text" && *format != "json" {
 		return broken, fmt.Errorf("-o is %q: want text or json", *format)
