@@ -14,7 +14,7 @@ const repository = "../.."
 
 // Every id has its row, and every test that a row names is there. Whether the tests pass is for `make contract`.
 func TestPage(t *testing.T) {
-	page := filepath.Join(repository, "docs", "design", "contract.md")
+	page := filepath.Join(repository, "hack", "contract", "README.md")
 	rows, err := readTable(page)
 	if err != nil {
 		t.Fatal(err)

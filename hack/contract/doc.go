@@ -1,4 +1,4 @@
-// Command contract checks docs/design/contract.md, the table of everything that the contract asks for: that no id is missing, that each is
+// Command contract checks hack/contract/README.md, the table of everything that the contract asks for: that no id is missing, that each is
 // shown by a test or decided otherwise, and that every test that is named exists, runs and passes. A test that is skipped shows nothing.
 // It runs no test itself: it reads the results that `make test-all` has written.
 //

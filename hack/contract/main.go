@@ -22,7 +22,7 @@ func main() {
 
 // run checks the page of a repository.
 func run(root, resultsFile string, out io.Writer) error {
-	page := filepath.Join(root, "docs", "design", "contract.md")
+	page := filepath.Join(root, "hack", "contract", "README.md")
 	rows, err := readTable(page)
 	if err != nil {
 		return err

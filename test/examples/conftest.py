@@ -48,7 +48,7 @@ class Example:
         # The guides' commands prefer a cluster to a run.
         self.env["KUBECONFIG"] = os.devnull
         self.env.pop("KUBERNETES_SERVICE_HOST", None)
-        self._guide = ROOT / f"docs/get-started/{name}.md"
+        self._guide = ROOT / f"examples/{name}/README.md"
         self._log = tmp / "log"
         self._log.touch()
         self._cleanup = cleanup
@@ -58,7 +58,7 @@ class Example:
         """Returns the one code block of the example's guide that contains text."""
         blocks = re.findall(r"^```\w*\n(.*?)^```", self._guide.read_text(), re.DOTALL | re.MULTILINE)
         found = [block for block in blocks if text in block]
-        assert len(found) == 1, f"{len(found)} blocks of {self._guide.name} contain {text!r}"
+        assert len(found) == 1, f"{len(found)} blocks of {self._guide} contain {text!r}"
         return found[0]
 
     def sh(self, script, code=0):
