@@ -14,8 +14,8 @@ type ControllerConfig struct {
 	RetryInterval time.Duration
 	// DeliveryConfirmation sends DeliveryConfirmed to endpoints that ask (off; G-110).
 	DeliveryConfirmation bool
-	// BacklogJobs and BacklogBytes bound what is admitted while no worker has demand (1,000,000 and 1 GiB); both 0 is the
-	// seeds' strict rule: no demand, no grant.
+	// BacklogJobs and BacklogBytes bound what is admitted while no worker has demand (1,000,000 and 1 GiB).
+	// If both are 0, a submitter gets a grant only while a worker has demand for the job.
 	BacklogJobs  int
 	BacklogBytes int64
 	// MaxPayloadBytes refuses larger payloads at the door (1 MiB).

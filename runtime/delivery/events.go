@@ -64,7 +64,8 @@ type (
 		Owned bool
 		Err   error
 	}
-	// ProducerAttached opens an endpoint that wants at most MaxCredits open tokens (1 gives the seeds' one-at-a-time handshake).
+	// ProducerAttached opens an endpoint that wants at most MaxCredits open tokens.
+	// With 1, the endpoint gets its next token only when its last submission is complete.
 	ProducerAttached struct {
 		Conn       ConnID
 		MaxCredits int
