@@ -35,7 +35,7 @@ func TestManual(t *testing.T) {
 		"README": {"README.md"},
 		"quickstart": {
 			"docs/get-started/quickstart.md", "docs/guides/jobs.md ## Requests",
-			"docs/guides/scheduling.md ## Start time", "docs/guides/dead-letters.md ## Selecting",
+			"docs/guides/scheduling.md ## Start time", "docs/guides/retries.md ### Selecting",
 		},
 		"writing-apps": {"docs/guides/writing-apps.md ## The request"},
 		"tasks":        {"docs/guides/tasks.md ## Names", "docs/guides/testing.md ## Run captured"},
@@ -67,6 +67,9 @@ func (r *reader) follow(page, end string) {
 	content, err := os.ReadFile(filepath.Join("..", "..", page))
 	r.Expect(err).NotTo(HaveOccurred())
 	text := string(content)
+	if _, local, found := strings.Cut(text, "\n## Your own code\n"); found {
+		text = local // test/e2e follows the README's part on a cluster
+	}
 	if end != "" {
 		r.Expect(text).To(ContainSubstring(end))
 		text, _, _ = strings.Cut(text, end)
