@@ -1,4 +1,4 @@
-# Files in a bucket: each S3 notification in an SQS queue is a job. docs/get-started/bucket.md walks through it.
+# Files in a bucket: each S3 notification in an SQS queue is a job. README.md walks through it.
 #
 #   workpulling run -f flow.yaml
 apiVersion: workpulling.dev/v1alpha1

@@ -1,4 +1,4 @@
-"""Compresses each object that arrives in an S3 bucket. docs/get-started/bucket.md walks through it."""
+"""Compresses each object that arrives in an S3 bucket. README.md walks through it."""
 
 import gzip
 import json

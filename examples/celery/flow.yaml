@@ -1,5 +1,5 @@
 # The tasks of a Django app: one flow in place of Celery's broker and result backend, and one pool in place of its workers.
-# docs/get-started/celery.md walks through it.
+# README.md walks through it.
 #
 #   workpulling run -f flow.yaml
 apiVersion: workpulling.dev/v1alpha1

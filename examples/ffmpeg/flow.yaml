@@ -1,5 +1,5 @@
 # FFmpeg as a worker: each job is an audio file, and its result is that file in Opus.
-# docs/get-started/ffmpeg.md walks through it.
+# README.md walks through it.
 #
 #   workpulling run -f examples/ffmpeg
 apiVersion: workpulling.dev/v1alpha1

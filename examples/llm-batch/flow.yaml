@@ -1,4 +1,4 @@
-# An LLM batch on an unmodified llama-server. docs/get-started/llm-batch.md walks through it.
+# An LLM batch on an unmodified llama-server. README.md walks through it.
 #
 #   workpulling run -f flow.yaml
 apiVersion: workpulling.dev/v1alpha1

@@ -1,4 +1,4 @@
-# OCR of scanned PDFs: a job is the name of a file in a shared directory. docs/get-started/ocr.md walks through it.
+# OCR of scanned PDFs: a job is the name of a file in a shared directory. README.md walks through it.
 #
 #   workpulling run -f flow.yaml
 apiVersion: workpulling.dev/v1alpha1

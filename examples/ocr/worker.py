@@ -1,4 +1,4 @@
-"""Reads a scanned PDF with Tesseract. docs/get-started/ocr.md walks through it.
+"""Reads a scanned PDF with Tesseract. README.md walks through it.
 
 A document exceeds the limit of a payload, and its text that of a checkpoint. Both are therefore files in a
 directory that submitters and workers share, and the job and the checkpoint only point into them.

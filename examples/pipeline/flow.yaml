@@ -1,4 +1,4 @@
-# Three flows that split a document, process its pages and join them. docs/get-started/pipeline.md walks through it.
+# Three flows that split a document, process its pages and join them. README.md walks through it.
 #
 #   workpulling run -f flow.yaml
 apiVersion: workpulling.dev/v1alpha1

@@ -9,6 +9,7 @@ import os from "node:os";
 import path from "node:path/posix";
 
 const INDEX = "docs/README.md";
+const CONTRIBUTORS = "For contributors";
 const IMAGE = /\.(png|jpg|gif|svg)$/;
 const LINK = /(<(?:a|img)\b[^>]*? (?:href|src)=")([^"]*)"/g;
 const EXTERNAL = /^([a-z]+:|\/\/)/;
@@ -30,8 +31,17 @@ function write(file, content) {
   fs.writeFileSync(file, content);
 }
 
-// tableOfContents has a section for each folder of docs. Pages and sections are in the order in which the index first
-// links to them below its introduction, and pages that it lacks come last.
+// sectionOf returns the title under which the navigation lists a page.
+function sectionOf(page) {
+  if (page.startsWith("examples/")) return "Tutorials";
+  if (/^(charts|config)\//.test(page)) return "Reference";
+  const folder = page.match(/^docs\/([^/]+)\//)?.[1];
+  if (!folder || folder === "design") return CONTRIBUTORS;
+  return folder[0].toUpperCase() + folder.slice(1).replaceAll("-", " ");
+}
+
+// tableOfContents puts pages and sections in the order in which the index first links to them below its introduction.
+// Pages that it lacks come last, and those for contributors stand apart.
 function tableOfContents() {
   const lists = read(INDEX).replace(/^.*?\n## /s, "");
   const listed = [...lists.matchAll(/\]\(([^)#]+)/g)].map(([, target]) => path.join("docs", target));
@@ -41,22 +51,13 @@ function tableOfContents() {
 
   const entry = (page) => `[${read(page).match(/^# (.*)/m)?.[1] ?? page}](${page})`;
   const sections = new Map();
-  const others = [];
   for (const page of ordered) {
-    const folder = page.match(/^docs\/([^/]+)\//)?.[1];
-    if (folder) {
-      const title = folder[0].toUpperCase() + folder.slice(1).replaceAll("-", " ");
-      sections.set(title, [...(sections.get(title) ?? []), page]);
-    } else {
-      others.push(page);
-    }
+    const title = sectionOf(page);
+    sections.set(title, [...(sections.get(title) ?? []), `  - ${entry(page)}`]);
   }
-  sections.set("Repository", others);
-
-  const lines = [`- ${entry("README.md")}`, `- ${entry(INDEX)}`];
-  for (const [title, members] of sections) {
-    lines.push(`- [${title}]()`, ...members.map((page) => `  - ${entry(page)}`));
-  }
+  const section = (title) => [`- [${title}]()`, ...(sections.get(title) ?? [])];
+  const forUsers = [...sections.keys()].filter((title) => title !== CONTRIBUTORS);
+  const lines = [`- ${entry("README.md")}`, `- ${entry(INDEX)}`, ...forUsers.flatMap(section), "\n---\n", ...section(CONTRIBUTORS)];
   return lines.join("\n");
 }
 

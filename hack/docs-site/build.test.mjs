@@ -15,8 +15,11 @@ function build(t, text) {
     "README.md": `# Home\n\n${text}`,
     "config/flow.yaml": "name: <flow>",
     "docs/README.md": "# Index\n\n## Guides\n\n[Listed](guides/listed.md)",
+    "docs/design/inside.md": "# Inside",
     "docs/guides/added.md": "# Added",
     "docs/guides/listed.md": "# Listed\n\n## The `run` command",
+    "examples/ocr/README.md": "# OCR",
+    "hack/README.md": "# Tools",
     "ignored.txt": "",
   })) {
     fs.mkdirSync(path.dirname(path.join(cwd, file)), { recursive: true });
@@ -36,8 +39,8 @@ test("links lead to headings, files and folders", (t) => {
   assert.match(site.read("source/config/flow.yaml.html"), /name: &#60;flow>/);
 });
 
-test("a page that the index lacks comes last in its section", (t) => {
-  assert.match(build(t, "").read("toc.html"), /Guides.*listed.html.*added.html/s);
+test("a page that the index lacks comes last in its section, and the design comes after the tutorials", (t) => {
+  assert.match(build(t, "").read("toc.html"), /Guides.*listed.html.*added.html.*Tutorials.*ocr.*For contributors.*inside.html/s);
 });
 
 test("each broken link is reported", (t) => {

@@ -63,18 +63,35 @@ func anchors(t *testing.T, page string) (all []string) {
 	return all
 }
 
-func TestEveryPageIsInTheIndex(t *testing.T) {
-	index := filepath.Join(root, "docs", "README.md")
-	listed := links(t, index)
-	for _, page := range glob(t, "docs/*.md", "docs/*/*.md") {
-		if page != index && !slices.Contains(listed, link{file: page}) {
-			t.Errorf("docs/README.md lacks %s", page)
+func TestEveryPageIsInAnIndex(t *testing.T) {
+	var listed []link
+	for _, index := range glob(t, "docs/README.md", "docs/design/README.md") {
+		listed = append(listed, link{file: index})
+		listed = append(listed, links(t, index)...)
+	}
+	alerts := links(t, filepath.Join(root, "docs", "operate", "monitoring.md"))
+	for _, page := range glob(t, "docs/*.md", "docs/*/*.md", "examples/*/README.md") {
+		index := listed
+		if filepath.Base(filepath.Dir(page)) == "runbooks" {
+			index = alerts
+		}
+		if !slices.Contains(index, link{file: page}) {
+			t.Errorf("no index lists %s", page)
+		}
+	}
+}
+
+func TestEveryTestAndToolIsInItsIndex(t *testing.T) {
+	for _, entry := range glob(t, "test/[a-z]*", "hack/[a-z]*") {
+		index := filepath.Join(filepath.Dir(entry), "README.md")
+		if !strings.Contains(prose(t, index), "`"+filepath.Base(entry)+"`") {
+			t.Errorf("%s lacks %s", index, filepath.Base(entry))
 		}
 	}
 }
 
 func TestLinksLeadToAPageAndAHeading(t *testing.T) {
-	for _, page := range glob(t, "*.md", "docs/*.md", "docs/*/*.md", "charts/*/README.md", "hack/*/README.md") {
+	for _, page := range glob(t, "*.md", "docs/*.md", "docs/*/*.md", "charts/*/README.md", "hack/*/README.md", "examples/*/README.md") {
 		for _, l := range links(t, page) {
 			if _, err := os.Stat(l.file); err != nil {
 				t.Errorf("%s: a link leads nowhere: %v", page, err)

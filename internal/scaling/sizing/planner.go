@@ -1,5 +1,5 @@
 // Package sizing decides how many workers a pool with spec.autoscaling has. It does no I/O and reads
-// no clock, so the operator and the simulation run the same code. docs/guides/sizing.md describes the rule.
+// no clock, so the operator and the simulation run the same code. docs/design/scaling.md describes the rule.
 package sizing
 
 import (

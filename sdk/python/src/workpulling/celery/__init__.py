@@ -1,7 +1,7 @@
 # mypy: disable-error-code=import-untyped
 """Importing this module lets Celery use a flow as its broker: Celery("shop", broker="workpulling://shop").
 
-docs/get-started/celery.md in the repository is the manual.
+docs/guides/celery.md in the repository is the manual.
 """
 
 from celery import signals
