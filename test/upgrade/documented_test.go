@@ -65,7 +65,7 @@ func (v *version) shell(ctx context.Context, script string) string {
 // makeInstall runs the `make install` of a page, and waits until the image that it pushed runs.
 func (v *version) makeInstall(ctx context.Context, page, tag, helmArgs string) {
 	GinkgoHelper()
-	command := regexp.MustCompile(`make install[^#\n]*`).FindString(v.documented(page, "make install"))
+	command := regexp.MustCompile(`make install[^#\n]*`).FindString(v.documented(page, "make install IMAGE=registry.example.com"))
 	out := v.shell(ctx, command+` HELM="$HELM" ARCH=`+runtime.GOARCH+" PULL_SECRET="+pullSecret+" TAG="+tag+" HELM_ARGS='"+helmArgs+"'")
 	Expect(out).NotTo(ContainSubstring(sameImageWarning))
 	digest, err := imageRegistry.Digest(imageName, tag)
@@ -79,7 +79,7 @@ func (v *version) makeInstall(ctx context.Context, page, tag, helmArgs string) {
 	v.awaitOperator(ctx)
 }
 
-// installRelease installs the release as its README says.
+// installRelease installs the release as its manual says.
 func installRelease(ctx context.Context) {
 	GinkgoHelper()
 	const withScaler = "--set=scaler.enabled=true,scaler.replicas=1"
@@ -89,7 +89,11 @@ func installRelease(ctx context.Context) {
 		released.sidecarImage = released.image
 		return
 	}
-	released.makeInstall(ctx, "README.md", "released", withScaler)
+	page := "docs/operate/install.md"
+	if _, err := os.Stat(filepath.Join(released.root, page)); err != nil {
+		page = "README.md" // the second release has no such page
+	}
+	released.makeInstall(ctx, page, "released", withScaler)
 
 	By("warning that an upgrade which sets only the tag keeps the pinned image")
 	Expect(current.shell(ctx, upgradeWithoutDigest()+" --dry-run=server")).To(ContainSubstring(sameImageWarning))
