@@ -215,7 +215,7 @@ changes: |
 chaos: |
   `make chaos MINUTES=35 SEED=386497` at commit ee1851a8bd2b, 2 cores, load average 12.09.
 
-  The run passed.
+  The run passed. At this commit, the load had no jobs that run for a minute.
 
   | Flow | Stored | Confirmed | Cancelled | Dead letters | Lost | Reruns after a success | Unexplained reruns |
   |---|--:|--:|--:|--:|--:|--:|--:|
