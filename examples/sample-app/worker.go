@@ -229,7 +229,17 @@ func newStoreClient(base string) *storeClient {
 	return &storeClient{base: base, client: &http.Client{Timeout: 15 * time.Second, Transport: transport}}
 }
 
+// report tries twice, because the store may close an unused connection just as a report is sent on it.
+// The job would then run again, which the tests would blame on the flow.
 func (s *storeClient) report(ctx context.Context, phase string, run Execution) error {
+	err := s.post(ctx, phase, run)
+	if err == nil || errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return s.post(ctx, phase, run)
+}
+
+func (s *storeClient) post(ctx context.Context, phase string, run Execution) error {
 	body, err := json.Marshal(run)
 	if err != nil {
 		return fmt.Errorf("encoding an execution: %w", err)

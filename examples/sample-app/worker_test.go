@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -63,6 +64,24 @@ func TestWorkerAnswers(t *testing.T) {
 	}
 	// The failed ones started and left no effect.
 	if diff := cmp.Diff(Summary{Jobs: 3, Effects: 1, Started: 3, Finished: 1}, l.summary("/s")); diff != "" {
+		t.Errorf("summary (-want +got):\n%s", diff)
+	}
+}
+
+func TestABrokenConnectionToTheStoreRepeatsNoJob(t *testing.T) {
+	l, store, _ := stores(t)
+	var requests atomic.Int32
+	breaking := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, request *http.Request) {
+		store.Config.Handler.ServeHTTP(answer, request)
+		if requests.Add(1)%2 == 1 {
+			panic(http.ErrAbortHandler)
+		}
+	}))
+	defer breaking.Close()
+	if status, _ := deliver(t, &worker{name: "w", store: newStoreClient(breaking.URL)}, "m", "x"); status != http.StatusNoContent {
+		t.Errorf("answered %d", status)
+	}
+	if diff := cmp.Diff(Summary{Jobs: 1, Effects: 1, Started: 1, Finished: 1}, l.summary("/s")); diff != "" {
 		t.Errorf("summary (-want +got):\n%s", diff)
 	}
 }

@@ -114,8 +114,14 @@ func (r *run) effects(ctx context.Context) []harness.Effect {
 // once waits until every job is done and confirmed, and expects that each was started once and knew no attempt before.
 func (r *run) once(ctx context.Context) {
 	GinkgoHelper()
-	Expect(r.finished(ctx).Redelivered).To(BeZero(), "every job is shorter than the drain")
+	r.finished(ctx)
 	for _, e := range r.effects(ctx) {
+		Expect(e.Started).To(Equal(1), func() string {
+			metrics, err := kubectl.PodMetrics(ctx, r.bed.namespace, "documents-producer-0")
+			Expect(err).NotTo(HaveOccurred(), "%+v", e)
+			delays := metrics.Total("workpulling_flow_task_attempts_total", "outcome", "delayed")
+			return fmt.Sprintf("every job is shorter than the drain: %+v; %g tries were delayed", e, delays)
+		})
 		Expect(e.Attempt).To(Equal(1), "going back unstarted is no attempt: %+v", e)
 	}
 	r.bed.settled(ctx, "documents")
