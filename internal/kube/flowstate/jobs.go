@@ -24,7 +24,7 @@ func (f Flow) stall(s *protocolv1.FlowStats) Problem {
 	if s.GetStallMessage() == "" {
 		return Problem{}
 	}
-	remedy := "look at the waiting jobs with " + f.listJobs("", "stored")
+	remedy := "look at the waiting jobs with " + f.listJobs("", "unfinished")
 	if s.GetJobs().GetBlockedKeys() > 0 { // earlier producers report that as a stall
 		remedy = "see " + f.ListDeadLetters()
 	}
@@ -43,7 +43,7 @@ func (f Flow) delays(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonJobsDelayed, "the handlers keep delaying jobs: "+s.GetDelayReason(),
-		"unless that is intended, find what the app waits for with "+f.listJobs("", "stored")+" and in its log, and cancel jobs that can never run")
+		"unless that is intended, find what the app waits for with "+f.listJobs("", "unfinished")+" and in its log, and cancel jobs that can never run")
 }
 
 func (f Flow) timingOut(s *protocolv1.FlowStats) Problem {

@@ -17,7 +17,7 @@ func (f Flow) failingKeys(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonKeysFailing,
 		fmt.Sprintf("the jobs of %s keep failing, and run slowly until one succeeds: %s", someKeys(n, key), s.GetKeyFailure()),
-		"find them with "+f.listJobs(key, "stored")+", then remove the cause or cancel them").about(Subject{Key: key})
+		"find them with "+f.listJobs(key, "unfinished")+", then remove the cause or cancel them").about(Subject{Key: key})
 }
 
 func (f Flow) hungKey(s *protocolv1.FlowStats) Problem {
@@ -27,7 +27,7 @@ func (f Flow) hungKey(s *protocolv1.FlowStats) Problem {
 	}
 	return Warning(v1alpha1.ReasonKeysFailing,
 		fmt.Sprintf("a handler on %s is past its timeout, and can hold up the jobs of %s until it answers or its app restarts", worker, someKeys(1, key)),
-		"find them with "+f.listJobs(key, "stored")+", and restart that worker or change its pool's spec.handler.hangPolicy").
+		"find them with "+f.listJobs(key, "unfinished")+", and restart that worker or change its pool's spec.handler.hangPolicy").
 		about(Subject{Key: key, Worker: worker})
 }
 
@@ -37,7 +37,7 @@ func (f Flow) fullKeys(s *protocolv1.FlowStats) Problem {
 		return Problem{}
 	}
 	return Warning(v1alpha1.ReasonKeysFull, "the jobs of "+someKeys(n, key)+" have reached spec.keys.maxJobs, so further ones are refused",
-		"find them with "+f.listJobs(key, "stored")+" and let them finish or cancel them, or raise the limit").about(Subject{Key: key})
+		"find them with "+f.listJobs(key, "unfinished")+" and let them finish or cancel them, or raise the limit").about(Subject{Key: key})
 }
 
 // BlockedKeys says that strictly ordered jobs wait behind dead letters.

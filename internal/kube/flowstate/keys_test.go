@@ -19,12 +19,12 @@ func TestWarningsNameAKey(t *testing.T) {
 			"find it with `workpulling jobs list f --state dead-lettered --key 'c' -n shop` and redrive or drop it, "+
 				"or set spec.keys.deadLetterPolicy to Skip").about(Subject{Key: "c"}),
 		Warning("KeysFailing", `a handler on w-0 is past its timeout, and can hold up the jobs of key "d" until it answers or its app restarts`,
-			"find them with `workpulling jobs list f --state stored --key 'd' -n shop`, and restart that worker or change its pool's spec.handler.hangPolicy").
+			"find them with `workpulling jobs list f --state unfinished --key 'd' -n shop`, and restart that worker or change its pool's spec.handler.hangPolicy").
 			about(Subject{Key: "d", Worker: "w-0"}),
 		Warning("KeysFailing", `the jobs of key "a" and others keep failing, and run slowly until one succeeds: status 500`,
-			"find them with `workpulling jobs list f --state stored --key 'a' -n shop`, then remove the cause or cancel them").about(Subject{Key: "a"}),
+			"find them with `workpulling jobs list f --state unfinished --key 'a' -n shop`, then remove the cause or cancel them").about(Subject{Key: "a"}),
 		Warning("KeysFull", `the jobs of key "b" have reached spec.keys.maxJobs, so further ones are refused`,
-			"find them with `workpulling jobs list f --state stored --key 'b' -n shop` and let them finish or cancel them, or raise the limit").about(Subject{Key: "b"}),
+			"find them with `workpulling jobs list f --state unfinished --key 'b' -n shop` and let them finish or cancel them, or raise the limit").about(Subject{Key: "b"}),
 	}
 	if diff := cmp.Diff(want, Flow{Name: "f", Namespace: "shop"}.Problems(report)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -40,8 +40,8 @@ func TestAKeyStaysText(t *testing.T) {
 		`a\'b`:      {`key "a\\'b"`, " --key KEY"},
 		"a\u202eb":  {`key "a\u202eb"`, " --key KEY"},
 	} {
-		got := []string{someKeys(1, key), Flow{Name: "f"}.listJobs(key, "stored")}
-		if diff := cmp.Diff([]string{want.text, "`workpulling jobs list f --state stored" + want.flag + "`"}, got); diff != "" {
+		got := []string{someKeys(1, key), Flow{Name: "f"}.listJobs(key, "unfinished")}
+		if diff := cmp.Diff([]string{want.text, "`workpulling jobs list f --state unfinished" + want.flag + "`"}, got); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", key, diff)
 		}
 	}

@@ -47,9 +47,9 @@ func TestAPausedPoolSuggestsARestart(t *testing.T) {
 	const ifBad = "if a service that they need is down, they go on when it is back; " +
 		"if they are bad, cancel them, reject them in the handler, or set spec.redelivery.pausePolicy to Never; "
 	for namespace, want := range map[string]string{
-		"shop": "look at the waiting jobs with `workpulling jobs list f --state stored -n shop`; " + ifBad +
+		"shop": "look at the waiting jobs with `workpulling jobs list f --state unfinished -n shop`; " + ifBad +
 			"if the workers themselves are at fault, replace them with `workpulling rollout restart p -n shop`",
-		"": "look at the waiting jobs with `workpulling jobs list f --state stored`; " + ifBad + "if the workers themselves are at fault, restart the run",
+		"": "look at the waiting jobs with `workpulling jobs list f --state unfinished`; " + ifBad + "if the workers themselves are at fault, restart the run",
 	} {
 		if diff := cmp.Diff(want, Flow{Name: "f", Namespace: namespace}.stall(report).Remedy); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
