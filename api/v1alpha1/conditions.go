@@ -5,10 +5,9 @@ package v1alpha1
 
 // Condition types of a flow
 const (
-	// ConditionReady is True when the object does what its spec asks. For a flow:
-	// jobs are taken in, kept and handed out, or it is suspended. For a pool: as many
-	// workers as asked for are ready. Its reason is that of the first other condition
-	// that is in the way.
+	// ConditionReady is True when the object does what its spec asks. For a flow: jobs are
+	// stored and delivered, or it is suspended. For a pool: all desired workers are ready.
+	// Its reason is that of the first other condition that blocks it.
 	ConditionReady = "Ready"
 	// ConditionProducerAvailable is True when the producer pod runs and reports to
 	// the operator.
@@ -21,13 +20,13 @@ const (
 	// a job that cannot be settled, and a person has to look. Its reason names the
 	// stage of the failure.
 	ConditionDeliveryFailed = "DeliveryFailed"
-	// ConditionTokensVerified is True when the producer can tell who presents a
-	// token. Its reason says how. While it is False nobody new can bind or submit;
-	// workers that are bound go on.
+	// ConditionTokensVerified is True when the producer can verify tokens. Its reason says
+	// how. While it is False, new workers and submitters are refused; bound workers
+	// continue.
 	ConditionTokensVerified = "TokensVerified"
-	// ConditionIntakeAuthenticated is True when every caller of the intake presents
-	// a token, and False while pods of the namespace may submit without one, which
-	// spec.intake.authentication decides. False is no fault: Ready does not follow.
+	// ConditionIntakeAuthenticated is True when every caller of the intake presents a
+	// token, and False while pods of the namespace may submit without one, which
+	// spec.intake.authentication decides. This does not affect Ready.
 	ConditionIntakeAuthenticated = "IntakeAuthenticated"
 	// ConditionHasDeadLetters is True when jobs wait for a person to re-drive or
 	// drop them.
@@ -59,17 +58,17 @@ const (
 	// ConditionReconciling is True while the object has not reached its spec and can
 	// still do so without a person, such as during a rollout.
 	ConditionReconciling = "Reconciling"
-	// ConditionStalled is True when the object cannot reach its spec until a person
-	// acts. The reason is that of the condition that is in the way.
+	// ConditionStalled is True when the object cannot reach its spec until a person acts.
+	// The reason is that of the blocking condition.
 	ConditionStalled = "Stalled"
 )
 
 // Condition types of a pool (besides Ready)
 const (
 	// ConditionFlowAccepted is True when every flow of the pool exists and takes its
-	// workers. Its reason is that of the flow with the worst one, in the order
-	// missing, not allowed, being deleted, suspended, capped; its message tells of
-	// each such flow. Where it is False, the workers pull from the other flows.
+	// workers. Its reason is the worst among the flows: missing, not allowed, being
+	// deleted, suspended, then capped. Its message names each such flow. While it is
+	// False, the workers pull from the other flows.
 	ConditionFlowAccepted = "FlowAccepted"
 	// ConditionProgressing is True while workers are made, replaced or removed, and
 	// False when the pool is at rest or cannot go on.
@@ -89,11 +88,11 @@ const (
 	// scale-down, rollout or eviction cuts off a job within that timeout. Its message
 	// says if a job that extends its timeout can be cut off.
 	ConditionDrainCoversJobs = "DrainCoversJobs"
-	// ConditionServiceAccountDedicated is False while pods other than workers run as
-	// the pool's ServiceAccount. Ready does not follow.
+	// ConditionServiceAccountDedicated is False while pods other than workers run as the
+	// pool's ServiceAccount. This does not affect Ready.
 	ConditionServiceAccountDedicated = "ServiceAccountDedicated"
-	// ConditionWorkersReachable is False when the operator cannot reach the control
-	// port of ready workers, and absent until that first happens. Ready does not follow.
+	// ConditionWorkersReachable is False when the operator cannot reach the control port
+	// of ready workers, and absent until that first happens. This does not affect Ready.
 	ConditionWorkersReachable = "WorkersReachable"
 	// ConditionWorkersDisrupted is True if a worker has crashed, run out of memory, been
 	// evicted or rejected, or is broken. It is removed about ten minutes after the pod
@@ -110,25 +109,24 @@ const (
 	// when it cannot, and Unknown while it is paused or not reporting.
 	ConditionBrokerConnected = "BrokerConnected"
 	// ConditionHasSetAsideMessages is True when the broker holds messages that cannot
-	// become jobs. Ready does not follow.
+	// become jobs. This does not affect Ready.
 	ConditionHasSetAsideMessages = "HasSetAsideMessages"
 	// ConditionReadAheadBlocked is True when dead letters or jobs that cannot start keep
-	// the source from reading. Ready does not follow.
+	// the source from reading. This does not affect Ready.
 	ConditionReadAheadBlocked = "ReadAheadBlocked"
-	// ConditionSettingsApplied is False when the source reads, but a field of its spec
-	// is not in effect. Ready does not follow.
+	// ConditionSettingsApplied is False when the source reads, but a field of its spec is
+	// not in effect. This does not affect Ready.
 	ConditionSettingsApplied = "SettingsApplied"
 )
 
 // Reasons of Ready
 const (
-	// ReasonServing: the flow takes jobs in and hands them out.
+	// ReasonServing: the flow stores and delivers jobs.
 	ReasonServing = "Serving"
-	// ReasonWorkersReady: as many workers as asked for are ready.
+	// ReasonWorkersReady: all desired workers are ready.
 	ReasonWorkersReady = "WorkersReady"
-	// ReasonWorkersFlapping: the processes of workers die again and again, so they
-	// are kept away from jobs for up to five minutes at a time. Look at the logs of
-	// the pods that the message names.
+	// ReasonWorkersFlapping: workers crash repeatedly, so they get no jobs for up to five
+	// minutes at a time. Read the logs of the named pods.
 	ReasonWorkersFlapping = "WorkersFlapping"
 	// ReasonScaledToZero: the pool has no workers because replicas is 0.
 	ReasonScaledToZero = "ScaledToZero"
@@ -142,12 +140,12 @@ const (
 	// ReasonDeleting: the object is being deleted; the message says what it waits
 	// for.
 	ReasonDeleting = "Deleting"
-	// ReasonDeletionRefused: the flow is being deleted with deletionPolicy Refuse
-	// and its queue still holds jobs. It goes on working until they are settled.
+	// ReasonDeletionRefused: the flow is being deleted with deletionPolicy Refuse and its
+	// queue still holds jobs. It keeps working until they are settled.
 	ReasonDeletionRefused = "DeletionRefused"
-	// ReasonNetworkPolicyRefused: the operator runs with --network-policies, and
-	// the API server refuses the NetworkPolicy. No pod is made without it; those
-	// that run go on. The message is the API server's.
+	// ReasonNetworkPolicyRefused: the operator runs with --network-policies, and the API
+	// server refuses the NetworkPolicy. No pod is created without it; running pods
+	// continue. The message is the API server's.
 	ReasonNetworkPolicyRefused = "NetworkPolicyRefused"
 	// ReasonReconcileFailed: the operator could not read or write an object it
 	// needs. The message holds the error; the operator tries again.
@@ -206,20 +204,19 @@ const (
 	// ReasonPodStarting: the pod is being created or is not ready yet, without a
 	// sign of a problem.
 	ReasonPodStarting = "PodStarting"
-	// ReasonCertificatePending: the certificate of the flow or pool is not there
-	// yet, or not valid any more; no pod is made before it is. The message says
-	// what the operator waits for.
+	// ReasonCertificatePending: the certificate of the flow or pool is missing or no
+	// longer valid, so no pod is created. The message says what the operator waits for.
 	ReasonCertificatePending = "CertificatePending"
 )
 
 // Reasons of ProducerAvailable
 const (
-	// ReasonProducerReady: the producer pod is ready and reports. A message tells
-	// that it runs with an older runtime.
+	// ReasonProducerReady: the producer pod is ready and reports. The message says if its
+	// runtime is outdated.
 	ReasonProducerReady = "ProducerReady"
-	// ReasonRestartPending: an edit of the runtime's resources or env has not reached
-	// the running pods. It stands in status.problems of the flow or pool, as a warning
-	// with the command that applies the edit.
+	// ReasonRestartPending: an edit of the runtime's resources or env has not reached the
+	// running pods. It appears in status.problems of the flow or pool, as a warning with
+	// the command that applies the edit.
 	ReasonRestartPending = "RestartPending"
 	// ReasonProducerSilent: the producer does not report to the operator. Delivery
 	// may go on; counts in the status are unknown.
@@ -230,8 +227,8 @@ const (
 	// ReasonNoActiveProducer: producers stand by and none of them owns the shared
 	// queue. QueueAvailable says whether they can reach it.
 	ReasonNoActiveProducer = "NoActiveProducer"
-	// ReasonNameConflict: an object of the name that the operator needs exists and
-	// belongs to something else. Rename it or make the flow under another name.
+	// ReasonNameConflict: an unrelated object has a name that the operator needs. Rename
+	// it, or give the flow another name.
 	ReasonNameConflict = "NameConflict"
 )
 
@@ -239,8 +236,8 @@ const (
 const (
 	// ReasonQueueReady: the queue is loaded and takes jobs.
 	ReasonQueueReady = "QueueReady"
-	// ReasonBacklogFull: the queue works, and the backlog is at its bound, so
-	// submitters are asked to come back later. Add workers or raise spec.backlog.
+	// ReasonBacklogFull: the queue works, but the backlog is full, so submitters must
+	// retry later. Add workers or raise spec.backlog.
 	ReasonBacklogFull = "BacklogFull"
 	// ReasonQueueLoading: the producer is loading the queue.
 	ReasonQueueLoading = "QueueLoading"
@@ -259,8 +256,8 @@ const (
 	// would hide the loss: restore the claim, or delete the flow.
 	ReasonVolumeMissing = "VolumeMissing"
 	// ReasonVolumeNodeLost: the node that holds the volume of the queue is gone or
-	// unreachable. Bring the node back, or delete its Node object when it is gone
-	// for good and restore the volume elsewhere.
+	// unreachable. Bring the node back, or delete its Node object if it is permanently
+	// lost, and restore the volume elsewhere.
 	ReasonVolumeNodeLost = "VolumeNodeLost"
 	// ReasonVolumeResizing: the volume is growing to the size asked for.
 	ReasonVolumeResizing = "VolumeResizing"
@@ -283,22 +280,20 @@ const (
 	// ReasonOldSnapshot: a transaction or replication slot keeps the database from
 	// removing dead rows, which slows the queue. The message names it and its age.
 	ReasonOldSnapshot = "OldSnapshot"
-	// ReasonQueueFull: the queue has no room for new jobs, because its volume or
-	// its database is full or read-only. They are refused with 503 and
-	// Retry-After, while stored ones are worked off, which makes room. Raise
-	// queue.local.size where the class can grow, add workers, or look after the
-	// database; the flow goes on by itself.
+	// ReasonQueueFull: the queue's volume or database is full or read-only. New jobs get
+	// 503 with Retry-After. Stored jobs still run, which frees space. Raise
+	// queue.local.size if the class allows expansion, add workers, or fix the database;
+	// the flow recovers automatically.
 	ReasonQueueFull = "QueueFull"
 	// ReasonInsufficientMemory: the queue needs more memory than the producer's limit
 	// allows. Either new jobs are refused with 503 while stored ones go on, or the
 	// queue cannot be loaded and no job runs. No job is lost. Raise
 	// runtime.resources.limits.memory.
 	ReasonInsufficientMemory = "InsufficientMemory"
-	// ReasonQueueLocked: another process holds the lock of the volume, and the
-	// producer waits until that process ends; it goes on by itself then. The message
-	// names the process where it is known: as a rule the producer before it, on a
-	// node that is cut off or does not answer. Bring that node back or shut it down.
-	// Never remove the file of the lock, which would let two writers in.
+	// ReasonQueueLocked: another process holds the volume's lock. The producer continues
+	// once that process ends. The message names it, if known: usually it is the previous
+	// producer, on an unreachable node. Bring that node back or shut it down. Never remove
+	// the lock file, which would allow two writers.
 	ReasonQueueLocked = "QueueLocked"
 	// ReasonQueueForeign: the queue belongs to another flow or has another id, and
 	// is left untouched. The message gives the remedy.
@@ -314,22 +309,21 @@ const (
 
 // Reasons of TokensVerified
 const (
-	// ReasonVerifiedOffline: tokens are verified with the public keys of the
-	// cluster, also while the API server is away. A message tells that the keys
-	// could not be read again, and until when they count, or that the API server
-	// did not answer about a submitter.
+	// ReasonVerifiedOffline: tokens are verified with the cluster's public keys, even
+	// while the API server is down. The message says if the keys could not be refreshed,
+	// and when they expire, or if the API server did not answer about a submitter.
 	ReasonVerifiedOffline = "VerifiedOffline"
-	// ReasonVerifiedByTokenReview: the API server does not give its keys away, so it
-	// reviews each token, and nobody new is let in while it is away. Bind the
-	// ClusterRole system:service-account-issuer-discovery to the group
-	// system:serviceaccounts to change that. It is also the reason if the cluster
-	// signs with a key that it does not publish.
+	// ReasonVerifiedByTokenReview: the API server withholds its public keys, so it reviews
+	// each token. New callers are refused while it is down. Bind the ClusterRole
+	// system:service-account-issuer-discovery to the group system:serviceaccounts to
+	// change that. It is also the reason if the cluster signs with a key that it does not
+	// publish.
 	ReasonVerifiedByTokenReview = "VerifiedByTokenReview"
-	// ReasonTokensUnverifiable: the API server neither gives its keys away nor
-	// reviews tokens for the producer. Grant one of the two.
+	// ReasonTokensUnverifiable: the API server neither serves its public keys nor reviews
+	// tokens for the producer. Grant one of the two.
 	ReasonTokensUnverifiable = "TokensUnverifiable"
-	// ReasonVerificationUnknown: the producer has not reported how it verifies
-	// tokens, or is of a version that does not.
+	// ReasonVerificationUnknown: the producer has not reported how it verifies tokens, or
+	// is too old to report it.
 	ReasonVerificationUnknown = "VerificationUnknown"
 )
 
@@ -337,12 +331,11 @@ const (
 const (
 	// ReasonTokens: every caller of the intake presents a ServiceAccount token.
 	ReasonTokens = "Tokens"
-	// ReasonTrustedNamespace: live pods of the namespace submit jobs and look them
-	// up without a token, known by their address. A message tells that a producer
-	// has not taken a change of spec.intake.authentication yet.
+	// ReasonTrustedNamespace: live pods of the namespace submit jobs and look them up
+	// without a token, identified by their address. The message says if a producer has not
+	// applied a change of spec.intake.authentication yet.
 	ReasonTrustedNamespace = "TrustedNamespace"
-	// ReasonAuthenticationUnknown: no producer has reported yet how callers of the
-	// intake are known.
+	// ReasonAuthenticationUnknown: no producer has reported yet how it identifies callers.
 	ReasonAuthenticationUnknown = "AuthenticationUnknown"
 )
 
@@ -356,10 +349,10 @@ const (
 	ReasonPoolsAtZero = "PoolsAtZero"
 	// ReasonWorkersStarting: workers exist and none is bound yet.
 	ReasonWorkersStarting = "WorkersStarting"
-	// ReasonRevisionPaused: the latest jobs of a pool's revision have all failed, so its workers
-	// get only trial jobs until one succeeds. Repair the handler, or
-	// go back to the template before. Also a reason of Ready and Progressing of
-	// the pool, and of RolledOut while failed jobs hold a rollout.
+	// ReasonRevisionPaused: the latest jobs of a pool's revision have all failed, so its
+	// workers get only trial jobs until one succeeds. Repair the handler, or roll back the
+	// template. Also a reason of Ready and Progressing of the pool, and of RolledOut while
+	// failed jobs hold a rollout.
 	ReasonRevisionPaused = "RevisionPaused"
 )
 
@@ -376,28 +369,29 @@ const (
 const (
 	// ReasonDelivering: nothing has failed.
 	ReasonDelivering = "Delivering"
-	// ReasonLoadFailed: the queue could not be loaded for a minute. The producer
-	// goes on trying, and the condition clears itself.
+	// ReasonLoadFailed: the queue could not be loaded for a minute. The producer keeps
+	// trying, and the condition clears itself.
 	ReasonLoadFailed = "LoadFailed"
-	// ReasonStoreFenced: a store was refused because a newer writer owns the queue.
+	// ReasonStoreFenced: storing a job was refused because a newer writer owns the queue.
 	ReasonStoreFenced = "StoreFenced"
-	// ReasonStoreConflict: a store contradicts what the queue holds.
+	// ReasonStoreConflict: a job being stored contradicts what the queue holds.
 	ReasonStoreConflict = "StoreConflict"
-	// ReasonAcceptFenced: an accept was refused because a newer writer owns the
-	// queue.
+	// ReasonAcceptFenced: a submitter's acknowledgement was refused because a newer writer
+	// owns the queue.
 	ReasonAcceptFenced = "AcceptFenced"
-	// ReasonAcceptConflict: an accept contradicts what the queue holds.
+	// ReasonAcceptConflict: a submitter's acknowledgement contradicts what the queue
+	// holds.
 	ReasonAcceptConflict = "AcceptConflict"
-	// ReasonConfirmFailed: a confirmation could not be written for a minute. The
-	// job is set apart, the others go on, and the producer goes on trying.
+	// ReasonConfirmFailed: a confirmation could not be written for a minute. The job is
+	// set apart, the others go on, and the producer keeps trying.
 	ReasonConfirmFailed = "ConfirmFailed"
 	// ReasonConfirmFenced: a confirmation was refused because a newer writer owns
 	// the queue.
 	ReasonConfirmFenced = "ConfirmFenced"
 	// ReasonConfirmConflict: a confirmation contradicts what the queue holds.
 	ReasonConfirmConflict = "ConfirmConflict"
-	// ReasonProtocolViolation: something that no retry can heal, for example a
-	// corrupt row or an exhausted sequence.
+	// ReasonProtocolViolation: a permanent error, such as a corrupt row or an exhausted
+	// sequence.
 	ReasonProtocolViolation = "ProtocolViolation"
 	// ReasonQueueFormatUnsupported: the data of the queue was written in a format
 	// this version cannot read. Go back to the version that wrote it.
@@ -408,7 +402,8 @@ const (
 	ReasonQueueRegressed = "QueueRegressed"
 )
 
-// Reasons of DeliveryStalled
+// Reasons of DeliveryStalled. The condition is True only with JobsStalled. With the
+// other reasons it is False, because delivery continues.
 const (
 	// ReasonNotStalled: the producer reports no stall.
 	ReasonNotStalled = "NotStalled"
@@ -416,43 +411,38 @@ const (
 	// Ready, which stays True because jobs are still stored.
 	ReasonJobsStalled = "JobsStalled"
 	// ReasonJobsDelayed: the handlers keep asking to run jobs later, and either no job
-	// succeeds or one has been delayed for ten minutes. The condition is False, because
-	// jobs are still delivered.
+	// succeeds or one has been delayed for ten minutes.
 	ReasonJobsDelayed = "JobsDelayed"
 	// ReasonJobFailing: a job has failed three attempts or more, and is still retried.
-	// The condition is False, because other jobs go on.
 	ReasonJobFailing = "JobFailing"
-	// ReasonScheduleInvalid: one of spec.schedules has a wrong expression or time zone, and
-	// stores no jobs. The condition is False, because other jobs go on.
+	// ReasonScheduleInvalid: one of spec.schedules has a wrong expression or time zone,
+	// and stores no jobs.
 	ReasonScheduleInvalid = "ScheduleInvalid"
-	// ReasonScheduleHeldUp: a schedule is overdue, because its previous job is unfinished or
-	// the next one cannot be stored. The condition is False, because other jobs go on.
+	// ReasonScheduleHeldUp: a schedule is overdue, because its previous job is unfinished
+	// or the next one cannot be stored.
 	ReasonScheduleHeldUp = "ScheduleHeldUp"
 	// ReasonJobHeldBack: a job may have crashed its worker, and waits until a worker can
-	// be spared. The condition is False, because other jobs go on.
+	// be spared.
 	ReasonJobHeldBack = "JobHeldBack"
-	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row. The
-	// condition is False, because other jobs go on.
+	// ReasonJobTimesOut: a job has passed its handler's timeout twice in a row.
 	ReasonJobTimesOut = "JobTimesOut"
 	// ReasonKeysFailing: the jobs of some keys keep failing, so those keys are slowed.
-	// The condition is False, because other keys go on.
 	ReasonKeysFailing = "KeysFailing"
-	// ReasonKeysFull: some keys have spec.keys.maxJobs unfinished jobs, so their new
-	// jobs are refused. The condition is False, because other keys go on.
+	// ReasonKeysFull: some keys have spec.keys.maxJobs unfinished jobs, so their new jobs
+	// are refused.
 	ReasonKeysFull = "KeysFull"
-	// ReasonWorkerBroken: a worker fails jobs that its peers finish, so it gets only
-	// trial jobs. The condition is False, because the other workers go on. Also a
-	// reason of its pool's WorkersDisrupted, which names the node.
+	// ReasonWorkerBroken: a worker fails jobs that its peers finish, so it gets only trial
+	// jobs. Also a reason of its pool's WorkersDisrupted, which names the node.
 	ReasonWorkerBroken = "WorkerBroken"
 	// ReasonWorkerPaused: a worker keeps failing, so it gets only trial jobs. Its peers
-	// have not shown yet whether it is broken. The condition is False, because they go on.
+	// have not shown yet whether it is broken.
 	ReasonWorkerPaused = "WorkerPaused"
 	// ReasonReplacementOverdue: a worker has asked to be replaced or has reached
-	// spec.maxJobsPerWorker, and has been idle for 30 seconds without being drained.
-	// Check the operator. The condition is False.
+	// spec.maxJobsPerWorker, and has been idle for 30 seconds without being drained. Check
+	// the operator.
 	ReasonReplacementOverdue = "ReplacementOverdue"
-	// ReasonLastAttemptKept: a job has failed on a worker, and keeps its last
-	// attempt for another. The condition is False, because other jobs go on.
+	// ReasonLastAttemptKept: a job has failed on a worker, and keeps its last attempt for
+	// another.
 	ReasonLastAttemptKept = "LastAttemptKept"
 )
 
@@ -522,10 +512,9 @@ const (
 	// ReasonFlowSuspended: a flow exists and is suspended; the workers get no jobs
 	// of it.
 	ReasonFlowSuspended = "FlowSuspended"
-	// ReasonFlowNotFound: a flow that the pool names is not in the namespace. The
-	// pool makes workers as soon as one of its flows is there, and none before that
-	// (then it is also the reason of Progressing). Create the flow or correct
-	// spec.flows. A source runs no pod until its flow exists.
+	// ReasonFlowNotFound: a flow that the pool names is not in the namespace. Until one of
+	// its flows exists, the pool creates no workers and Progressing has this reason too.
+	// Create the flow or correct spec.flows. A source runs no pod until its flow exists.
 	ReasonFlowNotFound = "FlowNotFound"
 	// ReasonFlowDeleting: a flow is being deleted; the workers finish its jobs.
 	// A source stops reading.
@@ -537,8 +526,8 @@ const (
 
 // Reasons of Progressing
 const (
-	// ReasonStable: the pool has the workers asked for, of the newest revision. A
-	// message tells of those that run with an older runtime.
+	// ReasonStable: the pool has the workers asked for, of the newest revision. The
+	// message says if some have an outdated runtime.
 	ReasonStable = "Stable"
 	// ReasonScalingUp: workers are being added.
 	ReasonScalingUp = "ScalingUp"
@@ -554,9 +543,9 @@ const (
 	// operator runs with --max-concurrent-rollouts. The message says how many go
 	// before it. Scaling and the replacement of lost workers go on.
 	ReasonRolloutQueued = "RolloutQueued"
-	// ReasonRevisionCollision: the hash of template and flows is that of another
-	// revision of the pool. No worker is made, for it could not be told from those
-	// of the other; those that are there go on. Change anything in the template, for
+	// ReasonRevisionCollision: the template and flows have the same hash as another
+	// revision of the pool. No worker is created, because the revisions would be
+	// indistinguishable; existing workers continue. Change anything in the template, for
 	// example an annotation.
 	ReasonRevisionCollision = "RevisionCollision"
 )
@@ -582,36 +571,32 @@ const (
 	// jobs, so the pool scales as without spec.autoscaling.targetWaitSeconds. Update
 	// the flow's runtime.
 	ReasonWaitTargetIgnored = "WaitTargetIgnored"
-	// ReasonAsleep: the pool has no workers, and the first job that waits in one of
-	// its flows wakes it. A message tells of flows that are suspended, which wake
-	// nothing.
+	// ReasonAsleep: the pool has no workers, and the first job that waits in one of its
+	// flows wakes it. The message names suspended flows, which cannot wake it.
 	ReasonAsleep = "Asleep"
-	// ReasonSleepsWhenIdle: the pool has one worker, which goes when it has been idle
-	// for spec.scaleToZero.idleSeconds.
+	// ReasonSleepsWhenIdle: the pool has one worker, which is removed after being idle for
+	// spec.scaleToZero.idleSeconds.
 	ReasonSleepsWhenIdle = "SleepsWhenIdle"
-	// ReasonMoreThanOneWorker: spec.scaleToZero is set, replicas is greater than 1,
-	// and no autoscaler brings it down to 1. The operator does nothing but the step
-	// between 1 and 0. Scale the pool to 1, or add an autoscaler.
+	// ReasonMoreThanOneWorker: spec.scaleToZero is set, replicas is greater than 1, and no
+	// autoscaler brings it down to 1. The operator only scales between 1 and 0. Scale the
+	// pool to 1, or add an autoscaler.
 	ReasonMoreThanOneWorker = "MoreThanOneWorker"
-	// ReasonLeftToScaledObject: a ScaledObject of KEDA targets the pool, so the step
-	// from 1 to 0 is KEDA's.
+	// ReasonLeftToScaledObject: a ScaledObject of KEDA targets the pool, so KEDA scales it
+	// from 1 to 0.
 	ReasonLeftToScaledObject = "LeftToScaledObject"
 	// ReasonScaledObjectPaused: jobs wait, but the pool is not woken, because its
 	// ScaledObject is paused. Remove the annotation that the message names.
 	ReasonScaledObjectPaused = "ScaledObjectPaused"
-	// ReasonMetricsUnknown: something that the operator scales the pool by is not
-	// known, so replicas stays as it is. The message names it: a producer that does
-	// not report, a worker that does not answer, a question that the API server does
-	// not answer.
+	// ReasonMetricsUnknown: the operator lacks data for scaling, so replicas is unchanged.
+	// The message says whether a producer, a worker or the API server does not answer.
 	ReasonMetricsUnknown = "MetricsUnknown"
 	// ReasonScaleFailed: the API server did not let the operator set replicas. The
 	// message says why; the operator tries again.
 	ReasonScaleFailed = "ScaleFailed"
-	// ReasonCannotWake: the last worker stays, or is missing to a pool that has none,
-	// because a pool without workers might never be woken: its own workers may submit to one of its flows
-	// and spec.submitsOnlyFromJobs is not Enabled, so the app
-	// that submits may be in the pool, or one of its flows takes no job while there
-	// is no worker. The message says what to change.
+	// ReasonCannotWake: a pool at zero might never be woken, so it keeps its last worker,
+	// if it has one. Either one of its flows takes no jobs without a worker, or the
+	// submitting app may be in the pool: its workers may submit to its flows, and
+	// spec.submitsOnlyFromJobs is not Enabled. The message says what to change.
 	ReasonCannotWake = "CannotWake"
 )
 
@@ -719,7 +704,7 @@ const (
 	// ReasonReadingBlocked: the broker has messages and does not deliver them. The
 	// message says why.
 	ReasonReadingBlocked = "ReadingBlocked"
-	// ReasonReadAheadClear: nothing but the pace of the workers holds the source back.
+	// ReasonReadAheadClear: only the workers' pace limits the source.
 	ReasonReadAheadClear = "ReadAheadClear"
 	// ReasonReadAheadBlocked: dead letters, or jobs that wait for their key or time,
 	// fill readAhead.maxJobs or the flow's backlog. Resolve them or raise the limit.

@@ -418,8 +418,8 @@ type JobSourceStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type"`
 
-	// observedGeneration is the generation of the spec this status is about, or -1
-	// until the operator has written a status.
+	// observedGeneration is the generation that this status describes, or -1 before the
+	// operator first writes it.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=-1

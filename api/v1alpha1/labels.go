@@ -2,19 +2,18 @@ package v1alpha1
 
 // Labels of the objects that the operator makes.
 const (
-	// LabelFlow is the name of the flow an object belongs to. A worker that pulls
-	// from several flows has none of this name.
+	// LabelFlow is the name of the flow an object belongs to. Workers of several flows
+	// lack this label.
 	LabelFlow = "workpulling.dev/flow"
 	// LabelPullsFromPrefix is the start of a label that ends with a flow's name and
 	// marks that flow's workers. A worker of several flows has one for each.
 	LabelPullsFromPrefix = "workpulling.dev/flow."
-	// LabelPool is the name of the pool a worker pod belongs to. It stays on the
-	// pod for its whole life, so that logs and owners can always be found by it.
+	// LabelPool is the name of the pool a worker pod belongs to. It is never removed, so
+	// use it to find logs and owners.
 	LabelPool = "workpulling.dev/pool"
-	// LabelPoolUID is the UID of the pool a worker pod counts for. It is the only
-	// label in status.selector, and it is removed from a pod the moment the pod
-	// starts to drain: an autoscaler must not average over a pod that is leaving.
-	// A raised target that takes a draining pod back puts it on again.
+	// LabelPoolUID is the UID of the pool a worker pod counts for. It is the only label in
+	// status.selector, and is removed when the pod starts to drain, so that autoscalers
+	// leave the pod out of their averages. It returns if a scale-up cancels the drain.
 	LabelPoolUID = "workpulling.dev/pool-uid"
 	// LabelSource is the name of the JobSource an object belongs to.
 	LabelSource = "workpulling.dev/source"
@@ -34,9 +33,9 @@ const (
 	LabelCAFrom = "workpulling.dev/ca-from"
 )
 
-// Values of the labels of the flows that a worker pulls from.
+// Values of a worker's label for each flow.
 const (
-	// PullsFrom is the only one.
+	// PullsFrom is the only value.
 	PullsFrom = "true"
 )
 
@@ -56,13 +55,13 @@ const (
 
 // Annotations of pods.
 const (
-	// AnnotationVictim asks for the removal of a worker: the next scale-down takes
-	// the pods that carry it before any other that is busy. Its value is free text
-	// for the reader. A person or a node autoscaler sets it.
+	// AnnotationVictim asks for the removal of a worker: the next scale-down takes the
+	// pods that carry it before any other that is busy. Its value is free text. A person
+	// or a node autoscaler sets it.
 	AnnotationVictim = "workpulling.dev/victim"
-	// AnnotationConfiguration is the hash of the configuration that the operator
-	// wrote last for a pod, on workers with a counter. It changes nothing by itself:
-	// a changed pod makes kubelet refresh the pod's configuration at once.
+	// AnnotationConfiguration is the hash of the configuration that the operator wrote
+	// last for a pod. On workers it includes a counter. Its only purpose is to make
+	// kubelet refresh the pod's configuration at once.
 	AnnotationConfiguration = "workpulling.dev/configuration"
 	// AnnotationDraining marks a worker that the operator drains. Its value is the
 	// reason, for the reader.
@@ -71,25 +70,25 @@ const (
 	// worker that has jobs and on a Memory producer, "true" on a worker without jobs
 	// for some minutes, unless the template sets it.
 	AnnotationSafeToEvict = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-	// AnnotationEvictable marks a worker whose annotation of the Cluster Autoscaler
-	// the operator keeps. Without it that annotation is the template's.
+	// AnnotationEvictable marks a worker whose safe-to-evict annotation the operator
+	// manages. Without it that annotation is the template's.
 	AnnotationEvictable = "workpulling.dev/evictable"
 	// AnnotationFlows is the list of the flows that a worker pulls from: their
 	// names, sorted and separated by commas.
 	AnnotationFlows = "workpulling.dev/flows"
-	// AnnotationLease marks a worker whose sidecar keeps a Lease: only the process
-	// that holds it may pull jobs. A worker without the annotation, of an earlier
-	// version, is known by its token and its pod alone.
+	// AnnotationLease marks a worker whose sidecar keeps a Lease: only the process that
+	// holds it may pull jobs. An older worker without it is identified only by its token
+	// and pod.
 	AnnotationLease = "workpulling.dev/lease"
-	// AnnotationRuntimeRevision is the hash of the sidecar's image and
-	// configuration. It is apart from the label workpulling.dev/revision, because a
-	// new sidecar is no change of the template (runtime.updatePolicy decides).
+	// AnnotationRuntimeRevision is the hash of the sidecar's image and configuration. It
+	// is separate from the label workpulling.dev/revision, because a new sidecar does not
+	// change the template (runtime.updatePolicy decides).
 	AnnotationRuntimeRevision = "workpulling.dev/runtime-revision"
 )
 
 // Values of the annotation evictable.
 const (
-	// EvictableMaintained is the only one.
+	// EvictableMaintained is the only value.
 	EvictableMaintained = "Maintained"
 )
 
@@ -101,11 +100,9 @@ const (
 
 // Annotations of flows, pools and the Secret of the certificate authority.
 const (
-	// AnnotationRenewBefore asks for new certificates: what was made before the
-	// moment in its value, in the format of RFC 3339, is replaced, as soon as that
-	// moment has come. On a flow or a pool it is about its serving certificate, on
-	// the Secret of the operator's certificate authority about the authority
-	// itself. A person sets it when a key has leaked.
+	// AnnotationRenewBefore holds an RFC 3339 time. From then on, certificates issued
+	// before it are replaced: the serving certificate of a flow or pool, or on the Secret,
+	// the authority itself. Set it when a key has leaked.
 	AnnotationRenewBefore = "workpulling.dev/renew-before"
 )
 
@@ -133,8 +130,8 @@ const (
 
 // Annotations of a flow's Lease.
 const (
-	// AnnotationHalted is the failure for good of the producer that had the shared queue. No other takes the queue over until
-	// spec.recoverNonce has another value than the one that the annotation names.
+	// AnnotationHalted records the terminal failure of the shared queue's owner. No
+	// producer takes over until spec.recoverNonce differs from the value recorded here.
 	AnnotationHalted = "workpulling.dev/halted"
 )
 
@@ -154,16 +151,13 @@ const (
 	// DefaultVolumeSize is the size of the volume of a Local queue where the flow
 	// has no queue.local.
 	DefaultVolumeSize = "10Gi"
-	// DefaultMaxProducers is how many producers a worker remembers where the pool
-	// says nothing.
+	// DefaultMaxProducers is how many producers a worker remembers by default.
 	DefaultMaxProducers = 1024
-	// DefaultProducerIdleSeconds is how long a silent producer is remembered where
-	// the pool says nothing.
+	// DefaultProducerIdleSeconds is how long a silent producer is remembered by default.
 	DefaultProducerIdleSeconds = 300
-	// DefaultRevisionHistoryLimit is how many earlier revisions are kept where the
-	// pool says nothing.
+	// DefaultRevisionHistoryLimit is how many earlier revisions are kept by default.
 	DefaultRevisionHistoryLimit = 10
-	// DrainGraceMarginSeconds is what the pod's grace period has beyond the drain
-	// timeout: the time of the app to stop after its last job.
+	// DrainGraceMarginSeconds is added to the drain timeout in the pod's grace period, so
+	// the app can stop after its last job.
 	DrainGraceMarginSeconds = 30
 )

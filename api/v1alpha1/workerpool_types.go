@@ -604,8 +604,8 @@ type WorkerPoolStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Problems []Problem `json:"problems,omitempty"`
 
-	// observedGeneration is the generation of the spec this status is about, or -1
-	// until the operator has written a status.
+	// observedGeneration is the generation that this status describes, or -1 before the
+	// operator first writes it.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=-1

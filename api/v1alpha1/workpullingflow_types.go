@@ -7,8 +7,8 @@ import (
 )
 
 // WorkPullingFlow is one stream of jobs: a producer that stores jobs durably and
-// hands each to exactly one worker of the pools that name this flow, at the pace
-// the workers ask for. A stored job is kept until a worker has confirmed it.
+// delivers each at least once to a worker of the pools that name this flow, at the
+// pace the workers ask for. A stored job is kept until a worker has confirmed it.
 //
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
@@ -741,8 +741,8 @@ type WorkPullingFlowStatus struct {
 	// +kubebuilder:validation:MaxLength=64
 	ConditionsHash string `json:"conditionsHash,omitempty"`
 
-	// observedGeneration is the generation of the spec this status is about, or -1
-	// until the operator has written a status.
+	// observedGeneration is the generation that this status describes, or -1 before the
+	// operator first writes it.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=-1

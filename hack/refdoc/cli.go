@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,7 +18,8 @@ const cliIntro = "# CLI reference\n\n" +
 	"The [CLI guide](../guides/cli.md) shows how to use them.\n\n"
 
 const connectionIntro = "## Connection flags\n\n" +
-	"These flags select a cluster and a namespace, or a run on this machine. All but `--data` and `--service-account` are those of `kubectl`.\n\n"
+	"These flags select a cluster and a namespace, or a run on this machine. All but `--data` and `--service-account` are those of `kubectl`.\n" +
+	"Every command takes them, unless its section says otherwise.\n\n"
 
 // cliPage is a page with a section for each command of the CLI.
 func cliPage() string {
@@ -35,13 +37,36 @@ func cliPage() string {
 	}
 	// The command jobs has the connection flags and no others.
 	connection := commands[slices.IndexFunc(commands, func(cmd *cobra.Command) bool { return cmd.Name() == "jobs" })].PersistentFlags()
-	var shared []*pflag.Flag
-	connection.VisitAll(func(f *pflag.Flag) { shared = append(shared, f) })
-	page.WriteString("\n" + connectionIntro + flagTable(shared))
+	rows := map[string]string{}
+	connection.VisitAll(func(f *pflag.Flag) { rows[f.Name] = flagRow(f) })
+	page.WriteString("\n" + connectionIntro + flagTable(rows))
+	shared := sharedFlags(root, connection)
+	page.WriteString("## Shared flags\n\nEach command's section names those that it takes.\n\n" + flagTable(shared))
 	for _, cmd := range commands {
-		writeCommand(&page, cmd, "##", connection)
+		writeCommand(&page, cmd, "##", connection, shared)
 	}
 	return strings.TrimSuffix(page.String(), "\n")
+}
+
+// sharedFlags returns the rows that several commands have, by flag name. A name with several meanings gets the most frequent one.
+func sharedFlags(root *cobra.Command, connection *pflag.FlagSet) map[string]string {
+	shared := map[string]string{}
+	uses := map[string]int{}
+	for pending := subcommands(root); len(pending) > 0; pending = pending[1:] {
+		if children := subcommands(pending[0]); len(children) > 0 {
+			pending = append(pending, children...)
+			continue
+		}
+		own, _ := splitFlags(pending[0], connection)
+		for _, f := range own {
+			text := flagRow(f)
+			uses[text]++
+			if uses[text] > max(1, uses[shared[f.Name]]) {
+				shared[f.Name] = text
+			}
+		}
+	}
+	return shared
 }
 
 // subcommands returns the commands and help topics that the help of cmd lists.
@@ -49,31 +74,49 @@ func subcommands(cmd *cobra.Command) []*cobra.Command {
 	return slices.DeleteFunc(slices.Clone(cmd.Commands()), func(sub *cobra.Command) bool { return sub.Hidden })
 }
 
-func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string, connection *pflag.FlagSet) {
-	fmt.Fprintf(page, "%s %s\n\n%s.\n\n", heading, cmd.CommandPath(), markdown(cmd.Short))
-	own, takes := splitFlags(cmd, connection)
+func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string, connection *pflag.FlagSet, shared map[string]string) {
+	fmt.Fprintf(page, "%s %s\n\n", heading, cmd.CommandPath())
 	children := subcommands(cmd)
-	if cmd.Runnable() && len(children) == 0 {
-		fmt.Fprintf(page, "```text\n%s\n```\n\n", cmd.UseLine())
+	runs := cmd.Runnable() && len(children) == 0
+	if runs {
+		fmt.Fprintf(page, "`%s`\n\n", strings.TrimSuffix(cmd.UseLine(), " [flags]"))
 	}
-	page.WriteString(description(cmd.Long))
+	// A long help that starts with the command's name restates the summary.
+	if !strings.HasPrefix(strings.ToLower(cmd.Long), cmd.Name()+" ") {
+		page.WriteString(markdown(cmd.Short) + ".\n\n")
+	}
+	page.WriteString(description(strings.TrimPrefix(cmd.Long, cmd.Parent().Long)))
 	if len(cmd.Aliases) > 0 {
 		fmt.Fprintf(page, "Aliases: `%s`.\n\n", strings.Join(cmd.Aliases, "`, `"))
 	}
-	// A group's examples and flags are repeated by its commands.
-	if len(children) == 0 {
-		if cmd.Example != "" {
-			fmt.Fprintf(page, "```sh\n%s\n```\n\n", exampleIndent.ReplaceAllString(cmd.Example, ""))
-		}
-		page.WriteString(flagTable(own) + takes)
-	}
 	for _, child := range children {
-		writeCommand(page, child, "###", connection)
+		writeCommand(page, child, "###", connection, shared)
 	}
+	if !runs {
+		return // a group's examples and flags are repeated by its commands
+	}
+	if cmd.Example != "" {
+		fmt.Fprintf(page, "```sh\n%s\n```\n\n", exampleIndent.ReplaceAllString(cmd.Example, ""))
+	}
+	own, lacks := splitFlags(cmd, connection)
+	rows := map[string]string{}
+	var names []string
+	for _, f := range own {
+		if text := flagRow(f); text == shared[f.Name] {
+			names = append(names, "`--"+f.Name+"`")
+		} else {
+			rows[f.Name] = text
+		}
+	}
+	page.WriteString(flagTable(rows))
+	if len(names) > 0 {
+		fmt.Fprintf(page, "[Shared flags](#shared-flags): %s.\n\n", strings.Join(names, ", "))
+	}
+	page.WriteString(lacks)
 }
 
-// splitFlags returns the flags to list for cmd, and a sentence that says which connection flags it takes.
-func splitFlags(cmd *cobra.Command, connection *pflag.FlagSet) (own []*pflag.Flag, takes string) {
+// splitFlags returns the flags to list for cmd, and a sentence about the connection flags that it lacks, if any.
+func splitFlags(cmd *cobra.Command, connection *pflag.FlagSet) (own []*pflag.Flag, lacks string) {
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	all.AddFlagSet(cmd.LocalFlags())
 	all.AddFlagSet(cmd.InheritedFlags())
@@ -92,40 +135,40 @@ func splitFlags(cmd *cobra.Command, connection *pflag.FlagSet) (own []*pflag.Fla
 		}
 	})
 	if !shared["kubeconfig"] {
-		return own, ""
+		lacks = "It takes no connection flags.\n\n"
+	} else if len(missing) > 0 {
+		lacks = "It takes no " + strings.Join(missing, " or ") + ".\n\n"
 	}
-	takes = "It takes the [connection flags](#connection-flags)"
-	if len(missing) > 0 {
-		takes += ", except " + strings.Join(missing, " and ")
-	}
-	return own, takes + ".\n\n"
+	return own, lacks
 }
 
-func flagTable(flags []*pflag.Flag) string {
-	if len(flags) == 0 {
+func flagTable(rows map[string]string) string {
+	if len(rows) == 0 {
 		return ""
 	}
 	var table strings.Builder
-	table.WriteString("| Flag | Default | Meaning |\n|---|---|---|\n")
-	for _, f := range flags {
-		argument, usage := pflag.UnquoteUsage(f)
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
-		}
-		switch {
-		case argument != "" && f.NoOptDefVal != "":
-			name += "[=" + argument + "]"
-		case argument != "":
-			name += " " + argument
-		}
-		value := ""
-		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
-			value = "`" + f.DefValue + "`"
-		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s |\n", cell(name), cell(value), cell(markdown(oneLine(usage))))
+	for _, name := range slices.Sorted(maps.Keys(rows)) {
+		table.WriteString(rows[name])
 	}
-	return table.String() + "\n"
+	return "| Flag | Meaning |\n|---|---|\n" + table.String() + "\n"
+}
+
+func flagRow(f *pflag.Flag) string {
+	argument, usage := pflag.UnquoteUsage(f)
+	name := "--" + f.Name
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	switch {
+	case argument != "" && f.NoOptDefVal != "":
+		name += "[=" + argument + "]"
+	case argument != "":
+		name += " " + argument
+	}
+	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+		usage += " (default: `" + f.DefValue + "`)"
+	}
+	return fmt.Sprintf("| `%s` | %s |\n", cell(name), cell(markdown(oneLine(usage))))
 }
 
 var (

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/constant"
@@ -14,8 +15,7 @@ const (
 
 Generated from api/v1alpha1/conditions.go by ` + "`make docs`" + `.
 
-Every condition is a metav1.Condition with the generation it is about. Its reason is one of the words below; its
-message says what was seen and what to do.
+Every condition is a metav1.Condition with an observedGeneration. Its message says what happened and what to do.
 `
 	labelsIntro = `# Labels, annotations, finalizers and limits
 
@@ -25,8 +25,8 @@ Generated from api/v1alpha1/labels.go by ` + "`make docs`" + `.
 
 // block is one const declaration of a file.
 type block struct {
-	title string
-	rows  []row
+	title, note string
+	rows        []row
 }
 
 // row is one constant: its value and its comment without the name.
@@ -41,7 +41,7 @@ func constantsPage(path, intro string) (string, error) {
 	var page strings.Builder
 	page.WriteString(intro)
 	for _, b := range blocks {
-		fmt.Fprintf(&page, "\n## %s\n\n| value | meaning |\n|---|---|\n", b.title)
+		fmt.Fprintf(&page, "\n## %s\n\n| value | meaning |\n|---|---|\n", strings.TrimSpace(b.title+"\n\n"+b.note))
 		for _, r := range b.rows {
 			fmt.Fprintf(&page, "| `%s` | %s |\n", r.value, cell(r.text))
 		}
@@ -60,7 +60,9 @@ func constants(path string) ([]block, error) {
 		if !ok || consts.Tok != token.CONST {
 			continue
 		}
-		b := block{title: title(consts)}
+		// The comment's first sentence is the title. The declaration without a comment holds the limits.
+		title, note, _ := strings.Cut(oneLine(consts.Doc.Text()), ".")
+		b := block{title: cmp.Or(title, "Limits"), note: strings.TrimSpace(note)}
 		for _, spec := range consts.Specs {
 			r, err := constantRow(consts, spec.(*ast.ValueSpec))
 			if err != nil {
@@ -71,16 +73,6 @@ func constants(path string) ([]block, error) {
 		blocks = append(blocks, b)
 	}
 	return blocks, nil
-}
-
-// title is the first sentence of a declaration's comment; a declaration without
-// one holds the limits.
-func title(declaration *ast.GenDecl) string {
-	first, _, _ := strings.Cut(oneLine(declaration.Doc.Text()), ".")
-	if first == "" {
-		return "Limits"
-	}
-	return first
 }
 
 func constantRow(declaration *ast.GenDecl, spec *ast.ValueSpec) (row, error) {
@@ -107,10 +99,7 @@ func constantRow(declaration *ast.GenDecl, spec *ast.ValueSpec) (row, error) {
 // sentence that stands beside the value.
 func withoutName(text, name string) string {
 	rest := strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(text, name), ":"))
-	if condition, ok := strings.CutPrefix(rest, "is True "); ok {
-		return "True " + condition
-	}
-	rest = strings.TrimPrefix(rest, "is ")
+	rest = strings.TrimPrefix(strings.TrimPrefix(rest, "is "), "are ")
 	if first, _, _ := strings.Cut(rest, " "); strings.Contains(first, ".") {
 		return rest // the path of a field keeps its case
 	}

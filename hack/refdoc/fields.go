@@ -1,11 +1,11 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,7 +16,9 @@ import (
 const fieldsIntro = `# API reference: workpulling.dev/v1alpha1
 
 Generated from the CRDs by ` + "`make docs`" + `. ` + "`kubectl explain`" + ` shows the same text. A rule is what the API server
-checks beyond type and range.
+checks beyond type and range. ` + "`kubectl get workpulling`" + ` lists flows, pools and sources.
+
+A field of the type Metadata has the maps ` + "`labels` and `annotations`" + `, which are added to those of the object.
 `
 
 // ofKubernetes are the fields whose type is described by Kubernetes.
@@ -25,14 +27,24 @@ var ofKubernetes = map[string]string{
 	"resources": "ResourceRequirements",
 }
 
+// defaultSentence matches "Defaults to 1024 (1 KiB)." A test of the API package checks that each default has such a sentence.
+var defaultSentence = regexp.MustCompile(`Defaults to (\S+)( \([^)]+\))?\.$`)
+
+// rule is the message of a validation rule, with the path or the name of its field.
+type rule struct{ field, message string }
+
+// byName drops the field's parents, so that the rules of a type are equal wherever it is used.
+func (r rule) byName() rule { return rule{r.field[strings.LastIndex(r.field, ".")+1:], r.message} }
+
 // fieldsPage is a page with every field of every CRD in a directory.
 func fieldsPage(dir string) (string, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
 	if err != nil {
 		return "", fmt.Errorf("listing %s: %w", dir, err)
 	}
-	var page strings.Builder
-	page.WriteString(fieldsIntro)
+	var crds []*apiextensionsv1.CustomResourceDefinition
+	var shared []rule
+	kinds := map[rule][]string{}
 	// The flow comes before the pool and the source, which name it.
 	for _, file := range slices.Backward(slices.Sorted(slices.Values(files))) {
 		raw, err := os.ReadFile(file)
@@ -43,25 +55,44 @@ func fieldsPage(dir string) (string, error) {
 		if err := yaml.UnmarshalStrict(raw, &crd); err != nil {
 			return "", fmt.Errorf("parsing %s: %w", file, err)
 		}
-		if err := writeKind(&page, &crd); err != nil {
-			return "", fmt.Errorf("%s: %w", file, err)
+		crds = append(crds, &crd)
+		for _, r := range rulesOf("", *crd.Spec.Versions[0].Schema.OpenAPIV3Schema) {
+			r = r.byName()
+			kinds[r] = slices.Compact(append(kinds[r], crd.Spec.Names.Kind))
+			if len(kinds[r]) > 1 && r.field != "" && !slices.Contains(shared, r) {
+				shared = append(shared, r)
+			}
 		}
 	}
+	var page strings.Builder
+	page.WriteString(fieldsIntro)
+	for _, crd := range crds {
+		if err := writeKind(&page, crd, shared); err != nil {
+			return "", fmt.Errorf("%s: %w", crd.Name, err)
+		}
+	}
+	for i, r := range shared {
+		if len(kinds[r]) < len(crds) {
+			shared[i].message += " (" + strings.Join(kinds[r], ", ") + ")"
+		}
+	}
+	page.WriteString("\n## Shared rules\n\nThese apply to every field above with that name.\n\n")
+	writeRules(&page, shared)
 	return page.String(), nil
 }
 
-func writeKind(page *strings.Builder, crd *apiextensionsv1.CustomResourceDefinition) error {
+func writeKind(page *strings.Builder, crd *apiextensionsv1.CustomResourceDefinition, shared []rule) error {
 	schema := crd.Spec.Versions[0].Schema.OpenAPIV3Schema
-	fmt.Fprintf(page, "\n## %s\n\n%s\n\nShort name `%s`; `kubectl get %s` lists it with its kin.\n",
-		crd.Spec.Names.Kind, oneLine(schema.Description), crd.Spec.Names.ShortNames[0], crd.Spec.Names.Categories[0])
+	kind := crd.Spec.Names.Kind
+	fmt.Fprintf(page, "\n## %s\n\n%s\n\nShort name: `%s`.\n", kind, oneLine(schema.Description), crd.Spec.Names.ShortNames[0])
 	for _, part := range []string{"spec", "status"} {
-		fmt.Fprintf(page, "\n### %s.%s\n\n| field | type | default | meaning |\n|---|---|---|---|\n", crd.Spec.Names.Kind, part)
+		fmt.Fprintf(page, "\n### %s.%s\n\n| field | type | meaning |\n|---|---|---|\n", kind, part)
 		if err := writeFields(page, part, schema.Properties[part]); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(page, "\n### Rules of %s\n\n", crd.Spec.Names.Kind)
-	writeRules(page, "", *schema)
+	fmt.Fprintf(page, "\n### Rules of %s\n\nThe [shared rules](#shared-rules) apply too.\n\n", kind)
+	writeRules(page, slices.DeleteFunc(rulesOf("", *schema), func(r rule) bool { return slices.Contains(shared, r.byName()) }))
 	return nil
 }
 
@@ -76,8 +107,13 @@ func writeFields(page *strings.Builder, path string, schema apiextensionsv1.JSON
 		if slices.Contains(schema.Required, name) {
 			required = "Required. "
 		}
-		fmt.Fprintf(page, "| `%s` | %s | %s | %s%s |\n", at, cell(typeOf(name, field)), defaultOf(name, field), required, cell(markdown(oneLine(field.Description))))
-		if _, kubernetes := ofKubernetes[name]; kubernetes || name == "conditions" {
+		text := defaultSentence.ReplaceAllString(withoutName(oneLine(field.Description), name), "Default: `$1`$2.")
+		kind := typeOf(name, field)
+		fmt.Fprintf(page, "| `%s` | %s | %s%s |\n", at, cell(kind), required, cell(markdown(text)))
+		if name == "schedules" {
+			at += "[]"
+			field = *field.Items.Schema
+		} else if kind != "object" {
 			continue
 		}
 		if err := writeFields(page, at, field); err != nil {
@@ -95,6 +131,8 @@ func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 	switch {
 	case name == "conditions":
 		return "list of Condition"
+	case slices.Equal(slices.Sorted(maps.Keys(field.Properties)), []string{"annotations", "labels"}):
+		return "Metadata"
 	case field.XIntOrString:
 		return "number or string"
 	case field.Type == "array":
@@ -104,42 +142,29 @@ func typeOf(name string, field apiextensionsv1.JSONSchemaProps) string {
 		for i, value := range field.Enum {
 			values[i] = strings.Trim(string(value.Raw), `"`)
 		}
-		return strings.Join(values, " or ")
+		return "`" + strings.Join(values, "`, `") + "`"
 	case field.Minimum != nil && field.Maximum != nil:
 		return fmt.Sprintf("integer, %.0f to %.0f", *field.Minimum, *field.Maximum)
 	}
 	return field.Type
 }
 
-// defaultOf is the default of a field that has no fields of its own; theirs are
-// in their own rows.
-func defaultOf(name string, field apiextensionsv1.JSONSchemaProps) string {
-	_, kubernetes := ofKubernetes[name]
-	if field.Default == nil || len(field.Properties) > 0 && !kubernetes {
-		return ""
-	}
-	var value any
-	if err := json.Unmarshal(field.Default.Raw, &value); err != nil {
-		return ""
-	}
-	if number, ok := value.(float64); ok {
-		return fmt.Sprintf("`%.0f`", number)
-	}
-	if text, ok := value.(string); ok {
-		return "`" + text + "`"
-	}
-	return "`" + string(field.Default.Raw) + "`"
-}
-
-func writeRules(page *strings.Builder, path string, schema apiextensionsv1.JSONSchemaProps) {
-	for _, rule := range schema.XValidations {
-		where := "The object"
-		if path != "" {
-			where = "`" + path + "`"
-		}
-		fmt.Fprintf(page, "- %s: %s\n", where, rule.Message)
+func rulesOf(path string, schema apiextensionsv1.JSONSchemaProps) (rules []rule) {
+	for _, validation := range schema.XValidations {
+		rules = append(rules, rule{path, validation.Message})
 	}
 	for _, name := range slices.Sorted(maps.Keys(schema.Properties)) {
-		writeRules(page, strings.TrimPrefix(path+"."+name, "."), schema.Properties[name])
+		rules = append(rules, rulesOf(strings.TrimPrefix(path+"."+name, "."), schema.Properties[name])...)
+	}
+	return rules
+}
+
+func writeRules(page *strings.Builder, rules []rule) {
+	for _, r := range rules {
+		if r.field == "" || r.field == "spec" {
+			fmt.Fprintf(page, "- %s\n", r.message) // these messages name their fields
+		} else {
+			fmt.Fprintf(page, "- `%s`: %s\n", r.field, r.message)
+		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 const flagsIntro = `# Flags of the operator
 
-Generated from the code by ` + "`make docs`" + `. The chart sets several of them, and passes its value ` + "`extraArgs`" + ` after those: of a flag
-that is given twice the last one counts. The roles of the chart name the objects of ` + "`--ca-secret`, `--leader-election-id` and\n`--token-reviewer-cluster-role`" + `, so these three cannot be changed without them.
+Generated from the code by ` + "`make docs`" + `. The chart sets several of them, and passes its value ` + "`extraArgs`" + ` last, so that
+it overrides them. The chart's roles name the objects of ` + "`--ca-secret`, `--leader-election-id` and\n`--token-reviewer-cluster-role`" + `, so change the roles along with these flags.
 
 | flag | default | meaning |
 |---|---|---|

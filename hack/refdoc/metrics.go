@@ -29,8 +29,8 @@ import (
 
 const metricsIntro = `# Metrics
 
-Generated from the code by ` + "`make docs`" + `. Each process also exports what the Go client library says of its runtime (` + "`go_*`, `process_*`" + `),
-and the operator what controller-runtime says of its controllers (` + "`controller_runtime_*`, `workqueue_*`, `rest_client_*`" + `).
+Generated from the code by ` + "`make docs`" + `. Each process also exports the metrics of the Go runtime (` + "`go_*`, `process_*`" + `),
+and the operator those of controller-runtime (` + "`controller_runtime_*`, `workqueue_*`, `rest_client_*`" + `).
 [Monitoring](../operate/monitoring.md#labels) lists the labels that scraping adds.
 `
 
@@ -175,6 +175,7 @@ func (e exporter) families() ([]*dto.MetricFamily, error) {
 func metricsPage() (string, error) {
 	var page strings.Builder
 	page.WriteString(metricsIntro)
+	explainedIn := map[string]string{}
 	for _, e := range exporters() {
 		families, err := e.families()
 		if err != nil {
@@ -182,8 +183,12 @@ func metricsPage() (string, error) {
 		}
 		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n| name | type | labels | meaning |\n|---|---|---|---|\n", e.title, e.where)
 		for _, family := range families {
-			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n",
-				family.GetName(), strings.ToLower(family.GetType().String()), labels(family), cell(oneLine(family.GetHelp())))
+			help, repeated := explainedIn[family.GetName()]
+			if !repeated {
+				help = cell(oneLine(family.GetHelp()))
+				explainedIn[family.GetName()] = fmt.Sprintf("See [%s](#%s).", e.title, strings.ToLower(e.title))
+			}
+			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", family.GetName(), strings.ToLower(family.GetType().String()), labels(family), help)
 		}
 	}
 	page.WriteString("\n## Reasons of dropped messages\n\nValues of the label `reason` of the counters `…_dropped_messages_total`, a closed set.\n\n| reason | message |\n|---|---|\n")

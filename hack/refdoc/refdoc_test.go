@@ -70,7 +70,7 @@ func TestNoMeaningNamesAConstant(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, b := range blocks {
-			for _, text := range append([]string{b.title}, texts(b.rows)...) {
+			for _, text := range append([]string{b.title, b.note}, texts(b.rows)...) {
 				if name := goName.FindString(text); name != "" || strings.HasPrefix(text, "Are ") {
 					t.Errorf("%s: %q names %q or is no sentence", file, text, name)
 				}

@@ -59,11 +59,11 @@ var (
 	kindTooLarge = kind(http.StatusRequestEntityTooLarge, "too-large", "The body is too large",
 		"Nothing was stored. The detail names the limit: spec.payload.maxBytes of the flow, or that of an event in JSON format or of a batch.")
 	kindEncoded = kind(http.StatusUnsupportedMediaType, "encoded", "The body is compressed",
-		"Send it without Content-Encoding, or say in Content-Type what it is and leave the unpacking to your handler.")
+		"Send it without Content-Encoding, or declare the format in Content-Type and decompress it in your handler.")
 	kindMismatch = kind(http.StatusUnprocessableEntity, "id-reused", "The id is known with another body",
-		"The first body stands and nothing was stored. Use a new id for a new job.")
+		"The first body is kept, and nothing was stored. Use a new id for a new job.")
 	kindNoCredit = kind(http.StatusTooManyRequests, "no-credit", "The flow takes no more jobs right now",
-		"The backlog is full, or nobody has demand. Nothing was stored: repeat the request after the time in Retry-After.")
+		"The backlog is full, or no worker has room. Nothing was stored: repeat the request after the time in Retry-After.")
 	kindTooManyWaits = kind(http.StatusTooManyRequests, "too-many-waits", "Too many callers wait for jobs",
 		"The job is not affected. Ask again after the time in Retry-After. For many jobs, read a batch's results or use a callback.")
 	kindKeyFull = kind(http.StatusTooManyRequests, "key-full", "The job's key takes no more jobs right now",
@@ -74,8 +74,8 @@ var (
 	kindRefused = kind(http.StatusServiceUnavailable, "refused", "The flow refused the job",
 		"The detail says why. Nothing was stored.")
 	kindQueueFull = kind(http.StatusServiceUnavailable, "queue-full", "The queue has no room",
-		"Its volume, database or memory is full, or read-only. Nothing was stored, and what was stored before is worked off: "+
-			"repeat the request after the time in Retry-After. Whoever runs the flow has to make room: the flow's status says how.")
+		"Its volume, database or memory is full, or read-only. Nothing was stored, and earlier jobs still run: "+
+			"repeat the request after the time in Retry-After. The flow's status says how to make room.")
 	kindUnavailable = kind(http.StatusServiceUnavailable, "unavailable", "The flow cannot answer now",
 		noAnswerDetail+" "+repeatWithSameID)
 	kindNoActive = kind(http.StatusServiceUnavailable, "no-active-producer", "No producer owns the queue at the moment",
@@ -95,7 +95,7 @@ var (
 	kindUnsupported = kind(http.StatusNotImplemented, "unsupported", "The flow does not support this",
 		"Its queue lacks a capability, which the detail names. Nothing was stored or changed.")
 	kindCancelled = kind(http.StatusConflict, string(jobs.Cancelled), "The job was cancelled",
-		"It will not run again. To run the work after all, submit it under a new id.")
+		"It will not run again. To run the work after all, submit it with Workpulling-Replace: true, or under a new id.")
 
 	jobProblems = map[jobs.Problem]Kind{
 		jobs.Cancelled: kindCancelled, jobs.DeadLettered: kindDeadLettered, jobs.Damaged: kindDamaged,
@@ -125,7 +125,7 @@ var (
 // About streams. The stream ends behind a line with one of them; what comes after was not taken.
 var (
 	kindLate = kind(http.StatusRequestTimeout, "line-late", "The next line did not come in time",
-		"A line has a minute, and the timeout of ?wait on top. The lines before are answered; send the rest with another request.")
+		"A line must arrive within a minute plus the ?wait timeout. The lines before are answered; send the rest with another request.")
 	kindStreamOver = kind(http.StatusServiceUnavailable, "stream-over", "The stream is over",
 		"It has lasted an hour, or the producer stops. The lines before are answered; send the rest with another request.")
 )
@@ -135,11 +135,11 @@ var (
 	kindUnknownFlow = kind(http.StatusNotFound, "unknown-flow", "No such flow here",
 		"An intake serves one flow; the detail says which.")
 	kindNoPath = kind(http.StatusNotFound, "no-such-path", "Nothing is served under this path",
-		"The paths are in the description of the intake.")
+		"The intake's OpenAPI document lists the paths.")
 	kindMethod = kind(http.StatusMethodNotAllowed, "method-not-allowed", "The path does not take this method",
 		"The header Allow says which it takes.")
 	kindInternal = kind(http.StatusInternalServerError, "internal", "The intake has a bug",
-		"Whether something was stored is not known; a repeat with the same id is safe. The log of the producer tells more about the instance.")
+		"Whether something was stored is not known; a repeat with the same id is safe. Search the producer's log for the instance.")
 )
 
 const (
@@ -152,7 +152,7 @@ const (
 // About the caller.
 var (
 	kindTokenInvalid = kind(http.StatusUnauthorized, string(transport.LabelTokenInvalid), titleToken,
-		"It is none of this cluster, or it was changed.")
+		"It is not from this cluster, or it was changed.")
 
 	refusals = map[transport.Label]Kind{
 		transport.LabelTokenInvalid: kindTokenInvalid,
@@ -165,17 +165,17 @@ var (
 		transport.LabelTokenDefaultAudience: kind(http.StatusUnauthorized, string(transport.LabelTokenDefaultAudience), titleToken,
 			"It was issued for the API server: ask for one of audience workpulling.dev."),
 		transport.LabelTokenIssuer: kind(http.StatusUnauthorized, string(transport.LabelTokenIssuer), titleToken,
-			"It was issued in another name than the ServiceAccount tokens of this cluster, and the API server does not vouch for it."),
+			"Its issuer is not this cluster's ServiceAccount issuer, and the API server does not accept it."),
 		transport.LabelTokenKey: kind(http.StatusUnauthorized, string(transport.LabelTokenKey), titleToken,
 			"It is signed with a key that this cluster does not have."),
 		transport.LabelTokenSignature: kind(http.StatusUnauthorized, string(transport.LabelTokenSignature), titleToken,
 			"Its signature is wrong."),
 		transport.LabelTokenLegacy: kind(http.StatusUnauthorized, string(transport.LabelTokenLegacy), titleToken,
-			"It is one from a Secret, which is for no audience and never ends: use a projected token."),
+			"It comes from a Secret, so it has no audience or expiry: use a projected token."),
 		transport.LabelTokenUnbound: kind(http.StatusUnauthorized, string(transport.LabelTokenUnbound), titleToken,
 			"It is not bound to a pod."),
 		transport.LabelPodDeleted: kind(http.StatusUnauthorized, string(transport.LabelPodDeleted), titleToken,
-			"What it is bound to is gone."),
+			"It is bound to a deleted object."),
 		transport.LabelPodUnknown: kind(http.StatusUnauthorized, string(transport.LabelPodUnknown), titleToken,
 			"It is bound to a pod that is not known."),
 		transport.LabelPodTerminating: kind(http.StatusUnauthorized, string(transport.LabelPodTerminating), titleToken,
@@ -188,7 +188,7 @@ var (
 			"There is no token, and no live pod of the flow's namespace has the address. A pod that has just started may repeat the request in a moment; "+
 				"anybody else presents a token."),
 		transport.LabelAddressHost: kind(http.StatusUnauthorized, string(transport.LabelAddressHost), titleAddress,
-			"There is no token, and the address is that of a node, as pods with hostNetwork have it: present a token."),
+			"There is no token, and the address is a node's, as with hostNetwork: present a token."),
 		transport.LabelAddressShared: kind(http.StatusUnauthorized, string(transport.LabelAddressShared), titleAddress,
 			"There is no token, and several live pods report the address: repeat the request in a moment, or present a token."),
 		transport.LabelAddressTerminating: kind(http.StatusUnauthorized, string(transport.LabelAddressTerminating), titleAddress,
@@ -196,7 +196,7 @@ var (
 		transport.LabelAddressFinished: kind(http.StatusUnauthorized, string(transport.LabelAddressFinished), titleAddress,
 			"There is no token, and the pod with the address has ended: present a token."),
 		transport.LabelAddressUnchecked: kind(http.StatusServiceUnavailable, string(transport.LabelAddressUnchecked), titleUnknown,
-			"There is no token, and whose the address is cannot be told now. Nothing was stored: repeat the request after the time in Retry-After."),
+			"There is no token, and the address cannot be looked up now. Nothing was stored: repeat the request after the time in Retry-After."),
 		transport.LabelServiceAccount: kind(http.StatusForbidden, string(transport.LabelServiceAccount), titleRights,
 			"Its ServiceAccount or namespace is not allowed here."),
 		transport.LabelForbidden: kind(http.StatusForbidden, string(transport.LabelForbidden), titleRights,
@@ -204,6 +204,6 @@ var (
 		transport.LabelUnavailable: kind(http.StatusServiceUnavailable, "caller-unchecked", titleUnknown,
 			"The API server does not answer. Nothing was stored: repeat the request after the time in Retry-After."),
 		transport.LabelCoolingDown: kind(http.StatusServiceUnavailable, string(transport.LabelCoolingDown), titleUnknown,
-			"It has sent too much that is malformed. Nothing was stored: repeat the request after the time in Retry-After."),
+			"It has sent too many malformed messages. Nothing was stored: repeat the request after the time in Retry-After."),
 	}
 )

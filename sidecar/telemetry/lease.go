@@ -19,7 +19,7 @@ func RegisterLease(registry prometheus.Registerer, held func() bool, incarnation
 		}, func() float64 { return float64(writes()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "workpulling_worker_lease_failures_total",
-			Help: "Times that the API server did not answer about the Lease, or refused; nothing else depends on it.",
+			Help: "Lease requests that the API server refused or left unanswered; nothing else depends on it.",
 		}, func() float64 { return float64(failures()) }),
 	)
 }

@@ -56,7 +56,7 @@ workpulling_flow_backlog_jobs 5
 # HELP workpulling_flow_dropped_messages_total Messages refused or ignored, by reason.
 # TYPE workpulling_flow_dropped_messages_total counter
 workpulling_flow_dropped_messages_total{reason="stale"} 4
-# HELP workpulling_flow_phase 1 for the phase that the controller is in: Loading, Running or Failed.
+# HELP workpulling_flow_phase 1 for the producer's current phase: Loading, Running or Failed.
 # TYPE workpulling_flow_phase gauge
 workpulling_flow_phase{phase="Failed"} 0
 workpulling_flow_phase{phase="Loading"} 0
@@ -131,28 +131,28 @@ func TestPolicyFigures(t *testing.T) {
 		Orphans: 6, SessionAge: 90 * time.Second, Failures: map[delivery.Stage]uint64{delivery.StageStore: 1},
 	}, nil)
 	want := `
-# HELP workpulling_flow_adopted_jobs_total Jobs whose run went on across a restart of the producer or of the worker's sidecar, by the worker's claim.
+# HELP workpulling_flow_adopted_jobs_total Jobs that a worker reported as still running after its sidecar or the producer restarted.
 # TYPE workpulling_flow_adopted_jobs_total counter
 workpulling_flow_adopted_jobs_total 8
-# HELP workpulling_flow_awaited_workers Workers that may still run jobs of before the last load, and are waited for before those go out again.
+# HELP workpulling_flow_awaited_workers Workers that may still run jobs from before the producer restarted or reloaded its queue. Redelivery waits for them.
 # TYPE workpulling_flow_awaited_workers gauge
 workpulling_flow_awaited_workers 5
-# HELP workpulling_flow_busiest_worker_in_flight_jobs Jobs that the worker with the most of them holds.
+# HELP workpulling_flow_busiest_worker_in_flight_jobs The most jobs that any one worker holds.
 # TYPE workpulling_flow_busiest_worker_in_flight_jobs gauge
 workpulling_flow_busiest_worker_in_flight_jobs 7
-# HELP workpulling_flow_claimed_outcomes_total Jobs that were settled by the claim of a worker that had ended them.
+# HELP workpulling_flow_claimed_outcomes_total Jobs settled by an outcome that a worker reported when it reconnected.
 # TYPE workpulling_flow_claimed_outcomes_total counter
 workpulling_flow_claimed_outcomes_total 11
-# HELP workpulling_flow_epoch Generation of the writer of the queue; each load issues the next one.
+# HELP workpulling_flow_epoch Generation of the queue's writer; each load increases it.
 # TYPE workpulling_flow_epoch gauge
 workpulling_flow_epoch 9
-# HELP workpulling_flow_orphaned_jobs Jobs stored over an hour ago whose producer never acknowledged that.
+# HELP workpulling_flow_orphaned_jobs Jobs stored over an hour ago whose submitter never acknowledged the receipt.
 # TYPE workpulling_flow_orphaned_jobs gauge
 workpulling_flow_orphaned_jobs 6
-# HELP workpulling_flow_paused_revisions Revisions of a pool that get no jobs but probes, because every job of theirs fails.
+# HELP workpulling_flow_paused_revisions Revisions of a pool that get only trial jobs, because all their jobs fail.
 # TYPE workpulling_flow_paused_revisions gauge
 workpulling_flow_paused_revisions{pool="packers"} 1
-# HELP workpulling_flow_quarantined_workers Worker pods that are kept away, by cause: flapping or violation.
+# HELP workpulling_flow_quarantined_workers Worker pods temporarily denied jobs, by cause: flapping or violation.
 # TYPE workpulling_flow_quarantined_workers gauge
 workpulling_flow_quarantined_workers{cause="flapping"} 2
 workpulling_flow_quarantined_workers{cause="violation"} 1
@@ -175,7 +175,7 @@ workpulling_flow_tracked_streams 3
 # HELP workpulling_flow_tracked_workers Worker pods that are remembered, those without a binding included.
 # TYPE workpulling_flow_tracked_workers gauge
 workpulling_flow_tracked_workers 4
-# HELP workpulling_flow_worker_in_flight_jobs Jobs that a worker holds; of the first 500 workers by registration.
+# HELP workpulling_flow_worker_in_flight_jobs Jobs that a worker holds, for the first 500 workers by registration.
 # TYPE workpulling_flow_worker_in_flight_jobs gauge
 workpulling_flow_worker_in_flight_jobs{pod="a",pool="packers"} 3
 workpulling_flow_worker_in_flight_jobs{pod="b",pool="packers"} 8
@@ -286,10 +286,10 @@ workpulling_ca_bundle_expiry_timestamp_seconds ` + f[2] + `
 # HELP workpulling_certificate_expiry_timestamp_seconds When the certificate that is served expires.
 # TYPE workpulling_certificate_expiry_timestamp_seconds gauge
 workpulling_certificate_expiry_timestamp_seconds 7
-# HELP workpulling_certificate_reload_failures_total How often the newest certificate files could not be used when they were looked at.
+# HELP workpulling_certificate_reload_failures_total Failed attempts to load the newest certificate files.
 # TYPE workpulling_certificate_reload_failures_total counter
 workpulling_certificate_reload_failures_total 3
-# HELP workpulling_certificate_stale 1 while the newest certificate files cannot be used and the pair before them serves.
+# HELP workpulling_certificate_stale 1 while the newest certificate files are unusable and the previous certificate is served.
 # TYPE workpulling_certificate_stale gauge
 workpulling_certificate_stale ` + f[0] + "\n"
 		if err := testutil.GatherAndCompare(registry, strings.NewReader(want)); err != nil {

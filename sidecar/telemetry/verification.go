@@ -26,7 +26,7 @@ func RegisterVerification(registry prometheus.Registerer, read func() Verificati
 	registry.MustRegister(verificationCollector{
 		read:     read,
 		verified: prometheus.NewDesc("workpulling_tokens_verified_total", "Tokens verified, by way: offline by signature, or review by the API server.", []string{"way"}, nil),
-		records:  prometheus.NewDesc("workpulling_identity_records_unusable_total", "Files with what an earlier process knew of keys and pods that could not be used.", nil, nil),
+		records:  prometheus.NewDesc("workpulling_identity_records_unusable_total", "Unusable files in which an earlier process cached token keys and pods.", nil, nil),
 		age:      prometheus.NewDesc("workpulling_token_keys_age_seconds", "How long ago the public keys of the cluster were read; absent where they never were.", nil, nil),
 	})
 }

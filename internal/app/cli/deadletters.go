@@ -67,13 +67,13 @@ func (p pastTime) Set(text string) (err error) {
 // addDeadLetterFilter registers the filters. It returns a function that checks them.
 func addDeadLetterFilter(cmd *cobra.Command, filter *client.DeadLetterFilter) (check func() error) {
 	flags := cmd.Flags()
-	flags.StringVar(&filter.Reason, "reason", "", "only those whose reason contains this text")
-	flags.StringVar(&filter.Group, "group", "", "only the group that list shows with this `reason`")
-	flags.StringVar(&filter.IDPrefix, "id-prefix", "", "only those whose full id starts with this text")
-	flags.StringVar(&filter.Key, "key", "", "only those with this key")
-	flags.StringVar(&filter.Type, "type", "", "only those "+typeUsage)
-	flags.Var(pastTime{&filter.From}, "since", "only those that failed since this time, or within this duration")
-	flags.Var(pastTime{&filter.To}, "before", "only those that failed before this time, or longer ago than this duration")
+	flags.StringVar(&filter.Reason, "reason", "", "only dead letters whose reason contains this text")
+	flags.StringVar(&filter.Group, "group", "", "only the group that dead-letters list shows with this `reason`")
+	flags.StringVar(&filter.IDPrefix, "id-prefix", "", "only jobs whose full id starts with this text")
+	flags.StringVar(&filter.Key, "key", "", "only jobs with this key")
+	flags.StringVar(&filter.Type, "type", "", "only jobs "+typeUsage)
+	flags.Var(pastTime{&filter.From}, "since", "only dead letters that failed since this time, or within this duration")
+	flags.Var(pastTime{&filter.To}, "before", "only dead letters that failed before this time, or longer ago than this duration")
 	return func() error { return refuseEmpty(cmd, "reason", "group", "id-prefix", "key", "type") }
 }
 

@@ -173,7 +173,7 @@ func checkCommand() *cobra.Command {
 func salvageCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "salvage DIR", Short: "Export what can be read of a damaged Local queue", Args: usageArgs(cobra.ExactArgs(1)),
-		Long: "Salvage reads queue.db and queue.log in DIR, changes neither, and lists what is lost.\n" +
+		Long: "It reads queue.db and queue.log in DIR, changes neither, and lists what is lost.\n" +
 			"Exit code 4 means that the export is valid, but data may be missing from it.",
 		Example: "  workpulling queue salvage workpulling-data/flows/default/orders/queue -o rescued.ndjson",
 	}

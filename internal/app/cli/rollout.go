@@ -99,16 +99,16 @@ func (f *rolloutFlags) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show how a rollout goes on, until it is done",
-		Long: `Status prints how the rollout of a WorkerPool goes on, a line for each change, and ends when every worker is of the newest revision and
-ready. Workers that leave may still finish their jobs then.
+		Long: `Status prints a line for each change in a rollout, and ends when every worker has the newest revision and is
+ready. Old workers may still be finishing jobs.
 
-It fails where the rollout cannot go on before somebody changes the pool: while it is paused, and while no worker can be made from its
+It fails if the pool needs an edit: it is paused, or no worker can be made from its
 template. Other obstacles, such as an image that cannot be pulled or a node that is missing, are shown and waited for, for as long as
 --blocked-for says.`,
 		Example: `  # Wait for a rollout in a pipeline, for ten minutes at most
   workpulling rollout status packers --timeout 10m
 
-  # One look
+  # Print the status once
   workpulling rollout status packers --watch=false`,
 	}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {
@@ -120,8 +120,8 @@ template. Other obstacles, such as an image that cannot be pulled or a node that
 	flags := cmd.Flags()
 	flags.BoolVarP(&how.Watch, "watch", "w", true, "go on until the rollout is done; false prints one line")
 	flags.DurationVar(&how.Timeout, "timeout", 0, "how long to wait before failing; 0 means for ever")
-	flags.Int64Var(&how.Revision, "revision", 0, "fail unless this revision is the newest; 0 means whichever is")
-	flags.DurationVar(&how.BlockedFor, "blocked-for", 10*time.Minute, "how long the rollout may stand still at an obstacle before this fails; 0 means for ever")
+	flags.Int64Var(&how.Revision, "revision", 0, "fail unless this revision is the newest; 0 accepts any")
+	flags.DurationVar(&how.BlockedFor, "blocked-for", 10*time.Minute, "how long the rollout may be blocked before this fails; 0 means for ever")
 	return cmd
 }
 
@@ -173,7 +173,7 @@ This is a rollout like any other. A pool that is paused is changed too, and its 
 		Example: `  # Back to the revision before, or to the last good one if the newest never started
   workpulling rollout undo packers
 
-  # Back to one of the history
+  # Back to a specific revision
   workpulling rollout undo packers --to-revision 3`,
 	}
 	f.about(cmd, func(ctx context.Context, c rollout.Cluster, pool string) error {

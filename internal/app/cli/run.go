@@ -19,7 +19,7 @@ import (
 )
 
 const runLong = `Run starts the flows and the worker pools of Kubernetes manifests on this machine: each flow with its queue and intake in this
-process, each worker with its app as a child process. The manifests are those of a cluster, and are defaulted and validated as there.
+process, each worker with its app as a child process. The manifests are defaulted and validated as in a cluster.
 
 An app is started with the command, args and env of its container, in the directory of its manifest; images are not run. It has to
 listen on the port in the variable PORT of its environment, on 127.0.0.1 at least, so that several replicas live on one machine. A container without
@@ -86,13 +86,13 @@ func runCommand() *cobra.Command {
 	flags.StringArrayVarP(&f.manifests, "filename", "f", nil, "manifest file, directory of manifests, or - for standard input; may be repeated")
 	flags.StringArrayVar(&f.replicas, "replicas", nil, "POOL=N: how many workers to run")
 	flags.StringArrayVar(&f.commands, "command", nil, "POOL=COMMAND: the shell command of the app, run in the current directory")
-	flags.StringArrayVar(&f.ports, "port", nil, "POOL=PORT: the port of an app that does not heed PORT; one replica only")
+	flags.StringArrayVar(&f.ports, "port", nil, "POOL=PORT: the port of an app that ignores PORT; one replica only")
 	flags.StringArrayVar(&f.environment, "env", nil, "POOL=NAME=VALUE: a variable for the app, instead of the manifest's")
 	flags.StringArrayVar(&f.producerCommands, "producer-command", nil, "FLOW=COMMAND: the shell command of the flow's producing app, run in the current directory")
 	flags.StringArrayVar(&f.producerEnvironment, "producer-env", nil, "FLOW=NAME=VALUE: a variable for the producing app, instead of the manifest's")
 	flags.StringArrayVar(&f.connections, "dsn", nil, "FLOW=env:NAME or FLOW=file:PATH: where the connection string of a PostgreSQL queue is")
 	flags.StringArrayVar(&f.queueIDs, "queue-id", nil, "FLOW=ID: adopt the stored queue with this id; the data directory remembers it")
-	flags.StringVar(&f.data, "data", standalone.DefaultData, "directory of the queues and of what one run needs")
+	flags.StringVar(&f.data, "data", standalone.DefaultData, "directory for the queues and the run's files")
 	flags.StringVar(&f.listen, "listen", standalone.DefaultListen, "loopback address of the intake, or none for the Unix socket alone")
 	flags.StringVar(&f.console, "console", "", consoleAddressUsage+"; none turns it off, as --quiet and --listen none do by default")
 	flags.StringVar(&f.intakeToken, "intake-token", tokenPerRun, "per-run, or none: everybody on this machine may then submit")
@@ -102,9 +102,9 @@ func runCommand() *cobra.Command {
 	flags.BoolVarP(&f.watch, "watch", "w", false, "restart the apps when the code in their directories changes")
 	flags.StringArrayVar(&f.watchAlso, "watch-also", nil, "another file, or directory of code, to watch; implies --watch and may be repeated")
 	flags.BoolVar(&f.skipProbes, "skip-probes", false, "deliver jobs without waiting for the apps' startup and readiness probes")
-	flags.StringVarP(&f.output, "output", "o", outputText, "text, or json for one line a flow and second on standard output")
+	flags.StringVarP(&f.output, "output", "o", outputText, "text, or json for one line per flow each second on standard output")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "no status and no greeting; the output of apps and warnings remain")
-	flags.StringVar(&f.logLevel, "log-level", "error", "of the runtime: debug, info or error")
+	flags.StringVar(&f.logLevel, "log-level", "error", "the runtime's log level: debug, info or error")
 	complete(cmd)
 	return cmd
 }

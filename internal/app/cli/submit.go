@@ -96,7 +96,7 @@ The jobs form a batch, which "workpulling batches" follows, cancels and retries.
 	flags.StringVar(&f.read.IDField, "id-field", "", "take each job's id from this `field` instead of the row's position")
 	flags.StringVar(&f.read.PayloadField, "payload-field", "", "submit this `field` of each JSON line instead of the line")
 	flags.StringVar(&f.eventType, "type", "", "the jobs' event type, such as the `name` of a task")
-	flags.BoolVar(&f.replace, "replace", false, "put each job in the place of one with its id that waits, was cancelled or is a dead letter")
+	flags.BoolVar(&f.replace, "replace", false, "replace a job with the same id that waits, was cancelled or is a dead letter")
 	flags.BoolVar(&f.resume, "resume", false, "skip the rows that have succeeded, however long ago")
 	flags.StringVar(&f.source, "source", "", "the `scope` of the ids, for sharing them with other people (default: your user name)")
 	flags.StringVar(&f.read.ContentType, "content-type", "", "the jobs' media `type` (default: detected)")

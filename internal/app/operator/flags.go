@@ -47,17 +47,17 @@ func Flags(options *Options, logging *zap.Options) *flag.FlagSet {
 	})
 	flags.StringVar(&options.Scaler.Service, "scaler-service", options.Scaler.Service,
 		"name of the Service of the scaler, in --namespace, for which the leader keeps a certificate; empty means that there is no scaler")
-	flags.StringVar(&options.Scaler.Secret, "scaler-secret", options.Scaler.Secret, "name of the Secret of that certificate")
+	flags.StringVar(&options.Scaler.Secret, "scaler-secret", options.Scaler.Secret, "name of the Secret with the scaler's certificate")
 	flags.StringVar(&options.Scaler.ServiceAccount, "scaler-service-account", options.Scaler.ServiceAccount,
-		"name of the ServiceAccount, in --namespace, whose pods may follow the numbers for autoscalers where reports are taken; empty means nobody")
+		"name of the ServiceAccount, in --namespace, whose pods may read scaling metrics at --reports-bind-address; empty means nobody")
 	flags.BoolVar(&options.Scaler.ExternalMetrics, "scaler-external-metrics", options.Scaler.ExternalMetrics,
-		"keep the CA bundle of the APIService "+aggregation.Name+" right, where it names --scaler-service")
+		"keep the CA bundle of the APIService "+aggregation.Name+" current, if it names --scaler-service")
 	flags.Func("watch-namespaces", "comma-separated `namespaces` to watch; empty means all", func(list string) error {
 		options.WatchNamespaces = namespaces(list)
 		return nil
 	})
 	flags.BoolVar(&options.Confined, "confined", options.Confined,
-		"use no right on the whole cluster; needs --watch-namespaces, and metrics on the loopback address or none")
+		"use no cluster-wide permissions; needs --watch-namespaces, and metrics on the loopback address or none")
 	flags.BoolVar(&options.LeaderElection, "leader-elect", options.LeaderElection, "elect a leader among the replicas")
 	flags.StringVar(&options.LeaderElectionID, "leader-election-id", options.LeaderElectionID, "name of the leader's Lease")
 	flags.IntVar(&options.Concurrency, "concurrency", options.Concurrency, "flows, and pools, that are reconciled at a time")
@@ -78,12 +78,12 @@ func Flags(options *Options, logging *zap.Options) *flag.FlagSet {
 	flags.BoolVar(&options.NetworkPolicies, "network-policies", options.NetworkPolicies,
 		"make a NetworkPolicy for each flow and pool; off removes those that were made")
 	flags.TextVar(&options.Submitters, "network-policy-submitters", options.Submitters,
-		"who may reach the intake of producers by these policies: JSON of a list of NetworkPolicy peers; [] means nobody")
+		"who may reach the intake of producers under the NetworkPolicies: JSON of a list of NetworkPolicy peers; [] means nobody")
 	flags.TextVar(&options.Scrapers, "network-policy-scrapers", options.Scrapers,
-		"who may read the metrics of producers and workers by these policies: JSON of a list of NetworkPolicy peers; [] means nobody")
+		"who may read the metrics of producers and workers under the NetworkPolicies: JSON of a list of NetworkPolicy peers; [] means nobody")
 	flags.TextVar(&options.AppPorts, "network-policy-app-ports", options.AppPorts,
-		"what these policies make of the ports that are not the runtime's: Open to everybody, or Closed unless another policy opens them")
-	flags.TextVar(&options.Pods, "operator-pod-labels", options.Pods, "labels of the operator's own pods, for these policies")
+		"how the NetworkPolicies treat ports other than the runtime's: Open to everybody, or Closed unless another policy opens them")
+	flags.TextVar(&options.Pods, "operator-pod-labels", options.Pods, "labels of the operator's own pods, for the NetworkPolicies")
 	logging.BindFlags(flags)
 	config.RegisterFlags(flags)
 	return flags

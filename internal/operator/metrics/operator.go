@@ -53,11 +53,11 @@ func NewOperator(registry crmetrics.RegistererGatherer, authority Authority) *Op
 			Name: "workpulling_operator_source_ready", Help: "1 if a JobSource has Ready=True, and otherwise 0.",
 		}, []string{"namespace", "source", "flow"}),
 		statusWrites: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "workpulling_operator_status_writes_total", Help: "Writes of a status, by kind. At rest it does not move.",
+			Name: "workpulling_operator_status_writes_total", Help: "Writes of a status, by kind. It is constant while nothing changes.",
 		}, []string{"kind"}),
 		certificates: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "workpulling_operator_certificate_expiry_timestamp_seconds",
-			Help: "When the certificate that the producer of a flow, or the workers of a pool, serve with expires. It is renewed at half of its life.",
+			Help: "When the serving certificate of a flow or pool expires. It is renewed at half of its life.",
 		}, []string{"namespace", "kind", "name"}),
 	}
 	registry.MustRegister(m.workers, m.workerSteps, m.flowJobs, m.flowReports, m.flowLosses, m.sources, m.statusWrites, m.certificates)
@@ -72,7 +72,7 @@ func registerAuthority(registry prometheus.Registerer, authority Authority) {
 	for _, phase := range certs.Phases() {
 		registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "workpulling_operator_ca_rotation", ConstLabels: prometheus.Labels{"phase": string(phase)},
-			Help: "1 for the phase that the rotation of the certificate authority is in: None, Announced or Replacing.",
+			Help: "1 for the current phase of the CA rotation: None, Announced or Replacing.",
 		}, func() float64 {
 			if authority.Phase() == phase {
 				return 1

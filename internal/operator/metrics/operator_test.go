@@ -23,7 +23,7 @@ func TestAuthority(t *testing.T) {
 # HELP workpulling_operator_ca_expiry_timestamp_seconds When the certificate authority that signs now expires.
 # TYPE workpulling_operator_ca_expiry_timestamp_seconds gauge
 workpulling_operator_ca_expiry_timestamp_seconds 5
-# HELP workpulling_operator_ca_rotation 1 for the phase that the rotation of the certificate authority is in: None, Announced or Replacing.
+# HELP workpulling_operator_ca_rotation 1 for the current phase of the CA rotation: None, Announced or Replacing.
 # TYPE workpulling_operator_ca_rotation gauge
 workpulling_operator_ca_rotation{phase="Announced"} 0
 workpulling_operator_ca_rotation{phase="None"} 0

@@ -25,17 +25,17 @@ type scaleMetrics struct {
 func RegisterScaleMetrics(registry crmetrics.RegistererGatherer, look func() autoscale.Snapshot) {
 	collector := scaleMetrics{look: look}
 	add := func(kind autoscale.Kind, metric autoscale.Metric, name, help string) {
-		desc := prometheus.NewDesc("workpulling_operator_scale_"+name, help+" Absent while that is not known.", []string{"namespace", string(kind)}, nil)
+		desc := prometheus.NewDesc("workpulling_operator_scale_"+name, help+" Absent while unknown.", []string{"namespace", string(kind)}, nil)
 		collector.metrics = append(collector.metrics, scaleMetric{kind, metric, desc})
 	}
 	add(autoscale.Flow, autoscale.Backlog, "flow_backlog_jobs", "Jobs of a flow that no worker holds, those in a back-off included, by the newest report.")
 	add(autoscale.Flow, autoscale.InFlight, "flow_in_flight_jobs", "Jobs of a flow that workers hold, by the newest report.")
 	add(autoscale.Flow, autoscale.OldestAge, "flow_oldest_age_seconds", "How long the oldest due job of a flow has waited to start.")
-	add(autoscale.Pool, autoscale.Backlog, "pool_backlog_jobs", "The part of a pool in the jobs that wait in its flows and can be given out.")
+	add(autoscale.Pool, autoscale.Backlog, "pool_backlog_jobs", "A pool's share of the deliverable jobs waiting in its flows.")
 	add(autoscale.Pool, autoscale.InFlight, "pool_in_flight_jobs", "Jobs that the workers of a pool hold.")
 	add(autoscale.Pool, autoscale.OldestAge, "pool_oldest_age_seconds", "How long the oldest job that waits for a pool has waited.")
 	add(autoscale.Pool, autoscale.Desired, "pool_desired_workers", "Workers that a pool needs for the jobs that run or could start: "+
-		"their number over spec.concurrency, rounded up.")
+		"their number divided by spec.concurrency, rounded up.")
 	registry.MustRegister(collector)
 }
 

@@ -60,7 +60,7 @@ func TestScaleMetrics(t *testing.T) {
 		t.Errorf("there are\n%s", got)
 	}
 	text := `
-# HELP workpulling_operator_scale_pool_desired_workers Workers that a pool needs for the jobs that run or could start: their number over spec.concurrency, rounded up. Absent while that is not known.
+# HELP workpulling_operator_scale_pool_desired_workers Workers that a pool needs for the jobs that run or could start: their number divided by spec.concurrency, rounded up. Absent while unknown.
 # TYPE workpulling_operator_scale_pool_desired_workers gauge
 workpulling_operator_scale_pool_desired_workers{namespace="shop",pool="idle"} 0
 workpulling_operator_scale_pool_desired_workers{namespace="shop",pool="packers"} 4

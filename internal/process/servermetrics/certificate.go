@@ -34,10 +34,10 @@ func RegisterCertificate(registry prometheus.Registerer, certificate Certificate
 	}
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "workpulling_certificate_stale",
-		Help: "1 while the newest certificate files cannot be used and the pair before them serves.",
+		Help: "1 while the newest certificate files are unusable and the previous certificate is served.",
 	}, stale), prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "workpulling_certificate_reload_failures_total",
-		Help: "How often the newest certificate files could not be used when they were looked at.",
+		Help: "Failed attempts to load the newest certificate files.",
 	}, func() float64 { return float64(certificate.Failures()) }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "workpulling_certificate_expiry_timestamp_seconds",
 		Help: "When the certificate that is served expires.",
