@@ -4186,8 +4186,8 @@ spec:
                 minLength: 1
                 type: string
               observedGeneration:
-                description: observedGeneration is the generation of the spec this
-                  status is about, or -1 until the operator has written a status.
+                description: observedGeneration is the generation that this status
+                  describes, or -1 before the operator first writes it.
                 format: int64
                 minimum: -1
                 type: integer

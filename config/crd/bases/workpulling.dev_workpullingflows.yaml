@@ -82,9 +82,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: 'WorkPullingFlow is one stream of jobs: a producer that stores
-          jobs durably and hands each to exactly one worker of the pools that name
-          this flow, at the pace the workers ask for. A stored job is kept until a
-          worker has confirmed it.'
+          jobs durably and delivers each at least once to a worker of the pools that
+          name this flow, at the pace the workers ask for. A stored job is kept until
+          a worker has confirmed it.'
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -4569,8 +4569,8 @@ spec:
                     type: string
                 type: object
               observedGeneration:
-                description: observedGeneration is the generation of the spec this
-                  status is about, or -1 until the operator has written a status.
+                description: observedGeneration is the generation that this status
+                  describes, or -1 before the operator first writes it.
                 format: int64
                 minimum: -1
                 type: integer

@@ -3879,8 +3879,8 @@ spec:
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: observedGeneration is the generation of the spec this
-                  status is about, or -1 until the operator has written a status.
+                description: observedGeneration is the generation that this status
+                  describes, or -1 before the operator first writes it.
                 format: int64
                 minimum: -1
                 type: integer
