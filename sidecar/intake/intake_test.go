@@ -164,7 +164,7 @@ func TestStatusOfOneJob(t *testing.T) {
 		{"binary event", "POST", jobs, "hello", binary, 201, `"sequence":1`},
 		{"its repeat", "POST", jobs, "hello", binary, 200, `"new":false`},
 		{"its repeat with a new trace", "POST", jobs, "hello", append([]string{"Traceparent", "00-1-2-01"}, binary...), 200, `"state":"stored"`},
-		{"its id with another body", "POST", jobs, "other", binary, 422, "first body stands"},
+		{"its id with another body", "POST", jobs, "other", binary, 422, "first body is kept"},
 		{"structured event", "POST", jobs, structured, []string{"Content-Type", "application/cloudevents+json"}, 201, `"id":"/shop|2"`},
 		{"plain body", "POST", jobs, "x", []string{"Idempotency-Key", "k"}, 201, `"id":"|alice|k"`},
 		{"the same key of another subject", "POST", jobs, "y", []string{"Idempotency-Key", "k", "Authorization", "Bearer user:bob"}, 201, `"id":"|bob|k"`},
