@@ -10,4 +10,6 @@
 //   - A metric without a sample, which would be missing on the page, is an error.
 //   - A constant without a comment, and a field without a description, is an error.
 //   - Nothing outside the API package makes a reason of its own; a test looks.
+//
+// It also fills the figures of test/results into the pages on performance and reliability.
 package main

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/workpulling/workpulling/internal/base/docgen"
 )
 
 func main() {
@@ -52,8 +54,16 @@ func render(root string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return map[string]string{
+	pages := map[string]string{
 		"conditions.md": conditions, "labels.md": labels, "api.md": fields, "metrics.md": figures, "operator-flags.md": flagsPage(),
 		"problems.md": problemsPage(), "cli.md": cliPage(),
-	}, nil
+	}
+	results := filepath.Join(root, "test", "results", "results.yaml")
+	for _, name := range []string{"performance.md", "reliability.md"} {
+		pages[name], err = docgen.Render(filepath.Join(root, "docs", "reference", name), results)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return pages, nil
 }
