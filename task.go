@@ -141,7 +141,7 @@ func Tasks(tasks ...AnyTask) Handler {
 	return func(ctx context.Context, d Delivery) error {
 		name := cloudevents.TypeOf(d.Headers)
 		if name == "" {
-			return Reject(errors.New("the job names no task; submit it with the task's Submit, or with `workpulling submit --type`"))
+			return Reject(errors.New("the job names no task; submit it with the task's Submit, or add --type TASK to the command"))
 		}
 		if handler := handlers[name]; handler != nil {
 			return handler(ctx, d)

@@ -266,7 +266,7 @@ def test_what_cannot_be_a_task_is_refused():
         ("send", {"to": 1}, 422, "to of type int does not fit str"),
         ("send", ["ana"], 422, "type list"),
         ("send", b"\xff{", 422, "not text"),
-        ("dev.workpulling.job", {"to": "ana"}, 422, "submit --type"),
+        ("dev.workpulling.job", {"to": "ana"}, 422, "--type TASK"),
     ],
 )
 def test_the_type_and_the_arguments_decide_the_outcome(type, payload, status, text):

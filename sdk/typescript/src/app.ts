@@ -163,7 +163,7 @@ export class App implements Worker {
     const route = this.#routes.get(type);
     if (route) return route;
     if (type === DEFAULT_TYPE) {
-      throw new Reject("the job names no task; submit it with the task's submit, or with `workpulling submit --type`");
+      throw new Reject("the job names no task; submit it with the task's submit, or add --type TASK to the command");
     }
     const cause = `this worker has no task ${JSON.stringify(type.slice(0, 100)).replace(/[^ -~]/g, escapeUnit)}`;
     if (performance.now() >= this.#warnedUntil) {

@@ -298,7 +298,7 @@ class App(_Service):
         if route := self._routes.get(job.type):
             return route
         if job.type == DEFAULT_TYPE:
-            raise Reject("the job names no task; submit it with the task's submit, or with `workpulling submit --type`")
+            raise Reject("the job names no task; submit it with the task's submit, or add --type TASK to the command")
         raise self._delay(f"this worker has no task {job.type[:100]!a}", UnknownTask)
 
     def _delay(self, cause: str, kind: type[Delay]) -> Delay:
