@@ -35,7 +35,7 @@ func TestManual(t *testing.T) {
 		"README": {"README.md"},
 		"quickstart": {
 			"docs/get-started/quickstart.md", "docs/guides/jobs.md ## Requests",
-			"docs/guides/scheduling.md ## Start time", "docs/guides/retries.md ### Selecting",
+			"docs/guides/scheduling.md ## Delay a job", "docs/guides/retries.md ### Selecting",
 		},
 		"writing-apps": {"docs/guides/writing-apps.md ## The request"},
 		"tasks":        {"docs/guides/tasks.md ## Names", "docs/guides/testing.md ## Run captured"},
