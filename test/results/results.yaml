@@ -383,7 +383,7 @@ nightly: |
   | chaos | Passed | 40 | ee1851a8bd2b |
   | cluster | Passed | 3 | 52fa7983b211 |
   | e2e-elastic | Passed | 51 | df951fe3d14e |
-  | e2e-faults | Passed | 32 | 52ea9f10c20a |
+  | e2e-faults | Passed | 50 | 4f18fac53652 |
   | e2e-features | Passed | 106 | 420f7d4d98d9 |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
@@ -413,16 +413,16 @@ operator: |
   | Remove one from each | 120 (51) | 2.3 | 4,200 (8,000) | 71 (19) | 440 (770) |
   | Kill ten workers | 1.8 (1.5) | 1.3 | 71 (74) | 0.9 (0.2) | 440 (770) |
 outages: |
-  `make nightly STEPS=e2e-faults` at commit 52ea9f10, 2 cores.
+  The specs of `make nightly STEPS=e2e-faults` at commit 4f18fac5, 2 cores, load average about 30.
 
   | Outage | Jobs stored | Lost | Reruns | Observed |
   |---|---:|---:|---:|---|
-  | API server, 3 min | 1,354 | 0 | 0 | 907 jobs finished meanwhile; workers were bound again 4 s after the producer's crash |
-  | Operator, 3 min | 995 | 0 | 1 | 901 jobs finished meanwhile; workers were bound again after 1 s |
-  | etcd restored from a snapshot | 286 | 0 | 1 | The snapshot predated the producer and three workers |
-  | Token signing key rotated | 506 | 0 | 0 | No stream was interrupted |
+  | API server, 3 min | 1,465 | 0 | 1 | 903 jobs finished meanwhile; workers were bound again 5 s after the producer's crash |
+  | Operator, 3 min | 1,027 | 0 | 2 | 904 jobs finished meanwhile; workers were bound again after 3 s |
+  | etcd restored from a snapshot | 565 | 0 | 0 | The snapshot predated the producer and three workers |
+  | Token signing key rotated | 446 | 0 | 0 | No stream was interrupted |
 
-  A worker that was requested right after the API server's outage was bound about 70 s later.
+  A worker that was requested right after the API server's outage was bound 82 s later.
 pooler: |
   `go test ./runtime/queue/postgres -run - -bench Life -benchtime 2000x`, twice, with PostgreSQL 15 at commit f1e751ee, on two cores of an AMD EPYC.
 
