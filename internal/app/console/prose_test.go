@@ -63,6 +63,7 @@ func TestEveryProblemLinksToItsJobOrKey(t *testing.T) {
 			want := url.QueryEscape(p.Job + p.Key)
 			if _, flags, found := strings.Cut(p.Remedy, "--state "); found {
 				want = strings.TrimPrefix(want+"&state="+strings.Trim(strings.Fields(flags)[0], "`;"), "&")
+				want = strings.Replace(want, "=unfinished", "=stored", 1) // a link has the API's value
 			}
 			if !slices.ContainsFunc(spans, func(s span) bool { return strings.HasSuffix(s.Link, want) }) {
 				t.Errorf("%s has no link to %q: %v", p.Reason, want, spans)
