@@ -168,7 +168,7 @@ func flagRow(f *pflag.Flag) string {
 	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
 		usage += " (default: `" + f.DefValue + "`)"
 	}
-	return fmt.Sprintf("| `%s` | %s |\n", cell(name), cell(markdown(oneLine(usage))))
+	return fmt.Sprintf("| %#q | %s |\n", cell(name), cell(markdown(oneLine(usage))))
 }
 
 var (

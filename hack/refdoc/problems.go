@@ -33,7 +33,7 @@ func problemsPage() string {
 	heading := func(k intake.Kind) string { return fmt.Sprintf("%d: %s", k.Status, k.Title) }
 	sections := map[string][]string{}
 	for _, k := range intake.Problems() {
-		sections[heading(k)] = append(sections[heading(k)], fmt.Sprintf("| `%s` | %s |\n", k.Slug, cell(k.Help)))
+		sections[heading(k)] = append(sections[heading(k)], fmt.Sprintf("| %#q | %s |\n", k.Slug, cell(k.Help)))
 	}
 	var page strings.Builder
 	page.WriteString(problemsIntro)
