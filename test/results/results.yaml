@@ -382,9 +382,9 @@ nightly: |
   | integration | Passed | 26 | 52ea9f10c20a |
   | chaos | Passed | 40 | ee1851a8bd2b |
   | cluster | Passed | 3 | 52fa7983b211 |
-  | e2e-elastic | Passed | 51 | df951fe3d14e |
+  | e2e-elastic | **Failed** | 32 | c63fe5489c4b |
   | e2e-faults | Passed | 50 | 4f18fac53652 |
-  | e2e-features | Passed | 106 | 420f7d4d98d9 |
+  | e2e-features | Passed | 129 | 4f18fac53652 |
   | sources | Passed | 26 | df951fe3d14e |
   | rabbitmq4 | Passed | 9 | df951fe3d14e |
   | console | Passed | 8 | 04e3b958ec74 |
