@@ -94,7 +94,7 @@ func (r *reader) save(code string) {
 	name := fileName.FindStringSubmatch(code)
 	r.Expect(name).NotTo(BeNil(), "the first line must be a comment with the file's name:\n%s", code)
 	r.Expect(os.WriteFile(filepath.Join(r.dir, name[1]), []byte(code), 0o600)).To(Succeed())
-	if r.watches {
+	if r.watches && filepath.Ext(name[1]) != ".yaml" { // a run does not watch the manifests of other runs
 		r.awaitLog(name[1] + " changed")
 	}
 }
