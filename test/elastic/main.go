@@ -140,7 +140,7 @@ func measure(ctx context.Context, o options) (path string, err error) {
 	return path, os.WriteFile(path, data, 0o644)
 }
 
-// report prints the table of a record, and writes the table and the plot if there is a results.
+// report prints the table of a record, and writes the table and the plot if a results file is named.
 func report(ctx context.Context, o options, path, results string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
