@@ -145,12 +145,13 @@ func (b *bed) leastHealthy(ctx context.Context) func() int {
 var _ = Describe("Jobs that are longer than the drain", Label("elastic", "long"), func() {
 	DescribeTable("run once more where they ran on a worker that left, and nowhere else", func(ctx context.Context, leave func(context.Context, *bed)) {
 		b := newBed(ctx)
+		// The app has 30 s after the drain. The jobs must outlast that too, even if the drain starts late.
 		b.samples(ctx, `- {op: replace, path: /spec/replicas, value: 4}
 - {op: replace, path: /spec/concurrency, value: 2}
 - {op: replace, path: /spec/flowControlWindow, value: 10}
 - {op: replace, path: /spec/handler/http/timeoutSeconds, value: 120}
 - {op: replace, path: /spec/drain/timeoutSeconds, value: 2}
-- {op: add, path: /spec/template/spec/containers/0/args/-, value: --at-least=45s}`)
+- {op: add, path: /spec/template/spec/containers/0/args/-, value: --at-least=75s}`)
 		b.bound(ctx, 4)
 		r := b.submit(ctx, "documents", 8)
 		r.started(ctx, 8)
