@@ -20,7 +20,8 @@ var Replacing = []string{"template", "flows", "handler.command", "producer.templ
 var Pool = []Edit{
 	{Field: "runtime.updatePolicy", Patch: `{"spec":{"runtime":{"updatePolicy":"Rolling"}}}`, Undo: `{"spec":{"runtime":{"updatePolicy":"OnNextRollout"}}}`},
 	{Field: "autoscaling.maxReplicas", Patch: `{"spec":{"autoscaling":{"maxReplicas":3}}}`},
-	{Field: "autoscaling.minReplicas", Patch: `{"spec":{"autoscaling":{"minReplicas":1}}}`},
+	// With a lower minimum, the wait target would remove idle workers.
+	{Field: "autoscaling.minReplicas", Patch: `{"spec":{"autoscaling":{"minReplicas":3}}}`},
 	{Field: "autoscaling.targetWaitSeconds", Patch: `{"spec":{"autoscaling":{"targetWaitSeconds":60}}}`},
 	{Field: "autoscaling.spareSlots", Patch: `{"spec":{"autoscaling":{"spareSlots":1}}}`},
 	{Field: "autoscaling.preference", Patch: `{"spec":{"autoscaling":{"preference":1}}}`},
