@@ -29,13 +29,13 @@ batch-memory: |
   In `make test-memory` at commit 698cf209, a producer with a limit of 512 MiB peaked at 444 MiB. It ran a million jobs in one batch, on a Local and
   on a Memory queue, and 131,000 batches of one job on a Local queue.
 batches: |
-  `make crash FOCUS=TestBatchesSurvive DURATION=10m` at commit 420f7d4d, 2 cores. Every batch matched.
+  `make crash FOCUS=TestBatchesSurvive DURATION=2m SEED=282011` at commit 9114b332, 2 cores. Every batch matched.
 
   | Queue | Fault | Batches | Jobs stored without an answer |
   |---|---|--:|--:|
-  | Local | Kills | 1,453 | 130 |
-  | PostgreSQL | Kills | 514 | 135 |
-  | Local, on ext4 | 186 power losses | 1,378 | 339 |
+  | Local | Kills | 405 | 54 |
+  | PostgreSQL | Kills | 136 | 66 |
+  | Local, on ext4 | 39 power losses | 656 | 27 |
 benchmark: |
   `make bench ARGS='-only "^(direct-(memory|local|postgres)(-batched|-keys|-headers)?|sidecars-(grpc-.*|https?-local)|post-only|jetstream-.*|rabbitmq-quorum(-single)?|river(-standby)?)/flood/256B/(4|500)w|^(sidecars-http-local|rabbitmq-quorum)/paced" -write test/results/results.yaml'` at commit f1e751ee6433.
   AMD EPYC, 2 cores, 24 GiB of memory, Linux 7.3.0-fc-v793, ext4, go1.26.8. Load average at the end: 4.05. Steal time: 1%.
@@ -251,27 +251,27 @@ console: |
   Over a million waiting jobs, five of eight pages answered within 5 ms. The newest jobs took 54 ms, those of one key 150 ms, and 10,000 dead letters 78 ms.
   The cost of eight open pages to the flow was below the machine's noise.
 crash-local: |
-  `make crash FOCUS=TestKillsUnderLoad DURATION=10m0s SEED=568051` at commit 420f7d4d98d9, 2 cores, load average 21.22.
+  `make crash FOCUS=TestKillsUnderLoad DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 11.24.
 
-  363 faults in 10m2s. Peak resident memory: producer 106 MiB, worker 43 MiB.
-  Jobs: 115,189 stored, 115,076 confirmed, 113 dead letters, **0 lost**.
-  Reruns: 3,581, of which 837 followed a success. Overlapping runs on one worker: 0.
+  67 faults in 2m7s. Peak resident memory: producer 81 MiB, worker 43 MiB.
+  Jobs: 28,422 stored, 28,387 confirmed, 35 dead letters, **0 lost**.
+  Reruns: 815, of which 59 followed a success. Overlapping runs on one worker: 0.
 crash-outage: |
-  `make crash FOCUS=TestTheAPIServerIsAway DURATION=10m0s SEED=568051` at commit 420f7d4d98d9, 2 cores, load average 30.64.
+  `make crash FOCUS=TestTheAPIServerIsAway DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 7.39.
 
-  Jobs: 178,653 stored, 178,478 confirmed, 175 dead letters, **0 lost**.
-  Reruns: 3,826, of which 67 followed a success. Overlapping runs on one worker: 0.
+  Jobs: 42,048 stored, 42,003 confirmed, 45 dead letters, **0 lost**.
+  Reruns: 934, of which 12 followed a success. Overlapping runs on one worker: 0.
 crash-postgres: |
-  `make crash FOCUS=TestKillsOnASharedQueue DURATION=10m0s SEED=568051` at commit 420f7d4d98d9, 2 cores, load average 27.53.
+  `make crash FOCUS=TestKillsOnASharedQueue DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 6.24.
 
-  329 faults in 10m31s. Peak resident memory: producer 65 MiB, worker 40 MiB.
-  Jobs: 15,126 stored, 15,116 confirmed, 10 dead letters, **0 lost**.
-  Reruns: 983, of which 669 followed a success. Overlapping runs on one worker: 0.
+  60 faults in 2m26s. Peak resident memory: producer 64 MiB, worker 43 MiB.
+  Jobs: 14,184 stored, 14,165 confirmed, 19 dead letters, **0 lost**.
+  Reruns: 471, of which 131 followed a success. Overlapping runs on one worker: 0.
 crash-takeover: |
-  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=725381` at commit 987d4408f3ad, 2 cores, load average 8.98.
+  `make crash FOCUS=TestTakeoverTime DURATION=2m0s SEED=282011` at commit 9114b33201b6, 2 cores, load average 9.09.
 
-  Takeover time over 37 kills: shortest 407ms, median 715ms, longest 930ms.
-  Jobs lost: 0 of 35,642.
+  Takeover time over 36 kills: shortest 426ms, median 754ms, longest 987ms.
+  Jobs lost: 0 of 27,778.
 disk: |
   `go test ./runtime/queue/local -run - -bench Space -benchtime 1x` at commit f1e751ee.
 
@@ -375,7 +375,7 @@ nightly: |
   | seeds | Passed | 16 | 9114b33201b6 |
   | mutants | Passed | 47 | b7d9e3f4390a |
   | fuzz | Passed | 54 | 1df17ffe8fcb |
-  | crash | Passed | 87 | 420f7d4d98d9 |
+  | crash | Passed | 27 | 9114b33201b6 |
   | memory | Passed | 60 | 698cf209be32 |
   | soak | Passed | 7 | 52fa7983b211 |
   | lagging-caches | Passed | 16 | 60688154dfe3 |
@@ -393,7 +393,7 @@ nightly: |
   | sdk | Passed | 8 | 52fa7983b211 |
   | examples | Passed | 19 | 6fc24829a84a |
   | monitoring | Passed | 3 | df951fe3d14e |
-  | install | Passed | 47 | 52fa7983b211 |
+  | install | Passed | 66 | 9114b33201b6 |
   | compat | Not run | | |
   | compat-first-release | Passed | 4 | df951fe3d14e |
   | compat-second-release | Passed | 6 | df951fe3d14e |
